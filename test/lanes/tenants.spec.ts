@@ -261,6 +261,34 @@ test.each([
   expect(holds).toEqual([{ reason }]);
 });
 
+test('a Retry-After replaces a hold after timeouts that is still being written', async () => {
+  const channel = hooks({ retry: { first: '10m', max: '10m' } });
+  const answer = gate();
+  open = answer.open;
+  channel.on('', () => sleep(1_100, retry('timeout:connect')));
+  channel.on('limited', () => answer.passed.then(() => retry(429, { retryAfter: '600' })));
+  app = await startDeliveriesApp(database.url, [channel.type]);
+
+  // Writes of a hold wait for this uncommitted row.
+  const blocker = app.dataSource.createQueryRunner();
+  await blocker.startTransaction();
+  await blocker.query(
+    `INSERT INTO deliveries.delivery_lanes (channel, lane, held_since, held_until, turn_at) VALUES ('hooks', 'a', now(), now(), now())`,
+  );
+  const [limited] = await enqueue(app, channel, [{ script: 'limited' }, {}, {}, {}], { lane: 'a' });
+  const waiting = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'transactionid'`;
+  await until('the hold is being written', async () => (await database.query(waiting)).length > 0);
+  answer.open();
+  await until('the 429 is stored', async () => (await attemptsOf(database, limited!)).length > 0);
+  await blocker.rollbackTransaction();
+  await blocker.release();
+
+  await until(
+    'the lane is held as requested',
+    async () => (await app.operations.pauses())[0]?.reason === 'retry_after',
+  );
+});
+
 test('a postponed delivery doesn’t count as an attempt, and its lane waits', async () => {
   const channel = hooks({ concurrency: 1, retry: { first: 10, max: 10 } });
   let allowed = 1;

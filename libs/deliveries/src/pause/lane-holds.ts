@@ -37,6 +37,7 @@ interface Write {
   readonly channel: string;
   /** Undefined when the write ends a hold. */
   readonly lane?: string;
+  readonly reason?: HoldReason;
   /** When the hold ends, by `performance.now()`. */
   readonly until?: number;
   readonly done: Promise<void>;
@@ -64,14 +65,17 @@ export class LaneHolds {
    */
   hold({ channel, tenant, lane }: Lane, reason: HoldReason, ms: number, probeIn: number): void {
     const until = performance.now() + ms;
+    const earlier = [...this.writes].filter((write) => write.channel === channel && write.lane === lane);
     // Sends that were in flight together get the same answer, so one write is enough.
-    for (const write of this.writes) {
-      if (write.channel === channel && write.lane === lane && write.until! >= until - tolerance) return;
-    }
+    if (earlier.some((write) => write.reason === reason && write.until! >= until - tolerance)) return;
+    // A Retry-After replaces a hold after timeouts only if it is written second.
+    const others = earlier.filter((write) => write.reason !== reason).map(({ done }) => done);
     // If the write fails, the receiver's next answer causes another one. The outage is logged elsewhere.
     const values = [channel, lane, ms, probeIn, tenant, reason];
-    const done = this.database.query('deliveries_hold_lane', holdLaneSql(this.queue.schema), values);
-    this.note({ channel, lane, until, done: done.then(nothing, nothing) });
+    const done = Promise.all(others).then(() =>
+      this.database.query('deliveries_hold_lane', holdLaneSql(this.queue.schema), values),
+    );
+    this.note({ channel, lane, reason, until, done: done.then(nothing, nothing) });
   }
 
   /**
