@@ -2,6 +2,7 @@ import {
   mediansIn,
   ratiosIn,
   takeTurns,
+  type Figures,
   type Line,
   type Measurement,
   type MedianOf,
@@ -14,6 +15,8 @@ import type { Order } from '../queue/stage';
 
 export interface OrderedLine extends Omit<Line, 'contenders'> {
   readonly contenders: Readonly<Record<string, Order>>;
+  /** The contenders of a round run at the same time, and their scenarios take turns. */
+  readonly sideBySide?: boolean;
 }
 
 export const perSecond = { rate: '/s' };
@@ -33,9 +36,14 @@ export function queuePart(
       const all = lines(run);
       await Promise.all(all.flatMap((line) => Object.values(line.contenders).map((order) => run.stage.prepare(order))));
       for (const line of all) {
+        let round: Figures[] = [];
+        const nextOfRound = async (): Promise<Figures> => {
+          if (round.length === 0) round = await run.stage.measureSideBySide(Object.values(line.contenders));
+          return round.shift()!;
+        };
         const contenders = Object.entries(line.contenders).map(([contender, order]) => [
           contender,
-          () => run.stage.measure(order),
+          line.sideBySide ? nextOfRound : () => run.stage.measure(order),
         ]);
         measured.push(...(await takeTurns({ ...line, contenders: Object.fromEntries(contenders) }, run)));
       }

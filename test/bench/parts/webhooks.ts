@@ -18,7 +18,7 @@ export const webhooksPart = queuePart(
   (run): OrderedLine[] => {
     const count = run.quick ? 24_000 : 40_000;
     // V8 compiles the code during the first 12,000 webhooks, which take up to twice the CPU time.
-    const drain = { kind: 'drain', count, warmUp: count / 2, concurrency: 100 } as const;
+    const drain = { kind: 'drain', count, warmUp: count / 2, concurrency: 100, perTurn: 2_000 } as const;
     // A dead endpoint occupies a slot for ten seconds.
     const stream: Stream = { kind: 'stream', lanes: 1_000, rate: 200, seconds: run.quick ? 12 : 30, slots: 100 };
     const toTenants: Stream = { ...stream, lanes: 200 };
@@ -30,7 +30,8 @@ export const webhooksPart = queuePart(
           ours: { contender: 'webhooks', prepare: { backlog: count, lanes: 50 }, scenario: drain },
           [plain]: { contender: 'undici and HMAC', scenario: drain },
         },
-        rounds: run.rounds(5, 7),
+        sideBySide: true,
+        rounds: run.rounds(3, 7),
       },
       {
         what: mixed,

@@ -5,6 +5,8 @@ import type { Query } from './contender';
 export interface CpuMeter {
   start(): void;
   stop(): { readonly node: number; readonly postgres: number };
+  /** Leaves out the server's time during `wait`. V8's background threads still count. */
+  pause(wait: () => void): void;
 }
 
 /** Linux reports process times in ticks, 100 per second on every platform that Node supports. */
@@ -15,16 +17,30 @@ export async function cpuMeter(query: Query): Promise<CpuMeter> {
   const postmaster = await postmasterOf(query);
   let node = process.cpuUsage();
   let postgres = 0;
-  return {
+  const total = { node: 0, postgres: 0 };
+  const addNode = (since: NodeJS.CpuUsage): void => {
+    const { user, system } = process.cpuUsage(since);
+    total.node += (user + system) / 1_000;
+  };
+  const meter: CpuMeter = {
     start() {
-      node = process.cpuUsage();
       postgres = serverTicks(postmaster);
+      node = process.cpuUsage();
     },
     stop() {
-      const { user, system } = process.cpuUsage(node);
-      return { node: (user + system) / 1_000, postgres: (serverTicks(postmaster) - postgres) * msPerTick };
+      addNode(node);
+      total.postgres += (serverTicks(postmaster) - postgres) * msPerTick;
+      return total;
+    },
+    pause(wait) {
+      meter.stop();
+      const before = process.cpuUsage();
+      wait();
+      addNode(before);
+      meter.start();
     },
   };
+  return meter;
 }
 
 /** Pid of the postmaster; undefined if it can't be determined. */

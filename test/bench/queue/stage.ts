@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { Client } from 'pg';
@@ -10,6 +10,7 @@ import { Databases } from './databases';
 import { installPeers, type Peers } from './peers';
 import type { Preparation } from './preparation';
 import type { Scenario } from './scenarios/scenario';
+import { giveTurns, turnIsOver } from './turn';
 
 /** The task of a contender in one run. */
 export interface Order {
@@ -75,18 +76,28 @@ export class Stage {
   /** @returns the name of the database that runs of this order copy */
   prepare({ contender, prepare = {} }: Omit<Order, 'scenario'>): Promise<string> {
     return this.databases.template(JSON.stringify([contender, prepare]), async (url) => {
-      await this.child('prepare', contender, url, prepare);
+      await answerOf(this.child('prepare', contender, url, prepare));
     });
   }
 
   async measure(order: Order): Promise<Figures> {
-    const { contender, scenario } = order;
-    const url = await this.databases.copyOf(await this.prepare(order));
+    const [figures] = await this.measureSideBySide([order]);
+    return figures!;
+  }
+
+  /** Starts a process for each order. Several need scenarios that take turns. */
+  async measureSideBySide(orders: readonly Order[]): Promise<Figures[]> {
+    const urls: string[] = [];
+    for (const order of orders) urls.push(await this.databases.copyOf(await this.prepare(order), urls.length));
     await this.untilQuiet();
     const others = watchOthers(this.postmaster);
-    const figures = await this.child('measure', contender, url, scenario);
-    if (!figures) throw new Error(`${contender} answered nothing to ${JSON.stringify(scenario)}`);
-    return { ...figures, [OTHERS]: others() };
+    const children = orders.map(({ contender, scenario }, n) => this.child('measure', contender, urls[n]!, scenario));
+    giveTurns(children);
+    const answers = await Promise.all(children.map(answerOf));
+    return answers.map((figures, n) => {
+      if (!figures) throw new Error(`No result for ${JSON.stringify(orders[n])}`);
+      return { ...figures, [OTHERS]: others() };
+    });
   }
 
   /** Drains several databases from one process. @returns the rate in each */
@@ -116,16 +127,21 @@ export class Stage {
     }
   }
 
-  private async child(role: string, contender: string, url: string, order: object): Promise<Figures | undefined> {
+  private child(role: string, contender: string, url: string, order: object): ChildProcess {
     const args = [join(__dirname, 'child.js'), role, contender, url, JSON.stringify(order)];
     const env = { ...process.env, NODE_COMPILE_CACHE: join(__dirname, 'compile-cache') };
-    const child = spawn(this.peers.node, args, { env, stdio: ['ignore', this.log, 'inherit', 'ipc'] });
-    let answer: Figures | undefined;
-    child.on('message', (message) => (answer = message as Figures));
-    const code = await new Promise<number | null>((resolve) => child.on('close', resolve));
-    if (code !== 0) throw new Error(`${contender} did not ${role} ${JSON.stringify(order)}`);
-    return answer;
+    return spawn(this.peers.node, args, { env, stdio: ['pipe', this.log, 'inherit', 'ipc'] });
   }
+}
+
+async function answerOf(child: ChildProcess): Promise<Figures | undefined> {
+  let answer: Figures | undefined;
+  child.on('message', (message) => {
+    if (message !== turnIsOver) answer = message as Figures;
+  });
+  const code = await new Promise<number | null>((resolve) => child.on('close', resolve));
+  if (code !== 0) throw new Error(`Failed: ${child.spawnargs.slice(2).join(' ')}`);
+  return answer;
 }
 
 async function describe(url: string) {

@@ -10,7 +10,8 @@ payloads have 300 bytes. The times count from the commit to the arrival at the r
 
 Each run has its own processes and a fresh copy of a prepared database. The compared runs take turns, so that other load affects all of
 them. The figures are medians, with minimum and maximum in brackets. A ratio is the median of the ratios of all rounds.
-Two comparisons alternate within one process: recording every 500 transactions, and the backlogs every 6,000 deliveries.
+Two comparisons alternate within one process: recording every 500 transactions, and the backlogs every 6,000 deliveries. The
+processes that send webhooks with and without a queue alternate every 2,000.
 pg-boss and graphile-worker use the fastest settings of their
 documentation: batches of 1,000 with two pollers, and a local queue of 500 with batched completion. Like this module, pg-boss keeps finished
 rows; graphile-worker deletes them.

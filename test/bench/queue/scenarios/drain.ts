@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Figures } from '../../part';
 import { cpuMeter } from '../cpu';
+import { waitForTurn } from '../turn';
 import type { Setting } from './scenario';
 
 /** Drains a backlog. */
@@ -15,18 +16,27 @@ export interface Drain {
   readonly isPart?: boolean;
   /** Time limit. Slower contenders are measured by what they finished until then. */
   readonly seconds?: number;
+  /** The contenders run side by side, and take turns of this many deliveries. */
+  readonly perTurn?: number;
 }
 
 /** Measures from the first handled delivery after the warm-up to the last settled one. */
 export async function drain({ contender, url, query }: Setting, scenario: Drain): Promise<Figures> {
-  const { count, keys, seconds = 60, concurrency, warmUp = 0, isPart = false } = scenario;
+  const { count, keys, seconds = 60, concurrency, warmUp = 0, isPart = false, perTurn } = scenario;
   const lastOfKey = new Map<number, number>();
   let handled = 0;
   let began = 0;
   let finish!: () => void;
   const all = new Promise<void>((resolve) => (finish = resolve));
   const cpu = await cpuMeter(query);
+  const pause = (): void => {
+    const pausedAt = performance.now();
+    if (handled > warmUp) cpu.pause(waitForTurn);
+    else waitForTurn();
+    began += performance.now() - pausedAt;
+  };
   const handle = (n: number): void => {
+    if (perTurn && handled % perTurn === 0 && handled > 0 && handled < count) pause();
     if (handled === warmUp) {
       cpu.start();
       began = performance.now();
@@ -35,6 +45,7 @@ export async function drain({ contender, url, query }: Setting, scenario: Drain)
     handled += 1;
     if (handled === count) finish();
   };
+  if (perTurn) waitForTurn();
   const worker = await contender.work(url, { keys, concurrency }, handle);
   await Promise.race([all, sleep(seconds * 1_000)]);
   if (handled >= count && !isPart) while (!(await contender.isDrained(query))) await sleep(3);
