@@ -283,10 +283,8 @@ test('a Retry-After replaces a hold after timeouts that is still being written',
   await blocker.rollbackTransaction();
   await blocker.release();
 
-  await until(
-    'the lane is held as requested',
-    async () => (await app.operations.pauses())[0]?.reason === 'retry_after',
-  );
+  await until('the reason changes', async () => (await app.operations.pauses())[0]?.reason === 'retry_after');
+  expect(await app.operations.pauses()).toMatchObject([{ lane: 'a', reason: 'retry_after' }]);
 });
 
 test('a postponed delivery doesn’t count as an attempt, and its lane waits', async () => {
