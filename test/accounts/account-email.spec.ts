@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import type { Mail } from '../support/mail-sink';
 import { EmailSender } from 'nest-deliveries/email';
 import { LinkTokens, tokenDigest } from '../../src/links/link-tokens';
@@ -10,11 +11,11 @@ import { until } from '../support/until';
 import { publicUrl, Service, type Person } from './support/service';
 
 let service: Service;
-const older = newSecrets().tokenDigestKeys[0]!;
+const newKey = (): string => randomBytes(32).toString('base64url');
+const older = newKey();
 
 beforeAll(async () => {
-  const secrets = newSecrets();
-  service = await Service.start({ secrets: { ...secrets, tokenDigestKeys: [...secrets.tokenDigestKeys, older] } });
+  service = await Service.start({ secrets: { ...newSecrets(), tokenDigestKeys: [newKey(), older] } });
 });
 
 afterAll(() => service?.close());
@@ -131,7 +132,7 @@ describe('a verification link', () => {
 
   test('works if it was made with an older key, but fails without being sent if that key was removed [MAIL-7]', async () => {
     const [one, other] = [await service.person(), await service.person()];
-    const unknownKey = newSecrets().tokenDigestKeys;
+    const unknownKey = [newKey()];
     const remake = async (person: Person, email: string, keys: readonly string[]): Promise<void> => {
       const id = await addAddress(person, email);
       await service.database.query('UPDATE addresses SET token_digest = $2 WHERE id = $1', [
@@ -300,7 +301,7 @@ describe('a recovery link during a key rotation', () => {
     };
     await service.holding('email', async () => {
       await remake(one, [older]);
-      await remake(other, newSecrets().tokenDigestKeys);
+      await remake(other, [newKey()]);
     });
     const token = tokenIn(await only(one.email), 'recover');
     await service.must('POST', '/recoveries/complete', { body: { token } });
@@ -520,7 +521,7 @@ test('stores only digests of tokens [MAIL-6]', async () => {
 });
 
 test('a token is valid only for its purpose, key and id [MAIL-6]', () => {
-  const [a, b] = [newSecrets().tokenDigestKeys, newSecrets().tokenDigestKeys];
+  const [a, b] = [[newKey()], [newKey()]];
   const [tokens, others, both] = [new LinkTokens(a), new LinkTokens(b), new LinkTokens([...b, ...a])];
   const id = '01890000-0000-7000-8000-000000000000';
   const digest = tokens.digestOf('verification', id);

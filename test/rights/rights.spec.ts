@@ -239,24 +239,19 @@ async function isNeeded(name: string, { right, table }: Right): Promise<boolean>
   );
   // EXPLAIN checks the rights of the statement itself. Those of triggers are only checked when they run, hence the DELETE.
   const tried = [...about.map((text) => `EXPLAIN ${text}`), 'DELETE FROM deliveries.deliveries'];
-  await database.query('BEGIN');
+  const revoke = `REVOKE ${right} ON deliveries.${table} FROM ${name}`;
+  for (const text of tried) if ((await isRefused(name, text, revoke)) && !(await isRefused(name, text))) return true;
+  return false;
+}
+
+/** Whether a statement fails for lack of rights. @param change runs first, and is rolled back */
+async function isRefused(name: string, text: string, change = ''): Promise<boolean> {
+  await database.query(`BEGIN; ${change}; SET LOCAL ROLE ${name}`);
   try {
-    const before = await refusedTo(name, tried);
-    await database.query(`REVOKE ${right} ON deliveries.${table} FROM ${name}`);
-    const after = await refusedTo(name, tried);
-    return after > before;
+    return (await refusalOf(text)) === '42501';
   } finally {
     await database.query('ROLLBACK');
   }
-}
-
-/** Number of statements that fail for lack of rights. */
-async function refusedTo(name: string, tried: readonly string[]): Promise<number> {
-  await database.query(`SET LOCAL ROLE ${name}`);
-  let refused = 0;
-  for (const text of tried) if ((await refusalOf(text)) === '42501') refused += 1;
-  await database.query('RESET ROLE');
-  return refused;
 }
 
 /** The SQLSTATE of a statement that fails without parameter values. The open transaction stays usable. */
