@@ -6,9 +6,7 @@ const esmOnly = ['@nestjs', 'jose', 'postgres', ...(process.env.TEST_LONG ? ['@m
 module.exports = {
   rootDir: __dirname,
   roots: ['<rootDir>/test', '<rootDir>/libs', '<rootDir>/migrations', '<rootDir>/src'],
-  testEnvironment: 'node',
-  // Reading a global in Jest's sandbox is slow. These become local variables of each module.
-  sandboxInjectedGlobals: ['Array', 'JSON', 'Math', 'Number', 'Object', 'Reflect', 'String'],
+  testEnvironment: '<rootDir>/test/support/environment.cjs',
   moduleFileExtensions: ['ts', 'js', 'json'],
   testRegex: '\\.spec\\.ts$',
   testPathIgnorePatterns: [

@@ -18,12 +18,17 @@ const rows = [
 const bundles = 'test/.bundles';
 /** A further worker would load and compile all modules once more. */
 const workers = 2;
-/** These run apart from the others. They patch TypeORM, or move the clock ahead, and `uuid` never goes back in time. */
-const separate = /clients.transactional|admin.pauses|retry-after\.spec|backchannel-logout|webhooks.outbox/;
+/** These run last. They patch TypeORM, or move the clock ahead, and `uuid` never goes back in time. */
+const last = /clients.transactional|admin.pauses|retry-after\.spec|backchannel-logout|webhooks.outbox/;
 /** This one runs first, because it needs the default registry of prom-client unused. */
 const first = /observe.registries/;
-/** Larger heaps for the checks written in Go, which then spend less time collecting garbage. */
-const env = { GOGC: '300', ...process.env };
+/** With larger heaps, Go, Node and PostgreSQL spend less time collecting garbage and getting memory from the system. */
+const env = {
+  GOGC: '300',
+  GLIBC_TUNABLES:
+    'glibc.malloc.top_pad=8000000:glibc.malloc.mmap_threshold=16000000:glibc.malloc.trim_threshold=64000000',
+  ...process.env,
+};
 const tests = [
   'tests and docs',
   'npx',
@@ -39,13 +44,14 @@ const results = new Map([...rows.flat(), tests].map(([name]) => [name, undefined
 function bundleTests() {
   rmSync(bundles, { recursive: true, force: true });
   mkdirSync(bundles);
+  const rank = (path) => Number(last.test(path)) - Number(first.test(path));
   const files = readdirSync('test', { recursive: true })
     .filter((path) => /(?<!\.long|\.e2e)\.spec\.ts$/.test(path))
-    .toSorted((a, b) => Number(first.test(b)) - Number(first.test(a)) || a.localeCompare(b));
+    .toSorted((a, b) => rank(a) - rank(b) || a.localeCompare(b));
   for (const [index, file] of files.entries()) {
     const [title, path] = [join('test', file), resolve('test', file)].map((value) => JSON.stringify(value));
     appendFileSync(
-      join(bundles, `${separate.test(file) ? 'separate' : (index % workers) + 1}.js`),
+      join(bundles, `${last.test(file) ? 1 : (index % workers) + 1}.js`),
       `describe(${title}, () => void require(${path}));\n`,
     );
   }

@@ -51,7 +51,7 @@ export async function startPostgres({ directory, port, settings }: PostgresOptio
   const server = spawn('/bin/sh', ['-c', watchdog, 'postgres-watchdog', ...args], {
     cwd: '/',
     detached: true, // Ctrl-C reaches only this process, which may still need the database to shut down.
-    env: { PATH: `${programs}:${process.env.PATH}`, LC_ALL: 'C' },
+    env: { PATH: `${programs}:${process.env.PATH}`, LC_ALL: 'C', GLIBC_TUNABLES: process.env.GLIBC_TUNABLES },
     stdio: ['pipe', 'pipe', 'ignore'],
     uid: account?.uid,
     gid: account?.gid,

@@ -1,4 +1,4 @@
-const { TestEnvironment } = require('jest-environment-node');
+const TestEnvironment = require('./environment.cjs');
 
 /** For mutants: skips the rest of a file once a test has failed and another one has passed. */
 module.exports = class UntilFailure extends TestEnvironment {
