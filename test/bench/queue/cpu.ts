@@ -4,6 +4,7 @@ import type { Query } from './contender';
 /** Measures the CPU time in ms that this process and the server use between `start` and `stop`. */
 export interface CpuMeter {
   start(): void;
+  /** @returns the sum of all periods so far */
   stop(): { readonly node: number; readonly postgres: number };
   /** Leaves out the server's time during `wait`. V8's background threads still count. */
   pause(wait: () => void): void;

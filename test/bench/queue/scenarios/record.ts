@@ -42,7 +42,7 @@ export async function record({ contender, url, query }: Setting, scenario: Recor
   while (took.length < transactions) {
     cpu.start();
     total.seconds += await run(recorder, turn, took);
-    total.postgres += cpu.stop().postgres;
+    total.postgres = cpu.stop().postgres;
     if (baseline) total.baseline += await run(baseline, turn);
   }
   await Promise.all([recorder.close(), baseline?.close()]);
