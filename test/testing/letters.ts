@@ -21,7 +21,7 @@ export async function startTestedApp(
     imports: [
       hostDatabase(url, { poolSize: 4 }),
       ScheduleModule.forRoot(),
-      DeliveriesModule.forRoot({ metrics: false, ...options }),
+      DeliveriesModule.forRoot({ metrics: false, cleanUpInterval: false, ...options }),
       testing,
     ],
     providers: channels,
