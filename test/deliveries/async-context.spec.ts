@@ -94,6 +94,7 @@ async function start(options: { run?: string[] } = {}): Promise<void> {
   const module = await compileDeliveriesApp(database.url, [OrdersChannel], {
     controllers: [WorkController],
     connection: { stream },
+    runsOperations: false,
     ...options,
   });
   app = module.createNestApplication();

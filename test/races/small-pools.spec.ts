@@ -58,7 +58,7 @@ it.each([
 });
 
 it('uses only the caller’s connection while its transaction is open [BL-114]', async () => {
-  app = await startDeliveriesApp(database.url, [Letters], { workers: 0, cleanUpInterval: false, listen: false });
+  app = await startDeliveriesApp(database.url, [Letters], { workers: 0, listen: false, runsOperations: false });
   // Client backends only, because PostgreSQL's own processes, such as autovacuum, run at any time.
   const others = (own: number): Promise<object[]> =>
     database.query(
@@ -72,6 +72,7 @@ it('uses only the caller’s connection while its transaction is open [BL-114]',
     await everyCall(app!, tx, 'open');
     const conflict = app!.recorder.enqueue(tx, Letters, { ...letter('another'), dedupeKey: 'open once' });
     await expect(conflict).rejects.toThrow(DedupeConflictError);
-    expect(await others(own)).toEqual(before);
+    // Connections of the previous test may still be closing.
+    expect(before).toEqual(expect.arrayContaining(await others(own)));
   });
 });

@@ -12,6 +12,7 @@ import {
   type DeliveriesOptions,
 } from 'nest-deliveries';
 import { DataSource, type EntityManager } from 'typeorm';
+import { OperationRunner } from '../../libs/deliveries/src/operate/background/operation-runner';
 import { CommitWatch } from '../../libs/deliveries/src/record/commit-watch';
 
 export interface DeliveriesApp {
@@ -44,6 +45,8 @@ export interface TestOptions extends DeliveriesOptions {
    * that only the test wakes them.
    */
   readonly wakeUps?: boolean;
+  /** Turn this off to count statements or connections: the first query for operations runs at a random time. Default: true. */
+  readonly runsOperations?: boolean;
   /** Additional modules. */
   readonly imports?: NonNullable<ModuleMetadata['imports']>;
   readonly controllers?: NonNullable<ModuleMetadata['controllers']>;
@@ -76,10 +79,14 @@ export const hostDatabase = (url: string, options: { name?: string; poolSize?: n
 export function compileDeliveriesApp(
   url: string,
   channels: Type[],
-  { wakeUps, imports = [], controllers = [], ...options }: TestOptions = {},
+  { wakeUps, runsOperations = true, imports = [], controllers = [], ...options }: TestOptions = {},
   hostPoolSize = 10,
 ): Promise<TestingModule> {
   const wakes = wakeUps ?? options.pollInterval !== '1h';
+  const overrides: [Type, object][] = [];
+  // Tests that disable polls control when workers claim, so commits must not wake them either.
+  if (!wakes) overrides.push([CommitWatch, { note: () => undefined, start: () => undefined, stop: () => undefined }]);
+  if (!runsOperations) overrides.push([OperationRunner, {}]);
   return compileApp({
     imports: [
       hostDatabase(url, { poolSize: hostPoolSize }),
@@ -89,8 +96,7 @@ export function compileDeliveriesApp(
     ],
     controllers,
     providers: channels,
-    // Tests that disable polls control when workers claim, so commits must not wake them either.
-    overrides: wakes ? [] : [[CommitWatch, { note: () => undefined, start: () => undefined, stop: () => undefined }]],
+    overrides,
   });
 }
 
