@@ -55,3 +55,6 @@ export async function deadlocks(database: TestDatabase): Promise<number> {
   );
   return row!.deadlocks;
 }
+
+/** An SQL interval. */
+export const days = (count: number, less = '0'): string => `(interval '${count} days' - interval '${less}')`;

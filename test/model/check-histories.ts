@@ -68,7 +68,7 @@ async function checkInOneLane(parameters: fc.Parameters<[Command[]]>, isOver: ()
   const words = errorInstance.log.map((line) => (line.startsWith(' ') ? `      ${line}` : `    - ${line}`));
   throw new Error(
     `This history breaks a rule (shrunk ${numShrinks} times):\n${words.join('\n')}\n\n  ${errorInstance.message}\n\n` +
-      `  To repeat it: MODEL_SEED=${seed} MODEL_PATH=${counterexamplePath} npx jest test/model/model.spec.ts`,
+      `  To repeat it: MODEL_SEED=${seed} MODEL_PATH=${counterexamplePath} npx jest test/model/model.e2e`,
     { cause: errorInstance.cause },
   );
 }

@@ -1,6 +1,6 @@
-// Tests whole applications with their timers and slots, unlike the single steps of model.spec.ts. The timing depends on the machine, so
+// Tests whole applications with their timers and slots, unlike the single steps of model.e2e.spec.ts. The timing depends on the machine, so
 // only the final state is checked. A failing plan is identified by its seed:
-// MODEL_SEED=… npx jest test/model/workers.spec.ts
+// MODEL_SEED=… npx jest test/model/workers.e2e
 import fc from 'fast-check';
 import { retry, succeeded } from 'nest-deliveries';
 import { captureLog } from '../faults/support/captured-log';

@@ -61,10 +61,9 @@ it('can start and stop five times on the default registry, and removes its metri
     expect(ours(register)).toEqual([]);
     await until('all timers are gone', () => timers() <= before);
   }
-  const connections = await database.query(
-    `SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'nest-deliveries%'`,
-  );
-  expect(connections).toEqual([]);
+  const connections = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'nest-deliveries%'`;
+  // Shorter than the 10 s after which a pool closes idle connections by itself.
+  await until('all connections are closed', async () => (await database.query(connections)).length === 0, 3_000);
 });
 
 it('sums the counts of two applications that share the default registry, until both have stopped [BL-091]', async () => {
