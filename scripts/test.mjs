@@ -20,11 +20,11 @@ const bundles = 'test/.bundles';
 const workers = 2;
 /** These run last. They patch TypeORM, or move the clock ahead, and `uuid` never goes back in time. */
 const last = /clients.transactional|admin.pauses|retry-after\.spec|backchannel-logout|webhooks.outbox/;
-/** This one runs first, because it needs the default registry of prom-client unused. */
-const first = /observe.registries/;
 /** With larger heaps, Go, Node and PostgreSQL spend less time collecting garbage and getting memory from the system. */
 const env = {
   GOGC: '300',
+  // With one type checker per core, each repeats much of the others' work: 21 s of CPU time instead of 14 s.
+  GOMAXPROCS: '1',
   GLIBC_TUNABLES:
     'glibc.malloc.top_pad=8000000:glibc.malloc.mmap_threshold=16000000:glibc.malloc.trim_threshold=64000000',
   ...process.env,
@@ -44,10 +44,9 @@ const results = new Map([...rows.flat(), tests].map(([name]) => [name, undefined
 function bundleTests() {
   rmSync(bundles, { recursive: true, force: true });
   mkdirSync(bundles);
-  const rank = (path) => Number(last.test(path)) - Number(first.test(path));
   const files = readdirSync('test', { recursive: true })
     .filter((path) => /(?<!\.long|\.e2e)\.spec\.ts$/.test(path))
-    .toSorted((a, b) => rank(a) - rank(b) || a.localeCompare(b));
+    .toSorted((a, b) => Number(last.test(a)) - Number(last.test(b)) || a.localeCompare(b));
   for (const [index, file] of files.entries()) {
     const [title, path] = [join('test', file), resolve('test', file)].map((value) => JSON.stringify(value));
     appendFileSync(

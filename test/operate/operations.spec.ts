@@ -122,7 +122,7 @@ it('undoes a cancel completely for ten seconds, and brings unordered deliveries 
   expect(await count(database, `status = 'pending'`)).toBe(1_205);
 
   const { id } = await app.operations.begin('cancel', conditions, { actor });
-  await database.query('UPDATE deliveries.delivery_operations SET next_at = now()');
+  await database.query('UPDATE deliveries.delivery_operations SET next_at = now(), ends_at = now()');
   app.module.get(OperationRunner).wake();
   expect(await ended(id)).toMatchObject({ status: 'done', done: 1_205, canRestore: true });
   expect(await count(database, `status = 'cancelled'`)).toBe(1_205);

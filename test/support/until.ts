@@ -10,12 +10,14 @@ export async function until<T>(
   fact: () => T | Promise<T>,
   within = 20_000,
 ): Promise<Exclude<T, false | undefined | null | 0>> {
-  const deadline = performance.now() + within;
+  const started = performance.now();
   for (let pause = 4; ; pause = Math.min(30, pause * 1.2)) {
     const found = await fact();
     if (found) return found as Exclude<T, false | undefined | null | 0>;
-    if (performance.now() > deadline) throw new Error(`Timed out after ${within} ms waiting until ${what}`);
-    await delay(pause);
+    const waited = performance.now() - started;
+    if (waited > within) throw new Error(`Timed out after ${within} ms waiting until ${what}`);
+    // Long waits poll less often, because 30 queries per second take 7 % of a core.
+    await delay(Math.max(pause, Math.min(100, waited / 20)));
   }
 }
 
