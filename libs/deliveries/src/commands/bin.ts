@@ -1,4 +1,3 @@
-#!/usr/bin/env node
 // `npx deliveries`: the command line without an application. It only needs DATABASE_URL.
 import { existsSync } from 'node:fs';
 import { parseArgs } from 'node:util';
