@@ -68,11 +68,12 @@ export async function count(database: TestDatabase, where: string): Promise<numb
 /** Empties the tables, and forgets what the workers have not written yet. */
 export async function startAgain({ module }: DeliveriesApp, database: TestDatabase): Promise<void> {
   answers.clear();
-  arrived.clear();
   await database.truncate(`deliveries.deliveries, deliveries.delivery_orderings, deliveries.delivery_pauses, deliveries.delivery_lanes,
     deliveries.delivery_operations, deliveries.events`);
   await module.get(ReceiverReports).flush();
   await database.truncate('deliveries.delivery_receivers, deliveries.delivery_outages, deliveries.delivery_counts');
+  // Last, because retries of the previous test arrive until their rows are gone.
+  arrived.clear();
 }
 
 /** Waits until the outcomes of this many attempts are counted. */
