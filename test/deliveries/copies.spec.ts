@@ -2,6 +2,7 @@ import { DeliveriesHealthIndicator, DeliveryWorkers, Obstacles } from 'nest-deli
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { captureLog } from '../faults/support/captured-log';
 import { enqueue } from '../faults/support/enqueue';
+import { lineTo } from '../faults/support/line';
 import { until } from '../support/until';
 import { countByStatus } from '../faults/support/rows';
 import { scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
@@ -123,6 +124,26 @@ test('a database whose tables were recreated by a restore is a copy, even if the
     await closeAll();
     await database.query(`DROP OWNED BY ${role}`);
     await database.query(`DROP ROLE ${role}`);
+  }
+});
+
+test('a copy on another server is recognized, even if the connection is lost during the check', async () => {
+  const database = await original();
+  await database.query(`UPDATE deliveries.database_identity SET system_identifier = '1'`);
+  const line = await lineTo(database.url);
+  try {
+    const asked = line.freezeReplyTo('pg_control_system');
+    const starting = start(database, { connection: line.connection });
+    await asked;
+    line.cut();
+    line.thaw();
+    const app = await starting;
+    await until('it is paused', async () => (await pausesOf(app)).length > 0);
+    expect(await pausesOf(app)).toEqual(copied);
+    expect(mail.calls).toEqual([]);
+  } finally {
+    await closeAll();
+    await line.close();
   }
 });
 
