@@ -50,7 +50,7 @@ function bundleTests() {
   for (const [index, file] of files.entries()) {
     const [title, path] = [join('test', file), resolve('test', file)].map((value) => JSON.stringify(value));
     appendFileSync(
-      join(bundles, `${last.test(file) ? 1 : (index % workers) + 1}.js`),
+      join(bundles, `${last.test(file) ? workers : (index % workers) + 1}.js`),
       `describe(${title}, () => void require(${path}));\n`,
     );
   }
