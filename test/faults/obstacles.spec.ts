@@ -2,6 +2,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { DeliveriesHealthIndicator, Obstacles } from 'nest-deliveries';
 import { Client } from 'pg';
 import { applyMigrations } from '../../migrations';
@@ -180,6 +181,25 @@ test('a claim that PostgreSQL rejects, until the delivery is deleted', async () 
   await database.query('DELETE FROM deliveries.deliveries');
   await isOver(/^Solved: Deliveries of channel "letters" are not sent/);
   expect(linesWith(sentence)).toHaveLength(2);
+});
+
+test('a claim that PostgreSQL rejects is not solved by one that skips the locked row', async () => {
+  await database.query(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'refused'; END $$`);
+  await database.query(
+    'CREATE TRIGGER refuse BEFORE UPDATE ON deliveries.deliveries FOR EACH ROW EXECUTE FUNCTION refuse()',
+  );
+  await start(database.url, { run: [] });
+  const [app] = replicas as [DeliveriesApp];
+  await enqueue(app, letters, [{}]);
+  await expect(app.workers.sendDue()).rejects.toThrow('refused');
+  await database.query('BEGIN; SELECT FROM deliveries.deliveries FOR UPDATE');
+  expect(await app.workers.sendDue()).toBeUndefined();
+  await database.query('ROLLBACK');
+  await expect(app.workers.sendDue()).rejects.toThrow('refused');
+  // Without another refusal, the empty claim would end the obstacle after 3 s.
+  await delay(3_200);
+  expect(app.module.get(Obstacles).current).toHaveLength(1);
+  expect(linesWith(/^Solved/)).toEqual([]);
 });
 
 test('a paused channel, which is not an error', async () => {
