@@ -18,8 +18,8 @@ let deliveries: DeliveriesTester;
 beforeAll(async () => {
   receiver = await startReceiver();
   process.env.EXAMPLE_URL = receiver.url;
-  // Uses a separate schema, so that a running application doesn't send the deliveries of this test.
-  const queue = DeliveriesModule.forRoot({ connection: process.env.DATABASE_URL, schema: 'deliveries_test' });
+  // Uses a separate schema, so that neither a running application nor another test touches these deliveries.
+  const queue = DeliveriesModule.forRoot({ connection: process.env.DATABASE_URL, schema: 'test_example_channel' });
   app = await Test.createTestingModule({
     imports: [ScheduleModule.forRoot(), queue, DeliveriesTestingModule],
     providers: [ExampleChannel],

@@ -246,7 +246,9 @@ export class AppModule {}
 `);
   const written = (name: string): string => readFileSync(join(application, 'made/crm-sync', name), 'utf8');
   expect(written('crm-sync.channel.ts')).toMatch(/name: 'crm-sync'[^]*class CrmSyncChannel[^]*CRM_SYNC_URL/);
-  expect(written('crm-sync.channel.spec.ts')).toContain(`from './crm-sync.channel'`);
+  expect(written('crm-sync.channel.spec.ts')).toMatch(
+    /from '\.\/crm-sync\.channel'[^]*schema: 'test_crm_sync_channel'/,
+  );
 
   const database = await createTestDatabase({ empty: true });
   const deliveries = (...args: string[]): string =>
