@@ -162,23 +162,23 @@ describe('moving from another queue', () => {
     expect(await moved('m1')).toEqual({ m1: soon });
   });
 
-  test('turns the unsent rows of an outbox table into events', async () => {
+  test('turns the waiting rows of an outbox table into events, and leaves sent and failed ones', async () => {
     const { id: customerId } = await customer();
-    await database.query('CREATE TABLE outbox (id serial, type text, payload jsonb, sent_at timestamptz)');
+    await database.query('CREATE TABLE outbox (id serial, type text, payload jsonb, status text)');
     const payload = { orderId: 'o1', status: 'placed', customerId };
     await database.query(
-      `INSERT INTO outbox (type, payload, sent_at) VALUES ('order_changed', $1, NULL), ('order_changed', $1, now())`,
+      `INSERT INTO outbox (type, payload, status) SELECT 'order_changed', $1, unnest('{pending,sent,failed}'::text[])`,
       [payload],
     );
     await inTransaction((tx) => moveFromOutbox(tx, tester.recorder));
     expect(await tester.recorded(WarehouseChannel, { recipient: { customerId } })).toHaveLength(1);
-    expect(await database.query('SELECT id FROM outbox')).toEqual([{ id: 2 }]);
+    expect(await database.query('SELECT id FROM outbox ORDER BY id')).toEqual([{ id: 2 }, { id: 3 }]);
 
-    await database.query(`UPDATE outbox SET type = 'misspelled', sent_at = NULL`);
+    await database.query(`UPDATE outbox SET type = 'misspelled', status = 'pending'`);
     await expect(inTransaction((tx) => moveFromOutbox(tx, tester.recorder))).rejects.toThrow(
       'No channel sends "misspelled"',
     );
-    expect(await database.query('SELECT id FROM outbox')).toEqual([{ id: 2 }]);
+    expect(await database.query('SELECT id FROM outbox ORDER BY id')).toEqual([{ id: 2 }, { id: 3 }]);
   });
 });
 

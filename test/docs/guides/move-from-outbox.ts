@@ -2,11 +2,12 @@ import type { DeliveryRecorder } from 'nest-deliveries';
 import type { ClientBase } from 'pg';
 
 /** Call it in a transaction, so that both tables change together. */
-export async function moveFromOutbox(tx: ClientBase, recorder: DeliveryRecorder): Promise<void> {
+export async function moveFromOutbox(tx: ClientBase, recorder: DeliveryRecorder): Promise<number> {
   const { rows } = await tx.query<{ type: string; payload: object }>(
-    `WITH moved AS (DELETE FROM outbox WHERE sent_at IS NULL RETURNING *) SELECT type, payload FROM moved ORDER BY id`,
+    `WITH moved AS (DELETE FROM outbox WHERE status = 'pending' RETURNING *) SELECT type, payload FROM moved ORDER BY id`,
   );
   const recorded = await recorder.record(tx, rows);
   const lost = recorded.findIndex(({ deliveries, queried }) => deliveries.length + queried === 0);
   if (lost >= 0) throw new Error(`No channel sends "${rows[lost]!.type}". Add one, or delete these rows first.`);
+  return rows.length;
 }

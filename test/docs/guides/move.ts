@@ -1,3 +1,4 @@
+import { Logger } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { DeliveryRecorder } from 'nest-deliveries';
 import { Client } from 'pg';
@@ -9,8 +10,9 @@ async function main(): Promise<void> {
   const client = new Client({ connectionString: process.env.DATABASE_URL });
   await client.connect();
   await client.query('BEGIN');
-  await moveFromOutbox(client, app.get(DeliveryRecorder));
+  const moved = await moveFromOutbox(client, app.get(DeliveryRecorder));
   await client.query('COMMIT');
+  Logger.log(`Moved ${moved} rows.`);
   await client.end();
   await app.close();
 }
