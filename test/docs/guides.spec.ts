@@ -125,7 +125,7 @@ describe('moving from another queue', () => {
     const reminders = await tester.recorded(ReminderChannel, ({ payload }) => orderIds.includes(payload.orderId));
     return Object.fromEntries(reminders.map(({ payload, dueAt }) => [payload.orderId, dueAt]));
   };
-  const inTransaction = async (work: (tx: Client) => Promise<void>): Promise<void> => {
+  const inTransaction = async (work: (tx: Client) => Promise<unknown>): Promise<void> => {
     const client = new Client({ connectionString: database.url });
     await client.connect();
     await client.query('BEGIN');
