@@ -23,6 +23,7 @@ import { subscriptionsStep } from './0022-subscriptions';
 import { replaysStep } from './0023-replays';
 import { workerFunctionsStep24 } from './0024-worker-functions';
 import { eventRetentionStep } from './0025-event-retention';
+import { emptyPayloadsStep } from './0026-empty-payloads';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -52,6 +53,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   replaysStep,
   workerFunctionsStep24,
   eventRetentionStep,
+  emptyPayloadsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -34,6 +34,7 @@ const frozen: string[] = [
   '23 DeliveriesAddReplays1766620800000 944050420dad13a836f1d849d6201715',
   '24 DeliveriesAddWorkerFunctions1766707200000 375594f8b56acb315fb3c993fb4ef7e8',
   '25 DeliveriesAddEventRetention1766793600000 c0bdb66c483627070eb5500424267705',
+  '26 DeliveriesSupplyEmptyPayloads1766880000000 1f9badabb07aa085c8a9d45e36a54593',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -98,7 +98,7 @@ describe('the printed SQL', () => {
     expect(await describeSchema(database)).toEqual(newest);
   });
 
-  it.each([13, 21])(
+  it.each([13, 21, 25])(
     'lets a transaction that has recorded end before it changes the events of version %i',
     async (version) => {
       const database = await databaseAt(version);
@@ -111,13 +111,6 @@ describe('the printed SQL', () => {
       expect(await describeSchema(database)).toEqual(newest);
     },
   );
-
-  it('from version 23 on, does not wait for a transaction that has recorded', async () => {
-    const database = await databaseAt(23);
-    await (await connect(database.url)).query(`BEGIN; ${insertRows()}`);
-    await database.query(`SET lock_timeout = '1s'; ${script}`);
-    expect(await describeSchema(database)).toEqual(newest);
-  });
 
   it('changes nothing if a statement fails', async () => {
     const database = await databaseAt(0);

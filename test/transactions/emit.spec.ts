@@ -148,3 +148,13 @@ it('stubRecorder has emit and outside', async () => {
   expect(await recorder.outside(() => recorder.emit([paid]))).toHaveLength(1);
   expect(recorder.events).toEqual([paid]);
 });
+
+it('records events without a payload in a transaction that turns off triggers, as seed scripts do', async () => {
+  const { recorder } = await stage.application('TypeORM', [plain]);
+  await recorder.transaction(async (tx: any) => {
+    await tx.query('SET LOCAL session_replication_role = replica');
+    await recorder.emit({ type: paid.type });
+    await recorder.emit([{ type: paid.type }, paid]);
+  });
+  expect(await stage.ended()).toMatchObject(Array(3).fill({ status: 'succeeded' }));
+});

@@ -59,6 +59,7 @@ export {
   unlistedWords,
 } from './story/story-words';
 export { causeOf, type ErrorCause, errorCauses, errorInWords, type Failure, readFailure } from '../../monitoring/src';
+export { checksOmitted } from './situation/finding';
 export { explain, type Explanation, firstLine, type Line, pendingText, plainLine } from './situation/first-line';
 export {
   type Backlog,
@@ -95,4 +96,3 @@ export type {
 export { DeliveryDrainer, type DrainerOptions, type DrainerReport } from './delivery-drainer';
 
 keepNames(module.exports as object);
-export { checksOmitted } from './situation/finding';
