@@ -1,14 +1,30 @@
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { Client } from 'pg';
+import { startPostgres } from '../../scripts/postgres/start-postgres';
 import { handlerOf, orderPaid, orders, record } from '../handlers/support';
 import { startDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import type { TestDatabase } from '../support/test-database';
 import { spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
 import { by, changes } from './support';
 
+type Database = Pick<TestDatabase, 'url' | 'query' | 'drop'>;
+
+/** On a shared server, a long transaction in any database keeps old rows alive, and each claim of a backlog would read them. */
+async function startOwnServer(): Promise<Database> {
+  const server = await startPostgres();
+  const client = new Client(server.url);
+  await client.connect();
+  return {
+    url: server.url,
+    query: async (text, values) => (await client.query(text, values)).rows,
+    drop: () => client.end().then(() => server.stop()),
+  };
+}
+
 /** Waits until all other sessions have ended, because they report their statistics then. */
-async function buffersOf(database: TestDatabase): Promise<number> {
+async function buffersOf(database: Database): Promise<number> {
   const others = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_type = 'client backend'`;
   await until('all sessions have ended', async () => (await database.query(others)).length === 0);
   const [row] = await database.query<{ n: string }>(
@@ -26,9 +42,10 @@ async function kill(child: ChildProcess): Promise<void> {
  * @returns the buffers per event, including those of the handler's workers, and the successor's heap in MB
  */
 export async function replayWithKill(count: number): Promise<{ buffers: number; heaps: number[] }> {
-  const database = await createTestDatabase();
+  const database = await startOwnServer();
   const has = async (rows: string) => (await database.query(`SELECT FROM ${rows} LIMIT 1`)).length > 0;
-  const startApi = () => startDeliveriesApp(database.url, [handlerOf(orderPaid, { name: 'crm' })], { workers: 0 });
+  const startApi = () =>
+    startDeliveriesApp(database.url, [handlerOf(orderPaid, { name: 'crm' })], { workers: 0, migrate: true });
   const startWorker = () =>
     spawnTs('test/replay/worker.child.ts', {
       env: { DATABASE_URL: database.url },
