@@ -30,3 +30,12 @@ test('the page marks the best figure of a row, also if another queue has it', ()
   expect(text).toContain('| Webhook: CPU time, µs | **400** | 790 | 800 | – |');
   expect(text).toContain('20 per second: not measured in this run.');
 });
+
+test('the page lists what falls short of its aim, and marks what misses its limit', () => {
+  const ratios = { webhook_200_cpu: 0.8, pooled_200_cpu: 1.3, handler_20_cpu: 0.7, drain_vs_pgboss: 2 };
+  const text = page({ ...result, ratios });
+  expect(text).toContain('at 200 per second: graphile-worker / ours | **0.8** | ≥ 0.9 | ≥ 1.2 |');
+  expect(text).toContain('behind PgBouncer / direct | 1.3 | ≤ 1.5 | ≤ 1.1 |');
+  expect(text).toContain('at 20 per second: graphile-worker / ours | 0.7 | – | ≥ 1.2 |');
+  expect(text).not.toContain('Sent per second: ours / pg-boss');
+});

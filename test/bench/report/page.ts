@@ -13,7 +13,7 @@ import { graphile, notified, polling, total } from '../parts/shops';
 import { duringBackup } from '../parts/snapshot';
 import { besideDead, drained, mixed, plain, tenants, troubled } from '../parts/webhooks';
 import { flatOut } from '../parts/whole-way';
-import { othersOf, type Result } from './result';
+import { judge, othersOf, type Result } from './result';
 import { code, comparison, pairs, type Row, table } from './tables';
 
 const queues = {
@@ -219,6 +219,13 @@ ${pairs(
   ],
 )}
 
+## Limits and aims
+
+Most comparisons have a limit that the package should keep, and an aim. These are the ones in which this run fell short of either. A result that
+misses its limit is bold.
+
+${shortfalls(result)}
+
 ## How it was measured
 
 - Node, PostgreSQL and the receiver share one machine, so only the PgBouncer tables have a network delay. Payloads have 300 bytes.
@@ -231,6 +238,18 @@ ${pairs(
 
 ${environment(result)}
 `;
+}
+
+function shortfalls({ ratios }: Result): string {
+  const rows = judge(ratios)
+    .filter(({ verdict }) => verdict !== 'aim reached')
+    .map(({ about, is, must, aim, isCount, verdict }) => {
+      const bound = (value: number | undefined): string =>
+        value === undefined ? '–' : `${isCount ? '≤' : '≥'} ${value}`;
+      const figure = rounded(Number(is));
+      return [about, verdict === 'MISSED' ? `**${figure}**` : figure, bound(must), bound(aim)];
+    });
+  return table(['Comparison', 'Result', 'Limit', 'Aim'], rows);
 }
 
 function environment({ at, command, seconds, machine, server, contenders, measured }: Result): string {

@@ -1,5 +1,5 @@
 import { cpus, totalmem, type as system } from 'node:os';
-import { type GoalName, goals } from '../goals';
+import { type Goal, type GoalName, goals } from '../goals';
 import { medianOf, OTHERS, type Measurement, type Ratios } from '../part';
 
 /** The result of a run, as printed by `--json`. */
@@ -34,12 +34,9 @@ export function machine(): Machine {
   };
 }
 
-export interface Judged {
+export interface Judged extends Goal {
   readonly name: GoalName;
-  readonly about: string;
   readonly is: string;
-  readonly must: number | undefined;
-  readonly aim: number;
   readonly verdict: 'aim reached' | 'must reached' | 'below the aim' | 'MISSED';
 }
 
