@@ -30,6 +30,7 @@ async function main() {
     lease,
     retry: { first: 100, max: 300 },
     pollInterval: 250,
+    connectTimeoutMS: lease,
     handlers: { subscribe: true },
   });
   const app = module.createNestApplication({ logger: process.env.TEST_LOG ? undefined : false });

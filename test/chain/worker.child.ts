@@ -125,6 +125,7 @@ async function main() {
     ...settings,
     channels: { webhooks: settings },
     pollInterval: 250,
+    connectTimeoutMS: lease,
     controllers: [Hooks],
     imports: [
       WebhooksModule.forRoot({

@@ -51,6 +51,8 @@ export interface TestOptions extends DeliveriesOptions {
   readonly wakeUps?: boolean;
   /** Turn this off to count statements or connections: the first query for operations runs at a random time. Default: true. */
   readonly runsOperations?: boolean;
+  /** TypeORM's option. Without it, a connection that goes silent while it opens keeps the application from closing. */
+  readonly connectTimeoutMS?: number;
   /** Additional modules. */
   readonly imports?: NonNullable<ModuleMetadata['imports']>;
   readonly controllers?: NonNullable<ModuleMetadata['controllers']>;
@@ -72,8 +74,10 @@ export function compileApp({ overrides = [], ...metadata }: AppOptions): Promise
 export const startApp = async (options: AppOptions): Promise<TestingModule> => (await compileApp(options)).init();
 
 /** The application's own connections. */
-export const hostDatabase = (url: string, options: { name?: string; poolSize?: number } = {}): DynamicModule =>
-  TypeOrmModule.forRoot({ type: 'postgres', url, retryAttempts: 0, ...options });
+export const hostDatabase = (
+  url: string,
+  options: { name?: string; poolSize?: number; connectTimeoutMS?: number } = {},
+): DynamicModule => TypeOrmModule.forRoot({ type: 'postgres', url, retryAttempts: 0, ...options });
 
 /**
  * Builds an application on the database at `url` without starting it, for tests that serve HTTP.
@@ -83,7 +87,7 @@ export const hostDatabase = (url: string, options: { name?: string; poolSize?: n
 export function compileDeliveriesApp(
   url: string,
   channels: Type[],
-  { wakeUps, runsOperations = true, imports = [], controllers = [], ...options }: TestOptions = {},
+  { wakeUps, runsOperations = true, connectTimeoutMS, imports = [], controllers = [], ...options }: TestOptions = {},
   hostPoolSize = 10,
 ): Promise<TestingModule> {
   const wakes = wakeUps ?? options.pollInterval !== '1h';
@@ -93,7 +97,7 @@ export function compileDeliveriesApp(
   if (!runsOperations) overrides.push([OperationRunner, {}]);
   return compileApp({
     imports: [
-      hostDatabase(url, { poolSize: hostPoolSize }),
+      hostDatabase(url, { poolSize: hostPoolSize, connectTimeoutMS }),
       ScheduleModule.forRoot(),
       DeliveriesModule.forRoot({ ...testPace, listen: wakes, ...options }),
       ...imports,
