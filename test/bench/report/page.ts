@@ -207,12 +207,13 @@ ${pairs(
 ## Large tables and backups
 
 Each row compares the same work without and with the burden. A backup holds a snapshot, which keeps PostgreSQL from removing old row
-versions. Those rows record 1,000 deliveries per second in 50 lanes, and measure the end of the backup.
+versions. Those rows record 1,000 deliveries per second in 50 lanes, and measure the end of the backup. The row with blocked keys includes work
+that is done only once: workers mark each delivery behind a failed one, so that later claims skip its key.
 
 ${pairs(
   ['', 'Without', 'With'],
   [
-    ...['1,000,000 finished', '1,000,000 scheduled', '100,000 failed'].map(backlogBeside),
+    ...['1,000,000 finished', '1,000,000 scheduled', '100,000 failed', '1,000 blocked keys of 100'].map(backlogBeside),
     backup('Sent per second', 'before', 'at its end'),
     backup('CPU time of PostgreSQL in µs', 'CPU before', 'CPU at its end'),
     backup('99th percentile of the delay in ms', 'p99 before', 'p99 at its end'),
