@@ -32,15 +32,15 @@ const coreFiles = [
   '(deliveries|drain|handlers|lanes|options|order|outbound-http|races|wake-up)/',
   'webhooks/(forgeries|publish|vectors)\\.spec',
 ];
-/** Files in those folders that would take too much of the four minutes of `npm test`. */
+/** Files in those folders that would take too much of the three minutes of `npm test`. */
 const slowFiles = [
-  'deliveries/(clean-up|copies|operations|shutdown|start-up|two-modules)',
+  'deliveries/(clean-up|copies|operations|retry-after|shutdown|slots|start-up|two-modules|unknown-channels)',
   'drain/drain',
-  'handlers/(clients|hanging|inbox|leftovers|operators|settings)',
+  'handlers/(clients|hanging|inbox|leftovers|operators|settings|surrounding|trouble)',
   'lanes/(lanes|neighbours|tenants)',
-  'order/heads',
+  'order/(chain|commit-order|heads)',
   'races/(abandon|settle|transactions)\\.',
-  'wake-up/just-recorded',
+  'wake-up/(just-recorded|wake-up)',
 ];
 
 const plain = '(?<!\\.e2e|\\.long)\\.spec\\.ts$';
