@@ -34,7 +34,7 @@ const coreFiles = [
 ];
 /** Files in those folders that would take too much of the three minutes of `npm test`. */
 const slowFiles = [
-  'deliveries/(clean-up|copies|operations|retry-after|shutdown|slots|start-up|two-modules|unknown-channels)',
+  'deliveries/(clean-up|copies|operations|retry-after\\.|shutdown|slots|start-up|two-modules|unknown-channels)',
   'drain/drain',
   'handlers/(clients|hanging|inbox|leftovers|operators|settings|surrounding|trouble)',
   'lanes/(lanes|neighbours|tenants)',
