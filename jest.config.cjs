@@ -53,11 +53,11 @@ const long = {
   testMatch: [
     '**/*.long.spec.ts',
     // These do more with TEST_LONG.
-    '**/test/browser/{jobs,looks}.e2e.spec.ts',
-    '**/test/{email,story}/looks.e2e.spec.ts',
-    '**/test/faults/{hostile-random,replicas}.e2e.spec.ts',
-    '**/test/input/every-field.e2e.spec.ts',
-    '**/test/races/transactions.spec.ts',
+    '**/test/operations/browser/{jobs,looks}.e2e.spec.ts',
+    '**/test/{channels/email,operations/story}/looks.e2e.spec.ts',
+    '**/test/queue/faults/{hostile-random,replicas}.e2e.spec.ts',
+    '**/test/operations/input/every-field.e2e.spec.ts',
+    '**/test/queue/races/transactions.spec.ts',
   ],
 };
 

@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { DeliveryRecorder, DeliveryWorkers, TransactionRequiredError } from 'nest-deliveries';
 import { Client } from 'pg';
-import { openers } from '../clients/clients';
-import { startPgBouncer, testWithPgBouncer } from '../pooler/pgbouncer';
+import { openers } from '../transactions/clients/clients';
+import { startPgBouncer, testWithPgBouncer } from '../queue/pooler/pgbouncer';
 import { startTcpProxy } from '../support/tcp-proxy';
 import { gate, until } from '../support/until';
 import { type ApplicationName, startApplication } from './applications';

@@ -1,7 +1,7 @@
 import { DeliveryRecorder, TransactionRequiredError } from 'nest-deliveries';
 import { TransactionHost } from '@nestjs-cls/transactional';
 import { runOnTransactionCommit, runOnTransactionRollback } from 'typeorm-transactional';
-import { openers } from '../clients/clients';
+import { openers } from '../transactions/clients/clients';
 import { createTestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
 import { type ApplicationName, applications, startApplication } from './applications';

@@ -1,6 +1,6 @@
 import 'reflect-metadata';
 import { setTimeout as delay } from 'node:timers/promises';
-import { openers } from '../clients/clients';
+import { openers } from '../transactions/clients/clients';
 import { runIn, startWith } from './clients';
 import { handlerOf, increment, orderPaid } from './support';
 

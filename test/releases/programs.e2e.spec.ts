@@ -6,7 +6,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { packPackage, root } from '../consumer/support/tarball';
+import { packPackage, root } from '../package/consumer/support/tarball';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { endOf } from '../support/ts-child';
 import { until } from '../support/until';

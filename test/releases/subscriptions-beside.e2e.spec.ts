@@ -1,5 +1,5 @@
 import { handlerOf, orderPaid, record } from '../handlers/support';
-import { subscribe, useApplications } from '../subscriptions/support';
+import { subscribe, useApplications } from '../handlers/subscriptions/support';
 import { withBackOffice } from './support/checkout';
 import { releaseProcess } from './support/release-process';
 

@@ -13,7 +13,7 @@ it('each spec file that is not a long one belongs to exactly one project', () =>
     .filter((name) => name.endsWith('.spec.ts'))
     .map((name) => `test/${name}`);
   expect(files.filter((file) => projectsOf(file).length !== (file.includes('.long.') ? 0 : 1))).toEqual([]);
-  const added = ['test/lanes/new', 'test/new/lanes', 'libs/queue/src/new', 'test/lanes/new.e2e'];
+  const added = ['test/queue/lanes/new', 'test/new/lanes', 'libs/queue/src/new', 'test/queue/lanes/new.e2e'];
   expect(added.map((name) => projectsOf(`${name}.spec.ts`))).toEqual([['core'], ['rest'], ['rest'], ['e2e']]);
 });
 

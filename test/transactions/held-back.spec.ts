@@ -1,6 +1,6 @@
 import { DeliveryOperations, DeliveryRecorder, OrderedPurgeError } from 'nest-deliveries';
 import { stubRecorder } from 'nest-deliveries/testing';
-import { openers } from '../clients/clients';
+import { openers } from './clients/clients';
 import { startWith } from '../handlers/clients';
 import { handlerOf, orderPaid } from '../handlers/support';
 import { outcomeOf, paid, undo, Undone, useNotes } from './support';

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { failed, skipped } from 'nest-deliveries';
-import { openers } from '../clients/clients';
+import { openers } from './clients/clients';
 import { runIn } from '../handlers/clients';
 import { handlerOf, orderPaid, record } from '../handlers/support';
 import { shortLease } from '../support/deliveries-app';

@@ -1,6 +1,6 @@
 import { Logger, type Type } from '@nestjs/common';
 import { type DeliveriesOptions, DeliveryRecorder } from 'nest-deliveries';
-import { openers } from '../clients/clients';
+import { openers } from './clients/clients';
 import { type ApplicationName, startApplication } from '../handlers/applications';
 import { startWith } from '../handlers/clients';
 import { orderPaid, useStage } from '../handlers/support';

@@ -14,7 +14,7 @@ import {
   WebhooksModule,
   WebhookStorage,
 } from 'nest-deliveries/webhooks';
-import { listen } from '../outbound-http/listen';
+import { listen } from '../channels/outbound-http/listen';
 import { createTestCa, type TestCa } from '../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';

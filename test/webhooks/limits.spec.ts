@@ -7,7 +7,7 @@ import { WebhookConfig, WebhookDestination, type WebhookOutbox } from 'nest-deli
 import { z } from 'zod';
 import { ChannelRegistry, type Channel } from '../../libs/queue/src/channel/channel-registry';
 import { gate, until } from '../support/until';
-import { listen } from '../outbound-http/listen';
+import { listen } from '../channels/outbound-http/listen';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { startTestReceiver, type TestReceiver } from './support/receiver';
 import { newKeyring, newSigningKey, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';

@@ -10,7 +10,7 @@ import {
 import { ChannelRegistry } from '../../libs/queue/src/channel/channel-registry';
 import { WorkerDatabase } from '../../libs/queue/src/database/worker-database';
 import { gate, until } from '../support/until';
-import { type Line, lineTo } from '../faults/support/line';
+import { type Line, lineTo } from '../queue/faults/support/line';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { runTs } from '../support/ts-child';
 import { startTestReceiver, type TestReceiver } from './support/receiver';

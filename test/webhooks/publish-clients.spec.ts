@@ -2,8 +2,8 @@ import { DeliveryChannel, openTransaction, succeeded, TransactionRequiredError }
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
 import { applyMigrations } from '../../migrations/deliveries/apply';
-import { openers } from '../clients/clients';
-import type { Clients, OpenClient } from '../clients/contract';
+import { openers } from '../transactions/clients/clients';
+import type { Clients, OpenClient } from '../transactions/clients/contract';
 import { createTestCa } from '../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';

@@ -1,7 +1,7 @@
 import { DeliveryRecorder } from 'nest-deliveries';
 import { StandardSecret, signStandard, Webhooks } from 'nest-deliveries/webhooks';
 import type { EventTypes } from '../../src/webhooks/event-types';
-import { publicUrl, Service } from '../accounts/support/service';
+import { publicUrl, Service } from '../application/accounts/support/service';
 import { createTestCa } from '../support/certificates';
 import { until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from './support/receiver';

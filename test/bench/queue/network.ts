@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { startPgBouncer } from '../../pooler/pgbouncer';
+import { startPgBouncer } from '../../queue/pooler/pgbouncer';
 
 /** What lies between a contender and PostgreSQL. */
 export interface Network {

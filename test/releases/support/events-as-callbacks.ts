@@ -1,4 +1,4 @@
-// Passes the functions of events as callbacks, as d05b1c9e allowed. `test/types` checks the types.
+// Passes the functions of events as callbacks, as d05b1c9e allowed. `test/package/types` checks the types.
 import { type DeliveryEvent, deliveryEvent, type TypedEvent } from 'nest-deliveries';
 
 const paid = deliveryEvent<{ orderId: string; at: Date }>('paid');

@@ -1,4 +1,4 @@
-// How `is` of an event narrowed in 1.0.0. `test/types` checks it.
+// How `is` of an event narrowed in 1.0.0. `test/package/types` checks it.
 import { type DeliveryEvent, deliveryEvent, type Handling } from 'nest-deliveries';
 
 type Received = NonNullable<Handling['event']>;

@@ -7,7 +7,7 @@ import { ScheduleModule } from '@nestjs/schedule';
 import { DeliveriesModule, deliveryEvent, DeliveryHandler, DeliveryRecorder, type Handling } from 'nest-deliveries';
 import { Client } from 'pg';
 import { concatMap, Subject } from 'rxjs';
-import { accountTable, type ClientName, clients, type Setup } from '../../atomic/support/clients';
+import { accountTable, type ClientName, clients, type Setup } from '../../transactions/atomic/support/clients';
 import { gate, until } from '../../support/until';
 import { eventsAsCallbacks } from './events-as-callbacks';
 

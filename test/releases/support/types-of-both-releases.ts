@@ -1,4 +1,4 @@
-// Code that 0.1.0 or 1.0.0-rc.1 accepted. `test/types` checks it.
+// Code that 0.1.0 or 1.0.0-rc.1 accepted. `test/package/types` checks it.
 import type { ChannelHandler, Delivery, DeliveryPage, PendingCount, TransactionHandle } from 'nest-deliveries';
 import type { LogoutDestination, SigningAlgorithm } from 'nest-deliveries/backchannel-logout';
 import type { RefusedDestination } from 'nest-deliveries/outbound-http';

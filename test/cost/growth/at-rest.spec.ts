@@ -1,0 +1,36 @@
+import { QueueCounter } from 'nest-deliveries';
+import { Registry } from 'prom-client';
+import { scriptedChannel } from '../../queue/faults/support/scripted-channel';
+import { startDeliveriesApp } from '../../support/deliveries-app';
+import { createTestDatabase } from '../../support/test-database';
+import { countRoundTrips } from '../../webhooks/support/round-trips';
+
+// 1.0.0, which had no gauge of the situation, took 9 and 21.
+it.each([
+  [1, 9],
+  [5, 13],
+])('the gauges of %i idle channels take %i statements, twice a minute', async (length, statements) => {
+  const database = await createTestDatabase();
+  const proxy = await countRoundTrips(database.url);
+  const channels = Array.from({ length }, (_, n) => scriptedChannel({ name: `channel${n}`, maxAge: '1d' }).type);
+  const registry = new Registry();
+  const app = await startDeliveriesApp(proxy.url, channels, {
+    run: [],
+    pollInterval: '1h',
+    runsOperations: false,
+    metrics: { registry },
+  });
+  try {
+    const counter = app.module.get(QueueCounter);
+    await counter.runOnce();
+    // The report of the process may fall into some of them.
+    const counts: number[] = [];
+    for (let n = 0; n < 10; n++) counts.push((await proxy.of(() => counter.runOnce())).count);
+    expect(Math.min(...counts)).toBeLessThanOrEqual(statements);
+    expect(await registry.metrics()).toContain('deliveries_situation{kind="nothing_yet"');
+  } finally {
+    await app.close();
+    proxy.close();
+    await database.drop();
+  }
+});

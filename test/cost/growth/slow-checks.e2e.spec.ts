@@ -1,0 +1,66 @@
+import { QueueCounter } from 'nest-deliveries';
+import { Client } from 'pg';
+import { Registry } from 'prom-client';
+import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { ServedPage } from '../../operations/admin/support/pages';
+import { type DashboardApp, startDashboardApp } from '../../operations/browser/support/dashboard-app';
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { addBallast, retrying } from './support/ballast';
+
+const registry = new Registry();
+let database: TestDatabase;
+let app: DashboardApp;
+let holder: Client;
+
+// The checks for stuck deliveries and past outages wait for the lock, and so do charts.
+beforeAll(async () => {
+  database = await createTestDatabase();
+  await addBallast(database, retrying, 0, 5);
+  app = await startDashboardApp(database.url, { deliveries: { run: [], pollInterval: '1h', metrics: { registry } } });
+  await app.nest.get(QueueCounter).runOnce();
+  holder = new Client(database.url);
+  await holder.connect();
+  await holder.query('BEGIN; LOCK TABLE deliveries.delivery_outages');
+});
+
+afterAll(async () => {
+  await holder.end();
+  await app.close();
+  await database.drop();
+});
+
+it('pages show the rest, and say what they lack', async () => {
+  const now = await ServedPage.open(`${app.url}now`);
+  expect(now).toMatchObject({ status: 200, headline: 'Not everything could be checked' });
+  expect(now.text).toMatch(/took too long to look for past outages.* and stuck deliveries.* Waiting 5 /);
+  const receiver = await ServedPage.open(`${app.url}receiver?channel=parcels`);
+  expect(receiver.status).toBe(200);
+  expect(receiver.text).toMatch(/this page lacks some checks for problems and the charts.* Waiting 5 /);
+});
+
+it('what was found comes first', async () => {
+  await addBallast(database, { status: `'failed'`, settled_at: 'at', last_error: `'500'` }, 5, 6);
+  app.nest.get(QueueState).forget();
+  expect(await app.operations.situation()).toMatchObject({
+    harm: 'lost',
+    isOnly: false,
+    further: [{ kind: 'obstacle', severity: 'warning', error: 'checks_omitted' }],
+  });
+});
+
+it('a scrape lacks the gauges that are unknown, until they can be read again', async () => {
+  const scrape = (): Promise<string> =>
+    app.nest
+      .get(QueueCounter)
+      .runOnce()
+      .then(() => registry.metrics());
+  const slow = await scrape();
+  expect(slow).toContain('deliveries_pending{channel="parcels"} 5');
+  expect(slow).toContain('deliveries_receivers_failing{channel="parcels"} 0');
+  expect(slow).toMatch(/^deliveries_checks_omitted [1-9]/m);
+  expect(slow).not.toMatch(/^deliveries_(stuck|blocked|unhandled)|kind="fine"/m);
+  await holder.query('COMMIT');
+  const whole = await scrape();
+  expect(whole).toContain('deliveries_stuck{channel="parcels"} 5');
+  expect(whole).toContain('deliveries_checks_omitted 0');
+});

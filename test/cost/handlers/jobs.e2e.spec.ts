@@ -1,0 +1,3 @@
+import { describeCosts } from './jobs';
+
+describeCosts(1_000);

@@ -1,0 +1,3 @@
+import { describeCosts } from './jobs';
+
+describeCosts(10_000);

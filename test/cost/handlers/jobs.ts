@@ -1,0 +1,140 @@
+import type { DeliveryEvent } from 'nest-deliveries';
+import { Registry } from 'prom-client';
+import { handlerOf, orderPaid, orders, record, useStage } from '../../handlers/support';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { until } from '../../support/until';
+import { watchStatements } from '../../queue/wake-up/statements';
+import { edit, edited, latestOnly, noWorkers, notBefore, inHours, sendAll, tenant } from '../../handlers/jobs/support';
+
+/** @param size the number of edits and of tenants. There are ten times as many delayed deliveries */
+export function describeCosts(size: number): void {
+  const stage = useStage();
+  const many = (count: number, event: (n: number) => DeliveryEvent) =>
+    Array.from({ length: count }, (_, n) => event(n));
+  const report = (text: string) => process.env.TEST_LONG && process.stderr.write(`${text}\n`);
+  jest.setTimeout(400_000);
+
+  beforeAll(async () => {
+    for (const table of ['deliveries', 'events', 'delivery_subjects', 'delivery_attempts', 'delivery_orderings'])
+      await stage.database.query(`ALTER TABLE deliveries.${table} SET (autovacuum_enabled = false)`);
+  });
+  afterEach(() =>
+    stage.database.truncate('deliveries.delivery_pauses, deliveries.events, deliveries.delivery_subjects'),
+  );
+
+  /** A session reports its counts when it ends. */
+  async function buffersSoFar(): Promise<number> {
+    const others = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_type = 'client backend'`;
+    await until('the sessions have ended', async () => (await stage.database.query(others)).length === 0);
+    const [row] = await stage.database.query<{ buffers: number }>(
+      'SELECT sum(heap_blks_hit + heap_blks_read + idx_blks_hit + idx_blks_read)::float8 AS buffers FROM pg_statio_user_tables',
+    );
+    return row!.buffers;
+  }
+
+  async function buffersOf(handlers: unknown[], work: (app: DeliveriesApp) => Promise<unknown>): Promise<number> {
+    const before = await buffersSoFar();
+    const app = await stage.start(handlers, { ...noWorkers, runsOperations: false });
+    await work(app);
+    await app.close();
+    return (await buffersSoFar()) - before;
+  }
+
+  async function recordAll(app: DeliveriesApp, events: DeliveryEvent[], atOnce = 1_000, then?: () => Promise<unknown>) {
+    for (let from = 0; from < events.length; from += atOnce)
+      await record(app, ...events.slice(from, from + atOnce)).then(then);
+  }
+
+  it.each(['after', 'between'])(
+    'ten times the edits of a key cost about ten times as much, with runs %s them',
+    async (when) => {
+      const costOf = (count: number) =>
+        buffersOf([handlerOf(edited, { name: 'index', latestOnly })], async (app) => {
+          await recordAll(
+            app,
+            many(count, (n) => edit(n, { id: `lamp ${count}` })),
+            20,
+            async () => when === 'between' && sendAll(app),
+          );
+          await sendAll(app);
+        });
+      // Gives the indexes their second level.
+      await costOf(500);
+      const [few, all] = [await costOf(size / 10), await costOf(size)];
+      report(`${size / 10} edits: ${few} buffers; ${size} edits: ${all}`);
+      expect(all / few).toBeLessThan(13);
+    },
+  );
+
+  describe.each([
+    ['without keys', {}],
+    ['with latestOnly', { latestOnly }],
+  ])('%s', (_, keyed) => {
+    const handlers = ['index', 'other'].map((name) =>
+      name === 'index' ? handlerOf(edited, { name, tenant, notBefore, ...keyed }) : handlerOf(orderPaid, { name }),
+    );
+    const costOf = async (events: DeliveryEvent[], send: (app: DeliveriesApp) => Promise<unknown>) =>
+      (await buffersOf(handlers, (app) => recordAll(app, events, 1, () => send(app)))) / events.length;
+    const own = () =>
+      costOf(
+        many(40, (n) => edit(n, { shop: 'a' })),
+        ({ workers }) => workers.sendDue(),
+      );
+    const fill = (events: DeliveryEvent[]) => buffersOf(handlers, (app) => recordAll(app, events));
+    const ofTenants = (count: number, at?: number) =>
+      many(count, (n) => edit(n, { id: `p${n}`, shop: `shop ${n % size}`, at }));
+    const expectAtMostTwice = (what: string, usual: number, beside: number) => {
+      report(`${what}: ${usual} buffers per event, then ${beside}`);
+      expect(beside).toBeLessThanOrEqual(2 * usual);
+    };
+
+    it('an event costs at most twice as much beside delayed deliveries', async () => {
+      const usual = await own();
+      await fill(ofTenants(10 * size, inHours(1)));
+      expectAtMostTwice('Delayed', usual, await own());
+    });
+
+    it('an event costs at most twice as much beside waiting tenants, also those of a paused handler', async () => {
+      const [usual, usualOfOther] = [await own(), await costOf(orders(40), sendAll)];
+      await fill(ofTenants(size));
+      expectAtMostTwice('Tenants', usual, await own());
+      await buffersOf(handlers, ({ operations }) =>
+        operations.pause({ channel: 'handlers', lane: 'index' }, { actor: 'operator' }),
+      );
+      expectAtMostTwice('Paused tenants', usualOfOther, await costOf(orders(40), sendAll));
+    });
+  });
+
+  it('no metric names a tenant', async () => {
+    const registry = new Registry();
+    const app = await stage.start([handlerOf(edited, { name: 'index', tenant, notBefore })], { metrics: { registry } });
+    await record(app, edit(1, { shop: 'acme' }), edit(2, { shop: 'acme', at: inHours(1) }));
+    await until('the attempt is counted', async () =>
+      /handler="index".*"succeeded"\} 1/.test(await registry.metrics()),
+    );
+    expect(await registry.metrics()).not.toContain('acme');
+  });
+
+  it('a handler without these options takes one claim and one settle per event', async () => {
+    const { all } = watchStatements();
+    const handlers = [
+      handlerOf(orderPaid, { name: 'plain' }),
+      handlerOf(edited, { name: 'index', tenant, latestOnly, perSecond: 1 }),
+    ];
+    const app = await stage.start(handlers, {
+      pollInterval: '1h',
+      wakeUps: true,
+      listen: false,
+      runsOperations: false,
+    });
+    for (const event of orders(3)) {
+      all.length = 0;
+      await record(app, event);
+      await stage.ended();
+    }
+    expect(all.map(({ name }) => name).filter((name) => /claim|heads|settle|pace|ready/.test(name))).toEqual([
+      'deliveries_claim_recorded_lane_known',
+      'deliveries_settle_successes',
+    ]);
+  });
+}

@@ -1,0 +1,161 @@
+import { randomBytes } from 'node:crypto';
+import { migrationScript, migrationSteps } from 'nest-deliveries/migrations';
+import { Client } from 'pg';
+import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
+import { frontSql, waitingHandlersSql } from '../../../libs/queue/src/incoming/prepare.sql';
+import { factsSql } from '../../../libs/queue/src/applications/mismatches.sql';
+import { OwnDatabase } from '../../../libs/queue/src';
+import { handlerOf, orderPaid, orders, record } from '../../handlers/support';
+import { grantsOf } from '../../support/documented-grants';
+import { gate, until } from '../../support/until';
+import { subscribe, useApplications } from '../../handlers/subscriptions/support';
+
+const stage = useApplications();
+const crm = handlerOf(orderPaid, { name: 'crm' });
+
+/** The names, or else the texts, of the statements that any connection sends during `work`. */
+async function statementsOf(work: (sent: () => string[]) => Promise<unknown>): Promise<string[]> {
+  const spy = jest.spyOn(Client.prototype, 'query');
+  const sent = () => spy.mock.calls.map(([query]: any[]) => String(query.name ?? query.text ?? query));
+  await work(sent);
+  const all = sent();
+  spy.mockRestore();
+  return all;
+}
+
+describe.each([
+  ['without subscriptions', [crm], {}],
+  ['for a subscriber', [], subscribe],
+])('recording %s', (_, handlers, options) => {
+  async function start() {
+    await (await stage.start('worker', [crm], options)).close();
+    return stage.start('api', handlers, { workers: 0, listen: false, runsOperations: false });
+  }
+
+  it('takes one statement', async () => {
+    const api = await start();
+    await record(api, ...orders(1));
+    const sent = await statementsOf(() => api.dataSource.transaction((tx) => api.recorder.record(tx, orders(1))));
+    expect(sent).toEqual(['START TRANSACTION', expect.any(String), 'COMMIT']);
+  });
+
+  it('causes no serialization failures', async () => {
+    const api = await start();
+    for (let round = 0; round < 5; round += 1) {
+      const recorded = Array.from({ length: 8 }, gate);
+      const overlapping = recorded.map(({ open }) =>
+        api.dataSource.transaction('SERIALIZABLE', async (tx) => {
+          await api.recorder.record(tx, orders(2)).finally(open);
+          await Promise.all(recorded.map(({ passed }) => passed));
+        }),
+      );
+      await Promise.all(overlapping);
+    }
+    expect(await stage.rows()).toHaveLength(80);
+  });
+});
+
+it('reports add three statements in two minutes to the polls for operations', async () => {
+  const app = await stage.start('worker', [crm], { ...subscribe, workers: 0 });
+  const runner = app.module.get(OperationRunner);
+  // The test polls instead of the timer.
+  await runner.beforeApplicationShutdown();
+  const poll = () => runner['untilNextTurn']();
+  const plain = await statementsOf(poll);
+  let now = performance.now();
+  jest.spyOn(performance, 'now').mockImplementation(() => now);
+  const sent = await statementsOf(async () => {
+    for (let polls = 0; polls < 24; polls += 1) {
+      now += 5_001;
+      await poll();
+    }
+  });
+  expect(sent.filter((text) => text.includes('report_process'))).toHaveLength(2);
+  expect(sent.length - 24 * plain.length).toBe(3);
+});
+
+it('an idle subscriber looks for incoming deliveries in the statement of its poll', async () => {
+  const spy = jest.spyOn(Client.prototype, 'query');
+  const sent = (name: string) => spy.mock.calls.map(([query]: any[]) => query).filter((query) => query.name === name);
+  await stage.start('worker', [crm], { ...subscribe, listen: false });
+  await until('it has polled often', () => sent('deliveries_waiting').length > 10);
+  expect(sent('deliveries_waiting').at(-1).values).toEqual([['handlers', 'handlers.incoming']]);
+  expect(sent('deliveries_incoming')).toHaveLength(1);
+});
+
+it('preparing and looking for mismatches read about as much of a long backlog as of a short one', async () => {
+  await (await stage.start('worker', [crm], subscribe)).close();
+  const api = await stage.start('api');
+  const statements: [string, unknown[]][] = [
+    [waitingHandlersSql('deliveries'), [['handlers'], ['crm']]],
+    [frontSql('deliveries'), ['handlers', 'crm', 100, []]],
+    [factsSql('deliveries'), []],
+  ];
+  const buffers = () =>
+    api.module.get(OwnDatabase).transaction(async (run) => {
+      await run('SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off');
+      const counts: number[] = [];
+      for (const [text, values] of statements) {
+        const [row] = await run<any>(`EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${text}`, values);
+        const { Plan: plan } = row['QUERY PLAN'][0];
+        counts.push(plan['Shared Hit Blocks'] + plan['Shared Read Blocks']);
+      }
+      return counts;
+    });
+  await record(api, ...orders(600));
+  const short = await buffers();
+  await record(api, ...orders(6_000));
+  for (const [index, long] of (await buffers()).entries()) expect(long).toBeLessThan(1.5 * short[index]! + 10);
+});
+
+describe('roles without the rights on processes and handlers', () => {
+  async function roleWith(marker: string, documented: string): Promise<string> {
+    const name = `${documented}_${randomBytes(4).toString('hex')}`;
+    await stage.database.query(`CREATE ROLE ${name} LOGIN PASSWORD 'test'`);
+    stage.afterwards(() => stage.database.query(`DROP OWNED BY ${name}; DROP ROLE ${name}`));
+    for (const grant of grantsOf(marker, documented, name)) await stage.database.query(grant);
+    await stage.database.query(
+      `REVOKE ALL ON deliveries.delivery_processes, deliveries.delivery_handlers FROM ${name}`,
+    );
+    return Object.assign(new URL(stage.database.url), { username: name, password: 'test' }).href;
+  }
+
+  it('record, subscribe and clean up, but one that only records cannot subscribe', async () => {
+    const [sending, recording] = [
+      await roleWith('rights', 'application'),
+      await roleWith('rights-of-recording', 'web'),
+    ];
+    const ordered = handlerOf(orderPaid, { name: 'crm', orderingKey: () => 'all', recipient: () => 'ada' });
+    const worker = await stage.start('worker', [ordered], { ...subscribe, migrate: false }, sending);
+    const api = await stage.start(
+      'api',
+      [handlerOf(orderPaid, { name: 'own' })],
+      { ...subscribe, migrate: false, workers: 0 },
+      recording,
+    );
+    await record(api, ...orders(3));
+    await stage.reach(3);
+    expect(await worker.cleaner.runOnce()).toMatchObject({ complete: true });
+    expect(await stage.database.query('SELECT name FROM deliveries.delivery_handlers')).toEqual([{ name: 'crm' }]);
+    expect(await stage.database.query('SELECT may_send FROM deliveries.delivery_processes ORDER BY 1')).toEqual([
+      { may_send: false },
+      { may_send: true },
+    ]);
+    for (const call of [
+      `unsubscribe_handler('crm')`,
+      `note_purge('handlers', '{}')`,
+      `noted_purges('handlers', now())`,
+    ])
+      await expect(api.dataSource.query(`SELECT deliveries.${call}`)).rejects.toMatchObject({ code: '42501' });
+  });
+
+  it('get them from the migration if they can read deliveries', async () => {
+    const { username } = new URL(await roleWith('rights', 'application'));
+    const [first] = migrationSteps[21]!.up('"earlier"');
+    await stage.database.query(
+      migrationScript('earlier').replace(first!, `GRANT SELECT ON earlier.deliveries TO ${username}; ${first}`),
+    );
+    const may = `SELECT has_table_privilege($1, 'earlier.delivery_' || name, 'SELECT') AS may FROM unnest('{processes,handlers,purges}'::text[]) name`;
+    expect(await stage.database.query(may, [username])).toEqual([{ may: true }, { may: true }, { may: false }]);
+  });
+});

@@ -1,0 +1,92 @@
+import * as cleanUp from '../../../libs/queue/src/clean-up/clean-up.sql';
+import { cancelSql, purge, retrySql, showSql, wasAbandonedSql } from '../../../libs/operations/src/change/one-delivery';
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { days, insertRows } from '../../queue/support/ended-rows';
+
+let database: TestDatabase;
+
+beforeAll(async () => {
+  database = await createTestDatabase();
+});
+afterAll(() => database.drop());
+
+it('never scans a table: each statement of operators and clean-up uses an index', async () => {
+  const waiting = { status: 'pending', settledAgo: null } as const;
+  const random = "md5(n::text) || 'k'";
+  await insertRows(database, { count: 25_000, recipient: "jsonb_build_object('accountId', n)" });
+  await insertRows(database, { count: 500, settledAgo: days(8) });
+  await insertRows(database, { count: 10_000, ...waiting });
+  await insertRows(database, { count: 10_000, ...waiting, key: `'key ' || n % 500`, ordinal: '1000 + n' });
+  await insertRows(database, { count: 3_500, status: 'cancelled', settledAgo: days(2) });
+  await insertRows(database, {
+    count: 1_000,
+    status: 'failed',
+    settledAgo: "(n * interval '3 hours')",
+    key: `CASE WHEN n <= 500 THEN 'key ' || n % 500 END`,
+    error: "'410'",
+  });
+  await insertRows(database, { count: 5_000, key: random });
+  await database.query(
+    `INSERT INTO deliveries.events (id, type, payload, delivery_id, audit, occurred_at)
+     SELECT gen_random_uuid(), 'delivery_retried', '{}', gen_random_uuid(), true, clock_timestamp() - n * interval '3 hours'
+       FROM generate_series(1, 5000) n`,
+  );
+  await database.query(
+    `INSERT INTO deliveries.events (id, type, payload, occurred_at)
+     SELECT gen_random_uuid(), 'idle', '{}', clock_timestamp() - n * interval '1 minute' FROM generate_series(1, 50000) n`,
+  );
+  await database.query(
+    `INSERT INTO deliveries.delivery_removals SELECT id, clock_timestamp() - row_number() OVER () * interval '1 minute' FROM deliveries.events`,
+  );
+  await database.query(
+    `INSERT INTO deliveries.delivery_attempts
+     SELECT id, 1, clock_timestamp(), clock_timestamp(), 'retried', '503' FROM deliveries.deliveries`,
+  );
+  await database.query(
+    `INSERT INTO deliveries.delivery_lanes (channel, lane, held_since, held_until, turn_at)
+     SELECT 'mail', 'lane ' || n, now(), now(), now() FROM generate_series(1, 2000) n`,
+  );
+  await database.query('ANALYZE');
+  const [one] = await database.query<{ id: string }>('SELECT id FROM deliveries.deliveries LIMIT 1 OFFSET 30000');
+  const [failures] = await database.query<{ ids: string[]; keys: string[]; ordinals: string[] }>(
+    `SELECT array_agg(id) AS ids, array_agg(ordering_key) AS keys, array_agg(ordinal) AS ordinals
+       FROM deliveries.deliveries WHERE status = 'failed' AND ordering_key IS NOT NULL`,
+  );
+  const id = one!.id;
+  const month = 30 * 86_400_000;
+  const { ids, keys, ordinals } = failures!;
+  expect(ids).toHaveLength(500);
+  const uuid = '01a00000-0000-7000-8000-000000000000';
+  type Statements = Record<string, [text: (schema: string) => string, values: unknown[]]>;
+  const statements: Statements = {
+    retry: [retrySql, [ids[0], 'ops', uuid, ['mail'], true]],
+    cancel: [cancelSql, [id, 'ops', uuid, { mail: 60_000 }, null]],
+    show: [showSql, [id]],
+    'was abandoned': [wasAbandonedSql, [id]],
+    purge: [(schema) => purge(schema).plain.text, [null, 'mail', '{"accountId": 4711}']],
+    'delete succeeded': [cleanUp.deleteEndedSql, ['mail', 'succeeded', 7 * 86_400_000, 1_000]],
+    'delete failed': [cleanUp.deleteEndedSql, ['mail', 'failed', month, 1_000]],
+    'delete cancelled': [cleanUp.deleteEndedSql, ['mail', 'cancelled', month, 1_000]],
+    'lock failures': [cleanUp.lockFailuresSql, ['mail', month, 0, '00000000-0000-0000-0000-000000000000', 1_000]],
+    'lock orderings': [cleanUp.lockOrderingsSql, ['mail', keys]],
+    'count waiting': [cleanUp.countWaitingSql, ['mail', ids, keys, ordinals, 10_000]],
+    abandon: [cleanUp.abandonSql, ['mail', ids, keys, ordinals, ids.map(() => 20), ids.map(() => uuid)]],
+    'unreferenced events': [cleanUp.deleteUnreferencedEventsSql, [month, 1_000]],
+    'idle events': [cleanUp.deleteIdleEventsSql, [month, 1_000]],
+    'audit events': [cleanUp.deleteAuditEventsSql, [400 * 86_400_000, 1_000]],
+    'page of orderings': [cleanUp.pageOfOrderingsSql, ['mail', 'key', 1_000, 86_400_000]],
+    'idle orderings': [cleanUp.lockIdleOrderingsSql, ['mail', keys, 86_400_000]],
+    'delete orderings': [cleanUp.deleteOrderingsSql, ['mail', keys]],
+  };
+  const scans: string[] = [];
+  // As on the connections of workers and operators. With this setting, a sequential scan means that no index can be used.
+  await database.query('SET enable_seqscan TO off');
+  for (const [name, [text, values]] of Object.entries(statements)) {
+    const plan = await database.query<{ 'QUERY PLAN': string }>(`EXPLAIN ${text('deliveries')}`, values);
+    const lines = plan.map((row) => row['QUERY PLAN']);
+    scans.push(...lines.filter((line) => line.includes('Seq Scan on')).map((line) => `${name}: ${line.trim()}`));
+    // Without this check, a statement that reads nothing would pass as one that uses an index.
+    expect([name, lines.some((line) => /Index/.test(line))]).toEqual([name, true]);
+  }
+  expect(scans).toEqual([]);
+});

@@ -1,0 +1,91 @@
+import { DeliveryWorkers, DeliveryRecorder } from 'nest-deliveries';
+import { received, WebhookInbox, WebhooksModule } from 'nest-deliveries/webhooks';
+import { Client } from 'pg';
+import { openers } from '../../transactions/clients/clients';
+import { runIn, startWith } from '../../handlers/clients';
+import { keyringOf, secrets } from '../../handlers/inbox-app';
+import { handlerOf, increment, orderPaid, orders, record } from '../../handlers/support';
+import { useNotes } from '../../transactions/support';
+import { countRoundTrips } from '../../webhooks/support/round-trips';
+
+const stage = useNotes();
+
+/** The statements of the transaction that has one with this text. Reports and counts in the background have their own transactions. */
+async function statementsBeside(text: string, work: () => Promise<unknown>): Promise<number> {
+  const spy = jest.spyOn(Client.prototype, 'query');
+  try {
+    await work();
+    const { calls, contexts } = spy.mock;
+    const all = calls.map(([query]: any[], n) => ({
+      sql: String(query.text ?? query),
+      pid: contexts[n].processID,
+    }));
+    const found = all.find(({ sql }) => sql.includes(text))!;
+    const own = all.filter(({ pid }) => pid === found.pid);
+    const at = own.indexOf(found);
+    const begin = own.findLastIndex(({ sql }, n) => n < at && /^(BEGIN|START)/.test(sql));
+    return own.findIndex(({ sql }, n) => n > at && sql === 'COMMIT') - begin + 1;
+  } finally {
+    spy.mockRestore();
+  }
+}
+
+it.each([
+  ['TypeORM', 2],
+  ['pg', 4],
+] as const)('an ordered record in recorder.transaction takes, with %s, %d round trips', async (name, expected) => {
+  const handler = handlerOf(orderPaid, { name: 'a', orderingKey: ({ orderId }) => orderId });
+  const app = await stage.application(name, [handler], { workers: 0 });
+  await record(app, ...orders(1));
+  const beginAndCommit = 2;
+  for (const count of [1, 10]) {
+    const statements = await statementsBeside('delivery_orderings', () => record(app, ...orders(count)));
+    expect(statements - beginAndCommit).toBe(expected);
+  }
+  expect(await stage.deliveries()).toHaveLength(12);
+});
+
+it.each([
+  [4, {}],
+  [5, { orderingKey: () => 'all' }],
+])('inbox.store takes %d round trips with BEGIN and COMMIT, and its handler runs', async (expected, options) => {
+  const receive = { github: { github: [secrets.github] } };
+  const { module } = await stage.start([handlerOf(received('github'), { name: 'a', ...options })], {
+    imports: [WebhooksModule.forRoot({ keyring: keyringOf('a'), receive })],
+    // Without polls, only the wake-up can start a handler. The next delivery of a key may be left to a poll.
+    pollInterval: 'orderingKey' in options ? 50 : '1h',
+    wakeUps: true,
+    listen: false,
+  });
+  const store = (n: number) =>
+    module.get(WebhookInbox).store({ source: 'github', id: `${expected}-${n}`, kind: 'push', body: Buffer.from('{}') });
+  for (let n = 0; n < 10; n += 1) expect(await statementsBeside('webhook_receipts', () => store(n))).toBe(expected);
+  expect(await statementsBeside('webhook_receipts', () => store(0))).toBe(3);
+  expect(await stage.ended()).toHaveLength(10);
+});
+
+it.each([
+  ['pg', 2],
+  ['drizzle', 2],
+  ['knex', 2],
+  ['sequelize', 2],
+  // These can't send the switch of the role together with the success.
+  ['kysely', 3],
+  ['prisma', 3],
+] as const)('a transactional handler adds to a transaction of %s %d round trips', async (name, expected) => {
+  const proxy = await countRoundTrips(stage.database.url);
+  stage.keep({ close: async () => proxy.close() });
+  const client = stage.keep(await openers(require)[name](proxy.url));
+  const handler = handlerOf(orderPaid, { name: 'a', transactional: true, sendTimeout: '10s' }, (_, { tx }) =>
+    runIn(tx, increment),
+  );
+  const app = stage.keep(
+    await startWith(stage.database.url, [handler], { workers: 0, transaction: (run) => client.transaction(run) }),
+  );
+  await record({ recorder: app.get(DeliveryRecorder) }, ...orders(2));
+  await app.get(DeliveryWorkers).sendDue();
+  const bare = await proxy.of(() => client.transaction((tx) => runIn(tx, increment)));
+  const handled = await proxy.of(() => app.get(DeliveryWorkers).sendDue());
+  expect(await stage.counter()).toBe(3);
+  expect(handled.count - bare.count).toBe(expected);
+});

@@ -1,0 +1,148 @@
+import { giveBackSql } from '../../../../libs/queue/src/claim/claim.sql';
+import { Claimer } from '../../../../libs/queue/src/claim/claimer';
+import { ScanCursor } from '../../../../libs/queue/src/claim/scan-cursor';
+import { WorkerDatabase } from '../../../../libs/queue/src/database/worker-database';
+import { probingOf } from '../../../../libs/queue/src/worker/probing';
+import { type OutcomeToWrite, Settler } from '../../../../libs/queue/src/settle/settler';
+import { settled } from '../../../support/settled';
+import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
+
+/** Cost of a statement: its total buffers, and buffers per claimed or settled row. */
+export interface Cost {
+  readonly rows: number;
+  readonly perRow: number;
+  readonly buffers: number;
+}
+
+interface Plan {
+  readonly 'Shared Hit Blocks': number;
+  readonly 'Shared Read Blocks': number;
+  readonly 'Actual Rows': number;
+}
+
+/**
+ * A worker's connection with its prepared statements, so that the measured statements and plans are the real ones. Each measurement is
+ * rolled back.
+ */
+export interface Meter {
+  readonly database: TestDatabase;
+  claim(slots: number): Promise<Cost>;
+  heads(slots: number): Promise<Cost>;
+  /** What an idle worker asks. */
+  poll(): Promise<Cost>;
+  makeReady(): Promise<Cost>;
+  /** @param busy Lanes that have no slots left; every other lane may use two */
+  lanes(slots: number, busy: string): Promise<Cost>;
+  /** Claims what may be sent in held lanes, such as probes. */
+  held(slots: number): Promise<Cost>;
+  /** Settles the claimed deliveries as succeeded and claims the next ones of their keys. */
+  settle(): Promise<Cost>;
+  /** Uses the statement for plain successes. */
+  settleSuccesses(): Promise<Cost>;
+  giveBack(): Promise<Cost>;
+  /** Runs each statement until the connection has a generic plan for the current table. */
+  planNow(): Promise<void>;
+  close(): Promise<void>;
+}
+
+const lease = 60_000;
+const probing = probingOf({ maxAge: 86_400_000, sendTimeout: 10_000, retry: { first: 10_000, max: 3_600_000 } });
+const anyToken = '00000000-0000-4000-8000-000000000001';
+
+export async function meter(): Promise<Meter> {
+  const database = await createTestDatabase();
+  const worker = new WorkerDatabase({ connectionString: database.url, max: 1, idleTimeoutMillis: 0 });
+  const claimer = new Claimer(worker, '"deliveries"');
+  const settler = new Settler(worker, '"deliveries"');
+  let statements = 0;
+  const run = <Row extends object>(text: string): Promise<Row[]> => {
+    statements += 1;
+    return worker.query<Row>(`measured_${statements}`, text, []);
+  };
+
+  const prepare = async (): Promise<void> => {
+    const noClaim = { id: '00000000-0000-0000-0000-000000000000', token: '00000000-0000-0000-0000-000000000000' };
+    const outcome = {
+      ...noClaim,
+      attempt: 1,
+      settlement: { status: 'succeeded' },
+      startedAt: 0,
+      giveUpAt: Infinity,
+    } as const;
+    await claimer.claim('unknown', 1, lease, 0);
+    await claimer.claimLanes('unknown', 1, lease, new ScanCursor());
+    await claimer.claimHeads('unknown', 1, lease, new ScanCursor(), probing);
+    await claimer.claimHeld('unknown', 1, lease, probing);
+    await claimer.makeReady('unknown');
+    await claimer.waiting('unknown');
+    await settled(settler, { ...outcome, chainLease: lease } satisfies OutcomeToWrite);
+    await settled(settler, outcome satisfies OutcomeToWrite);
+    await worker.query('deliveries_give_back', giveBackSql('"deliveries"'), [[noClaim.id], [noClaim.token], [0]]);
+  };
+  await prepare();
+
+  const measure = async (execute: string): Promise<Cost> => {
+    await run('BEGIN');
+    const [row] = await run<{ 'QUERY PLAN': [{ Plan: Plan }] }>(
+      `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) EXECUTE ${execute}`,
+    );
+    const written = await run<{ count: number }>(
+      `SELECT count(*)::integer AS count FROM deliveries.deliveries WHERE xmin = pg_current_xact_id()::xid`,
+    );
+    await run('ROLLBACK');
+    const { Plan: plan } = row!['QUERY PLAN'][0];
+    const buffers = plan['Shared Hit Blocks'] + plan['Shared Read Blocks'];
+    const rows = written[0]!.count;
+    return { rows, buffers, perRow: buffers / Math.max(1, rows) };
+  };
+
+  /** The claimed deliveries as SQL parameters. */
+  const claimed = async () => {
+    const rows = await database.query<{ id: string; token: string }>(
+      'SELECT id, claim_token AS token FROM deliveries.deliveries WHERE claim_token IS NOT NULL',
+    );
+    const list = (value: (row: { id: string; token: string }) => string, type: string): string =>
+      `ARRAY[${rows.map(value).join()}]::${type}[]`;
+    return { list, fence: `${list(({ id }) => `'${id}'`, 'uuid')}, ${list(({ token }) => `'${token}'`, 'uuid')}` };
+  };
+
+  return {
+    database,
+    claim: (slots) => measure(`deliveries_claim('parcels', ${slots}, ${lease}, '${anyToken}', 0)`),
+    heads: (slots) =>
+      measure(
+        `deliveries_heads('parcels', ${slots}, ${lease}, '${anyToken}', '', 1000, '{}', '{}', '{}', '{1000,1000,1000,1000,1000}',
+          '{}', 86400000, 300000, '{1000}', true)`,
+      ),
+    poll: () => measure(`deliveries_waiting('{parcels}')`),
+    makeReady: () => measure(`deliveries_make_ready('parcels', 1000)`),
+    lanes: (slots, busy) =>
+      measure(
+        `deliveries_claim_lanes('parcels', ${slots}, ${lease}, '${anyToken}', '', 1000, '{}', '{"${busy}": [0, 0]}', '{}', '{1000,1000,2,2,2}')`,
+      ),
+    held: (slots) =>
+      measure(
+        `deliveries_claim_held('parcels', ${slots}, ${lease}, '${anyToken}', 86400000, 300000, '{}', 2, '{1000}')`,
+      ),
+    settle: async () => {
+      const { fence, list } = await claimed();
+      return measure(`deliveries_settle(${fence},
+        ${list(() => `'succeeded'`, 'text')}, ${list(() => 'NULL', 'float8')}, ${list(() => 'NULL', 'text')},
+        ${list(() => 'NULL', 'text')}, ${list(() => 'NULL', 'timestamptz')}, ${list(() => String(lease), 'float8')},
+        ${list(() => 'false', 'boolean')}, '${anyToken}')`);
+    },
+    settleSuccesses: async () => measure(`deliveries_settle_successes(${(await claimed()).fence})`),
+    giveBack: async () => {
+      const { fence, list } = await claimed();
+      return measure(`deliveries_give_back(${fence}, ${list(() => '0', 'float8')})`);
+    },
+    // PostgreSQL may switch to a generic plan from the sixth run on.
+    planNow: async () => {
+      for (let times = 0; times < 8; times += 1) await prepare();
+    },
+    close: async () => {
+      await worker.close();
+      await database.drop();
+    },
+  };
+}

@@ -1,0 +1,93 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { type AroundHandler, failed, skipped } from 'nest-deliveries';
+import { received, WebhookInbox, WebhooksModule } from 'nest-deliveries/webhooks';
+import { keyringOf } from '../inbox-app';
+import { handlerOf, increment, orderPaid, orders, record, useStage } from '../support';
+import { until } from '../../support/until';
+import { emailHandlerOf, mailer, once } from './support';
+
+const stage = useStage();
+const attempted = () =>
+  until('every delivery has an outcome', async () => {
+    const all = await stage.deliveries();
+    return all.every(({ status, error }) => status !== 'pending' || error) && all;
+  });
+
+it('wraps plain, transactional, email and inbox handlers, and sees what they throw', async () => {
+  const context = new AsyncLocalStorage<string>();
+  const seen: Record<string, object> = {};
+  const fail = () => Promise.reject(new RangeError(`in ${context.getStore()}`));
+  const around: AroundHandler = (attempt, run) =>
+    context.run(attempt.handler, run).catch(({ message }) => void (seen[message] = attempt));
+  const inbox = WebhooksModule.forRoot({ keyring: keyringOf('a'), receive: { orders: { broker: true } } });
+  const app = await stage.start(
+    [
+      handlerOf(orderPaid, { name: 'plain' }, fail),
+      handlerOf(orderPaid, { name: 'ledger', transactional: true }, fail),
+      handlerOf(received('orders'), { name: 'inbox' }, fail),
+      emailHandlerOf('receipt', fail),
+    ],
+    { ...once, handlers: { around }, imports: [...mailer(), inbox] },
+  );
+  await record(app, ...orders(1));
+  await app.module.get(WebhookInbox).store({ source: 'orders', id: 'm1', kind: 'paid', body: Buffer.from('[1]') });
+
+  // An error that `around` swallows is still a failure.
+  expect(await attempted()).toMatchObject(Array(4).fill({ status: 'pending', error: 'RangeError' }));
+  const ofEvent = { payload: { orderId: '0' }, attempt: 1, event: { type: 'order_paid' } };
+  expect(seen).toMatchObject({
+    'in plain': { ...ofEvent, delivery: { channel: 'handlers' } },
+    'in ledger': ofEvent,
+    'in receipt': ofEvent,
+    'in inbox': { payload: [1], message: { id: 'm1', kind: 'paid' } },
+  });
+  expect(stage.errors).toHaveLength(4);
+});
+
+const bug = () => Promise.reject(new TypeError('a bug'));
+
+it.each<[string, AroundHandler, () => unknown, number, string, string | null]>([
+  ['drops the result', async (_, run) => void (await run()), () => failed('no'), 1, 'failed', 'no'],
+  ['does not wait', (_, run) => void run(), bug, 1, 'pending', 'TypeError'],
+  ['calls run twice', (_, run) => run().then(run), () => 0, 1, 'succeeded', null],
+  ['never calls run', () => undefined, bug, 0, 'pending', 'DeliveriesOptionsError'],
+  ['calls run too late', (_, run) => void setImmediate(() => void run()), bug, 0, 'pending', 'DeliveriesOptionsError'],
+  ['skips', () => skipped('tenant_gone'), bug, 0, 'succeeded', 'tenant_gone'],
+  ['turns an error into an outcome', (_, run) => run().catch(() => failed('bug')), bug, 1, 'failed', 'bug'],
+  ['throws first', () => JSON.parse('{'), bug, 0, 'pending', 'SyntaxError'],
+])('stores what happened if around %s', async (_, around, work, calls, status, error) => {
+  const handle = jest.fn(work);
+  const app = await stage.start([handlerOf(orderPaid, { name: 'crm' }, handle)], { ...once, handlers: { around } });
+  await record(app, ...orders(1));
+  expect(await attempted()).toMatchObject([{ status, error }]);
+  expect(handle).toHaveBeenCalledTimes(calls);
+});
+
+it('repeats neither a commit nor an email if around throws afterwards', async () => {
+  const app = await stage.start(
+    [
+      handlerOf(orderPaid, { name: 'ledger', transactional: true }, (_, { tx }) => tx.query(increment)),
+      handlerOf(orderPaid, { name: 'plain' }),
+      emailHandlerOf('receipt', () => undefined),
+    ],
+    { ...once, handlers: { around: (_, run) => run().then(bug) }, imports: mailer() },
+  );
+  await record(app, ...orders(1));
+  const unfinished = (await attempted()).filter(({ status }) => status !== 'succeeded');
+  expect(unfinished).toMatchObject([{ lane: 'plain', error: 'TypeError' }]);
+  expect(await stage.counter()).toBe(1);
+  await until('all three are logged', () => stage.errors.filter((line) => /around.*a bug/.test(line)).length === 3);
+});
+
+it('counts an email as sent if around hangs afterwards', async () => {
+  const around: AroundHandler = (_, run) => run().then(() => new Promise(() => undefined));
+  const options = { ...once, sendTimeout: '3s', handlers: { around }, imports: mailer() } as const;
+  await record(await stage.start([emailHandlerOf('receipt', () => undefined)], options), ...orders(1));
+  expect(await attempted()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
+});
+
+it('refuses an around that is no function', async () => {
+  await expect((async () => stage.start([], { handlers: { around: [] as never } }))()).rejects.toThrow(
+    'handlers.around must be a function',
+  );
+});

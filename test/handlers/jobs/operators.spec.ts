@@ -1,0 +1,68 @@
+import { DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
+import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { printStory } from '../../../libs/commands/src/story.command';
+import { startDashboardApp } from '../../operations/browser/support/dashboard-app';
+import { handlerOf, record, useStage } from '../support';
+import { edit, edited, editsOf, inHours, latestOnly, notBefore, noWorkers, tenant } from './support';
+
+const stage = useStage();
+
+it('says when a reminder runs and what replaced it, and counts neither as waiting or failed', async () => {
+  const providers = [handlerOf(edited, { name: 'reminder', latestOnly, notBefore, tenant })];
+  const app = stage.keep(
+    await startDashboardApp(stage.database.url, { providers, deliveries: { imports: [DeliveriesTestingModule] } }),
+  );
+  const operations = app.nest.get(DeliveryOperations);
+  const page = async (path: string) => (await fetch(app.url + path, { headers: { cookie: 'operator=grace' } })).text();
+  await record({ recorder: app.nest.get(DeliveryRecorder) }, edit(1, { at: inHours(1) }), edit(2, { at: inHours(5) }));
+  const [older, newer] = (await stage.deliveries()).map(({ id }) => id);
+
+  for (const status of ['pending', 'succeeded']) {
+    const story = await operations.story('lamp');
+    expect(story.entries.flatMap(({ deliveries }) => deliveries)).toMatchObject([
+      { status, replacedBy: newer, nextAttemptAt: null },
+      { status: 'pending', scheduledFor: expect.any(Date) },
+    ]);
+    expect(await page('search?q=lamp')).toMatch(new RegExp(`replaced by <a [^>]*${newer}.*runs at `, 's'));
+    expect(await page(`messages/${older}`)).toContain('replaced by a newer one');
+    let printed = '';
+    const write = jest.spyOn(process.stdout, 'write').mockImplementation((text) => !!(printed += String(text)));
+    printStory(story);
+    write.mockRestore();
+    expect(printed).toMatch(new RegExp(`replaced by ${newer}.*runs at 2`, 's'));
+    expect(await operations.show(newer!)).toMatchObject({ blockedBy: null });
+    expect(await operations.receiver({ channel: 'handlers', lane: 'reminder' })).toMatchObject({
+      waiting: 0,
+      failed: 0,
+    });
+    expect(await operations.failures()).toEqual([]);
+    await app.nest.get(DeliveriesTester).drain({ until: '2h' });
+  }
+});
+
+it('finds and counts the deliveries of each tenant, and those of all for their handler', async () => {
+  const app = await stage.start(
+    [handlerOf(edited, { name: 'index', tenant }), handlerOf(edited, { name: 'index-2' })],
+    noWorkers,
+  );
+  const { operations } = app;
+  const index = { channel: 'handlers', lane: 'index' };
+  await record(app, ...editsOf('acme', 4), ...editsOf('acme gmbh', 2), edit(1));
+  expect(await operations.receiver(index)).toMatchObject({ waiting: 7 });
+  expect(await operations.count({ ...index, status: 'pending' })).toMatchObject({ count: 7 });
+  expect(await operations.count({ customer: 'acme' })).toMatchObject({ count: 4 });
+  expect((await operations.list({ customer: 'acme gmbh' })).deliveries).toMatchObject(
+    Array(2).fill({ customer: 'acme gmbh' }),
+  );
+  expect((await operations.search('acme')).filter(({ kind }) => kind === 'message')).toMatchObject(
+    Array(4).fill({ matched: 'customer' }),
+  );
+  expect((await operations.story('acme gmbh')).entries).toHaveLength(2);
+});
+
+it('sends the newest reminder now, although an older one is scheduled', async () => {
+  const app = await stage.start([handlerOf(edited, { name: 'reminder', latestOnly, delay: '1h' })]);
+  await record(app, edit(1), edit(2));
+  await app.operations.sendNow({ id: (await stage.deliveries())[1]!.id }, { actor: 'operator' });
+  expect(await stage.ended()).toMatchObject([{ error: 'replaced' }, { status: 'succeeded', error: null }]);
+});

@@ -1,0 +1,66 @@
+import 'reflect-metadata';
+import { setTimeout as sleep } from 'node:timers/promises';
+import fc from 'fast-check';
+import { failed, retry } from 'nest-deliveries';
+import { handlerOf, orderPaid } from '../support';
+import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
+import { edited, latestOnly, tenant } from './support';
+
+// Arguments: the database's URL and a seed. The message `edit` makes it edit products until the message `rest`.
+
+const [url, seed] = process.argv.slice(2) as [string, string];
+const numbers = fc.sample(fc.nat(1_000_000), { seed: Number(seed), numRuns: 10_000, unbiased: true });
+let drawn = 0;
+const below = (limit: number): number => numbers[drawn++ % numbers.length]! % limit;
+
+let app: DeliveriesApp;
+let isEditing = false;
+
+// It writes the version of its event outside any transaction, so nothing but the queue keeps a copy from going back.
+const copy = handlerOf(
+  edited,
+  { name: 'copy', latestOnly, tenant, retry: { first: 100, max: 200 } },
+  async ({ id, version }) => {
+    await sleep(below(4) === 0 ? below(600) : below(10));
+    const fate = below(10);
+    if (fate === 0) return failed('refused');
+    if (fate === 1) return retry('busy');
+    await app.dataSource.query('INSERT INTO copies (id, version) VALUES ($1, $2)', [id, version]);
+    return fate === 2 && retry('answer_lost');
+  },
+);
+
+const paced = handlerOf(orderPaid, { name: 'paced', perSecond: 20, maxAttempts: 1 }, () => process.send!(Date.now()));
+
+async function editOne(): Promise<void> {
+  const undo = new Error('undo');
+  const id = String(below(6));
+  await app.dataSource
+    .transaction(async (tx) => {
+      const [[{ version }]] = await tx.query(
+        `UPDATE products SET version = nextval('versions') WHERE id = $1 RETURNING version`,
+        [id],
+      );
+      await app.recorder.record(tx, edited({ id, version, shop: `shop ${below(2)}` }));
+      await sleep(below(5));
+      if (below(8) === 0) throw undo;
+    })
+    .catch((error: unknown) => (error === undo ? undefined : Promise.reject(error)));
+}
+
+async function editUntilRest(): Promise<void> {
+  // oxlint-disable-next-line no-unmodified-loop-condition -- a message ends it
+  while (isEditing) await editOne().then(() => sleep(below(40)));
+  process.send!('resting');
+}
+
+async function main(): Promise<void> {
+  app = await startDeliveriesApp(url, [copy, paced], { logAttempts: 'none', sendTimeout: '3s', lease: '8s' });
+  process.on('message', (message) => {
+    isEditing = message === 'edit';
+    if (isEditing) void editUntilRest();
+  });
+  process.send!('ready');
+}
+
+void main();

@@ -1,0 +1,100 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { retry } from 'nest-deliveries';
+import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { until } from '../../support/until';
+import { clockOf, edit, edited, editsOf, gate, latestOnly, noWorkers, tenant } from './support';
+
+const stage = useStage();
+const oneEach = (shops: number) => Array.from({ length: shops }, (_, n) => editsOf(`shop ${n}`, 1)).flat();
+
+describe.each([
+  ['without a key', {}],
+  ['with latestOnly', { latestOnly }],
+  ['with orderingKey', { orderingKey: latestOnly }],
+])('%s', (_, keyed) => {
+  it('runs 5 events of one tenant long before 2,000 earlier ones of another', async () => {
+    const ran: string[] = [];
+    const index = handlerOf(edited, { name: 'index', tenant, ...keyed }, (_edit, { delivery }) =>
+      ran.push(delivery.tenant),
+    );
+    await record(await stage.start([index], noWorkers), ...editsOf('big', 2_000), ...editsOf('small', 5));
+    await stage.start([index]);
+    await until('the small tenant is done', () => ran.filter((shop) => shop === 'small').length === 5);
+    expect(ran.lastIndexOf('small')).toBeLessThan(100);
+  });
+
+  it('keeps to concurrency over all tenants, and events without one', async () => {
+    let [now, most] = [0, 0];
+    const { opened, open } = gate();
+    const app = await stage.start([
+      handlerOf(edited, { name: 'index', tenant, concurrency: 3, ...keyed }, async () => {
+        most = Math.max(most, ++now);
+        await opened.then(() => sleep(5));
+        now -= 1;
+      }),
+    ]);
+    for (const event of oneEach(6)) await record(app, event);
+    await record(app, ...oneEach(30), ...editsOf('index', 10), edit(1));
+    await until('three run', () => now >= 3);
+    open();
+    await stage.ended();
+    expect(most).toBe(3);
+  });
+
+  it('does not let a handler with many tenants crowd out others', async () => {
+    const ran: string[] = [];
+    const order =
+      'latestOnly' in keyed || 'orderingKey' in keyed
+        ? { orderingKey: ({ orderId }: { orderId: string }) => orderId }
+        : {};
+    const handlers = [
+      handlerOf(edited, { name: 'index', tenant, ...keyed }, () => ran.push('index')),
+      handlerOf(orderPaid, { name: 'index-2', ...order }, () => ran.push('other')),
+    ];
+    await record(await stage.start(handlers, noWorkers), ...oneEach(600), ...orders(30));
+    await stage.start(handlers);
+    await until('the other handler is done', () => ran.filter((name) => name === 'other').length === 30);
+    expect(ran.lastIndexOf('other')).toBeLessThan(200);
+  });
+
+  it('holds all tenants after a Retry-After, and runs all afterwards', async () => {
+    let runs = 0;
+    const index = handlerOf(
+      edited,
+      { name: 'index', tenant, retry: ['1h'], ...keyed },
+      () => ++runs === 1 && retry('429', { retryAfter: '600' }),
+    );
+    const app = await stage.start([index], noWorkers);
+    await record(app, ...oneEach(12));
+    await app.workers.sendDue();
+    expect(await app.workers.sendDue()).toBeUndefined();
+    await clockOf(app).advance('2h');
+    await stage.start([index]);
+    await stage.ended();
+    expect(runs).toBe(13);
+  });
+
+  it('shares a low rate among tenants', async () => {
+    const ran: unknown[] = [];
+    const index = handlerOf(edited, { name: 'index', tenant, perSecond: 1.5, ...keyed }, ({ shop }) => ran.push(shop));
+    await record(await stage.start([index], noWorkers), ...editsOf('a', 9), ...editsOf('b', 9));
+    await stage.start([index]);
+    await until('four have run', () => ran.length >= 4, 30_000);
+    expect(ran.slice(0, 4)).toEqual(['a', 'b', 'a', 'b']);
+  });
+});
+
+it('runs one tenant while the attempts of another hang', async () => {
+  const { opened, open } = gate();
+  const ran: unknown[] = [];
+  const app = await stage.start([
+    handlerOf(edited, { name: 'index', tenant }, ({ shop }) => ran.push(shop) && shop === 'slow' && opened),
+  ]);
+  await record(app, ...editsOf('slow', 50));
+  await until('the slow tenant runs', () => ran.length >= 4);
+  await record(app, ...editsOf('quick', 20));
+  await until('the quick tenant is done', () => ran.filter((shop) => shop === 'quick').length === 20, 8_000).finally(
+    open,
+  );
+  expect(ran.lastIndexOf('quick')).toBeLessThan(40);
+});

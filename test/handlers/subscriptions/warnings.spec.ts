@@ -1,0 +1,194 @@
+import { hostname } from 'node:os';
+import { TypeOrmModule } from '@nestjs/typeorm';
+import { DeliveriesModule, DeliveryDrainer } from 'nest-deliveries';
+import { handlerOf, orderPaid, orders, record } from '../support';
+import { startApp, testPace } from '../../support/deliveries-app';
+import { until } from '../../support/until';
+import { emailHandlerOf, report, subscribe, useApplications } from './support';
+
+const stage = useApplications();
+const crm = handlerOf(orderPaid, { name: 'crm' });
+const processes = () =>
+  stage.database.query<any>(
+    'SELECT *, live_until > now() AS is_live FROM deliveries.delivery_processes ORDER BY started_at',
+  );
+
+describe('a process', () => {
+  it('reports what it runs and records, and its shutdown, but not its arguments', async () => {
+    const app = await stage.start('worker', [crm]);
+    await record(app, ...orders(1));
+    await until('the new type is reported', async () => (await processes())[0].recorded.order_paid);
+    const { version } = require('../../../package.json');
+    expect(await processes()).toMatchObject([
+      {
+        application: 'nest-deliveries (dist/apps/worker/main)',
+        host: hostname(),
+        pid: process.pid,
+        version,
+        library_version: version,
+        application_schema: 'public',
+        channels: ['handlers'],
+        handlers: [{ name: 'crm', type: 'order_paid', runs: true, subscribed: false }],
+        is_live: true,
+        stopped_at: null,
+      },
+    ]);
+    await app.close();
+    expect(await processes()).toMatchObject([{ is_live: false, stopped_at: expect.anything() }]);
+    expect(JSON.stringify(await processes())).not.toContain('hunter2');
+  });
+
+  it('stays live for an hour after a drain, and is forgotten after a day', async () => {
+    const app = await stage.start('cron', [crm], { workers: 0 });
+    await app.module.get(DeliveryDrainer).drain();
+    await app.close();
+    await stage.advance('55m');
+    expect(await processes()).toMatchObject([{ is_live: true, handlers: [{ runs: true }] }]);
+    await stage.advance('1d');
+    await stage.start('api');
+    expect(await processes()).toMatchObject([{ handlers: [] }]);
+  });
+
+  it('starts and sends although its report fails', async () => {
+    await stage.database.query('ALTER TABLE deliveries.delivery_processes ADD CHECK (false)');
+    await record(await stage.start('worker', [crm], subscribe), ...orders(1));
+    await stage.reach(1);
+    expect(stage.logged('could not report')).toHaveLength(1);
+  });
+});
+
+describe('events that are recorded without a handler of another process', () => {
+  const warnings = () => stage.logged('does not get the events');
+  const inProduction = () => jest.replaceProperty(process, 'env', { ...process.env, NODE_ENV: 'production' });
+
+  it('are reported at once outside production', async () => {
+    await stage.start('worker', [crm]);
+    await record(await stage.start('api'), ...orders(60));
+    await until('the log warns', () => warnings().length);
+    expect(warnings()).toEqual([
+      expect.stringMatching(/"crm" of .*worker.*"order_paid".*api.*subscribe: true.*replay/),
+    ]);
+  });
+
+  it('are reported after 15 minutes in production, across restarts, until the application has the handler', async () => {
+    inProduction();
+    const worker = await stage.start('worker', [crm]);
+    for (let starts = 0; starts < 2; starts += 1) {
+      const api = await stage.start('api');
+      await record(api, ...orders(1));
+      await api.close();
+      expect(warnings()).toEqual([]);
+      await stage.advance('8m');
+      await report(worker, worker);
+    }
+    expect(warnings()).toHaveLength(1);
+    await report(await stage.start('api', [crm], { workers: 0 }));
+    expect(warnings()).toHaveLength(1);
+  });
+
+  it('are reported if processes of one application differ for longer than a deployment', async () => {
+    const [worker, web] = [await stage.start('shop', [crm]), await stage.start('shop')];
+    await record(web, ...orders(1));
+    await report(web);
+    await stage.advance('16m');
+    await report(web, worker);
+    expect(warnings()).toEqual([expect.stringContaining('its other processes')]);
+  });
+
+  it('are not reported while deployments add a handler, remove it and add it again', async () => {
+    let old = await stage.start('shop');
+    await record(old, ...orders(1));
+    for (const handlers of [[crm], [], [crm]]) {
+      await report(old);
+      await stage.advance('1h');
+      await report(old);
+      const next = await stage.start('shop', handlers);
+      for (const app of [old, next]) await record(app, ...orders(1));
+      await report(old, next);
+      await stage.advance('10m');
+      await report(old, next, old);
+      await old.close();
+      old = next;
+    }
+    expect(warnings()).toEqual([]);
+  });
+
+  it('are not reported for a subscribed handler', async () => {
+    const [worker, api] = [await stage.start('worker', [crm], subscribe), await stage.start('api')];
+    await record(api, ...orders(1));
+    await report(api, worker);
+    expect(stage.log).toEqual([]);
+  });
+});
+
+describe('applications with different schemas', () => {
+  async function start(schema: string, handler = crm, options = {}) {
+    const imports = [
+      TypeOrmModule.forRoot({ type: 'postgres', url: stage.database.url, schema }),
+      DeliveriesModule.forRoot({ ...testPace, ...options }),
+    ];
+    const app = await startApp({ imports, providers: [handler] });
+    stage.afterwards(() => app.close());
+  }
+
+  it('are reported if they share a handler', async () => {
+    await start('production');
+    await start('staging');
+    expect(stage.log).toEqual([expect.stringMatching(/"production".*"staging".*handler "crm".*option schema/)]);
+  });
+
+  it('are not reported with their own handlers or their own tables', async () => {
+    await start('production');
+    await start('billing', handlerOf(orderPaid, { name: 'invoices' }));
+    await start('staging', crm, { schema: 'staging_deliveries' });
+    expect(stage.log).toEqual([]);
+  });
+});
+
+describe('deliveries without a handler', () => {
+  const warnings = () => stage.logged('which no running process has');
+
+  it('are reported after an email handler was renamed, although its emails keep being postponed', async () => {
+    const { withEmail } = await stage.mail();
+    const old = await stage.start('shop', [emailHandlerOf('receipt')], { ...withEmail(), run: [] });
+    await record(old, ...orders(10));
+    await old.close();
+    await stage.start('shop', [emailHandlerOf('receipts')], withEmail());
+    expect(warnings()).toEqual([]);
+    await stage.advance('2m');
+    await until(
+      'all were postponed again',
+      async () => (await stage.rows(`due_at > now() - interval '1 minute'`)).length === 10,
+    );
+    await stage.start('shop', [emailHandlerOf('receipts')], withEmail());
+    expect(warnings()).toEqual([expect.stringMatching(/"receipt \(order_paid\)".*restore it or cancel/)]);
+  });
+
+  it('are reported for each subscriber that is down, also behind the backlog of another', async () => {
+    await (await stage.start('worker', [crm, handlerOf(orderPaid, { name: 'search' })], subscribe)).close();
+    const api = await stage.start('api');
+    await record(api, ...orders(510));
+    await stage.advance('2m');
+    await report(api);
+    expect(warnings().toSorted()).toEqual([
+      expect.stringContaining('unsubscribe crm'),
+      expect.stringContaining('unsubscribe search'),
+    ]);
+  });
+
+  it('are not reported while a process that does not report has successes', async () => {
+    const old = await stage.start('shop', [crm], { workers: 0 });
+    await record(old, ...orders(2));
+    await old.close();
+    await stage.advance('2m');
+    await stage.database.query(
+      `UPDATE deliveries.deliveries SET status = 'succeeded', settled_at = now() WHERE payload->>'orderId' = '0'`,
+    );
+    const api = await stage.start('api');
+    await report(api);
+    expect(warnings()).toEqual([]);
+    await stage.advance('2m');
+    await report(api);
+    expect(warnings()).toHaveLength(1);
+  });
+});

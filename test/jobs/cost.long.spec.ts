@@ -1,3 +1,0 @@
-import { describeCosts } from './cost';
-
-describeCosts(10_000);

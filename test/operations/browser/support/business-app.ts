@@ -1,0 +1,48 @@
+import { DeliveryRecorder } from 'nest-deliveries';
+import { type WebhookKeyring, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
+import { orderEvents } from '../../../bench/admin/fill-webhooks';
+import { startTestReceiver, type TestReceiver } from '../../../webhooks/support/receiver';
+import { newKeyring } from '../../../webhooks/support/webhooks-app';
+import { type DashboardApp, startDashboardApp } from './dashboard-app';
+
+/** An application with the dashboard that sends webhooks about orders to its customers. */
+export interface BusinessApp extends DashboardApp {
+  readonly webhooks: Webhooks<typeof orderEvents>;
+  readonly keyring: WebhookKeyring;
+  /** Adds an endpoint with a server that answers this status. */
+  endpoint(tenant: string, description: string, status: number): Promise<{ id: string; server: TestReceiver }>;
+  /** @returns the id of the message */
+  publish(tenant: string, type: keyof typeof orderEvents, order: string): Promise<string>;
+}
+
+export async function startBusinessApp(databaseUrl: string): Promise<BusinessApp> {
+  const keyring = newKeyring();
+  const app = await startDashboardApp(databaseUrl, {
+    deliveries: {
+      channels: { webhooks: { retry: { first: '1h', max: '1h' } } },
+      imports: [WebhooksModule.forRoot({ keyring, eventTypes: orderEvents, http: { testMode: true } })],
+    },
+  });
+  const webhooks = app.nest.get<Webhooks<typeof orderEvents>>(Webhooks);
+  const servers: TestReceiver[] = [];
+  return {
+    ...app,
+    webhooks,
+    keyring,
+    endpoint: async (tenant, description, status) => {
+      const server = await startTestReceiver();
+      servers.push(server);
+      server.answer(() => status);
+      const { endpoint } = await webhooks.of(tenant).create({ url: server.url, description, eventTypes: ['*'] });
+      return { id: endpoint.id, server };
+    },
+    publish: async (tenant, type, order) => {
+      const message = { tenant, type, subject: order, key: `${order}:${type}`, data: { order } };
+      return (await app.nest.get(DeliveryRecorder).transaction((tx) => webhooks.publish(tx, message))).id!;
+    },
+    close: async () => {
+      await app.close();
+      for (const server of servers) server.close();
+    },
+  };
+}

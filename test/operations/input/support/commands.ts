@@ -1,0 +1,76 @@
+import { Command, CommanderError } from 'commander';
+import { DeliveriesError, InvalidRequestError } from 'nest-deliveries';
+import { commands } from '../../../../libs/commands/src/deliveries-command.module';
+import type { Stage } from './stage';
+import { choiceNames, faultIn, type Reply, samplesOf, type Target, type Values } from './targets';
+
+function programOf({ app }: Stage): Command {
+  const program = new Command('deliveries').exitOverride();
+  for (const type of commands) app.get(type, { strict: false }).addTo(program);
+  return program;
+}
+
+/** Runs a command in the stage's application; starting one for each of hundreds would take minutes. */
+export async function run(stage: Stage, ...args: string[]): Promise<Reply> {
+  let text = '';
+  let failure: unknown;
+  const spies = [process.stdout, process.stderr].map((stream) =>
+    jest.spyOn(stream, 'write').mockImplementation((written) => Boolean((text += String(written)))),
+  );
+  // A command prints every error alike, so the test looks at what was thrown.
+  const command = commands.map((type) => stage.app.get(type, { strict: false })).find(({ name }) => name === args[0]);
+  const performer = command as unknown as { perform(...given: unknown[]): Promise<void> };
+  const perform = performer.perform.bind(performer);
+  const spy = jest
+    .spyOn(performer, 'perform')
+    .mockImplementation((...given) => perform(...given).catch((error: unknown) => Promise.reject((failure = error))));
+  try {
+    await programOf(stage).parseAsync(args, { from: 'user' });
+  } catch (error) {
+    failure = error;
+  } finally {
+    for (const each of [...spies, spy]) each.mockRestore();
+    process.exitCode = undefined;
+  }
+  const isUsage = failure instanceof InvalidRequestError || failure instanceof CommanderError;
+  const status = failure === undefined ? 200 : isUsage ? 400 : failure instanceof DeliveriesError ? 409 : 500;
+  if (status === 500) stage.logged.push(text);
+  const hasControl = /[^\P{Cc}\n]|[\u202a-\u202e]/u.test(text);
+  return { status, text, fault: faultIn(text) ?? (hasControl ? 'the output has a control character' : undefined) };
+}
+
+/** A target for each command, with its arguments and the options that take a value. */
+export function targetsOfCommands(stage: Stage): Target[] {
+  return programOf(stage).commands.map((command) => {
+    const name = command.name();
+    const id = { retry: stage.ids.failed, operations: stage.ids.operation }[name];
+    const samples: Values = { ...samplesOf(stage), ...(id && { id }), ...(name === 'migrate' && { from: 1 }) };
+    const positional = command.registeredArguments.map((each) => each.name());
+    const options = command.options.filter((each) => each.required || each.optional);
+    const field = (key: string, prefix = '') => ({
+      name: prefix + key,
+      valid: samples[key],
+      isChoice: choiceNames.has(key),
+    });
+    return {
+      name,
+      changes: command.options.some(({ long }) => long === '--actor') || name === 'drain',
+      fields: [
+        ...positional.map((key) => field(key, 'argument:')),
+        ...options.map((each) => field(each.attributeName())),
+      ],
+      send(values) {
+        const flags = options.flatMap((each) => {
+          const value = values[each.attributeName()];
+          return value === undefined ? [] : [`${each.long}=${value as string}`];
+        });
+        // With an id, these take no conditions.
+        const isMany = flags.length > 0 && positional[0] === 'id' && options.some(({ long }) => long === '--channel');
+        const more = name === 'migrate' ? ['--sql'] : isMany && !('channel' in values) ? ['--channel=webhooks'] : [];
+        if (name === 'send-now' && flags.some((flag) => !/^--(channel|lane|actor)=/.test(flag))) more.push('--all');
+        const given = isMany ? [] : positional.map((key) => String(values[`argument:${key}`] ?? samples[key]));
+        return run(stage, name, ...more, ...flags, '--', ...given);
+      },
+    };
+  });
+}

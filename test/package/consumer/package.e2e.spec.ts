@@ -1,0 +1,272 @@
+import { execFileSync } from 'node:child_process';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import packageJson from '../../../package.json';
+import { createTestDatabase } from '../../support/test-database';
+import { nest12, testedPeers } from './support/combinations';
+import { makeApplication } from './support/make-application';
+import { packPackage, root, type Tarball } from './support/tarball';
+import { useApplication, whatIsSeen } from './support/use-application';
+
+let folder: string;
+let tarball: Tarball;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-consumer-'));
+  tarball = await packPackage(folder);
+}, 120_000);
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+const doors = Object.entries(packageJson.exports).filter(
+  (door): door is [string, { types: string; default: string }] =>
+    door[0].startsWith('.') && typeof door[1] === 'object',
+);
+const nameOf = (door: string): string => join('nest-deliveries', door);
+
+describe('the tarball', () => {
+  test('contains what an application needs, and nothing else', () => {
+    const groups: [string, RegExp][] = [
+      [
+        'documentation',
+        /^(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md$|^LICENSE$|^docs\/(generated\/|observability\/)?[a-z-]+\.md$/i,
+      ],
+      ['manifest', /^package\.json$/],
+      ['command', /^libs\/commands\/bin\.js$/],
+      [
+        'libraries',
+        /^build\/libs\/[a-z-]+\/src\/[a-z0-9./-]+(\.js|\.d\.ts)$|^build\/libs\/schematics\/src\/collection\.json$/,
+      ],
+      ['migrations', /^build\/migrations\/(index|errors|(deliveries|webhooks)\/[a-z0-9-]+(\.sql)?)(\.js|\.d\.ts)$/],
+      ['written by `nest generate`', /^templates\/(channel|handler)\/example\.\1(\.test)?\.ts$/],
+      ['parts of emails', /^templates\/email\/parts\/[a-z]+\.(html|text)\.hbs$/],
+      ['shown by pages', /^docs\/images\/[a-z-]+\.png$/],
+      ['to import into Grafana and Prometheus', /^docs\/observability\/(alert-rules\.yml|grafana-dashboard\.json)$/],
+    ];
+    const groupsOf = (path: string): string[] => groups.filter(([, rule]) => rule.test(path)).map(([name]) => name);
+    expect(tarball.files.filter((path) => groupsOf(path).length !== 1)).toEqual([]);
+    expect([...new Set(tarball.files.flatMap(groupsOf))].toSorted()).toEqual(groups.map(([name]) => name).toSorted());
+  });
+
+  test('contains every file that the README links to', () => {
+    const readme = readFileSync(join(root, 'README.md'), 'utf8');
+    const linked = [...readme.matchAll(/\]\((?!https?:|#)([^)#]+)/g)].map((match) => match[1]!);
+    expect(linked.filter((path) => !tarball.files.includes(path))).toEqual([]);
+  });
+
+  test('contains all templates, and the code and types of each entry point', () => {
+    const shipped = ['templates/channel', 'templates/handler', 'templates/email/parts'].flatMap((path) =>
+      readdirSync(join(root, path), { recursive: true, withFileTypes: true })
+        .filter((entry) => entry.isFile())
+        .map((entry) => join(entry.parentPath, entry.name).slice(root.length + 1)),
+    );
+    const needed = [
+      ...shipped,
+      ...doors.flatMap(([, door]) => [door.types, door.default].map((path) => path.slice(2))),
+    ];
+    expect(needed.filter((path) => !tarball.files.includes(path))).toEqual([]);
+  });
+
+  test('has an entry point for each library, also for compilers that ignore `exports`', () => {
+    const libraries = readdirSync(join(root, 'libs')).filter((name) =>
+      existsSync(join(root, 'libs', name, 'src/index.ts')),
+    );
+    const internal = ['admin', 'handlers', 'monitoring', 'operations', 'options', 'pages', 'queue'];
+    const others = libraries.filter((name) => ![...internal, 'deliveries'].includes(name)).map((name) => `./${name}`);
+    expect(doors.map(([door]) => door).toSorted()).toEqual(['.', './migrations', ...others].toSorted());
+    expect(packageJson.typesVersions['*']).toEqual(
+      Object.fromEntries(doors.slice(1).map(([door, { types }]) => [door.slice(2), [types]])),
+    );
+    expect([packageJson.main, packageJson.types]).toEqual([doors[0]![1].default, doors[0]![1].types]);
+  });
+
+  test('exports the same names to require() and import', () => {
+    const program = `
+      const names = ${JSON.stringify(doors.map(([door]) => nameOf(door)))};
+      (async () => {
+        for (const name of names) {
+          const required = Object.keys(require(name)).toSorted();
+          const { default: all, ...imported } = await import(name);
+          delete imported['module.exports'];
+          delete imported.__esModule;
+          if (required.length === 0) throw new Error(name + ' is empty');
+          require('node:assert').deepEqual(Object.keys(imported).toSorted(), required, name);
+        }
+      })();`;
+    // Inside the package, its own name resolves through its `exports`; its optional peers are installed here.
+    expect(execFileSync(process.execPath, ['-e', program], { cwd: tarball.source, encoding: 'utf8' })).toBe('');
+  });
+
+  test('loads the admin routes and OpenAPI only if they are used', () => {
+    const program = `
+      const { DeliveriesModule } = require('nest-deliveries');
+      const loaded = () => ['@nestjs/swagger', 'libs/admin'].filter((name) =>
+        Object.keys(require.cache).some((path) => path.includes('/' + name + '/')));
+      DeliveriesModule.forRoot();
+      const before = loaded();
+      DeliveriesModule.forRoot({ admin: { guards: [{ canActivate: () => false }] } });
+      console.log(JSON.stringify([before, loaded()]));`;
+    const seen = execFileSync(process.execPath, ['-e', program], { cwd: tarball.source, encoding: 'utf8' });
+    expect(JSON.parse(seen)).toEqual([[], ['@nestjs/swagger', 'libs/admin']]);
+  });
+});
+
+describe('the imports of the compiled code', () => {
+  const { dependencies, peerDependencies } = packageJson;
+  const imported = (path: string): string[] => [
+    ...new Set(
+      [
+        ...readFileSync(join(tarball.source, path), 'utf8').matchAll(/(?:require|import)\(['"]([^.'"][^'"]*)['"]\)/g),
+      ].map(([, name]) => name!),
+    ),
+  ];
+  const packageOf = (name: string): string =>
+    name
+      .split('/')
+      .slice(0, name.startsWith('@') ? 2 : 1)
+      .join('/');
+  const scripts = (): string[] => tarball.files.filter((path) => path.startsWith('build/') && path.endsWith('.js'));
+  const outside = (name: string): boolean => !name.startsWith('node:') && packageOf(name) !== 'nest-deliveries';
+
+  test('match the declared dependencies', () => {
+    const used = new Set(scripts().flatMap(imported).filter(outside).map(packageOf));
+    expect([...used].toSorted()).toEqual(Object.keys({ ...dependencies, ...peerDependencies }).toSorted());
+  });
+
+  test('use require(), because Jest needs --experimental-vm-modules for import() in CommonJS', () => {
+    const importing = /\bimport\(['"]/;
+    expect(scripts().filter((path) => importing.test(readFileSync(join(tarball.source, path), 'utf8')))).toEqual([]);
+  });
+});
+
+test('the peer ranges are those that were tested', () => {
+  expect(packageJson.peerDependencies).toEqual(testedPeers);
+});
+
+describe('docs/dependencies.md', () => {
+  const page = readFileSync(join(root, 'docs/dependencies.md'), 'utf8');
+  const { dependencies, peerDependencies, peerDependenciesMeta } = packageJson;
+  const rows = (marker: string): string[][] =>
+    page
+      .split(`<!-- ${marker}:begin -->`)[1]!
+      .split(`<!-- ${marker}:end -->`)[0]!
+      .split('\n')
+      .filter((line) => line.startsWith('| `'))
+      .map((line) =>
+        line
+          .split(/(?<!\\)\|/)
+          .slice(1, -1)
+          .map((cell) => cell.trim().replaceAll('`', '').replaceAll('\\|', '|')),
+      );
+
+  test('lists each dependency with its range, size and reason', () => {
+    const documented = rows('dependencies');
+    expect(documented.map(([name, range]) => [name, range])).toEqual(Object.entries(dependencies));
+    for (const [name, , size, why] of documented) {
+      expect([name, isAbout(installedSize(name!), Number.parseInt(size!, 10))]).toEqual([name, true]);
+      expect(why!.length).toBeGreaterThan(20);
+    }
+    const stated = /The package itself takes about (\d+) kB/.exec(page)?.[1];
+    // The size grows with each guide.
+    expect(Math.abs(tarball.unpackedSize / 1_000 / Number(stated) - 1)).toBeLessThan(0.25);
+  });
+
+  test('lists each peer with its range, and whether it is required', () => {
+    const documented = rows('peers');
+    expect(documented.map(([name, range]) => [name, range])).toEqual(Object.entries(peerDependencies));
+    const needed = documented.filter(([, , when]) => when === 'always').map(([name]) => name!);
+    expect(needed).toEqual(Object.keys(peerDependencies).filter((name) => !(name in peerDependenciesMeta)));
+  });
+});
+
+/** Size in kB of a package with all its dependencies. */
+function installedSize(name: string, counted = new Set<string>()): number {
+  if (counted.has(name)) return 0;
+  counted.add(name);
+  const place = join(root, 'node_modules', name);
+  const files = readdirSync(place, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+  const own = files.reduce((sum, file) => sum + statSync(join(file.parentPath, file.name)).size, 0) / 1_000;
+  const manifest = JSON.parse(readFileSync(join(place, 'package.json'), 'utf8')) as Record<string, object | undefined>;
+  const needed = Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies });
+  return needed.reduce((sum, each) => sum + installedSize(each, counted), own);
+}
+
+/** A tolerance for new releases of dependencies. */
+const isAbout = (size: number, stated: number): boolean => Math.abs(size - stated) < Math.max(5, stated / 10);
+
+test('a NestJS 12 application in CommonJS can be built with the package, and delivers', async () => {
+  const application = join(folder, 'application');
+  await makeApplication(application, tarball.path, nest12('commonjs'));
+  const seen = await useApplication(application);
+  expect(seen).toMatchObject(whatIsSeen);
+  const without = ['@nestjs-modules/mailer', 'jose', 'nodemailer', '@nestjs/swagger'];
+  expect(without.filter((name) => existsSync(join(application, 'node_modules', name)))).toEqual([]);
+  const [needy, rest] = [
+    ['backchannel-logout'],
+    ['', 'webhooks', 'outbound-http', 'migrations', 'commands', 'email', 'brokers'],
+  ];
+  const load = (door: string): string =>
+    execFileSync(
+      process.execPath,
+      [
+        '-e',
+        `try { require('nest-deliveries/${door}'.replace(/\\/$/, '')); console.log('fine') } catch (error) { console.log(error.code) }`,
+      ],
+      { cwd: application, encoding: 'utf8' },
+    ).trim();
+  expect(rest.map(load)).toEqual(rest.map(() => 'fine'));
+  expect(needy.map(load)).toEqual(needy.map(() => 'MODULE_NOT_FOUND'));
+
+  // The application has the peers already, so this installs nothing.
+  const nest = (...args: string[]): string =>
+    execFileSync(join(root, 'node_modules/.bin/nest'), args, { cwd: application, encoding: 'utf8' });
+  writeFileSync(join(application, 'nest-cli.json'), JSON.stringify({ sourceRoot: 'made' }));
+  mkdirSync(join(application, 'made'));
+  const appModule = join(application, 'made/app.module.ts');
+  writeFileSync(
+    appModule,
+    `import { Module } from '@nestjs/common';\n\n@Module({ imports: [] })\nexport class AppModule {}\n`,
+  );
+  nest('add', 'nest-deliveries', '--skip-install');
+  nest('generate', '--collection', 'nest-deliveries', 'channel', 'crmSync');
+  expect(readFileSync(appModule, 'utf8')).toBe(`import { Module } from '@nestjs/common';
+import { DeliveriesModule } from 'nest-deliveries';
+import { CrmSyncChannel } from './crm-sync/crm-sync.channel';
+
+@Module({ imports: [DeliveriesModule.forRoot()], providers: [CrmSyncChannel] })
+export class AppModule {}
+`);
+  const written = (name: string): string => readFileSync(join(application, 'made/crm-sync', name), 'utf8');
+  expect(written('crm-sync.channel.ts')).toMatch(/name: 'crm-sync'[^]*class CrmSyncChannel[^]*CRM_SYNC_URL/);
+  expect(written('crm-sync.channel.spec.ts')).toMatch(
+    /from '\.\/crm-sync\.channel'[^]*schema: 'test_crm_sync_channel'/,
+  );
+  nest('generate', '--collection', 'nest-deliveries', 'handler', 'searchIndex');
+  expect(readFileSync(appModule, 'utf8')).toContain('providers: [CrmSyncChannel, SearchIndexHandler]');
+  expect(readFileSync(join(application, 'made/search-index/search-index.handler.ts'), 'utf8')).toMatch(
+    /'search_index_requested', {[^]*subject: \(event\) => event\.id[^]*class SearchIndexHandler[^]*\(searchIndexRequested, { name: 'search-index' }/,
+  );
+
+  const database = await createTestDatabase({ empty: true });
+  const deliveries = (...args: string[]): string =>
+    execFileSync('npx', ['--no', '--', 'nest-deliveries', ...args], { cwd: application, encoding: 'utf8' });
+  writeFileSync(join(application, '.env'), `DATABASE_URL=${database.url}\n`);
+  expect(deliveries('--help')).toMatch(/migrate .*Create or update the tables/);
+  // By its path, because npx would fetch another package of this name if the command were missing.
+  const earlierName = join(application, 'node_modules/.bin/deliveries');
+  expect(execFileSync(earlierName, ['--help'], { encoding: 'utf8' })).toMatch(/^Usage: nest-deliveries /);
+  expect(deliveries('migrate')).toMatch(/^Applied version 1/);
+  expect(deliveries('migrate', '--status')).toContain('up to date');
+  expect(JSON.parse(deliveries('list', '--json'))).toEqual({ deliveries: [] });
+  await database.drop();
+}, 300_000);

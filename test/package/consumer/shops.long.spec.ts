@@ -1,0 +1,30 @@
+import { execFile } from 'node:child_process';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { createTestDatabase } from '../../support/test-database';
+import { packPackage, type Tarball } from './support/tarball';
+
+const run = promisify(execFile);
+
+let folder: string;
+let tarball: Tarball;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-shops-'));
+  tarball = await packPackage(folder);
+});
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+test.each(['shop-typeorm', 'shop-prisma'])('the template %s works after npm install', async (name) => {
+  const cwd = join(folder, name);
+  cpSync(join(__dirname, name), cwd, { recursive: true });
+  await run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', tarball.path], { cwd });
+  const database = await createTestDatabase({ empty: true });
+  // Its own test places an order, and expects it to arrive.
+  const { stdout } = await run('npm', ['test'], { cwd, env: { ...process.env, DATABASE_URL: database.url } });
+  expect(stdout).toMatch(/^(#|ℹ) pass 1$/m);
+  await database.drop();
+});

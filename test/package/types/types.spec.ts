@@ -1,0 +1,37 @@
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const root = join(__dirname, '../../..');
+
+const sourcesIn = (folder: string) =>
+  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.ts') && !path.includes('node_modules'))
+    .map((path) => join(root, folder, path));
+
+/** The compiler's errors for these files and what they import. */
+function errorsOf(name: string, files: string[]) {
+  const folder = join(root, '.data/types');
+  const config = join(folder, `${name}.json`);
+  mkdirSync(folder, { recursive: true });
+  const include = [join(root, 'src/**/*.d.ts')];
+  writeFileSync(
+    config,
+    JSON.stringify({ extends: join(root, 'tsconfig.json'), compilerOptions: { incremental: false }, include, files }),
+  );
+  const tsc = join(root, 'node_modules/.bin/tsc');
+  const { status, stdout, stderr } = spawnSync(tsc, ['--noEmit', '-p', config], { encoding: 'utf8' });
+  return { status, output: stdout + stderr };
+}
+
+test('the code of the guides and of generated channels compiles', () => {
+  const files = [...sourcesIn('test/docs'), ...sourcesIn('templates')].filter((path) => !path.endsWith('.spec.ts'));
+  expect(files.length).toBeGreaterThan(20);
+  expect(errorsOf('docs', files)).toEqual({ status: 0, output: '' });
+});
+
+test('the compiler refuses what type tests expect it to refuse, and nothing else in them', () => {
+  const files = sourcesIn('test').filter((path) => /^\s*\/\/ @ts-expect-error/m.test(readFileSync(path, 'utf8')));
+  expect(files).toContain(join(root, 'test/webhooks/types.ts'));
+  expect(errorsOf('type-tests', files)).toEqual({ status: 0, output: '' });
+});

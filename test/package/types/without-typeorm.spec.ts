@@ -1,0 +1,33 @@
+import { join } from 'node:path';
+import ts from 'typescript';
+
+const root = join(__dirname, '../../..');
+const file = join(root, 'test/package/types/application.ts');
+const source = `
+import type { DeliveryRecorder } from 'nest-deliveries';
+import type { PoolClient } from 'pg';
+declare const recorder: DeliveryRecorder;
+void recorder.transaction(async (tx) => tx.query('SELECT 1'));
+void recorder.transaction(async (tx: PoolClient) => tx.query('SELECT 1'));`;
+
+/** For each call in the source, whether editors and linters report it as deprecated. */
+function deprecatedCalls(hasTypeOrm: boolean): boolean[] {
+  const { config } = ts.readConfigFile(join(root, 'tsconfig.json'), (path) => ts.sys.readFile(path));
+  const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, root);
+  options.paths = { 'nest-deliveries': [join(root, 'libs/queue/src/record/delivery-recorder.ts')] };
+  const host = ts.createCompilerHost(options);
+  host.fileExists = (path) => (hasTypeOrm || !path.includes('/node_modules/typeorm/')) && ts.sys.fileExists(path);
+  host.readFile = (path) => (path === file ? source : ts.sys.readFile(path));
+  const program = ts.createProgram([file], { ...options, types: [], noLib: false }, host);
+  const application = program.getSourceFile(file)!;
+  expect(program.getSemanticDiagnostics(application).map(({ messageText }) => messageText)).toEqual([]);
+  return application.statements.filter(ts.isExpressionStatement).map(({ expression }) => {
+    const call = (expression as ts.VoidExpression).expression as ts.CallExpression;
+    return ts.getJSDocDeprecatedTag(program.getTypeChecker().getResolvedSignature(call)!.declaration!) !== undefined;
+  });
+}
+
+it('marks a transaction whose tx is any because TypeORM is missing, and still compiles it', () => {
+  expect(deprecatedCalls(false)).toEqual([true, false]);
+  expect(deprecatedCalls(true)).toEqual([false, false]);
+}, 120_000);

@@ -1,0 +1,119 @@
+import { type Delivery, DeliveryChannel, type Outcome, succeeded } from 'nest-deliveries';
+import { Client } from 'pg';
+import { handlerOf, orderPaid, orders, record } from '../../handlers/support';
+import { poolerLineTo } from '../pooler/pooler-line';
+import { kindOf, watchRoundTrips } from '../pooler/round-trips';
+import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
+import { until } from '../../support/until';
+
+/**
+ * A node of a cluster on which the tests may create and drop tables:
+ * `TEST_LONG=1 CITUS_DATABASE_URL=postgres://… npx jest test/queue/hosts/citus`.
+ */
+const url = process.env.CITUS_DATABASE_URL;
+
+const sent: string[] = [];
+
+@DeliveryChannel({ name: 'crm', maxAge: '1d' })
+class CrmChannel {
+  deliveries(): never[] {
+    return [];
+  }
+
+  send({ payload }: Delivery): Promise<Outcome> {
+    sent.push(String(payload));
+    return Promise.resolve(succeeded());
+  }
+}
+
+(url ? describe : describe.skip)('on a node of a Citus cluster', () => {
+  let app: DeliveriesApp;
+
+  beforeAll(async () => {
+    app = await startDeliveriesApp(url!, [CrmChannel], { schema: 'deliveries_on_citus', migrate: true });
+    await app.dataSource.query('CREATE TABLE citus_accounts (tenant integer, id integer, PRIMARY KEY (tenant, id))');
+    await app.dataSource.query(`SELECT create_distributed_table('citus_accounts', 'tenant')`);
+  });
+
+  afterAll(async () => {
+    await app.close();
+    const client = new Client(url);
+    await client.connect();
+    await client.query('DROP TABLE IF EXISTS citus_accounts; DROP SCHEMA deliveries_on_citus CASCADE');
+    await client.end();
+  });
+
+  it('keeps the tables of the queue local', async () => {
+    const distributed = await app.dataSource.query<unknown[]>(
+      `SELECT FROM pg_dist_partition WHERE logicalrelid = 'deliveries_on_citus.deliveries'::regclass`,
+    );
+    expect(distributed).toEqual([]);
+  });
+
+  it('keeps the functions of the workers local, and calls them behind a pooler', async () => {
+    const distributed = `SELECT FROM pg_dist_object JOIN pg_proc p ON classid = p.tableoid AND objid = p.oid
+      WHERE pronamespace = 'deliveries_on_citus'::regnamespace`;
+    expect(await app.dataSource.query(distributed)).toEqual([]);
+    const line = await poolerLineTo(url!, 'refuses');
+    const roundTrips = watchRoundTrips();
+    const handlers = [handlerOf(orderPaid, { name: 'pooled', orderingKey: () => 'all' })];
+    const pooled = await startDeliveriesApp(line.url, handlers, { schema: 'pooled_on_citus', migrate: true });
+    try {
+      await record(pooled, ...orders(5));
+      const done = `SELECT FROM pooled_on_citus.deliveries WHERE status = 'succeeded'`;
+      await until('all have succeeded', async () => (await app.dataSource.query(done)).length === 5);
+      expect(roundTrips.map(kindOf)).toContain('call');
+      expect(roundTrips.filter((text) => text.includes('UPDATE "pooled_on_citus".deliveries'))).toEqual([]);
+    } finally {
+      jest.restoreAllMocks();
+      await pooled.close();
+      await line.close();
+      await app.dataSource.query('DROP SCHEMA pooled_on_citus CASCADE');
+    }
+  });
+
+  it('runs a subscribed handler of another application for what has committed, in order', async () => {
+    const seen: string[] = [];
+    const options = { name: 'ledger', orderingKey: () => 'all' };
+    const ledger = handlerOf(orderPaid, options, ({ orderId }) => void seen.push(orderId));
+    const worker = await startDeliveriesApp(url!, [ledger], {
+      schema: 'deliveries_on_citus',
+      handlers: { subscribe: true },
+    });
+    const pay = (id: number, isUndone: boolean) =>
+      app.recorder.transaction(async (tx) => {
+        await tx.query('INSERT INTO citus_accounts VALUES ($1, 0), ($2, 0)', [1_000 + id, 2_000 + id]);
+        await app.recorder.record(tx, orderPaid({ orderId: String(id) }));
+        if (isUndone) throw new Error('undone');
+      });
+    try {
+      for (let id = 0; id < 30; id += 1) {
+        await expect(pay(id, true)).rejects.toThrow('undone');
+        await pay(id, false);
+      }
+      await until('the last one has run', () => seen.includes('29'));
+    } finally {
+      await worker.close();
+    }
+    expect(seen).toEqual(Array.from({ length: 30 }, (_, id) => String(id)));
+  });
+
+  it('sends what transactions on distributed tables record, in order', async () => {
+    const tenants = Array.from({ length: 20 }, (_, tenant) => tenant);
+    const signUp = async (tenant: number): Promise<void> => {
+      for (let id = 0; id < 20; id += 1) {
+        await app.recorder.transaction(async (tx) => {
+          await tx.query('INSERT INTO citus_accounts VALUES ($1, $2)', [tenant, id]);
+          const draft = { destination: 'CRM', payload: `${tenant}/${id}`, orderingKey: `tenant ${tenant}` };
+          await app.recorder.enqueue(tx, CrmChannel, draft);
+        });
+      }
+    };
+    await Promise.all(tenants.map(signUp));
+    await until('everything is sent', () => sent.length === 400);
+    for (const tenant of tenants) {
+      const ids = sent.filter((payload) => payload.startsWith(`${tenant}/`)).map((payload) => payload.split('/')[1]);
+      expect(ids).toEqual(Array.from({ length: 20 }, (_, id) => String(id)));
+    }
+  });
+});

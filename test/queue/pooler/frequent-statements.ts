@@ -1,0 +1,55 @@
+import { areValidSql, giveBackSql, renewSql, waitingSql } from '../../../libs/queue/src/claim/claim.sql';
+import {
+  nameOf,
+  recordedStatement,
+  type Statement,
+  statements,
+  textOf,
+  type Variant,
+} from '../../../libs/queue/src/claim/statements';
+import { scanPaths } from '../../../libs/queue/src/delivery/row';
+import { waitingHandlersSql } from '../../../libs/queue/src/incoming/prepare.sql';
+import { endHoldSql, holdLaneSql } from '../../../libs/queue/src/pause/lane-holds.sql';
+import { reserveSql } from '../../../libs/queue/src/pause/pacer';
+import { settleSql, settleSuccessesSql } from '../../../libs/queue/src/settle/settle.sql';
+import { statusSql } from '../../../libs/queue/src/transaction/commit-watch';
+import { notifySql } from '../../../libs/queue/src/wake-up/wake-ups';
+import { currentSql } from '../../../libs/webhooks/src/endpoint/endpoint-health';
+import { shipmentOfDeliverySql, shipmentsSql } from '../../../libs/webhooks/src/endpoint/shipment.sql';
+import { bodySql as inboxBodySql } from '../../../libs/webhooks/src/inbox/inbox.sql';
+import { insertSql } from '../../../libs/webhooks/src/message/attempt-log';
+import { bodySql } from '../../../libs/webhooks/src/message/large-bodies';
+
+/** The statements of the workers that have a function: those that run for deliveries or at each poll. @param schema quoted */
+export function frequentStatements(schema: string): [name: string, text: string][] {
+  const { plain, park, makeReady, lanes, heads, held, wake } = statements;
+  const varied = [lanes, heads, held, wake, ...scanPaths.map((path) => recordedStatement(path))];
+  const ofWebhooks = scanPaths.map((path) =>
+    recordedStatement(path, { name: 'shipments', sql: shipmentOfDeliverySql }),
+  );
+  const inVariant = (variant: Variant, all: Statement[]): [string, string][] =>
+    all.map((each) => [nameOf(each, variant), textOf(each, schema, variant)]);
+  return [
+    ...inVariant('own', [plain, recordedStatement('plain'), park, makeReady, ...varied, ...ofWebhooks]),
+    ...inVariant('handlers', varied),
+    ...inVariant('known', varied),
+    ['deliveries_waiting', waitingSql(schema)],
+    ['deliveries_incoming', waitingHandlersSql(schema)],
+    ['deliveries_is_valid', areValidSql(schema)],
+    ['deliveries_renew', renewSql(schema)],
+    ['deliveries_give_back', giveBackSql(schema)],
+    ['deliveries_settle', settleSql(schema)],
+    ['deliveries_settle_thrown', settleSql(schema, '_thrown')],
+    ['deliveries_settle_successes', settleSuccessesSql(schema)],
+    ['deliveries_hold_lane', holdLaneSql(schema)],
+    ['deliveries_end_hold', endHoldSql(schema)],
+    ['deliveries_pace', reserveSql(`${schema}.webhook_paces`)],
+    ['deliveries_xact_status', statusSql],
+    ['deliveries_notify', notifySql],
+    ['webhooks_shipments', shipmentsSql(schema)],
+    ['webhooks_body', bodySql(schema)],
+    ['webhooks_health', currentSql(schema)],
+    ['webhooks_attempts', insertSql(schema)],
+    ['webhooks_inbox_message', inboxBodySql(schema)],
+  ];
+}

@@ -1,0 +1,179 @@
+import { Client } from 'pg';
+import { waitingSql } from '../../../libs/queue/src/claim/claim.sql';
+import { Claimer } from '../../../libs/queue/src/claim/claimer';
+import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
+import { captureLog } from '../faults/support/captured-log';
+import { insertUnordered } from '../order/support/crowd';
+import { grantsOf } from '../../support/documented-grants';
+import { startTcpProxy } from '../../support/tcp-proxy';
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { until } from '../../support/until';
+import { poolerLineTo } from './pooler-line';
+import { kindOf, watchRoundTrips } from './round-trips';
+
+const schema = '"deliveries"';
+const deadline = new Date('2055-02-03T04:05:06.789Z');
+const withoutFunction = ['BEGIN', 'text', 'COMMIT'];
+const revoke = 'REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA deliveries FROM PUBLIC';
+const drop = `DO $$ BEGIN EXECUTE (SELECT 'DROP FUNCTION ' || string_agg(oid::regproc::text, ',') FROM pg_proc
+  WHERE pronamespace = 'deliveries'::regnamespace AND proname ~ '^worker_'); END $$`;
+
+let database: TestDatabase;
+let role: string;
+const closing: (() => unknown)[] = [];
+
+beforeEach(async () => {
+  captureLog();
+  database = await createTestDatabase();
+  role = `${database.name}_role`;
+  await database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'test'`);
+  await insertUnordered(database, 5);
+  await database.query(`UPDATE deliveries.deliveries SET deadline = $1, due_at = '2020-01-01 00:00:00.123456Z'`, [
+    deadline,
+  ]);
+});
+
+afterEach(async () => {
+  jest.restoreAllMocks();
+  for (const close of closing.splice(0).toReversed()) await close();
+  await database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`);
+  await database.drop();
+});
+
+async function behindPooler({ grants = grantsOf('rights', 'application', role), timeout = 10_000 } = {}) {
+  await database.query(grants.join(';'));
+  const url = Object.assign(new URL(database.url), { username: role, password: 'test' });
+  const proxy = await startTcpProxy({ host: url.hostname, port: Number(url.port) });
+  url.port = String(proxy.port);
+  const line = await poolerLineTo(url.href, 'refuses');
+  const workers = new WorkerDatabase({ connectionString: line.url, max: 1, query_timeout: timeout });
+  closing.push(
+    () => proxy.close(),
+    () => line.close(),
+    () => workers.close(),
+  );
+  await workers.query('first', 'SELECT', []);
+  const claimer = new Claimer(workers, schema);
+  const roundTrips = watchRoundTrips();
+  /** Claims a delivery and checks its values. @returns the round trips */
+  const claim = async (): Promise<string[]> => {
+    roundTrips.length = 0;
+    expect(await claimer.claim('parcels', 1, 60_000, 0)).toMatchObject([
+      { attempt: 1, wasDueAt: 1_577_836_800_123_456, delivery: { deadline } },
+    ]);
+    return roundTrips.map(kindOf);
+  };
+  return { workers, claim, proxy, roundTrips };
+}
+
+const claimed = () => database.query('SELECT FROM deliveries.deliveries WHERE attempts > 0');
+
+function skip(ms: number): void {
+  const now = performance.now.bind(performance);
+  jest.spyOn(performance, 'now').mockImplementation(() => now() + ms);
+}
+
+it('a claim is one call, however the database prints values, and leaves the session as it was', async () => {
+  const defaults = [
+    `DateStyle = 'German'`,
+    `TimeZone = 'Asia/Kathmandu'`,
+    'extra_float_digits = -5',
+    `statement_timeout = '2min'`,
+    `search_path = ''`,
+  ];
+  for (const setting of defaults) await database.query(`ALTER ROLE ${role} SET ${setting}`);
+  const { workers, claim } = await behindPooler();
+  expect(await claim()).toEqual(['call']);
+  expect(workers.poolerAdvice).toBeUndefined();
+  const session = jest.mocked(Client.prototype).query.mock.contexts.at(-1) as Client;
+  expect(
+    (await session.query(`SELECT name FROM pg_settings WHERE source = 'session' AND setting <> reset_val`)).rows,
+  ).toEqual([]);
+});
+
+it.each([
+  ['default_transaction_isolation', 'serializable'],
+  ['statement_timeout', '8s'],
+  ['array_nulls', 'off'],
+])('with %s = %s, the call gets a transaction', async (name, value) => {
+  await database.query(`ALTER ROLE ${role} SET ${name} = '${value}'`);
+  const { workers, claim } = await behindPooler();
+  expect(await claim()).toEqual(['BEGIN', 'call', 'COMMIT']);
+  expect(workers.poolerAdvice).toContain(name);
+});
+
+it.each([
+  `default_transaction_isolation = 'repeatable read'`,
+  'default_transaction_read_only = on',
+  'array_nulls = off',
+])('a function refuses a session on which another client has left %s', async (setting) => {
+  const { workers, roundTrips } = await behindPooler();
+  await workers.query('other', `SET ${setting}`, []);
+  roundTrips.length = 0;
+  expect(await workers.query('deliveries_waiting', waitingSql(schema), [['parcels']])).toMatchObject([{ plain: true }]);
+  expect(roundTrips.map(kindOf)).toEqual(['call', ...withoutFunction]);
+});
+
+describe.each([
+  ['the functions', drop],
+  ['EXECUTE', revoke],
+])('without %s', (_, change) => {
+  it('a claim runs as a statement', async () => {
+    await database.query(change);
+    expect(await (await behindPooler()).claim()).toEqual(withoutFunction);
+  });
+
+  it('from now on, the refused claim runs once as a statement', async () => {
+    const { claim } = await behindPooler();
+    await database.query(change);
+    expect(await claim()).toEqual(['call', ...withoutFunction]);
+    expect(await claim()).not.toContain('call');
+    expect(await claimed()).toHaveLength(2);
+  });
+});
+
+it('asks for EXECUTE, and notices it within five minutes', async () => {
+  await database.query(revoke);
+  const { workers, claim } = await behindPooler();
+  expect(workers.poolerAdvice).toContain('Grant their role EXECUTE');
+  await database.query(`GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA deliveries TO ${role}`);
+  skip(300_000);
+  await claim();
+  expect(await claim()).toEqual(['call']);
+  expect(workers.poolerAdvice).toBeUndefined();
+});
+
+it('a changed statement does not call the function of its earlier text', async () => {
+  const { workers } = await behindPooler();
+  const changed = waitingSql(schema).replace('AS plain', 'AS changed');
+  expect(await workers.query('deliveries_waiting', changed, [['parcels']])).toMatchObject([{ changed: true }]);
+});
+
+it('a role that only records cannot claim through a function', async () => {
+  const { claim, roundTrips } = await behindPooler({ grants: grantsOf('rights-of-recording', 'web', role) });
+  await expect(claim()).rejects.toMatchObject({ code: '42501' });
+  expect(kindOf(roundTrips[0]!)).toBe('call');
+  expect(await claimed()).toEqual([]);
+});
+
+it('a claim that reaches the server after its worker has given up takes nothing', async () => {
+  const { workers, claim, proxy } = await behindPooler({ timeout: 3_000 });
+  const [{ pid }] = (await workers.query('pid', 'SELECT pg_backend_pid() AS pid', [])) as [{ pid: number }];
+  // A repeat on a new connection would succeed.
+  proxy.refuse();
+  proxy.freeze();
+  await expect(claim()).rejects.toBeDefined();
+  proxy.thaw();
+  await until(
+    'the session has ended',
+    async () => (await database.query('SELECT FROM pg_stat_activity WHERE pid = $1', [pid])).length === 0,
+  );
+  expect(await claimed()).toEqual([]);
+});
+
+it('claims go on when the clock of the database jumps ahead', async () => {
+  const { claim } = await behindPooler();
+  skip(-3_600_000);
+  expect(await claim()).toEqual(['call', ...withoutFunction]);
+  expect(await claimed()).toHaveLength(1);
+});

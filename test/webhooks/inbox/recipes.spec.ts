@@ -1,0 +1,86 @@
+import type { INestApplication } from '@nestjs/common';
+import { received } from 'nest-deliveries/webhooks';
+import { getExpectedTwilioSignature } from 'twilio';
+import { shopify, slack, twilio, twilioMessages } from '../../docs/fragments/inbox';
+import { handlerOf } from '../../handlers/support';
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { until } from '../../support/until';
+import { hmac, platforms, send, serve } from './support';
+
+Object.assign(process.env, { SHOPIFY_SECRET: 'of shopify', SLACK_SECRET: 'of slack', TWILIO_TOKEN: 'of twilio' });
+
+describe.each(platforms)('the recipes of the guide, on %s', (platform) => {
+  let database: TestDatabase;
+  let app: INestApplication;
+  const got: unknown[] = [];
+  const post = async (path: string, body: string, headers: object) =>
+    send(`${await app.getUrl()}${path}`, body, { 'content-type': 'application/json', ...headers });
+  const handled = () => until('the handler has run', () => got.pop());
+
+  beforeAll(async () => {
+    database = await createTestDatabase();
+    const selections = [received('shopify', 'orders/create'), received('slack', 'app_mention'), twilioMessages];
+    app = await serve(database.url, platform, {
+      receive: { shopify, slack, twilio },
+      providers: selections.map((each, index) =>
+        handlerOf<any>(each, { name: `h${index}` }, (payload, { message }) => got.push({ payload, ...message })),
+      ),
+    });
+  });
+  afterAll(async () => {
+    await app.close();
+    await database.drop();
+  });
+
+  test('Shopify: the handler gets the shop', async () => {
+    const body = '{"id":820982911946154500,"note":"Zoë"}';
+    const headers = {
+      'X-Shopify-Hmac-Sha256': hmac('of shopify', body, 'base64'),
+      'X-Shopify-Topic': 'orders/create',
+      'X-Shopify-Shop-Domain': 'lamps.myshopify.com',
+      'X-Shopify-Webhook-Id': 'w1',
+    };
+    expect(await post('/hooks/shopify', `${body} `, headers)).toMatchObject({ status: 401 });
+    expect(await post('/hooks/shopify', body, {})).toMatchObject({ status: 401 });
+    expect(await post('/hooks/shopify', body, headers)).toMatchObject({ status: 200, text: '{"state":"stored"}' });
+    expect(await post('/hooks/shopify', body, headers)).toMatchObject({ status: 200, text: '{"state":"duplicate"}' });
+    expect(await handled()).toMatchObject({ payload: { note: 'Zoë' }, headers: { shop: 'lamps.myshopify.com' } });
+  });
+
+  test('Slack: the challenge is answered, and an old request refused', async () => {
+    const fromSlack = (payload: object, age = 0, secret = 'of slack') => {
+      const [body, time] = [JSON.stringify(payload), Math.floor(Date.now() / 1_000) - age];
+      const signature = `v0=${hmac(secret, `v0:${time}:${body}`)}`;
+      return post('/hooks/slack', body, { 'X-Slack-Request-Timestamp': time, 'X-Slack-Signature': signature });
+    };
+    expect(await fromSlack({ type: 'url_verification', challenge: 'abc' })).toEqual({
+      status: 200,
+      type: expect.stringMatching(/^text\/plain/),
+      text: 'abc',
+    });
+    const mention = { type: 'event_callback', event_id: 'Ev1', event: { type: 'app_mention' } };
+    expect([await fromSlack(mention, 400), await fromSlack(mention, 0, 'other')]).toMatchObject([
+      { status: 401 },
+      { status: 401 },
+    ]);
+    expect(await fromSlack(mention)).toMatchObject({ status: 200 });
+    expect(await handled()).toEqual({ id: 'Ev1', kind: 'app_mention', payload: mention });
+  });
+
+  test('Twilio: the URL with its query is verified, and the answer is TwiML', async () => {
+    const fields = { MessageSid: 'SM1', SmsStatus: 'received', From: '+15005550006', Body: 'a & ü' };
+    const path = '/hooks/twilio?team=a%20b';
+    const headers = {
+      'content-type': 'application/x-www-form-urlencoded',
+      'X-Twilio-Signature': getExpectedTwilioSignature('of twilio', `https://example.com${path}`, fields),
+    };
+    const body = String(new URLSearchParams(fields));
+    expect(await post('/hooks/twilio?team=c', body, headers)).toMatchObject({ status: 401 });
+    expect(await post(path, body, headers)).toEqual({
+      status: 200,
+      type: expect.stringMatching(/^text\/xml/),
+      text: '<Response/>',
+    });
+    expect(await handled()).toMatchObject({ payload: fields });
+  });
+});
