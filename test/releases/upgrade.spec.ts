@@ -1,6 +1,8 @@
 import { currentVersion, deliveriesMigrations } from 'nest-deliveries/migrations';
 import { DataSource } from 'typeorm';
-import type { Installation } from './support/installation';
+import { booked, messageOf, reminderSet } from './support/bookings';
+import { withBookings } from './support/checkout';
+import { type Installation, installationOf } from './support/installation';
 import { startShop } from './support/shop';
 import { startingPoints } from './support/starting-points';
 
@@ -43,3 +45,27 @@ describe.each(startingPoints)('a database of %s', (_, open) => {
     await old.expectDrained();
   });
 });
+
+it.each(withBookings)(
+  'a subscriber of %s gets what an upgraded application records before it returns',
+  async (release) => {
+    const old = await installationOf(release);
+    try {
+      const { due, later, bookings } = old.fixture;
+      const [fourth, moved] = [
+        { guest: 'ada', text: 'fourth' },
+        { guest: 'ada', text: 'moved', minutes: 20 },
+      ];
+      const { module, recorder } = await startShop(old.database.url, { migrate: true });
+      await recorder.emit(booked(fourth));
+      await recorder.emit(reminderSet(moved));
+      await module.close();
+      for (const list of [due, bookings!.inOrder]) list.push(messageOf('calendar', fourth));
+      later[later.findIndex(({ id }) => id === 'reminder/ada/kept')] = messageOf('reminder', moved);
+      await old.start();
+      await old.expectDrained();
+    } finally {
+      await old.close();
+    }
+  },
+);

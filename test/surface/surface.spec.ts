@@ -12,6 +12,7 @@ const digests = {
   '1.0.0-rc.1': 'e83b54d596b1a3ee027086a358bd354c1dc894e24027c0a67366e09da972add2',
   d05b1c9e: '3ea51a22e28f066fddef9995c069be4466681eea98629f9bf08c9e708b9a5b10',
   '1.0.0': 'dd4f613ba2c902ae3214df93274e5b5f41f03369d50f8d5814b4b46f121613d8',
+  '1.1.0': '810b9e4501116097bcd05409796c6d53d58503ddfaced11a43957f4ff896d6aa',
 };
 
 /** What 0.1.0 offered and 1.0.0-rc.1 replaced, with the reason. Nothing of a later release belongs here. */

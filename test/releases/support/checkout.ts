@@ -10,6 +10,7 @@ export const releases = {
   // Its package.json still says 1.0.0-rc.1.
   d05b1c9e: 'd05b1c9effe8cdd357a6fccbe80ef3bfbc16c379',
   '1.0.0': '1f33be67109b7a1d13b88b6fdd4ebe393c6de774',
+  '1.1.0': '565b5750334195f52fd3e6151da7f61da8fe20e3',
 } as const;
 
 export type Release = keyof typeof releases;
@@ -19,6 +20,9 @@ export const withBackOffice = (Object.keys(releases) as Release[]).slice(2);
 
 /** The releases with subjects, causes and thrown errors, which `fill-stories.ts` uses. */
 export const withStories = withBackOffice.slice(1);
+
+/** The releases with subscriptions, `latestOnly` and replays, which `bookings.ts` uses. */
+export const withBookings = withStories.slice(1);
 
 const root = join(__dirname, '..', '..', '..');
 /** Inside the repository, so that a release finds today's `node_modules`. */

@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Client } from 'pg';
 import { startMailSink } from '../../support/mail-sink';
 import { until } from '../../support/until';
-import { type Release, withBackOffice, withStories } from './checkout';
+import { type Release, withBackOffice, withBookings, withStories } from './checkout';
 import { fixedOrigin } from './fixed-origin';
 import { type Expected, type Fixture, fixtureFile, type Message, readRows } from './fixture';
 import { startReceiver } from './receiver';
@@ -196,6 +196,10 @@ async function main(): Promise<void> {
     await (require('./fill-stories') as typeof import('./fill-stories')).fillStories(url, query);
   }
 
+  if (withBookings.includes(release)) {
+    await (require('./fill-bookings') as typeof import('./fill-bookings')).fillBookings(url, query, expected);
+  }
+
   const more: typeof import('./fill-back-office') | undefined = withBackOffice.includes(release)
     ? require('./fill-back-office')
     : undefined;
@@ -221,6 +225,8 @@ async function main(): Promise<void> {
   await fillInFlight();
 
   const rows = await readRows({ query });
+  // Keeps the machine's name out of the fixture.
+  for (const row of rows.delivery_processes ?? []) row.host = 'shop-1';
   assert.deepEqual(
     Object.keys(rows).filter((table) => rows[table]!.length === 0 && !alwaysEmpty.includes(table)),
     [],

@@ -4,6 +4,7 @@ import { startMailSink } from '../../support/mail-sink';
 import { createTestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { backOffice, effectsSql, effectsTable, senders, store } from './back-office';
+import { bookings, subscribe } from './bookings';
 import type { Release } from './checkout';
 import { type Message, moveTimes, readFixture, readRows, restore, type Rows } from './fixture';
 import { startReceiver } from './receiver';
@@ -33,6 +34,7 @@ export async function installationOf(release: Release) {
     channelOf(to, ({ id, payload }) => (handled.push({ to, id, content: payload.text }), succeeded())),
   );
   const providers = fixture.backOffice ? [...channels, ...backOffice()] : channels;
+  if (fixture.bookings) providers.push(bookings(handled));
   if (fixture.backOffice) await database.query(effectsTable);
   const effects = async (): Promise<Message[]> => (fixture.backOffice ? database.query<Message>(effectsSql) : []);
   const signingKeys = () => Object.entries(logoutKeys).map(([alg, { privateKey }]) => ({ kid: alg, alg, privateKey }));
@@ -46,7 +48,8 @@ export async function installationOf(release: Release) {
       logoutKeys: { signingKeys },
       receive: senders,
     };
-    const shop = await startShop(database.url, { migrate: false, ...patient, ...options }, providers, features);
+    const all = { migrate: false, ...patient, ...(fixture.bookings && subscribe), ...options };
+    const shop = await startShop(database.url, all, providers, features);
     running.push(shop);
     return shop;
   }
@@ -78,6 +81,11 @@ export async function installationOf(release: Release) {
     expect(sorted(await arrived())).toEqual(sorted(messages));
   }
 
+  /** An application that migrates at startup also reports itself. */
+  const isReportOfNewProcess = (table: string, row: Rows[string][number]): boolean =>
+    ['delivery_processes', 'delivery_retentions'].includes(table) &&
+    !rowsBefore.delivery_processes!.some(({ id }) => id === (row.id ?? row.process_id));
+
   return {
     fixture,
     database,
@@ -99,7 +107,9 @@ export async function installationOf(release: Release) {
       for (const [table, before] of Object.entries(tables)) {
         // Later migrations may add columns.
         const columns = Object.keys(before[0] ?? {});
-        const after = rows[table]!.map((row) => Object.fromEntries(columns.map((name) => [name, row[name]])));
+        const after = rows[table]!.filter((row) => !isReportOfNewProcess(table, row)).map((row) =>
+          Object.fromEntries(columns.map((name) => [name, row[name]])),
+        );
         expect({ [table]: sorted(after) }).toEqual({ [table]: sorted(before) });
       }
     },
@@ -116,12 +126,14 @@ export async function installationOf(release: Release) {
       await operations.resume({ channel: 'paused' }, { actor: 'test' });
       for (const id of fixture.failed) await operations.retry(id, { actor: 'test' });
       await stopAfter([...fixture.due, ...fixture.later]);
+      expect(await database.query('SELECT id FROM deliveries.delivery_replays WHERE ended_at IS NULL')).toEqual([]);
       expect(await database.query(`SELECT id FROM deliveries.deliveries WHERE status = 'pending'`)).toEqual([]);
       const key = handled.filter(({ id, content }) => id === fixture.failed[0] || content === 'behind a failed one');
       expect(key.map(({ content }) => content)).toEqual(['fails', 'behind a failed one']);
       const all = await arrived();
       const asArrived = (sequence: Message[]) => all.filter(({ id }) => sequence.some((each) => each.id === id));
       expect(sequences.map(asArrived)).toEqual(sequences);
+      if (fixture.bookings) expect(asArrived(fixture.bookings.inOrder)).toEqual(fixture.bookings.inOrder);
     },
 
     async close(): Promise<void> {
