@@ -1,5 +1,32 @@
+const { AsyncLocalStorage } = require('node:async_hooks');
 const vm = require('node:vm');
 const { TestEnvironment } = require('jest-environment-node');
+
+/**
+ * The storages that the current test file has used. Before version 24, Node copies the value of every storage that was ever used to
+ * each new promise. Left enabled, they would make each file of a worker slower than the previous one, and keep its memory.
+ */
+const storages = new Set();
+for (const name of ['run', 'enterWith']) {
+  const original = AsyncLocalStorage.prototype[name];
+  AsyncLocalStorage.prototype[name] = function (...args) {
+    storages.add(this);
+    return original.apply(this, args);
+  };
+}
+
+/** Compiled modules by path. Jest would compile about 1,500 again for each test file, but a script can run in any number of contexts. */
+const scripts = new Map();
+const { compileFunction } = vm;
+vm.compileFunction = (source, parameters, options) => {
+  const { filename, parsingContext } = options ?? {};
+  if (!parsingContext || source.startsWith('#!')) return compileFunction(source, parameters, options);
+  if (scripts.get(filename)?.source !== source) {
+    const script = new vm.Script(`(function (${parameters.join()}) {\n${source}\n})`, { filename, lineOffset: -1 });
+    scripts.set(filename, { source, script });
+  }
+  return scripts.get(filename).script.runInContext(parsingContext);
+};
 
 /**
  * Jest's environment with an ordinary global object. By default, each read of a global such as `Promise` or `undefined` passes through
@@ -14,5 +41,11 @@ module.exports = class extends TestEnvironment {
     } finally {
       vm.createContext = createContext;
     }
+  }
+
+  async teardown() {
+    await super.teardown();
+    for (const storage of storages) storage.disable();
+    storages.clear();
   }
 };
