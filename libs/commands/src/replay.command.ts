@@ -8,6 +8,7 @@ import {
   type ReplayRequest,
   replayText,
 } from '../../operations/src';
+import { handlerChannels } from '../../queue/src';
 import { actorOf, actorOption } from './command-options';
 import { dryRunOption, OperationsCommand, overOf, overOption } from './operations';
 import { countText, exitCodes, printJson, printLines, printNote, printTable } from './output';
@@ -25,7 +26,7 @@ export class ReplayCommand extends OperationsCommand {
   protected override describe(command: Command): void {
     command
       .option('--handler <name>', 'the handler that gets the events')
-      .option('--channel <name>', 'handlers or email.handlers, if both have a handler of this name')
+      .option('--channel <name>', `${handlerChannels.join(' or ')}, if both have a handler of this name`)
       .option('--from <instant>', 'recorded at this time or later, such as 2026-03-01; default: all stored events')
       .option('--until <instant>', 'recorded before this time; default: now')
       .option('--subject <text>', 'only events with this subject')

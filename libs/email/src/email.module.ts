@@ -15,7 +15,7 @@ import { DeliveryHandlers } from '../../handlers/src';
 import { Pacer, QueueSeam } from '../../queue/src';
 import { Dispatcher } from './channel/dispatcher';
 import { emailHandlerKind } from './channel/email-handler.decorator';
-import { EmailHandlersChannel, emailHandlersChannel } from './channel/email-handlers.channel';
+import { EmailHandlersChannel, emailHandlersOptions } from './channel/email-handlers.channel';
 import { EmailSender } from './channel/email-sender';
 import { LateAnswers } from './channel/late-answers';
 import { Composer } from './compose/composer';
@@ -219,9 +219,9 @@ function build(imports: ModuleMetadata['imports'], deliveries: string | undefine
           all?.serve(emailHandlerKind, (handlers, others) => {
             // The default names a channel that an application with only handlers doesn't have.
             if (channels === emailOptionDefaults.channels && !others.includes('email')) paused.length = 0;
-            if (!paused.includes(emailHandlersChannel.name)) paused.push(emailHandlersChannel.name);
+            if (!paused.includes(emailHandlersOptions.name)) paused.push(emailHandlersOptions.name);
             return {
-              options: emailHandlersChannel,
+              options: emailHandlersOptions,
               handler: new EmailHandlersChannel(handlers, sender, all.runner('Email')),
             };
           }),

@@ -9,6 +9,7 @@ import {
   type DeliveryChannelOptions,
   type DeliveryDraft,
   DeliveryRecorder,
+  handlersChannel,
   KnownHandlers,
   type LocalHandler,
   Queue,
@@ -22,7 +23,7 @@ import { deliveryHandlerKind, type HandlerKind, handlerKinds } from './handler.d
 import { draftsOf } from './handler-draft';
 import { HandlerMetric } from './handler-metric';
 import { HandlerRunner } from './handler-runner';
-import { handlersChannel, HandlersChannel, type StoredMessages } from './handlers.channel';
+import { HandlersChannel, type StoredMessages } from './handlers.channel';
 import { missingForHandlers } from './missing-handlers';
 
 type DeclareChannel = Parameters<ChannelRegistry['declare']>[0];

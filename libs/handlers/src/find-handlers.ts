@@ -1,6 +1,14 @@
 import type { DiscoveryService } from '@nestjs/core';
 import { Place, shown } from '../../options/src';
-import { type DeclaredLane, type Isolation, laneSettingNames, moduleNameToken } from '../../queue/src';
+import {
+  type DeclaredLane,
+  eventDestination,
+  handlerHasLane,
+  inboxDestination,
+  type Isolation,
+  laneSettingNames,
+  moduleNameToken,
+} from '../../queue/src';
 import type { InboxSelection } from './delivery-event';
 import { HandlerDefinitionError } from './errors';
 import {
@@ -105,7 +113,7 @@ function checked(
   { method, event, options }: Declared,
   className: string,
   instance: object,
-  { decorator }: HandlerKind,
+  { decorator, channel }: HandlerKind,
 ): Handler {
   const place = `${className}.${String(method)}`;
   const subject =
@@ -134,7 +142,7 @@ function checked(
     ...read,
     place,
     sources,
-    hasLane: decorator === deliveryHandlerKind.decorator || read.tenant !== undefined || read.perSecond !== undefined,
+    hasLane: handlerHasLane(channel, read),
     lane: {
       name: read.name,
       destinations: sources.map(({ destination }) => destination),
@@ -156,9 +164,9 @@ function sourcesOf(given: unknown, name: string, subject: string): Source[] {
   const sources = (Array.isArray(given) ? given : [given]).map((event: unknown): Source => {
     const { type, sender } = Object(event) as { type?: unknown; sender?: unknown };
     if (typeof event === 'function' && typeof type === 'string')
-      return { type, messages: undefined, destination: `${name} (${type})` };
+      return { type, messages: undefined, destination: eventDestination(name, type) };
     if (typeof sender === 'string')
-      return { type: undefined, messages: event as InboxSelection, destination: `${name} (from ${sender})` };
+      return { type: undefined, messages: event as InboxSelection, destination: inboxDestination(name, sender) };
     const advice =
       event === undefined ? 'Check for a circular import' : "Write, for example, deliveryEvent('order_paid')";
     return refuse(`the first argument must come from deliveryEvent(…) or received(…); got ${shown(event)}. ${advice}`);

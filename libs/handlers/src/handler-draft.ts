@@ -1,10 +1,10 @@
 import {
   type DeliveryDraft,
   type DeliveryEvent,
-  digestOf,
   handlerTenantOf,
-  latestOnlyPrefix,
   type Names,
+  plainKey,
+  storedKey,
   storedTenant,
 } from '../../queue/src';
 import type { Handler, Source } from './find-handlers';
@@ -41,22 +41,17 @@ export function handlerDraft(
   occurredAt?: Date,
 ): DeliveryDraft {
   const { name, delay, hasLane } = handler;
+  const keyOption = handler.latestOnly ? 'latestOnly' : 'orderingKey';
   const dueAt = delay ? new Date((occurredAt?.getTime() ?? Date.now()) + delay) : notBefore;
   return {
     destination: source.destination,
     payload,
     ...(hasLane && { lane: name }),
-    ...(key !== undefined && { orderingKey: storedKey(handler, source, key) }),
+    ...(key !== undefined && { orderingKey: storedKey(name, keyOption, key, source.messages !== undefined) }),
     ...(tenant !== undefined && { tenant: storedTenant(name, tenant) }),
     // Only a delivery without a time wakes the workers.
     ...(dueAt && dueAt.getTime() > Date.now() && { notBefore: dueAt }),
   };
-}
-
-/** It has the handler's name, so that handlers don't wait for each other. For the inbox, whose messages are encrypted, it has only a digest. */
-function storedKey({ name, latestOnly }: Handler, { messages }: Source, key: string): string {
-  const prefix = latestOnly ? latestOnlyPrefix : '';
-  return `${prefix}${name}/${messages || prefix.length + key.length > 150 ? digestOf(key) : key}`;
 }
 
 /** The key and the tenant as the handler's functions returned them, for operators' searches. */
@@ -64,5 +59,3 @@ export const handlerNames = (channel: string, { orderingKey, lane, tenant }: Del
   ordering_key: plainKey(orderingKey),
   account: handlerTenantOf(channel, lane ?? null, tenant ?? null),
 });
-
-export const plainKey = (stored: string | null | undefined): string | undefined => stored?.replace(/^[^/]*\//, '');

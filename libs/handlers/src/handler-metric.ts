@@ -1,7 +1,6 @@
 import type { MetricDefinition } from '../../monitoring/src';
-import type { EndedSend, SendSubscriber } from '../../queue/src';
+import { type EndedSend, handlersChannel, type SendSubscriber } from '../../queue/src';
 import { type Handler, sendersOf } from './find-handlers';
-import { handlersChannel } from './handlers.channel';
 
 type Counts = Record<EndedSend['outcome'], number>;
 

@@ -10,7 +10,7 @@ import {
   type Rule,
   text,
 } from '../../options/src';
-import type { ChannelSettings, Delivery, Isolation } from '../../queue/src';
+import { type ChannelSettings, type Delivery, handlersChannel, type Isolation } from '../../queue/src';
 import type { Handled, PayloadOf, StoredEvent } from './delivery-event';
 import { HandlerDefinitionError } from './errors';
 
@@ -120,9 +120,15 @@ export interface HandlerKind {
   readonly decorator: string;
   /** The module that runs its methods. */
   readonly needs: string;
+  /** The channel of their deliveries. */
+  readonly channel: string;
 }
 
-export const deliveryHandlerKind: HandlerKind = { decorator: 'DeliveryHandler', needs: 'DeliveriesModule' };
+export const deliveryHandlerKind: HandlerKind = {
+  decorator: 'DeliveryHandler',
+  needs: 'DeliveriesModule',
+  channel: handlersChannel,
+};
 
 /** The kinds that have been used so far. */
 export const handlerKinds = new Set<HandlerKind>();

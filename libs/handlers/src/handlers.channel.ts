@@ -1,4 +1,3 @@
-import { handlersChannel } from '../../monitoring/src';
 import {
   anotherTurn,
   type Attempt,
@@ -9,8 +8,10 @@ import {
   type Delivery,
   type DeliveryDraft,
   type DeliveryEvent,
+  handlersChannel,
   nameDeliveries,
   type Outcome,
+  plainKey,
   postponed,
   type TransactionalSends,
   tuning,
@@ -19,12 +20,10 @@ import {
 import { callHandler, type OpenedMessage } from './call-handler';
 import type { InboxSelection } from './delivery-event';
 import { type Handler, ratesOf, sendersOf, type Source } from './find-handlers';
-import { draftsOf, handlerNames, plainKey } from './handler-draft';
+import { draftsOf, handlerNames } from './handler-draft';
 import type { HandlerRunner } from './handler-runner';
 import { watchingPool } from './pool-timeout';
 import { TransactionLimit } from './transaction-limit';
-
-export { handlersChannel };
 
 /** An attempt that has waited this long for a transaction has missed its turn under `perSecond`, in ms. */
 const missesTurn = 20;

@@ -21,5 +21,4 @@ export {
   type Handling,
 } from './handler.decorator';
 export type { HandlerRunner } from './handler-runner';
-export { handlersChannel } from './handlers.channel';
 export { askFor, type Placement } from './placement';

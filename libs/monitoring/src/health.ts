@@ -7,6 +7,7 @@ import {
   DatabaseUnreachableError,
   DeliveryCleaner,
   DeliveryWorkers,
+  handlersChannel,
   obstacleInWords,
   Obstacles,
   OwnDatabase,
@@ -18,7 +19,7 @@ import {
   type WorkerPulse,
 } from '../../queue/src';
 import { countInterval, QueueCounter } from './queue-counter';
-import { handlersChannel, missingHandlerAdvice } from './handlers-channel';
+import { missingHandlerAdvice } from './missing-handler';
 
 /** Has the shape of a terminus health indicator result, but doesn't depend on terminus. */
 export type DeliveriesHealth<Key extends string, Status extends string> = Record<

@@ -19,5 +19,5 @@ export { delayBounds } from './receiver-tally';
 export { inOrderSql, isDown, pendingOfReceiver, withWaiting } from './receivers.sql';
 export { endsStreak, longestGap, mayReadSenders, type SenderTrouble, senderTroubleSql } from './senders.sql';
 export { type StuckRow, stuckSql } from './stuck.sql';
-export { handlersChannel, missingHandlerAdvice } from './handlers-channel';
+export { missingHandlerAdvice } from './missing-handler';
 export { monitoringProviders } from './providers';

@@ -1,4 +1,4 @@
-import { laneHeld, lanePaused, unfinished, unleased, waits } from '../../queue/src';
+import { afterTenantsOf, isTenantOfHandler, laneHeld, lanePaused, unfinished, unleased, waits } from '../../queue/src';
 
 /** Maximum number of lanes, and of ordering keys, to check. */
 const probes = 1_000;
@@ -13,11 +13,11 @@ const inLane = waits.inLane.where;
 const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS (
   (SELECT d.tenant, d.lane, 1 AS probes, 1 AS nth FROM ${schema}.deliveries d WHERE d.channel = ${channel} AND ${inLane} ORDER BY d.tenant, d.lane LIMIT 1)
   UNION ALL
-  SELECT n.tenant, n.lane, lanes.probes + 1, CASE WHEN starts_with(n.tenant, lanes.lane || ' ') AND n.lane = lanes.lane THEN lanes.nth + 1 ELSE 1 END
+  SELECT n.tenant, n.lane, lanes.probes + 1, CASE WHEN ${isTenantOfHandler('n.tenant', 'lanes.lane')} AND n.lane = lanes.lane THEN lanes.nth + 1 ELSE 1 END
     FROM lanes CROSS JOIN LATERAL (
       SELECT d.tenant, d.lane FROM ${schema}.deliveries d
        WHERE d.channel = ${channel} AND ${inLane}
-         AND (d.tenant, d.lane) > (CASE WHEN lanes.nth < ${tenants} THEN lanes.tenant ELSE lanes.lane || '!' END, lanes.lane) ORDER BY d.tenant, d.lane LIMIT 1) n
+         AND (d.tenant, d.lane) > (CASE WHEN lanes.nth < ${tenants} THEN lanes.tenant ELSE ${afterTenantsOf('lanes.lane')} END, lanes.lane) ORDER BY d.tenant, d.lane LIMIT 1) n
    WHERE lanes.probes < ${probes}
 ), heads AS (
   (SELECT d.ordering_key, d.status, d.due_at, ${unclaimed} AS unclaimed, d.lane, 1 AS probes FROM ${schema}.deliveries d

@@ -4,6 +4,7 @@ import {
   codeOf,
   DeliveriesLogger,
   everyChannel,
+  handlersChannel,
   inEachIndex,
   inForce,
   isOutage,
@@ -16,7 +17,6 @@ import {
 } from '../../queue/src';
 import { dueSql } from './due.sql';
 import { gaugesSql } from './gauges.sql';
-import { handlersChannel } from './handlers-channel';
 import { overdueSql } from './overdue.sql';
 import { type Part, readInBulk, readInParts } from './reading';
 import { mayReadSenders, type SenderTrouble } from './senders.sql';

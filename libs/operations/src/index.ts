@@ -42,7 +42,6 @@ export { asSkipped, type CancelledDelivery, type RetriedDelivery } from './chang
 export { type PauseOptions, type PauseResult, type PauseTarget, type PauseView } from './change/pauses';
 export type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './overview/receivers';
 export { type SearchHit, type SearchOptions } from './find/search';
-export { handlersChannel } from '../../monitoring/src';
 export { HandlerList, type ListedHandler } from './processes/handler-list';
 export { type ProcessView, unsubscribedText, workOf } from './processes/process';
 export type { Unsubscribed } from '../../queue/src';

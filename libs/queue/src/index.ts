@@ -15,7 +15,6 @@ export { findMismatches, mayReadProcesses, type Mismatch, readMismatches } from 
 export { ProcessReports } from './applications/process-reports';
 export { KnownHandlers, type LocalHandler, type StoredHandler } from './channel/known-handlers';
 export { forgetEventsSql, notePurge } from './clean-up/purge.sql';
-export { handlerChannels, handlerNameOf, incomingOf, isIncoming, preparedOf } from './delivery/handler-channels';
 export { unsubscribe, type Unsubscribed } from './incoming/unsubscribe';
 export { LaneControl } from './change/lane-control';
 export { hurrySql } from './change/send-now.sql';
@@ -144,15 +143,35 @@ export {
 } from './options/queue-options';
 export { type ResolvedOptions, resolveQueueOptions } from './options/resolved-options';
 export {
-  handlerTenantOf,
-  hasLatestOnlyKey,
-  inTenantsOf,
-  isLatestOnly,
-  latestOnlyPrefix,
+  afterTenantsOf,
   besideLatestOnly,
+  emailHandlersChannel,
+  eventDestination,
+  handlerChannels,
+  handlerHasLane,
+  handlerNameOf,
+  handlerNameSql,
+  handlersChannel,
+  handlerTenantOf,
+  hasHandlers,
+  hasLanePerHandler,
+  hasLatestOnlyKey,
+  inboxDestination,
+  inboxSenderOf,
+  incomingOf,
+  incomingOfSql,
+  inTenantsOf,
+  inTenantsOfHandler,
+  isIncoming,
+  isLatestOnly,
+  isTenantOfHandler,
   ofHandlers,
+  plainKey,
+  preparedOf,
   replacedByPrefix,
+  storedKey,
   storedTenant,
+  storedTenantSql,
 } from './delivery/handler-rows';
 export { isOutdated, replacedBySql } from './order/latest-only.sql';
 export { anotherTurn } from './worker/handler-rates';

@@ -12,8 +12,7 @@ import {
   type RuntimeChannels,
   UnknownChannelError,
 } from 'nest-deliveries';
-import { handlersChannel } from '../../handlers/src';
-import { channelOptionsOf, handlerTenantOf, incomingOf, type QueueSeam } from '../../queue/src';
+import { channelOptionsOf, handlersChannel, handlerTenantOf, incomingOf, type QueueSeam } from '../../queue/src';
 import type { Type } from '@nestjs/common';
 import type { ModuleRef } from '@nestjs/core';
 import { DeprecatedTester } from './deprecated';

@@ -73,3 +73,59 @@ test('the paths of today import no more from deprecated code than this', () => {
     'webhooks/src/webhooks.options.ts: MessagesOf',
   ]);
 });
+
+/** Code that knows how a handler is stored. */
+const handlerFormats: Record<string, RegExp> = {
+  'spells a channel': /['"`]handlers['"`]|\bemail\\?\.handlers|(?:['"`}\\]|handlers)\.incoming\b/,
+  'parses a stored name': new RegExp(
+    [
+      String.raw`(?:destination|orderingKey|ordering_key|\.key)[!?]?\.(?:split|slice|substring|match|replace|indexOf|startsWith|endsWith)\(`,
+      String.raw`\.exec\([^)]*destination`,
+      String.raw`\b(?:split_part|substr|substring|left|strpos|starts_with|regexp_\w+)\((?:\S+\.)?(?:destination|ordering_key|key|tenant)\b`,
+      String.raw`destination (?:LIKE|~) (?!\$\d)`,
+    ].join('|'),
+    'i',
+  ),
+  'builds a stored name':
+    /latest only:|(?:name|lane|handler)\}? \|\| '(?:!| | \(%?)'|name \|\| '\/'|destination: `\$\{[^}]*\} \(/,
+};
+
+const formatsIn = (line: string): string[] =>
+  /^\s*(?:\/\/|\/?\*)/.test(line) ? [] : Object.keys(handlerFormats).filter((name) => handlerFormats[name]!.test(line));
+
+test.each([
+  [`if (channel === 'handlers') return;`, ['spells a channel']],
+  [`WHERE d.channel = 'email.handlers'`, ['spells a channel']],
+  [`WHERE d.channel = $1 || '.incoming'`, ['spells a channel']],
+  [`const [name] = delivery.destination.split(' (');`, ['parses a stored name']],
+  [`const name = /^\\S+/.exec(row.destination)[0];`, ['parses a stored name']],
+  [`SELECT split_part(d.destination, ' ', 1)`, ['parses a stored name']],
+  [`WHERE d.tenant < h.name || '!'`, ['builds a stored name']],
+  [`/** Such as 'handlers'. */`, []],
+  [`const { handlers } = this.incoming;`, []],
+])('the search for the formats of handlers reads %j as %j', (line, formats) => {
+  expect(formatsIn(line)).toEqual(formats);
+});
+
+/** The word `handlers` where it names no channel. */
+const otherMeanings: Record<string, string> = {
+  'admin/src/dashboard/pages/processes-page.ts': `  'handlers',`,
+  'handlers/src/handler-runner.ts': `ResolvedOptions['handlers']`,
+  'handlers/src/handler.decorator.ts': `'handlers' : kind.decorator`,
+  'queue/src/channel/unwanted-events.ts': `'channels and handlers' : 'handlers'`,
+  'queue/src/claim/claimer.ts': `'handlers' : 'own'`,
+  'queue/src/claim/statements.ts': `'own' | 'handlers'`,
+};
+
+// If this fails, use a function of that file, or add one to it. Migrations are not searched, because they never change.
+test('only handler-rows.ts knows how a handler is stored', () => {
+  const found = sources
+    .filter(({ path }) => path !== 'queue/src/delivery/handler-rows.ts')
+    .flatMap(({ path, text }) =>
+      text
+        .replace(otherMeanings[path] ?? '', '')
+        .split('\n')
+        .flatMap((line, index) => formatsIn(line).map((format) => `${path}:${index + 1} ${format}`)),
+    );
+  expect(found).toEqual([]);
+});

@@ -1,8 +1,13 @@
 import type { DeliveryHandlerOptions, Handled, Handling, PayloadOf } from 'nest-deliveries';
 import { declareHandler, type HandlerKind } from '../../../handlers/src';
+import { emailHandlersChannel } from '../../../queue/src';
 import type { EmailResult } from './email-sender';
 
-export const emailHandlerKind: HandlerKind = { decorator: 'EmailHandler', needs: 'EmailModule' };
+export const emailHandlerKind: HandlerKind = {
+  decorator: 'EmailHandler',
+  needs: 'EmailModule',
+  channel: emailHandlersChannel,
+};
 
 type Options<Payload> = Pick<
   DeliveryHandlerOptions<Payload>,

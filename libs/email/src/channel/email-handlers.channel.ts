@@ -19,11 +19,11 @@ import {
   resultOfHandler,
   type Source,
 } from '../../../handlers/src';
-import { nameDeliveries, noteThrown, tuning, type Tuning } from '../../../queue/src';
+import { emailHandlersChannel, nameDeliveries, noteThrown, tuning, type Tuning } from '../../../queue/src';
 import { emailChannel } from './email-channel';
 import { type EmailResult, type EmailSender, sendLoaded } from './email-sender';
 
-export const emailHandlersChannel = { ...emailChannel, name: 'email.handlers' } as const;
+export const emailHandlersOptions = { ...emailChannel, name: emailHandlersChannel } as const;
 
 /** The channel of all `@EmailHandler` methods. */
 export class EmailHandlersChannel implements ChannelHandler {
@@ -42,7 +42,7 @@ export class EmailHandlersChannel implements ChannelHandler {
     this.sources = handlers.flatMap((handler) => handler.sources.map((source) => [handler, source] as const));
     // One refused or postponed email must not hold back the others of its handler.
     this[tuning] = { handlers: { rates: ratesOf(handlers), holdsLanes: false } };
-    nameDeliveries(this, { namesOf: (draft) => handlerNames(emailHandlersChannel.name, draft) });
+    nameDeliveries(this, { namesOf: (draft) => handlerNames(emailHandlersChannel, draft) });
   }
 
   deliveries(event: DeliveryEvent): DeliveryDraft[] {
@@ -95,7 +95,5 @@ function check({ place, sources, transactional, lane }: Handler): void {
   if (transactional) refuse('it cannot be transactional, because an email cannot be rolled back. Remove the option');
   const [setting] = Object.entries(lane.settings).find(([, value]) => value !== undefined) ?? [];
   if (setting)
-    refuse(
-      `${setting} is shared by all of them. Set it in channels['${emailHandlersChannel.name}'] of DeliveriesModule`,
-    );
+    refuse(`${setting} is shared by all of them. Set it in channels['${emailHandlersChannel}'] of DeliveriesModule`);
 }

@@ -5,6 +5,7 @@ import {
   copyObstacles,
   encodingObstacle,
   everyChannel,
+  handlersChannel,
   isBeingRestored,
   isCopy,
   isIncoming,
@@ -192,7 +193,7 @@ export class Doctor {
       const due = `A delivery of channel "${channel}" has been due for ${overdue} s`;
       if (!row!.active && overdue > unknownAfter + options.pollInterval / 1_000) {
         const action =
-          channel === 'handlers'
+          channel === handlersChannel
             ? forHandlers
             : `Start a process that has the channel's class and workers, and whose option run includes it. If the channel was removed, use the command "delete-channel ${channel}".`;
         found.push(problem({ problem: `${due}, and no process sends it.`, action }));

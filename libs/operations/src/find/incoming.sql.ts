@@ -1,4 +1,4 @@
-import { handlerChannels, incomingOf } from '../../../queue/src';
+import { emailHandlersChannel, handlerChannels, incomingOf } from '../../../queue/src';
 
 /* Operators see incoming deliveries in the channel of their handler. The arguments of the SQL functions are expressions. */
 
@@ -17,5 +17,5 @@ export const shownChannelSql = (channel: string): string =>
 export const incomingChannelSql = (channel: string): string =>
   `CASE ${channel} ${handlerChannels.map((each) => `WHEN '${each}' THEN '${incomingOf(each)}'`).join(' ')} END`;
 
-/** Of the delivery `d`. An email has a lane only until it is prepared. */
-export const shownLaneSql = `CASE WHEN d.channel = '${incomingOf('email.handlers')}' THEN '' ELSE d.lane END`;
+/** Of the delivery `d`. An incoming email has a lane that it may lose when it is prepared. */
+export const shownLaneSql = `CASE WHEN d.channel = '${incomingOf(emailHandlersChannel)}' THEN '' ELSE d.lane END`;

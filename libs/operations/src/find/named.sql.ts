@@ -1,4 +1,4 @@
-import { wholeEvent } from '../../../queue/src';
+import { storedTenantSql, wholeEvent } from '../../../queue/src';
 import { summaryColumns } from './views';
 
 /**
@@ -21,7 +21,7 @@ export function namedDeliveriesSql(schema: string, limit: number): string {
 /** A query for the ids of the deliveries to which a handler has given this tenant. @param tenant an SQL expression */
 export const ofHandlerTenantSql = (schema: string, tenant: string): string => `
   SELECT d.id FROM ${schema}.delivery_subjects s CROSS JOIN LATERAL (
-    SELECT d.id FROM ${schema}.deliveries d WHERE d.id = s.delivery_id AND d.tenant = d.lane || ' ' || ${tenant} LIMIT 1) d
+    SELECT d.id FROM ${schema}.deliveries d WHERE d.id = s.delivery_id AND d.tenant = ${storedTenantSql('d.lane', tenant)} LIMIT 1) d
    WHERE s.name = ${tenant} AND s.kind = 'account'`;
 
 /** Has a row if a delivery from before migration 18 is left, which has no names. Ids begin with their time in ms. */

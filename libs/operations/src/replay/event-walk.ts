@@ -1,4 +1,4 @@
-import { purgeMark, storedName, type WorkerStatement } from '../../../queue/src';
+import { incomingOfSql, purgeMark, storedName, type WorkerStatement } from '../../../queue/src';
 import type { ReplaySkips } from './replay';
 
 /** The events of a replay that are still to be read. They are read by id, which begins with their time. */
@@ -82,7 +82,7 @@ SELECT e.id, CASE WHEN ${isEmptied} OR removed.is_marked THEN 'purged'
  CROSS JOIN LATERAL (
     SELECT array_agg(d.id) AS ids, array_agg(d.status) FILTER (
              WHERE d.destination = $3::jsonb->>e.type
-               AND (d.channel = $2 OR d.channel = $2 || '.incoming' AND (d.status, d.last_error) IS DISTINCT FROM ('cancelled', 'unsubscribed'))) AS statuses
+               AND (d.channel = $2 OR d.channel = ${incomingOfSql('$2')} AND (d.status, d.last_error) IS DISTINCT FROM ('cancelled', 'unsubscribed'))) AS statuses
       FROM ${schema}.deliveries d WHERE d.id = ANY (e.delivery_ids)) kept
  CROSS JOIN LATERAL (
     SELECT bool_or(r.removed_at = ${purgeMark}) AS is_marked, bool_or($3::jsonb->>e.type = ANY (r.handlers)) AS was_own

@@ -1,4 +1,4 @@
-import { handlersChannel } from '../../../monitoring/src';
+import { handlersChannel } from '../../../queue/src';
 import type { ListedHandler } from '../processes/handler-list';
 import type { Walk } from './event-walk';
 import type { Replay, ReplayPreview, ReplaySkips } from './replay';

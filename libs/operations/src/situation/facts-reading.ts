@@ -1,6 +1,5 @@
 import {
   causeOf,
-  handlersChannel,
   overdueSql,
   type Part,
   type QueueCounter,
@@ -14,8 +13,10 @@ import {
   type ChannelRegistry,
   codeOf,
   findMismatches,
+  handlersChannel,
   isHold,
   type OwnDatabase,
+  preparedOf,
   RequestTimeoutError,
   type WorkerStatement,
 } from '../../../queue/src';
@@ -133,7 +134,7 @@ export class FactsReading {
         if (has('waiting')) facts.back = await this.counting(run)(backSql(schema));
       }),
       this.explanation('endless loops', async (run) => {
-        const mayLoop = facts.channels.some((each) => each.channel.startsWith(handlersChannel) && each.waiting > 0);
+        const mayLoop = facts.channels.some((each) => preparedOf(each.channel) === handlersChannel && each.waiting > 0);
         if (mayLoop) facts.loops = await run(loopsSql(schema));
       }),
       this.explanation('stopped processes', async (run) => {

@@ -1,4 +1,4 @@
-import { everyChannel, handlerChannels, isHold, preparedOf } from '../../../queue/src';
+import { everyChannel, hasHandlers, isHold } from '../../../queue/src';
 import type { Facts } from './facts';
 import type { Situation } from './situation';
 
@@ -35,11 +35,6 @@ interface Place {
 }
 
 export const isSame = (a: Place, b: Place): boolean => a.channel === b.channel && a.lane === b.lane;
-
-export const emailHandlersChannel = 'email.handlers';
-
-/** Also true for the channels in which deliveries wait until a process with their handler prepares them. */
-export const hasHandlers = (channel: string): boolean => handlerChannels.includes(preparedOf(channel));
 
 /** A handler, or a whole channel. Unlike one customer's endpoint among many, it is never normal that it fails. */
 export const isOwn = ({ channel, lane }: Place): boolean => lane === null || hasHandlers(channel);

@@ -1,4 +1,4 @@
-import { handlersChannel } from '../../../monitoring/src';
+import { handlersChannel } from '../../../queue/src';
 import type { Facts, WaitingWork } from './facts';
 import { about, earliest, type Finding, isPaused, minute, sumOf } from './finding';
 import { loopLength } from './loops.sql';

@@ -1,7 +1,7 @@
 import { causeOf } from '../../../monitoring/src';
-import { everyChannel, isHold, preparedOf } from '../../../queue/src';
+import { emailHandlersChannel, everyChannel, hasHandlers, isHold, preparedOf } from '../../../queue/src';
 import type { Facts, LostWork, WaitingWork, Work } from './facts';
-import { emailHandlersChannel, type Finding, hasHandlers, minute } from './finding';
+import { type Finding, minute } from './finding';
 import { aboutWork } from './own-work';
 
 /** Work is late when it has waited this long, in ms. That is longer than a deployment or a short import. */

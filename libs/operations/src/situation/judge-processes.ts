@@ -1,5 +1,5 @@
-import { handlersChannel, missingHandlerAdvice } from '../../../monitoring/src';
-import { type Mismatch, preparedOf } from '../../../queue/src';
+import { missingHandlerAdvice } from '../../../monitoring/src';
+import { handlersChannel, type Mismatch, preparedOf } from '../../../queue/src';
 import type { Facts, RunnerFacts, WaitingWork } from './facts';
 import { earliest, type Finding, isPaused, minute, sumOf } from './finding';
 import { aboutWork } from './own-work';

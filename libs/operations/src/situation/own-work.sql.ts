@@ -1,5 +1,5 @@
 import { mostCounted } from '../../../monitoring/src';
-import { inEachIndex, isInFlight, isWaiting, waits } from '../../../queue/src';
+import { handlerNameSql, inEachIndex, inTenantsOfHandler, isInFlight, isWaiting, waits } from '../../../queue/src';
 
 /** What tells the handlers of a channel apart. A channel without handlers owns only what it sends without a lane. */
 export type Grouping = 'lane' | 'destination' | 'none';
@@ -52,10 +52,9 @@ SELECT jsonb_agg(w)::text AS counts
  * $1 the result of {@link waitingCountsSql}
  */
 export function waitingWorkSql(schema: string, by: Grouping): string {
-  // The tenants and the ordering keys of a handler begin with its name.
-  const name = `split_part(w.key, ' ', 1)`;
+  const name = handlerNameSql('w.key');
   const starts = new Map<object, string>([
-    [waits.inLane, `d.tenant >= ${name} AND d.tenant < ${name} || '!'`],
+    [waits.inLane, inTenantsOfHandler(name)],
     [waits.parked, `d.lane = ${name}`],
     [waits.ordered, 'd.ordering_key >= w.first_key'],
   ]);

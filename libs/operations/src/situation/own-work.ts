@@ -1,12 +1,11 @@
-import { handlersChannel } from '../../../monitoring/src';
-import { preparedOf, type WorkerStatement } from '../../../queue/src';
+import { handlerNameOf, hasHandlers, hasLanePerHandler, preparedOf, type WorkerStatement } from '../../../queue/src';
 import type { DeliveryConditions } from '../find/conditions';
 import type { ChannelFacts, LostWork, WaitingWork, Work } from './facts';
-import { about, emailHandlersChannel, type Finding, hasHandlers, minute } from './finding';
+import { about, type Finding, minute } from './finding';
 import { type Grouping, lostWorkSql, waitingCountsSql, waitingWorkSql } from './own-work.sql';
 
 const groupingOf = (channel: string): Grouping =>
-  channel === emailHandlersChannel ? 'destination' : hasHandlers(channel) ? 'lane' : 'none';
+  hasLanePerHandler(channel) ? 'lane' : hasHandlers(channel) ? 'destination' : 'none';
 
 /** Reads what each handler, and each channel without lanes, has given up. A healthy queue needs no statement. */
 export function readLostWork(
@@ -18,7 +17,10 @@ export function readLostWork(
   return readWork(withFailed, (by, names) => run<LostWork>(lostWorkSql(schema, by), [names]));
 }
 
-/** The same for what they have not done yet. @param count runs the statement that reads all of it, while `run` follows an index and stops early */
+/**
+ * Reads the pending deliveries of each handler, and of each channel without lanes.
+ * @param count runs the statement that reads all of them, while `run` follows an index and stops early
+ */
 export function readWaitingWork(
   run: WorkerStatement,
   count: WorkerStatement,
@@ -44,7 +46,7 @@ async function readWork<Row extends Work>(
       by,
       names.filter((name) => groupingOf(name) === by),
     );
-    found.push(...rows.map((row) => ({ ...row, handler: row.key.split(' ')[0] || null })));
+    found.push(...rows.map((row) => ({ ...row, handler: handlerNameOf(row.key) || null })));
   }
   return found;
 }
@@ -53,8 +55,8 @@ async function readWork<Row extends Work>(
 export function aboutWork({ channel, key, handler }: Work, status: 'pending' | 'failed'): Partial<Finding> {
   const by = groupingOf(channel);
   const shown = preparedOf(channel);
-  // A lane of handlers includes its incoming deliveries. Those of an email handler have a lane only until they are prepared.
-  const isReceiver = shown === handlersChannel;
+  // A lane of handlers includes its incoming deliveries. Those of an email handler may lose their lane when they are prepared.
+  const isReceiver = hasLanePerHandler(shown);
   const messages: DeliveryConditions = {
     channel: isReceiver ? shown : channel,
     status,

@@ -1,9 +1,11 @@
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import {
+  channelInWords,
   ChannelRegistry,
   DeliveryWorkers,
   everyChannel,
   handlerChannels,
+  handlersChannel,
   incomingOf,
   Loop,
   type Obstacle,
@@ -14,7 +16,7 @@ import {
   within,
   WorkerDatabase,
 } from '../../../queue/src';
-import { handlersChannel, overdueSql } from '../../../monitoring/src';
+import { overdueSql } from '../../../monitoring/src';
 import { outboxPrefix } from '../change/delete-channel.sql';
 import { waitingChannelsSql } from '../find/pairs.sql';
 
@@ -127,18 +129,16 @@ const lateObstacle = (name: string): readonly [string, Obstacle] => [
   },
 ];
 
-const ownerOf = (channel: string): string => (channel === handlersChannel ? 'handlers' : `channel "${channel}"`);
-
 const unknownObstacle = (channel: string): readonly [string, Obstacle] => [
   `unknown:${channel}`,
   {
-    problem: `Deliveries of ${ownerOf(channel)} are waiting, but no process sends them.`,
+    problem: `Deliveries of ${channelInWords(channel)} are waiting, but no process sends them.`,
     action: channel.startsWith(outboxPrefix)
       ? 'Open its outbox in a process with workers.'
       : channel === handlersChannel
         ? 'Start a worker that has their handlers. "npx nest-deliveries situation" names them; if one was removed, cancel its deliveries.'
         : `Start a process that has its class; or, if it was removed, delete them with the command "delete-channel ${channel}".`,
-    solved: `No deliveries of ${ownerOf(channel)} are waiting any more.`,
+    solved: `No deliveries of ${channelInWords(channel)} are waiting any more.`,
     isNote: true,
     isStored: true,
   },

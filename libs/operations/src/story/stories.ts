@@ -1,6 +1,14 @@
 import { Injectable } from '@nestjs/common';
 import { pasted, uuidIn } from '../../../options/src';
-import { ChannelRegistry, InvalidRequestError, OwnDatabase, Queue, storedName, wholeEvent } from '../../../queue/src';
+import {
+  ChannelRegistry,
+  inboxSenderOf,
+  InvalidRequestError,
+  OwnDatabase,
+  Queue,
+  storedName,
+  wholeEvent,
+} from '../../../queue/src';
 import { type ChannelMessage, Descriptions } from '../describe/descriptions';
 import { isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { searchText } from '../find/search-text';
@@ -126,7 +134,7 @@ function eventDraft(
     title: received?.kind ?? type,
     subject,
     key: received?.id ?? null,
-    sender: /\(from (.*)\)$/s.exec(received?.destination ?? '')?.[1] ?? null,
+    sender: inboxSenderOf(received?.destination ?? '') ?? null,
     causedBy,
     omitted,
     message: { channel: '', deliveryIds },

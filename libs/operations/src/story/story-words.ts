@@ -1,13 +1,14 @@
+import { emailHandlersChannel, handlerChannels, handlerNameOf, handlersChannel } from '../../../queue/src';
 import type { MessageDelivery } from '../describe/messages';
 import type { SearchHit } from '../find/search';
 import type { Story, StoryEntry } from './story';
 
 /** The channels of this package, by their default names. */
 const channelWords = new Map([
-  ['handlers', 'Handler'],
+  [handlersChannel, 'Handler'],
   ['webhooks', 'Webhook'],
   ['email', 'Email'],
-  ['email.handlers', 'Email'],
+  [emailHandlersChannel, 'Email'],
 ]);
 
 const emailChannels = new Set(['email', 'announcement']);
@@ -16,8 +17,7 @@ const uuid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i;
 /** Who gets a delivery, and through which channel. A handler's name needn't repeat what it listens to. */
 export function recipientWords({ receiver, destination }: MessageDelivery): { name: string; channel: string } {
   const { channel, lane, name } = receiver;
-  const isHandler = channel === 'handlers' || channel === 'email.handlers';
-  const handler = isHandler ? (lane ?? destination?.split(' (')[0]) : undefined;
+  const handler = handlerChannels.includes(channel) ? (lane ?? (destination && handlerNameOf(destination))) : undefined;
   // A UUID tells the reader of a story nothing. The delivery's own page has it.
   const label = emailChannels.has(channel) && uuid.test(destination ?? '') ? 'To an account' : destination;
   return {

@@ -1,4 +1,4 @@
-import { wholeEvent } from '../../../queue/src';
+import { handlersChannel, wholeEvent } from '../../../queue/src';
 import { mostCauses } from '../find/subject.sql';
 
 /*
@@ -70,7 +70,7 @@ SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
        to_jsonb(e.delivery_ids[:$2]) AS ids, cardinality(e.delivery_ids) AS count,
        (SELECT s.name FROM ${schema}.delivery_subjects s WHERE s.event_id = e.id AND s.delivery_id = '${wholeEvent}') AS subject,
        (SELECT c.cause_delivery_id FROM ${schema}.delivery_causes c WHERE c.event_id = e.id) AS "causedBy",
-       CASE WHEN e.type = 'delivery_enqueued' AND e.payload->>'channel' = 'handlers' THEN (
+       CASE WHEN e.type = 'delivery_enqueued' AND e.payload->>'channel' = '${handlersChannel}' THEN (
          SELECT d.payload || jsonb_build_object('destination', d.destination) FROM ${schema}.deliveries d
           WHERE d.id = ANY (e.delivery_ids) LIMIT 1) END AS received
   FROM ${schema}.events e WHERE e.id = ANY ($1::uuid[])`;

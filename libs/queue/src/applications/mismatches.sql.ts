@@ -1,5 +1,12 @@
-import { handlerChannels, incomingOf } from '../delivery/handler-channels';
-import { afterTenantsOf, latestOnlyPrefix } from '../delivery/handler-rows';
+import {
+  emailHandlersChannel,
+  handlerChannels,
+  handlersChannel,
+  incomingOf,
+  incomingOfSql,
+  inKeysOfHandler,
+  inTenantsOfHandler,
+} from '../delivery/handler-rows';
 import { inEachIndex, waits } from '../delivery/states.sql';
 import { isPaused } from '../pause/channel-pauses';
 
@@ -19,19 +26,17 @@ function pendingSql(schema: string): string {
   const first = (channel: string, { where, order }: { where: string; order: string }, and = 'true'): string => `
     SELECT d.id, d.channel, d.destination, d.lane, d.due_at, d.waiting_since, d.lease_expires_at FROM ${schema}.deliveries d
      WHERE d.channel = ${channel} AND ${where} AND ${and} ORDER BY ${order} LIMIT ${mostRead}`;
-  const inKeys = (prefix: string): string =>
-    `d.ordering_key >= '${prefix}' || h.name || '/' AND d.ordering_key < '${prefix}' || h.name || '0'`;
   return `
   SELECT d.* FROM unnest(${channels}) c (name) CROSS JOIN LATERAL (${inEachIndex((index) => first('c.name', index))}) d
    UNION
   SELECT d.*
     FROM (SELECT DISTINCT h.channel, h.name FROM ${schema}.delivery_handlers h
-           WHERE (h.channel || '.incoming', h.destination) NOT IN (SELECT * FROM attended)) h
+           WHERE (${incomingOfSql('h.channel')}, h.destination) NOT IN (SELECT * FROM attended)) h
    CROSS JOIN LATERAL (
-     (${first(`h.channel || '.incoming'`, waits.ordered, 'd.ordering_key = h.name')}) UNION ALL
-     (${first('h.channel', waits.ordered, inKeys(''))}) UNION ALL
-     (${first('h.channel', waits.ordered, inKeys(latestOnlyPrefix))}) UNION ALL
-     (${first('h.channel', waits.inLane, `d.tenant >= h.name AND d.tenant < ${afterTenantsOf('h.name')}`)})) d`;
+     (${first(incomingOfSql('h.channel'), waits.ordered, 'd.ordering_key = h.name')}) UNION ALL
+     (${first('h.channel', waits.ordered, inKeysOfHandler('h.name', 'orderingKey'))}) UNION ALL
+     (${first('h.channel', waits.ordered, inKeysOfHandler('h.name', 'latestOnly'))}) UNION ALL
+     (${first('h.channel', waits.inLane, inTenantsOfHandler('h.name'))})) d`;
 }
 
 /**
@@ -48,15 +53,15 @@ WITH process AS MATERIALIZED (
   SELECT DISTINCT c.channel, n.destination
     FROM (SELECT DISTINCT p.handlers FROM ${schema}.delivery_processes p WHERE p.live_until > now()) p,
          jsonb_to_recordset(p.handlers) AS n (channel text, destination text, runs boolean),
-         LATERAL (SELECT n.channel UNION ALL SELECT n.channel || '.incoming' WHERE n.runs) c
+         LATERAL (SELECT n.channel UNION ALL SELECT ${incomingOfSql('n.channel')} WHERE n.runs) c
 ), unattended AS MATERIALIZED (
   SELECT d.channel, d.destination, min(d.lane) AS lane, count(*) AS waiting, ${seconds('min(d.waiting_since)')} AS since
     FROM (${pendingSql(schema)}) d
    WHERE (d.channel, d.destination) NOT IN (SELECT * FROM attended)
    GROUP BY d.channel, d.destination
   HAVING bool_or(d.waiting_since < now() - interval '1 minute'
-                 AND d.due_at < now() + CASE d.channel WHEN 'email.handlers' THEN interval '31 s' ELSE interval '-1 minute' END)
-     AND bool_or(d.channel = 'handlers' AND d.lease_expires_at > now()) IS NOT TRUE
+                 AND d.due_at < now() + CASE d.channel WHEN '${emailHandlersChannel}' THEN interval '31 s' ELSE interval '-1 minute' END)
+     AND bool_or(d.channel = '${handlersChannel}' AND d.lease_expires_at > now()) IS NOT TRUE
 )
 SELECT ${seconds('now()')} AS now,
        (SELECT coalesce(json_agg(p), '[]')

@@ -1,5 +1,5 @@
 import type { WorkerStatement } from '../database/worker-database';
-import { handlerChannels, handlerNameOf, isIncoming, preparedOf } from '../delivery/handler-channels';
+import { handlerChannels, handlerNameOf, isIncoming, preparedOf } from '../delivery/handler-rows';
 import {
   coveringReplaySql,
   type Destination,

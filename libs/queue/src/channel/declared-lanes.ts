@@ -1,4 +1,5 @@
 import type { Place } from '../../../options/src';
+import { handlersChannel } from '../delivery/handler-rows';
 import { type ChannelSettings, channelSettings, type ResolvedSettings } from '../options/channel-settings';
 
 /** The settings that a declared lane can override. */
@@ -29,7 +30,7 @@ export function settingsOfLane<Settings extends ResolvedSettings>(
   const own = channelSettings(place, settings, ofChannel);
   const slots = ofChannel.workers * ofChannel.concurrency;
   if (slots > 0 && (settings.concurrency ?? 0) > slots) {
-    const option = `${channel === 'handlers' ? channel : `channels.${channel}`}.concurrency`;
+    const option = `${channel === handlersChannel ? channel : `channels.${channel}`}.concurrency`;
     const rule = `must be at most ${slots}, the number of attempts that a process runs at once for all handlers`;
     place
       .at('concurrency')

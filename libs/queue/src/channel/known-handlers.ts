@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { WorkerDatabase } from '../database/worker-database';
 import type { Delivery, DeliveryDraft } from '../delivery/delivery';
 import type { DueWork } from '../delivery/due-work';
-import { handlerChannels, handlerNameOf, incomingOf } from '../delivery/handler-channels';
+import { handlerChannels, handlerNameOf, incomingOf } from '../delivery/handler-rows';
 import { shared } from '../process/shared';
 import { Queue } from '../queue';
 import { type Channel, ChannelRegistry } from './channel-registry';

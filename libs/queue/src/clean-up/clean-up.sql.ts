@@ -1,11 +1,10 @@
 import { abandonedSql } from '../change/change.sql';
-import { handlerNameSql } from '../delivery/handler-channels';
 import { unfinished } from '../delivery/row';
-import { isLatestOnly } from '../delivery/handler-rows';
+import { handlerNameSql, isLatestOnly } from '../delivery/handler-rows';
 
 /** SQL for a `HandlerChoice`. */
 const chosen = (names: string, isAmong: string): string =>
-  ` AND (${handlerNameSql} = ANY (${names}::text[])) = ${isAmong}`;
+  ` AND (${handlerNameSql('d.destination')} = ANY (${names}::text[])) = ${isAmong}`;
 
 /*
  * The statements that abandon keys, in the order in which they run in one READ COMMITTED transaction. Each statement sees

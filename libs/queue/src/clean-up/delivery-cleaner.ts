@@ -5,7 +5,7 @@ import { ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers, type StoredHandler } from '../channel/known-handlers';
 import { codeOf, isOutage } from '../database/connection-errors';
 import { WorkerDatabase, type WorkerStatement } from '../database/worker-database';
-import { handlerChannels, incomingOf } from '../delivery/handler-channels';
+import { handlerChannels, incomingOf } from '../delivery/handler-rows';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
 import { restoreLanesSql } from '../pause/lane-holds.sql';

@@ -1,17 +1,108 @@
-import { handlerChannels } from './handler-channels';
+import { digestOf } from '../story/names';
 
 /*
- * How the options `latestOnly` and `tenant` of handlers are stored. Both use columns that every release writes and indexes, and rely on
- * the name of a handler having no space.
+ * How the deliveries of handlers are stored. Only this file spells their channels, and builds or parses their destinations, ordering keys
+ * and tenants. For a handler named `crm`:
+ *
+ * | Column       | @DeliveryHandler    | The same for the inbox  | @EmailHandler                  | Incoming             |
+ * | ------------ | ------------------- | ----------------------- | ------------------------------ | -------------------- |
+ * | channel      | handlers            | handlers                | email.handlers                 | <channel>.incoming   |
+ * | destination  | crm (order_paid)    | crm (from stripe)       | crm (order_paid)               | crm (order_paid)     |
+ * | lane         | crm                 | crm                     | crm with `tenant`, `perSecond` | crm                  |
+ * | tenant       | crm, or crm acme    | crm, or crm acme        | the lane, or crm acme          | crm                  |
+ * | ordering_key | null, or crm/42     | null, or crm/<digest>   | null, or crm/42                | crm, while it queues |
+ *
+ * With `latestOnly`, the key is `latest only:crm/42`. A handler's name has no space and no slash. Every release reads and writes these
+ * formats, and so do the triggers in `migrations`, so they can't change.
+ *
+ * The arguments of functions that return SQL are SQL expressions.
  */
 
-/** SQL: it is a channel of handlers. Written so that no index matches. */
+// Channels
+
+/** The channel of `@DeliveryHandler`. */
+export const handlersChannel = 'handlers';
+
+/** The channel of `@EmailHandler`. */
+export const emailHandlersChannel = 'email.handlers';
+
+/** All applications on a database share these channels. */
+export const handlerChannels: readonly string[] = [handlersChannel, emailHandlersChannel];
+
+/** SQL: the channel is one of {@link handlerChannels}. Written so that no index matches. */
 export const ofHandlers = (channel: string): string => `${channel} || '' IN ('${handlerChannels.join("', '")}')`;
 
-/** Begins the ordering keys of which only the newest delivery runs. */
-export const latestOnlyPrefix = 'latest only:';
+/** Where the deliveries of a channel of handlers wait until a process with their code has prepared them. */
+export const incomingOf = (channel: string): string => `${channel}.incoming`;
 
-/** Conditions on `d` for all other ordering keys of a channel. Each is one range in the index of keys. */
+/** SQL for {@link incomingOf}. */
+export const incomingOfSql = (channel: string): string => `${channel} || '${incomingOf('')}'`;
+
+/** The channel to which incoming deliveries move. Any other channel is returned as it is. */
+export const preparedOf = (channel: string): string =>
+  handlerChannels.find((each) => incomingOf(each) === channel) ?? channel;
+
+export const isIncoming = (channel: string): boolean => preparedOf(channel) !== channel;
+
+/** Whether the deliveries of a channel are for handlers, prepared or not. */
+export const hasHandlers = (channel: string): boolean => handlerChannels.includes(preparedOf(channel));
+
+// Lanes
+
+/** Whether every handler of a channel has its name as its lane. Otherwise, only destinations tell its handlers apart. */
+export const hasLanePerHandler = (channel: string): boolean => channel === handlersChannel || isIncoming(channel);
+
+/** Whether the deliveries of a handler with these options have its name as their lane. */
+export const handlerHasLane = (
+  channel: string,
+  options: { readonly tenant?: unknown; readonly perSecond?: unknown },
+): boolean => hasLanePerHandler(channel) || options.tenant !== undefined || options.perSecond !== undefined;
+
+// Destinations
+
+export const eventDestination = (handler: string, type: string): string => `${handler} (${type})`;
+
+export const inboxDestination = (handler: string, sender: string): string => `${handler} (from ${sender})`;
+
+/** The handler of a destination. A handler's name is returned as it is. */
+export const handlerNameOf = (destination: string): string => destination.split(' ', 1)[0]!;
+
+/** SQL for {@link handlerNameOf}. */
+export const handlerNameSql = (destination: string): string => `split_part(${destination}, ' ', 1)`;
+
+/** The sender in an {@link inboxDestination}. */
+export const inboxSenderOf = (destination: string): string | undefined => /\(from (.*)\)$/s.exec(destination)?.[1];
+
+// Ordering keys
+
+/** Begins the ordering keys of which only the newest delivery runs. */
+const latestOnlyPrefix = 'latest only:';
+
+/** In characters, with the prefix. Together with the handler's name, it fits the column. */
+const longestPlainKey = 150;
+
+/** The option of a handler that has returned a key. */
+type KeyOption = 'orderingKey' | 'latestOnly';
+
+const prefixOf = (option: KeyOption): string => (option === 'latestOnly' ? latestOnlyPrefix : '');
+
+/**
+ * The column `ordering_key`. It has the handler's name, so that handlers don't wait for each other.
+ * @param isSecret stores only a digest, for the inbox, whose messages are encrypted
+ */
+export function storedKey(handler: string, option: KeyOption, key: string, isSecret: boolean): string {
+  const prefix = prefixOf(option);
+  return `${prefix}${handler}/${isSecret || prefix.length + key.length > longestPlainKey ? digestOf(key) : key}`;
+}
+
+/** The key in a {@link storedKey}, or its digest. */
+export const plainKey = (stored: string | null | undefined): string | undefined => stored?.replace(/^[^/]*\//, '');
+
+/** SQL: the delivery `d` has a key of this handler. It is one range in the index of keys. */
+export const inKeysOfHandler = (handler: string, option: KeyOption): string =>
+  `d.ordering_key >= '${prefixOf(option)}' || ${handler} || '/' AND d.ordering_key < '${prefixOf(option)}' || ${handler} || '0'`;
+
+/** Conditions on `d` for the ordering keys of a channel that are not from `latestOnly`. Each is one range in the index of keys. */
 export function besideLatestOnly(channel: string): string[] {
   const [from, to] = [`'${latestOnlyPrefix}'`, `'${latestOnlyPrefix.replace(':', ';')}'`];
   return [
@@ -37,14 +128,27 @@ export const hasLatestOnlyKey = (delivery: {
 export const isLatestOnly = (alias: string): string =>
   `coalesce(starts_with(${alias}.ordering_key, '${latestOnlyPrefix}') AND ${ofHandlers(`${alias}.channel`)}, false)`;
 
+// Tenants
+
 /**
  * The column `tenant` for a tenant of a handler. A space sorts before every character of a name, so the tenants of one handler are a
  * range in the indexes that begin with the tenant, which a scan can skip in one step.
  */
 export const storedTenant = (handler: string, tenant: string): string => `${handler} ${tenant}`;
 
-/** SQL for the first text after that range. @param handler an SQL expression */
+/** SQL for {@link storedTenant}. */
+export const storedTenantSql = (handler: string, tenant: string): string => `${handler} || ' ' || ${tenant}`;
+
+/** SQL: the column `tenant` is a {@link storedTenant} of this handler. */
+export const isTenantOfHandler = (stored: string, handler: string): string =>
+  `starts_with(${stored}, ${handler} || ' ')`;
+
+/** SQL for the first text after the tenants of a handler. */
 export const afterTenantsOf = (handler: string): string => `(${handler} || '!')`;
+
+/** SQL: the delivery `d` is in the lane of this handler, with or without a tenant. It is one range in the indexes of lanes. */
+export const inTenantsOfHandler = (handler: string): string =>
+  `d.tenant >= ${handler} AND d.tenant < ${afterTenantsOf(handler)}`;
 
 /** What the handler's `tenant` returned for a stored delivery. Undefined for all other deliveries. */
 export function handlerTenantOf(channel: string, lane: string | null, stored: string | null): string | undefined {
@@ -61,8 +165,5 @@ export function handlerTenantOf(channel: string, lane: string | null, stored: st
 export const inTenantsOf = (channel: string, lane: string, known: string): string[] => [
   `d.tenant = ${known}`,
   // With <>, the index would return the known tenant's rows a second time.
-  ...['<', '>'].map(
-    (side) =>
-      `${ofHandlers(channel)} AND d.tenant >= ${lane} AND d.tenant < ${afterTenantsOf(lane)} AND d.tenant ${side} ${known}`,
-  ),
+  ...['<', '>'].map((side) => `${ofHandlers(channel)} AND ${inTenantsOfHandler(lane)} AND d.tenant ${side} ${known}`),
 ];

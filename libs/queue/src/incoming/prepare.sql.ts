@@ -1,5 +1,5 @@
 import { forgetEventsSql } from '../clean-up/purge.sql';
-import { replacedError } from '../delivery/handler-rows';
+import { incomingOfSql, replacedError } from '../delivery/handler-rows';
 import { byId } from '../delivery/row';
 import { waits } from '../delivery/states.sql';
 
@@ -7,10 +7,10 @@ import { waits } from '../delivery/states.sql';
 const invalidDraft = 'invalid_draft';
 
 const queued = (channel: string, name: string): string =>
-  `d.channel = ${channel} || '.incoming' AND ${waits.ordered.where} AND d.ordering_key = ${name}`;
+  `d.channel = ${incomingOfSql(channel)} AND ${waits.ordered.where} AND d.ordering_key = ${name}`;
 
 const retried = (channel: string, name: string): string =>
-  `d.channel = ${channel} || '.incoming' AND ${waits.inLane.where} AND d.tenant = ${name} AND d.lane = ${name} AND d.due_at <= now()`;
+  `d.channel = ${incomingOfSql(channel)} AND ${waits.inLane.where} AND d.tenant = ${name} AND d.lane = ${name} AND d.due_at <= now()`;
 
 /** Which handlers have something to prepare. $1 channels · $2 names */
 export const waitingHandlersSql = (schema: string): string => `

@@ -1,5 +1,6 @@
 import { cancelLocked, lockedColumns } from '../change/change.sql';
 import type { WorkerStatement } from '../database/worker-database';
+import { incomingOfSql } from '../delivery/handler-rows';
 
 /** What `unsubscribe` did. */
 export interface Unsubscribed {
@@ -20,8 +21,8 @@ WITH handler AS MATERIALIZED (
    WHERE h.name = $1
 ), locked AS MATERIALIZED (
   SELECT ${lockedColumns} FROM ${schema}.deliveries d
-   WHERE d.channel = ANY (ARRAY (SELECT DISTINCT channel || '.incoming' FROM handler)) AND d.ordering_key = $1 AND d.status = 'pending'
-     AND (d.channel, d.destination) NOT IN (SELECT channel || '.incoming', destination FROM handler WHERE subscribed OR "isRun")
+   WHERE d.channel = ANY (ARRAY (SELECT DISTINCT ${incomingOfSql('channel')} FROM handler)) AND d.ordering_key = $1 AND d.status = 'pending'
+     AND (d.channel, d.destination) NOT IN (SELECT ${incomingOfSql('channel')}, destination FROM handler WHERE subscribed OR "isRun")
    ORDER BY d.channel, d.ordinal
      FOR UPDATE
 ), ${cancelLocked(schema, `'{}'::jsonb`, `'unsubscribed'`)}

@@ -3,7 +3,7 @@ import { type Channel, ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers } from '../channel/known-handlers';
 import { Claimer } from '../claim/claimer';
 import type { DueWork } from '../delivery/due-work';
-import { incomingOf, isIncoming, preparedOf } from '../delivery/handler-channels';
+import { incomingOf, isIncoming, preparedOf } from '../delivery/handler-rows';
 import { Preparer } from '../incoming/preparer';
 import type { Claim } from '../delivery/row';
 import { LaneHolds } from '../pause/lane-holds';

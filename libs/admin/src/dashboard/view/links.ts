@@ -1,10 +1,5 @@
-import {
-  conditionNames,
-  type DeliveryConditions,
-  handlersChannel,
-  isInstant,
-  type Receiver,
-} from '../../../../operations/src';
+import { conditionNames, type DeliveryConditions, isInstant, type Receiver } from '../../../../operations/src';
+import { hasLanePerHandler } from '../../../../queue/src';
 
 /** The conditions as query parameters. Hidden fields of forms have the same names. */
 export function queryOf(conditions: DeliveryConditions): Record<string, string> {
@@ -29,9 +24,9 @@ export const receiverHref = ({ channel, lane }: Pick<Receiver, 'channel' | 'lane
 
 type Handler = Pick<Receiver, 'channel' | 'name'>;
 
-/** Email handlers have no lanes, so they share the page of their channel. */
+/** Not every email handler has a lane, so they share the page of their channel. */
 export const handlerHref = ({ channel, name }: Handler): string =>
-  receiverHref({ channel, lane: channel === handlersChannel ? name : null });
+  receiverHref({ channel, lane: hasLanePerHandler(channel) ? name : null });
 
 export const replayHref = ({ channel, name }: Handler): string => withQuery('replay', { handler: name, channel });
 
