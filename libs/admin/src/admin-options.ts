@@ -1,5 +1,5 @@
 import type { CanActivate, ModuleMetadata, Type } from '@nestjs/common';
-import { byDefault, flag, type Given, like, Place, required } from '../../options/src';
+import { byDefault, flag, type Given, like, OptionPath, required } from '../../options/src';
 import { DeliveriesOptionsError } from '../../queue/src';
 import { injectsReflector } from '../../pages/src';
 
@@ -86,7 +86,7 @@ export type ResolvedAdminOptions = Required<Omit<AdminOptions, 'actor'>> & Pick<
 
 /** @throws DeliveriesOptionsError for an unknown or invalid option */
 export function resolveAdminOptions(given: AdminOptions, defaultPath: string): ResolvedAdminOptions {
-  const place = new Place('DeliveriesModule: admin', DeliveriesOptionsError);
+  const place = new OptionPath('DeliveriesModule: admin', DeliveriesOptionsError);
   const options = place.read(adminOptions, given);
   return {
     ...options,

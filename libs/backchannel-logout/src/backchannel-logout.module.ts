@@ -19,7 +19,7 @@ import {
 } from './backchannel-logout.options';
 import { requireSigningKeys } from './signing-keys';
 
-interface Place extends Pick<ModuleMetadata, 'imports'> {
+interface ModuleWiring extends Pick<ModuleMetadata, 'imports'> {
   /** Name of the `DeliveriesModule` that the channel belongs to. Default: the unnamed module. */
   readonly deliveries?: string;
 }
@@ -28,10 +28,10 @@ interface Place extends Pick<ModuleMetadata, 'imports'> {
  * The options, the `DeliveriesModule` to use, and `imports` for modules that export `OutboundHttp` if `OutboundHttpModule` is not
  * global.
  */
-export interface BackchannelLogoutModuleOptions extends BackchannelLogoutOptions, Place {}
+export interface BackchannelLogoutModuleOptions extends BackchannelLogoutOptions, ModuleWiring {}
 
 /** Options for `forRootAsync`: a factory and its dependencies. */
-export interface BackchannelLogoutAsyncOptions extends Place, Pick<FactoryProvider, 'inject'> {
+export interface BackchannelLogoutAsyncOptions extends ModuleWiring, Pick<FactoryProvider, 'inject'> {
   readonly useFactory: (...injected: never[]) => BackchannelLogoutOptions | Promise<BackchannelLogoutOptions>;
 }
 
@@ -69,7 +69,7 @@ export class BackchannelLogoutModule implements OnModuleInit {
   }
 }
 
-function build({ imports, deliveries }: Place, options: FactoryProvider): DynamicModule {
+function build({ imports, deliveries }: ModuleWiring, options: FactoryProvider): DynamicModule {
   const channelClass = channelIn(BackchannelLogoutChannel, deliveries);
   return {
     module: BackchannelLogoutModule,

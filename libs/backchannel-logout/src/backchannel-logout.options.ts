@@ -1,5 +1,5 @@
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
-import { deliveriesOption, type Given, like, Place, required } from '../../options/src';
+import { deliveriesOption, type Given, like, OptionPath, required } from '../../options/src';
 import type { CallbackTransaction } from '../../queue/src';
 import { checkSigningKey, type DeprecatedOptions, withSigningKeys } from './deprecated';
 import { BackchannelLogoutOptionsError } from './errors';
@@ -81,7 +81,7 @@ export interface BackchannelLogoutOptions
   readonly clientsOf: Clients['of'];
 }
 
-const place = new Place('BackchannelLogoutModule', BackchannelLogoutOptionsError);
+const place = new OptionPath('BackchannelLogoutModule', BackchannelLogoutOptionsError);
 
 /** @throws BackchannelLogoutOptionsError */
 export function readOptions(given: BackchannelLogoutOptions): Declared & DeprecatedOptions {

@@ -1,5 +1,5 @@
 import { type DynamicModule, Module, type Type } from '@nestjs/common';
-import { type Given, Place } from '../../options/src';
+import { type Given, OptionPath } from '../../options/src';
 import { DeliveriesOptionsError, placeOptions } from '../../queue/src';
 import type { DeliveriesCommand } from './command';
 import { type DeprecatedCommandOptions, deprecatedOptions, deprecatedProviders } from './deprecated';
@@ -69,7 +69,7 @@ export interface DeliveriesCommandOptions extends Given<typeof commandOptions>, 
 export class DeliveriesCommandModule {
   /** @throws DeliveriesOptionsError for an unknown option or an invalid value */
   static forRoot(options: DeliveriesCommandOptions = {}): DynamicModule {
-    const place = new Place('DeliveriesCommandModule', DeliveriesOptionsError);
+    const place = new OptionPath('DeliveriesCommandModule', DeliveriesOptionsError);
     const { name, ...deprecated } = place.read({ ...commandOptions, ...deprecatedOptions }, options);
     return {
       module: DeliveriesCommandModule,

@@ -222,7 +222,7 @@ function build(imports: ModuleMetadata['imports'], deliveries: string | undefine
             if (!paused.includes(emailHandlersOptions.name)) paused.push(emailHandlersOptions.name);
             return {
               options: emailHandlersOptions,
-              handler: new EmailHandlersChannel(handlers, sender, all.runner('Email')),
+              instance: new EmailHandlersChannel(handlers, sender, all.runner('Email')),
             };
           }),
       },

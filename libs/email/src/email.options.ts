@@ -13,7 +13,7 @@ import {
   like,
   numberLike,
   nested,
-  Place,
+  OptionPath,
   required,
   type Resolved,
   type Rule,
@@ -195,7 +195,7 @@ export interface ResolvedEmailOptions extends Omit<
 /** The default of each option, as you would write it. Undefined for options without a fixed default. */
 export const emailOptionDefaults = defaultsOf(emailOptions);
 
-const place = new Place('EmailModule', EmailOptionsError);
+const place = new OptionPath('EmailModule', EmailOptionsError);
 
 /** The options that apply to the application's `MailerService` too. */
 const sharedOptions = [

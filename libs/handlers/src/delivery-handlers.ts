@@ -79,7 +79,7 @@ export class DeliveryHandlers implements OnModuleInit {
       ));
       return {
         options: { name: handlersChannel, ...this.settings() },
-        handler: channel,
+        instance: channel,
         lanes: [...handlers.values()].map(({ lane }) => lane),
         onUnknown: (destination) => channel.reportUnknown(destination),
       };

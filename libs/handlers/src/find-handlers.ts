@@ -1,5 +1,5 @@
 import type { DiscoveryService } from '@nestjs/core';
-import { Place, shown } from '../../options/src';
+import { OptionPath, shown } from '../../options/src';
 import {
   type DeclaredLane,
   eventDestination,
@@ -118,7 +118,7 @@ function checked(
   const place = `${className}.${String(method)}`;
   const subject =
     typeof options?.name === 'string' ? `Handler ${shown(options.name)} (${place})` : `@${decorator} on ${place}`;
-  const at = new Place(subject, HandlerDefinitionError);
+  const at = new OptionPath(subject, HandlerDefinitionError);
   const read = at.read(handlerOptions, options ?? {}, undefined, laneSettingNames);
   const sources = sourcesOf(event, read.name, subject);
   if (sources[0]!.messages && read.recipient) {

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { choiceIn, byDefault, duration, flag, type Given, instanceOf, names, Place } from '../../options/src';
+import { choiceIn, byDefault, duration, flag, type Given, instanceOf, names, OptionPath } from '../../options/src';
 import {
   type Channel,
   ChannelRegistry,
@@ -45,7 +45,7 @@ export interface DrainerReport {
   readonly complete: boolean;
 }
 
-const place = new Place('DeliveryDrainer.drain', DeliveriesOptionsError);
+const place = new OptionPath('DeliveryDrainer.drain', DeliveriesOptionsError);
 
 /** Does the work of a long-running process on request, for a cron route, a scheduled job or a serverless function. */
 @Injectable()

@@ -340,10 +340,10 @@ export class DeliveryOperations extends DeprecatedOperations {
     options: { recipient: unknown },
   ): Promise<number> {
     return this.transactions.join(tx, async (joined) => {
-      const { name, handler } = this.purgeable(channel);
+      const { name, instance } = this.purgeable(channel);
       const values = [joined.token, name, recipientJson((Object(options) as { recipient?: unknown }).recipient)];
       await this.transactions.beforePurge(joined, name);
-      const byChannel = (await handler?.[purgeHook]?.(joined, options.recipient)) ?? 0;
+      const byChannel = (await instance?.[purgeHook]?.(joined, options.recipient)) ?? 0;
       if (handlerChannels.includes(name)) await joined.query(notePurge(this.queue.schema), values);
       const [row] = await joined.query<{ erased: number; ordered: number }>(this.purgeStatement, values);
       const { erased, ordered } = row!;
@@ -353,7 +353,7 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /** The handlers may all be in other applications. @throws UnknownChannelError */
-  private purgeable(channel: Type | string): { readonly name: string; readonly handler?: AnyChannel } {
+  private purgeable(channel: Type | string): { readonly name: string; readonly instance?: AnyChannel } {
     if (typeof channel !== 'string') return this.channels.of(channel);
     return handlerChannels.includes(channel) && !this.channels.get(channel)
       ? { name: channel }

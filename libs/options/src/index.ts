@@ -32,7 +32,7 @@ export {
 /** Checks and converts one option. `G` is the type that users write, `V` the type that the code gets. */
 export interface Rule<G = any, V = any> {
   /** @param lower for a group: the values of the options that it leaves out */
-  readonly read: (value: unknown, at: Place, lower?: V) => V;
+  readonly read: (value: unknown, at: OptionPath, lower?: V) => V;
   /** The default, as users would write it. It is checked and converted like a given value. */
   readonly byDefault?: G;
   readonly isRequired?: true;
@@ -61,7 +61,7 @@ export type Resolved<S extends Shape> = {
 };
 
 /** The location of an option. Errors contain the option, the rule, the given value and what to do. */
-export class Place {
+export class OptionPath {
   constructor(
     private readonly subject: string,
     private readonly Failure: new (message: string) => Error,
@@ -120,8 +120,8 @@ export class Place {
   }
 
   /** The location of an option inside this one. */
-  at(name: string): Place {
-    return new Place(this.subject, this.Failure, this.path === '' ? name : `${this.path}.${name}`);
+  at(name: string): OptionPath {
+    return new OptionPath(this.subject, this.Failure, this.path === '' ? name : `${this.path}.${name}`);
   }
 
   private defaultsOf<S extends Shape>(shape: S): Resolved<S> {

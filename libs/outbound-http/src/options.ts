@@ -9,7 +9,7 @@ import {
   group,
   like,
   oneOf,
-  Place,
+  OptionPath,
   type Resolved,
   type Rule,
   secretLike,
@@ -103,7 +103,7 @@ export interface OutboundHttpModuleOptions extends OutboundHttpOptions, Given<ty
 /** All options, in the order of the documentation. */
 export const optionNames = Object.keys(outboundHttpOptions) as (keyof OutboundHttpOptions)[];
 
-const place = new Place('OutboundHttp cannot start', InvalidOptionsError);
+const place = new OptionPath('OutboundHttp cannot start', InvalidOptionsError);
 
 /** Options that must be known when the module is defined. @throws InvalidOptionsError */
 export const readIsGlobal = (given: OutboundHttpModuleOptions): boolean =>

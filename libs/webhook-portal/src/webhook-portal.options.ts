@@ -6,7 +6,7 @@ import {
   like,
   nested,
   object,
-  Place,
+  OptionPath,
   required,
   type Resolved,
   type Rule,
@@ -148,7 +148,7 @@ export interface WebhookPortalOptions extends LatePortalOptions, EarlyPortalOpti
 export type ResolvedEarlyOptions = Resolved<typeof early>;
 export type ResolvedPortalOptions = Resolved<typeof late>;
 
-export const place = new Place('WebhookPortalModule', WebhookConfigurationError);
+export const place = new OptionPath('WebhookPortalModule', WebhookConfigurationError);
 
 /** @throws WebhookConfigurationError */
 export const readEarly = (given: WebhookPortalOptions | EarlyPortalOptions): ResolvedEarlyOptions =>

@@ -13,7 +13,7 @@ import {
   listOf,
   nested,
   object,
-  Place,
+  OptionPath,
   type Resolved,
   type Rule,
   secretLike,
@@ -118,7 +118,7 @@ export interface ResolvedWebhooksOptions extends Resolved<typeof webhooksOptions
 /** The default of each option, as you would write it. Undefined for options without a fixed default. */
 export const webhooksOptionDefaults = defaultsOf(webhooksOptions);
 
-const place = new Place('WebhooksModule', WebhookConfigurationError);
+const place = new OptionPath('WebhooksModule', WebhookConfigurationError);
 
 /** @throws WebhookConfigurationError that names the option and the rule, and says what to do */
 export function readOptions(given: WebhooksOptions): ResolvedWebhooksOptions {

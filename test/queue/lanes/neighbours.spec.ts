@@ -94,7 +94,7 @@ describe.each([
     const reports = await Promise.all(
       scans.mock.results.map(({ value }) => value as ReturnType<Claimer['claimLanes']>),
     );
-    expect(new Set(reports.flatMap(({ visits }) => visits.map(({ lane }) => lane)))).toEqual(new Set(['healthy']));
+    expect(new Set(reports.flatMap(({ visits }) => visits.map(({ member }) => member)))).toEqual(new Set(['healthy']));
 
     // Otherwise their leases would expire, and they would be sent again.
     await until('the successes are stored', async () => (await countByStatus(database)).succeeded === 100);
@@ -158,7 +158,7 @@ test('scans don’t visit lanes in which everything is being sent', async () => 
   app.workers.wake();
   await until('they have arrived', () => channel.calls.length === 120);
   const reports = await Promise.all(scans.mock.results.map(({ value }) => value as ReturnType<Claimer['claimLanes']>));
-  expect(new Set(reports.flatMap(({ visits }) => visits.map(({ lane }) => lane)))).toEqual(new Set(['healthy']));
+  expect(new Set(reports.flatMap(({ visits }) => visits.map(({ member }) => member)))).toEqual(new Set(['healthy']));
 });
 
 test('ordered and unordered deliveries of a tenant have one share', async () => {

@@ -1,8 +1,8 @@
 import { ScanCursor, type Visit } from '../../../libs/queue/src/claim/scan-cursor';
 
-const visit = (tenant: string, lane: string, more: Partial<Visit> = {}): Visit => ({
-  tenant,
-  lane,
+const visit = (group: string, member: string, more: Partial<Visit> = {}): Visit => ({
+  group,
+  member,
   lookups: 1,
   resumed: false,
   taken: 0,
@@ -17,21 +17,21 @@ function scan(cursor: ScanCursor, visits: Visit[], isCut = false): void {
   cursor.advance(cursor.start(), { visits, isCut }, claimed);
 }
 
-test('the tenant and the lane that got nothing after others took the slots are next', () => {
+test('the group and the member that got nothing after others took the slots are next', () => {
   const cursor = new ScanCursor();
   const left = { hasMore: true };
   scan(cursor, [visit('a', '1', { taken: 1, ...left }), visit('a', '2', left), visit('b', '3'), visit('c', '4', left)]);
-  expect(cursor.start()).toMatchObject({ tenant: 'c', lanes: { a: '2' } });
+  expect(cursor.start()).toMatchObject({ group: 'c', members: { a: '2' } });
   expect(cursor.isDone).toBe(true);
 });
 
-test('a tenant without room keeps its position', () => {
+test('a group without room keeps its position', () => {
   const cursor = new ScanCursor();
   const full = { hasMore: true, isFull: true, isCut: true };
   scan(cursor, [visit('a', '1', { taken: 1, ...full })]);
-  const { lanes } = cursor.start();
+  const { members } = cursor.start();
   scan(cursor, [visit('a', '2', { resumed: true, ...full })]);
-  expect(cursor.start().lanes).toEqual(lanes);
+  expect(cursor.start().members).toEqual(members);
   expect(cursor.isDone).toBe(true);
 });
 
@@ -46,14 +46,14 @@ test('scans start over after a change behind the cursor, but only once', () => {
   expect(done).toEqual([false, false, true]);
 });
 
-test('remembers the positions of at most 1,000 tenants, and forgets those that have nothing due', () => {
+test('remembers the positions of at most 1,000 groups, and forgets those that have nothing due', () => {
   const cursor = new ScanCursor();
   const full = { taken: 1, hasMore: true, isFull: true, isCut: true };
   scan(
     cursor,
-    Array.from({ length: 1_001 }, (_, n) => visit(`tenant ${n}`, `lane ${n}`, full)),
+    Array.from({ length: 1_001 }, (_, n) => visit(`group ${n}`, `member ${n}`, full)),
   );
-  expect(Object.keys(cursor.start().lanes)).toHaveLength(1_000);
+  expect(Object.keys(cursor.start().members)).toHaveLength(1_000);
   scan(cursor, []);
-  expect(cursor.start().lanes).toEqual({});
+  expect(cursor.start().members).toEqual({});
 });

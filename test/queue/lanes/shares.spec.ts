@@ -16,12 +16,12 @@ function sharesOf(slots: number) {
   return {
     limits: () => shares.limits([]),
     forProbes: () => shares.forProbes(shares.limits([])),
-    room: (lane: string) => shares.limits([]).lanes.get(lane)?.[0],
+    room: (lane: string) => shares.limits([]).members.get(lane)?.[0],
     /** A scan takes deliveries of the lane `tenant/name`. @returns ends their sends */
     take: (lane: string, taken: number, hasMore = false) => {
       const tenant = lane.split('/')[0]!;
       const claims = Array.from({ length: taken }, () => ({ delivery: { tenant, lane } }) as Claim);
-      shares.started(claims, [{ tenant, lane, taken, hasMore }]);
+      shares.started(claims, [{ group: tenant, member: lane, taken, hasMore }]);
       const began = now;
       return (): void => {
         for (const claim of claims) {
@@ -77,11 +77,11 @@ test('a lane that was slow gets none of the last quarter for a minute, while an 
   now += 8_000;
   slow();
   take('b/1', 75);
-  expect(limits()).toMatchObject({ spare: 0, free: 25, anyLane: 1 });
-  expect(limits().lanes.get('a/1')).toEqual([1, 0]);
+  expect(limits()).toMatchObject({ spare: 0, free: 25, anyMember: 1 });
+  expect(limits().members.get('a/1')).toEqual([1, 0]);
   expect(forProbes()).toBe(1);
   now += 60_000;
-  expect(limits().lanes.has('a/1')).toBe(false);
+  expect(limits().members.has('a/1')).toBe(false);
   take('c/1', 15);
   expect(forProbes()).toBe(0);
 });
@@ -93,13 +93,13 @@ test('one slow answer doesn’t keep a quick lane from the last quarter', () => 
   now += 1_500;
   slow();
   take('b/1', 75);
-  expect(limits().lanes.get('a/1')![1]).toBe(1);
+  expect(limits().members.get('a/1')![1]).toBe(1);
 });
 
 test('with many tenants waiting, each takes one delivery at a time', () => {
   const { take, limits } = sharesOf(100);
   for (let tenant = 0; tenant < 200; tenant += 1) take(`${tenant}/1`, 1, true)();
-  expect([limits().tenants.get('199')![0], limits().anyTenant]).toEqual([1, 1]);
+  expect([limits().groups.get('199')![0], limits().anyGroup]).toEqual([1, 1]);
 });
 
 test('a slow lane may exceed its share two seconds after others were last served', () => {

@@ -1,4 +1,4 @@
-import { Place, type Resolved, type Rule, secretLike, type Shape } from '../../../options/src';
+import { OptionPath, type Resolved, type Rule, secretLike, type Shape } from '../../../options/src';
 import { BrokerOptionsError } from '../errors';
 
 /** One URL with one of the protocols, or a list of them. Errors don't show the value, which may contain a password. */
@@ -22,7 +22,7 @@ export const addressOf = (servers: readonly URL[]): string => servers.map(({ hos
 /** @param subject the function that was called @throws BrokerOptionsError */
 export function readOptions<S extends Shape>(subject: string, shape: S, given: unknown): Resolved<S> {
   if (isClient(given)) throw notConfirming(`${subject}() takes options, such as { url }`, given);
-  return new Place(`${subject}()`, BrokerOptionsError).read(shape, given);
+  return new OptionPath(`${subject}()`, BrokerOptionsError).read(shape, given);
 }
 
 /** Whether it is a `ClientProxy` of Nest, or a connection or channel of a broker's client. */

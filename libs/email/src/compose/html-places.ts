@@ -1,5 +1,5 @@
 /** The HTML context of a value, which determines whether escaping protects it. */
-export type Place =
+export type HtmlPlace =
   | { readonly is: 'text' }
   | {
       /** A quoted attribute. */
@@ -49,8 +49,8 @@ export class HtmlPlaces {
   }
 
   /** The context of each value, by index. Call it after the whole template has been read. */
-  places(): Place[] {
-    const places: Place[] = Array.from({ length: this.values }, () => ({ is: 'text' }));
+  places(): HtmlPlace[] {
+    const places: HtmlPlace[] = Array.from({ length: this.values }, () => ({ is: 'text' }));
     for (const { 0: piece, index: at } of this.html.matchAll(notText)) {
       for (const mark of marksIn(piece)) places[mark] = { is: 'nowhere' };
       if (/^<(?:!--|style\b|script\b)/i.test(piece)) continue;

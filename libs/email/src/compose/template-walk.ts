@@ -1,6 +1,6 @@
 /// <reference types="handlebars" preserve="true" />
 import type { Field, Fields } from './email-kind';
-import { HtmlPlaces, type Place } from './html-places';
+import { HtmlPlaces, type HtmlPlace } from './html-places';
 import type { TemplateFile } from './templates';
 
 /** How a template may use a value. */
@@ -252,7 +252,7 @@ export class TemplateWalk {
     return undefined;
   }
 
-  private checkPlace(place: Place, index: number): void {
+  private checkPlace(place: HtmlPlace, index: number): void {
     const { value, line } = this.printed[index]!;
     if (place.is === 'text') return;
     const text = value ? nameOf(value) : 'a part';
@@ -289,7 +289,7 @@ export class TemplateWalk {
   }
 }
 
-type Attribute = Extract<Place, { is: 'attribute' }>;
+type Attribute = Extract<HtmlPlace, { is: 'attribute' }>;
 
 /** Links, and images, also in Outlook's VML. Other tags would run or embed what `src` names. */
 const holdsUrl = ({ tag, name }: Attribute): boolean =>

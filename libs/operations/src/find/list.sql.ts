@@ -5,7 +5,7 @@ import type { Selection } from './selection';
 import { summaryColumns } from './views';
 
 /** The last row of the previous page: µs since 1970, and its id. */
-export interface Place {
+export interface ListPosition {
   readonly us: string;
   readonly id: string;
 }
@@ -34,7 +34,7 @@ SELECT count(*) > $2::bigint AS crowd
  * row is returned as well, with `last` set, and rows beyond that point are left out for all pairs, so that no page has gaps. `edge` is
  * then the start of the next page. At least one row is returned; its `id` is null if the page is empty.
  */
-export function listSql(selection: Selection, after: Place | undefined, limit: number, look: number): string {
+export function listSql(selection: Selection, after: ListPosition | undefined, limit: number, look: number): string {
   const start = after
     ? `(timestamptz 'epoch' + ${selection.add(after.us, 'float8')} * interval '1 us', ${selection.add(after.id, 'uuid')})`
     : `('infinity'::timestamptz, '${lastId}'::uuid)`;
@@ -74,7 +74,7 @@ export function listSql(selection: Selection, after: Place | undefined, limit: n
  * A page in the order of ids, for lists with many pending deliveries. Ids are UUIDv7 (RFC 9562, section 5.7), which start with the time
  * of recording in ms, so the primary key can be used. Checks at most `look` rows.
  */
-export function walkSql(selection: Selection, after: Place | undefined, limit: number, look: number): string {
+export function walkSql(selection: Selection, after: ListPosition | undefined, limit: number, look: number): string {
   const { from, until } = selection.ids;
   const start = selection.add(after && after.id < until ? after.id : until, 'uuid');
   const looked = selection.add(look, 'bigint');

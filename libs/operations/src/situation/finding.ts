@@ -29,24 +29,25 @@ export function earliest(times: readonly (Date | null)[]): Date | null {
 /** The first failure is written a moment before it is reported. */
 export const justBefore = (time: Date): Date => new Date(time.getTime() - 1_000);
 
-interface Place {
+/** Identifies a receiver. */
+export interface ReceiverKey {
   readonly channel: string;
   readonly lane: string | null;
 }
 
-export const isSame = (a: Place, b: Place): boolean => a.channel === b.channel && a.lane === b.lane;
+export const isSame = (a: ReceiverKey, b: ReceiverKey): boolean => a.channel === b.channel && a.lane === b.lane;
 
 /** A handler, or a whole channel. Unlike one customer's endpoint among many, it is never normal that it fails. */
-export const isOwn = ({ channel, lane }: Place): boolean => lane === null || hasHandlers(channel);
+export const isOwn = ({ channel, lane }: ReceiverKey): boolean => lane === null || hasHandlers(channel);
 
 /** The fields of a finding about one receiver. Its name is added later. */
-export const about = ({ channel, lane }: Place): Pick<Situation, 'channel' | 'receiver'> => ({
+export const about = ({ channel, lane }: ReceiverKey): Pick<Situation, 'channel' | 'receiver'> => ({
   channel,
   receiver: { channel, lane, name: lane ?? channel },
 });
 
 /** Selects the deliveries of a receiver. */
-export const conditionsOf = ({ channel, lane }: Place): { channel: string; lane?: string } =>
+export const conditionsOf = ({ channel, lane }: ReceiverKey): { channel: string; lane?: string } =>
   lane === null ? { channel } : { channel, lane };
 
 /** Whether the handler, its channel or all channels are paused. */

@@ -3,7 +3,18 @@ import { everyChannel, isHold, isIncoming, pausedAsCopy, pausedByOption } from '
 import type { PauseView } from '../change/pauses';
 import { backlogOf } from './backlog';
 import type { ChannelFacts, Facts, LaggingFacts, RecoveredFacts } from './facts';
-import { checksOmitted, day, earliest, type Finding, isSame, justBefore, many, minute, sumOf } from './finding';
+import {
+  checksOmitted,
+  day,
+  earliest,
+  type Finding,
+  isSame,
+  justBefore,
+  many,
+  minute,
+  type ReceiverKey,
+  sumOf,
+} from './finding';
 import { crashFindings, loopFindings } from './judge-code';
 import { failingFindings, keyErrors, refusingFindings } from './judge-failing';
 import { withHarm } from './judge-harm';
@@ -122,16 +133,15 @@ function problemsOf(facts: Facts): Finding[] {
 
 /** Each receiver gets one explanation for what waits: a pause, stuck deliveries, an outage, its end, or slowness. */
 function channelFindings(channel: ChannelFacts, facts: Facts, isAllPaused: boolean): Finding[] {
-  type Place = { readonly channel: string; readonly lane: string | null };
   const { now } = facts;
-  const own = <T extends Place>(list: readonly T[], ...explained: (readonly Place[])[]): T[] =>
+  const own = <T extends ReceiverKey>(list: readonly T[], ...explained: (readonly ReceiverKey[])[]): T[] =>
     list.filter(
       (each) => each.channel === channel.channel && !explained.some((some) => some.some((it) => isSame(it, each))),
     );
   const pauses = own(facts.pauses);
   const paused = pauses.filter(isDeliberate);
   const isStopped = isAllPaused || paused.some(({ lane }) => lane === null);
-  const active = <T extends Place>(list: readonly T[], ...explained: (readonly Place[])[]): T[] =>
+  const active = <T extends ReceiverKey>(list: readonly T[], ...explained: (readonly ReceiverKey[])[]): T[] =>
     isStopped ? [] : own(list, paused, ...explained);
   // Failures to decrypt have their own line.
   const allStuck = active(facts.stuck).filter(({ error }) => !keyErrors.includes(error) || !own(facts.failing).length);

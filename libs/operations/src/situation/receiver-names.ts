@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, codeOf, DeliveriesLogger, inOwnContext, within } from '../../../queue/src';
+import type { ReceiverKey } from './finding';
 import type { Receiver } from './situation';
 
 /** How long a channel may take, in ms. After that, lanes are shown without names. */
@@ -8,8 +9,6 @@ const patience = 1_000;
 const keptFor = 60_000;
 /** Maximum number of names kept. */
 const most = 10_000;
-
-type Place = Pick<Receiver, 'channel' | 'lane'>;
 
 /** The names of receivers, which only their channels know. */
 @Injectable()
@@ -21,7 +20,7 @@ export class ReceiverNames {
   constructor(private readonly channels: ChannelRegistry) {}
 
   /** Loads the names of these receivers, and returns this. */
-  async of(receivers: readonly Place[]): Promise<this> {
+  async of(receivers: readonly ReceiverKey[]): Promise<this> {
     const now = performance.now();
     if (this.known.size > most) this.known.clear();
     const asked = receivers.filter((each) => each.lane !== null && !((this.known.get(keyOf(each))?.until ?? 0) > now));
@@ -29,13 +28,13 @@ export class ReceiverNames {
     return this;
   }
 
-  named<T extends Place>(receiver: T): T & Receiver {
+  named<T extends ReceiverKey>(receiver: T): T & Receiver {
     const { channel, lane } = receiver;
     return { ...receiver, name: lane === null ? channel : (this.known.get(keyOf(receiver))?.name ?? lane) };
   }
 
   /** Returns a test for those of the receivers that no longer exist. If a channel can't tell in time, they all exist. */
-  async removedOf(receivers: readonly Place[]): Promise<(receiver: Place) => boolean> {
+  async removedOf(receivers: readonly ReceiverKey[]): Promise<(receiver: ReceiverKey) => boolean> {
     const removed = new Set<string>();
     const ask = async (channel: string): Promise<void> => {
       const lanes = new Set(receivers.flatMap((each) => (each.channel === channel ? (each.lane ?? []) : [])));
@@ -46,7 +45,7 @@ export class ReceiverNames {
     return (receiver) => removed.has(keyOf(receiver));
   }
 
-  private async load(channel: string, asked: readonly Place[]): Promise<void> {
+  private async load(channel: string, asked: readonly ReceiverKey[]): Promise<void> {
     const handler = this.channels.hooksOf(channel);
     if (!handler?.receiverNames) return;
     const lanes = [...new Set(asked.filter((each) => each.channel === channel).map(({ lane }) => lane!))];
@@ -68,4 +67,4 @@ export class ReceiverNames {
   }
 }
 
-const keyOf = ({ channel, lane }: Place): string => `${channel} ${lane}`;
+const keyOf = ({ channel, lane }: ReceiverKey): string => `${channel} ${lane}`;

@@ -14,7 +14,7 @@ import { isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { searchText } from '../find/search-text';
 import type { DeliverySummary } from '../find/views';
 import type { Story, StoryEntry } from './story';
-import { type Places, StoryPlaces } from './story-places';
+import { type StoryNodes, StoryPlaces } from './story-places';
 import { type EventRow, eventsSql } from './story.sql';
 
 /** The deliveries that a page lists of one event, and of all together. Each event gets at least ten. */
@@ -58,7 +58,7 @@ export class Stories {
     return { text: storedName(pasted(searchText(text)) || text), entries: [], next: null, isCut: false };
   }
 
-  private async entries(places: Places): Promise<StoryEntry[]> {
+  private async entries(places: StoryNodes): Promise<StoryEntry[]> {
     const ids = [...new Set([...places.found, ...places.causes].map(({ event_id }) => event_id))];
     const most = Math.min(mostOfEvent, Math.max(10, Math.floor(mostOfPage / ids.length)));
     const events = await this.database.rows<EventRow>(eventsSql(this.queue.schema), [ids, most]);
@@ -112,8 +112,8 @@ export class Stories {
  * The deliveries of an event that belong to the story. Of a cause, that includes the other deliveries of the same event or received
  * message, but not others that were only enqueued in the same call.
  */
-function deliveriesOf(event: EventRow, { found, causes }: Places): { ids: string[]; omitted: number } {
-  const idsIn = (places: Places['found']): string[] =>
+function deliveriesOf(event: EventRow, { found, causes }: StoryNodes): { ids: string[]; omitted: number } {
+  const idsIn = (places: StoryNodes['found']): string[] =>
     places.filter(({ event_id }) => event_id === event.id).map(({ delivery_id }) => delivery_id);
   const [own, leading] = [idsIn(found), idsIn(causes)];
   const named = [...own, ...leading].filter((id) => id !== wholeEvent);

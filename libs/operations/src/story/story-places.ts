@@ -14,16 +14,16 @@ const mostConsequences = 100;
 const mostNames = 500;
 
 /** An event with one of its deliveries, or with `wholeEvent`. */
-export interface Place {
+export interface StoryNode {
   readonly event_id: string;
   readonly delivery_id: string;
 }
 
 /** Where the entries of a page of a story are. */
-export interface Places {
+export interface StoryNodes {
   /** Those with the name, and what their handlers have recorded. */
-  readonly found: readonly Place[];
-  readonly causes: readonly Place[];
+  readonly found: readonly StoryNode[];
+  readonly causes: readonly StoryNode[];
   /** What channels with their own search have found. Its deliveries may be gone. */
   readonly messages: readonly ChannelMessage[];
   readonly next: string | null;
@@ -40,7 +40,7 @@ export class StoryPlaces {
   ) {}
 
   /** Undefined if nothing has this name or id. @param before a UUID of version 7 */
-  async of(text: string, before: string = MAX): Promise<Places | undefined> {
+  async of(text: string, before: string = MAX): Promise<StoryNodes | undefined> {
     const [named, published] = await Promise.all([this.named(text, before), this.published(text, before)]);
     const ids = [...named.map(({ event_id }) => event_id), ...published.map(firstOf)];
     const newest = [...new Set(ids)].toSorted().toReversed();
@@ -52,13 +52,13 @@ export class StoryPlaces {
     return this.database.read(async (run) => {
       const seeds = named.filter(({ event_id }) => page.has(event_id));
       // Only its first delivery has the event with which a message was published.
-      if (messages.length > 0) seeds.push(...(await run<Place>(placesSql(schema), [messages.map(firstOf)])));
+      if (messages.length > 0) seeds.push(...(await run<StoryNode>(placesSql(schema), [messages.map(firstOf)])));
       const events = seeds.map(({ event_id }) => event_id);
       const values = [events, seeds.map(({ delivery_id }) => delivery_id)];
-      const consequences = await run<Place>(consequencesSql(schema, mostConsequences + 1), values);
+      const consequences = await run<StoryNode>(consequencesSql(schema, mostConsequences + 1), values);
       return {
         found: [...seeds, ...consequences.slice(0, mostConsequences)],
-        causes: await run<Place>(causesSql(schema), [events]),
+        causes: await run<StoryNode>(causesSql(schema), [events]),
         messages,
         next: hasMore ? [...page].at(-1)! : null,
         isCut: consequences.length > mostConsequences || named.length >= mostNames,
@@ -66,12 +66,12 @@ export class StoryPlaces {
     });
   }
 
-  private async named(text: string, before: string): Promise<Place[]> {
+  private async named(text: string, before: string): Promise<StoryNode[]> {
     const { schema } = this.queue;
     const id = uuidIn(text);
     return this.database.read(async (run) => [
-      ...(await run<Place>(namedSql(schema, mostNames), [storedName(text), digestOf(text), before])),
-      ...(id === undefined ? [] : await run<Place>(byIdSql(schema), [id, before])),
+      ...(await run<StoryNode>(namedSql(schema, mostNames), [storedName(text), digestOf(text), before])),
+      ...(id === undefined ? [] : await run<StoryNode>(byIdSql(schema), [id, before])),
     ]);
   }
 

@@ -1,6 +1,6 @@
 import { Injectable, type Type } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
-import { Place, shown } from '../../../options/src';
+import { OptionPath, shown } from '../../../options/src';
 import { channelSettings, requireLeaseOverTimeout, type ResolvedSettings } from '../options/channel-settings';
 import { retry } from '../delivery/outcome';
 import { ChannelDefinitionError, DeliveriesOptionsError, UnknownChannelError } from '../errors';
@@ -18,7 +18,8 @@ export interface Channel extends ResolvedSettings {
   readonly name: string;
   /** In ms. */
   readonly maxAge: number;
-  readonly handler: ChannelHandler;
+  /** The object with the channel's methods, such as `send`. */
+  readonly instance: ChannelHandler;
   readonly className: string;
   /** It was opened at run time, not declared by a class. */
   readonly opened: boolean;
@@ -40,7 +41,7 @@ const called = (name: string | undefined): string =>
 const notCreated: ChannelHandler = { deliveries: () => [], send: () => Promise.resolve(retry('not_started')) };
 
 /** A library's channel. */
-interface Declaration extends Pick<Channel, 'handler' | 'onUnknown'> {
+interface Declaration extends Pick<Channel, 'instance' | 'onUnknown'> {
   readonly options: DeliveryChannelOptions;
   readonly lanes?: readonly DeclaredLane[];
 }
@@ -132,7 +133,7 @@ export class ChannelRegistry {
   /** Names of the handlers, and of the other channels that get events. */
   private receivers(): string[] {
     const declared = [...this.byName.values()].filter(
-      ({ opened, handler }) => !opened && !handler[tuning]?.ignoresEvents,
+      ({ opened, instance }) => !opened && !instance[tuning]?.ignoresEvents,
     );
     return declared.flatMap(({ name, lanes }) => [...(lanes?.keys() ?? [name])]);
   }
@@ -190,7 +191,7 @@ export class ChannelRegistry {
   }
 
   hooksOf(name: string): OperatorHooks | undefined {
-    return this.get(name)?.handler ?? this.absent.get(name);
+    return this.get(name)?.instance ?? this.absent.get(name);
   }
 
   describerOf(name: string): ChannelDescriber | undefined {
@@ -258,7 +259,7 @@ export class ChannelRegistry {
    * @param className class of the sender, for error messages
    * @throws ChannelDefinitionError, DeliveriesOptionsError
    */
-  open(declared: DeliveryChannelOptions, handler: ChannelHandler, className: string): Channel {
+  open(declared: DeliveryChannelOptions, instance: ChannelHandler, className: string): Channel {
     this.discover();
     const { workers, module: home } = declared;
     if (home !== undefined && home !== this.options.name) {
@@ -268,7 +269,7 @@ export class ChannelRegistry {
     }
     // The option `run` can't name a channel that is opened later. Such a channel only runs here if it sets `workers` itself.
     const elsewhere = this.options.passive || (this.options.run !== undefined && workers === undefined);
-    return this.define(elsewhere ? { ...declared, workers: 0 } : declared, handler, className, true);
+    return this.define(elsewhere ? { ...declared, workers: 0 } : declared, instance, className, true);
   }
 
   /** Removes a channel that was opened at run time. */
@@ -296,23 +297,23 @@ export class ChannelRegistry {
     );
   }
 
-  private add(target: Type, handler: ChannelHandler): void {
-    this.byClass.set(target, this.define(channelOptionsOf(target)!, handler, target.name, false));
+  private add(target: Type, instance: ChannelHandler): void {
+    this.byClass.set(target, this.define(channelOptionsOf(target)!, instance, target.name, false));
   }
 
-  private addDeclared({ options, handler, lanes, onUnknown }: Declaration): void {
-    const defined = this.define(options, handler, handler.constructor.name, false, lanes !== undefined);
-    if (!lanes) return void this.byClass.set(handler.constructor, defined);
+  private addDeclared({ options, instance, lanes, onUnknown }: Declaration): void {
+    const defined = this.define(options, instance, instance.constructor.name, false, lanes !== undefined);
+    if (!lanes) return void this.byClass.set(instance.constructor, defined);
     const own = lanes.map((declared) => ({ ...settingsOfLane(declared, defined, defined.name), declared }));
     const byName = new Map(own.map((lane) => [lane.declared.name, lane]));
     const channel = { ...defined, lanes: byName, knownWork: knownWorkOf(defined, own), onUnknown };
     this.byName.set(channel.name, channel);
-    this.byClass.set(handler.constructor, channel);
+    this.byClass.set(instance.constructor, channel);
   }
 
   private define(
     declared: DeliveryChannelOptions,
-    handler: ChannelHandler,
+    instance: ChannelHandler,
     className: string,
     opened: boolean,
     renewsLease = false,
@@ -325,7 +326,7 @@ export class ChannelRegistry {
       );
     }
     for (const method of ['deliveries', 'send'] as const) {
-      if (typeof handler[method] === 'function') continue;
+      if (typeof instance[method] === 'function') continue;
       throw new ChannelDefinitionError(
         `${subject} (channel "${name}") lacks the method ${method}(). Implement the interface ChannelHandler.`,
       );
@@ -336,16 +337,16 @@ export class ChannelRegistry {
         `${className} and ${other.className} are both channels named "${name}". Rename one, because each would send the deliveries of the other.`,
       );
     }
-    const channel = { ...this.settingsOf(subject, name, settings), name, handler, className, opened };
-    if (!renewsLease) requireLeaseOverTimeout(new Place(subject, DeliveriesOptionsError), channel);
+    const channel = { ...this.settingsOf(subject, name, settings), name, instance, className, opened };
+    if (!renewsLease) requireLeaseOverTimeout(new OptionPath(subject, DeliveriesOptionsError), channel);
     this.byName.set(name, channel);
     return channel;
   }
 
   private settingsOf(subject: string, name: string, declared: object): ResolvedSettings & { readonly maxAge: number } {
     const { channels, channelDefaults } = this.options;
-    const ofClass = new Place(subject, DeliveriesOptionsError);
-    const ofDeployment = new Place(`DeliveriesModule: channels[${JSON.stringify(name)}]`, DeliveriesOptionsError);
+    const ofClass = new OptionPath(subject, DeliveriesOptionsError);
+    const ofDeployment = new OptionPath(`DeliveriesModule: channels[${JSON.stringify(name)}]`, DeliveriesOptionsError);
     // `hasOwn`, because a channel may have the name of an inherited property, such as `constructor`.
     const deployed = Object.hasOwn(channels, name) ? channels[name] : undefined;
     const own = channelSettings(ofClass, declared, { ...channelDefaults, maxAge: undefined }, ['name', 'module']);

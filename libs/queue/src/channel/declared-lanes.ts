@@ -1,4 +1,4 @@
-import type { Place } from '../../../options/src';
+import type { OptionPath } from '../../../options/src';
 import { handlersChannel } from '../delivery/handler-rows';
 import { type ChannelSettings, channelSettings, type ResolvedSettings } from '../options/channel-settings';
 
@@ -16,7 +16,7 @@ export interface DeclaredLane {
   /** Its attempts are ended at their timeout, so no late result counts. */
   readonly endsAtTimeout: boolean;
   /** For errors in its settings. */
-  readonly place: Place;
+  readonly place: OptionPath;
   /** Unchecked. Unlike that of a channel, its `concurrency` applies to the whole process. */
   readonly settings: Pick<ChannelSettings, (typeof laneSettingNames)[number]>;
 }

@@ -157,7 +157,7 @@ function replacing(schema: string, layout: ScanLayout): Record<'tables' | 'allow
  * each time, however many wait. @param skipped the number of keys without a head for it
  */
 const hasGlanced = (layout: ScanLayout, known: string | undefined, skipped: string): string =>
-  known ? `(${skipped} >= 5 AND NOT ${knowsLane(known, `place.${layout.lane}`)})` : 'false';
+  known ? `(${skipped} >= 5 AND NOT ${knowsLane(known, `place.${layout.member}`)})` : 'false';
 
 /** The due heads of a lane, and where its scan continues: with the head that it left, or after the last key that it read. */
 const headsInLane = (schema: string, layout: ScanLayout, known: string | undefined): string => `

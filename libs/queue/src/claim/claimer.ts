@@ -12,7 +12,7 @@ import {
   type ClaimPath,
   claimPaths,
   type ClaimRow,
-  type Place,
+  type QueuePosition,
   type ScanPath,
   scanPaths,
 } from '../delivery/row';
@@ -51,11 +51,23 @@ export interface Scanned extends ScanReport {
 /** Result of a claim of deliveries that were just recorded. */
 export interface RecordedClaims {
   readonly claims: Claim[];
-  /** It had no room for some. */
-  readonly hasLeft: boolean;
-  /** It claimed none, because other claims were first. */
+  /** Due deliveries remain, because the slots were full. */
+  readonly hasMore: boolean;
+  /** The statement claimed none, because other claims were first. */
   readonly wasLate: boolean;
 }
+
+/** The first row of a scan, whose SQL names a group `tenant` and a member `lane`. */
+type ScanRow = {
+  readonly report: Omit<Scanned, 'claims' | 'visits'> & {
+    readonly visits: readonly (Omit<Visit, 'group' | 'member'> & { readonly tenant: string; readonly lane: string })[];
+  };
+};
+
+const reportOf = ({ report }: ScanRow): Omit<Scanned, 'claims'> => ({
+  ...report,
+  visits: report.visits.map((visit) => Object.assign(visit, { group: visit.tenant, member: visit.lane })),
+});
 
 type Polled = Record<ClaimPath | 'copied' | 'paused', boolean>;
 
@@ -128,23 +140,23 @@ export class Claimer {
    * @param closed lanes that get nothing
    */
   async claimRecorded(
-    { name: channel, lease, handler }: Channel,
+    { name: channel, lease, instance }: Channel,
     path: ClaimPath,
     events: readonly string[],
-    { slots, tenants, anyTenant }: QuickLimits,
+    { slots, groups, anyGroup }: QuickLimits,
     closed: readonly string[],
   ): Promise<RecordedClaims> {
     const [askedAt, token] = [performance.now(), randomUUID()];
     type Row = (ClaimRow | { id: null }) & { extra?: unknown; found: number; has_left: boolean | null };
-    const rows: Row[] = await this.run(recordedStatement(path, handler[tuning]?.reads), {
+    const rows: Row[] = await this.run(recordedStatement(path, instance[tuning]?.reads), {
       channel,
       slots,
       lease,
       token,
       events: arrayOf(events),
       closedLanes: closed,
-      tenantLimits: jsonOf(tenants),
-      anyTenant,
+      groupLimits: jsonOf(groups),
+      anyGroup,
     });
     const claims: Claim[] = [];
     for (const row of rows) {
@@ -156,7 +168,7 @@ export class Claimer {
     const { found, has_left } = rows[0]!;
     return {
       claims: claims.toSorted((a, b) => a.wasDueAt - b.wasDueAt),
-      hasLeft: has_left === true || (claims.length === slots && found > slots),
+      hasMore: has_left === true || (claims.length === slots && found > slots),
       wasLate: claims.length === 0 && found > 0,
     };
   }
@@ -178,9 +190,9 @@ export class Claimer {
     slots: number,
     lease: number,
     { waits, lateAfter, lateBefore }: Probing,
-    { tenants, anyTenant } = noLimits,
+    { groups, anyGroup } = noLimits,
   ): Promise<Claim[]> {
-    const values = { channel, slots, lease, lateAfter, lateBefore, tenantLimits: jsonOf(tenants), anyTenant, waits };
+    const values = { channel, slots, lease, lateAfter, lateBefore, groupLimits: jsonOf(groups), anyGroup, waits };
     const { claims } = await this.take(statements.held, values);
     return claims;
   }
@@ -189,8 +201,9 @@ export class Claimer {
   async park(channel: string, visits: readonly Visit[]): Promise<number> {
     const held = visits.filter(({ toPark }) => toPark);
     if (held.length === 0) return 0;
-    const { tenant, lane } = layoutOf(this.variantOf(channel));
-    const [tenants, lanes] = [held.map((visit) => visit[tenant]), held.map((visit) => visit[lane])];
+    const [groups, members] = [held.map(({ group }) => group), held.map(({ member }) => member)];
+    const [tenants, lanes] =
+      layoutOf(this.variantOf(channel)).group === 'tenant' ? [groups, members] : [members, groups];
     const [row]: { parked: number }[] = await this.ask(statements.park, { channel, tenants, lanes, most: moveAtOnce });
     return row!.parked;
   }
@@ -244,20 +257,20 @@ export class Claimer {
   private async scan<Own extends string>(
     statement: Statement<ClaimParameter | ScanParameter | Own>,
     cursor: ScanCursor,
-    { lanes, tenants, free, spare, anyTenant, anyLane, ownLane }: Limits,
+    { members, groups, free, spare, anyGroup, anyMember, ownMember }: Limits,
     values: (start: ScanStart) => Values<Asked | Own>,
   ): Promise<Scanned> {
     const start = cursor.start();
     const ofScan: Record<ScanParameter, unknown> = {
-      firstTenant: start.tenant,
+      firstGroup: start.group,
       maxLookups,
-      laneLimits: jsonOf(lanes),
-      tenantLimits: jsonOf(tenants),
-      firstLanes: JSON.stringify(start.lanes),
-      limits: arrayOf([free, spare, anyTenant, anyLane, ownLane]),
+      memberLimits: jsonOf(members),
+      groupLimits: jsonOf(groups),
+      firstMembers: JSON.stringify(start.members),
+      limits: arrayOf([free, spare, anyGroup, anyMember, ownMember]),
     };
     const { claims, scan } = await this.take<string>(statement, { ...values(start), ...ofScan });
-    const { report } = scan as { report: Omit<Scanned, 'claims'> };
+    const report = reportOf(scan as ScanRow);
     cursor.advance(start, report, claims.length);
     // The successor of a released head is behind the cursor.
     if (report.released) cursor.changed();
@@ -272,7 +285,7 @@ export class Claimer {
   private async take<Own extends string>(
     statement: Statement<ClaimParameter | Own>,
     values: Values<Asked | Own>,
-    place?: Place,
+    place?: QueuePosition,
   ): Promise<{ claims: Claim[]; scan: object | undefined }> {
     // Measured before the statement is sent, so that a slow reply can't make the lease look longer than it is.
     const askedAt = performance.now();

@@ -24,7 +24,7 @@ function dueInLane(schema: string, layout: ScanLayout, known: string | undefined
     schema,
     layout,
     `d.ctid, ${mayTake(known)} AS may`,
-    `(${mayTake(known)} OR NOT ${knowsLane(known, `place.${layout.lane}`)})`,
+    `(${mayTake(known)} OR NOT ${knowsLane(known, `place.${layout.member}`)})`,
   );
   return `SELECT ${found(`SELECT ctid FROM (${first}) d WHERE may`)},
          (SELECT min(destination) FROM (${longestDue(schema, layout, 'd.lane, d.destination')}) d WHERE NOT ${canRun(known)}) AS unknown`;
@@ -68,21 +68,21 @@ WITH RECURSIVE ${scanSql(schema, layout, waitsInLane, dueInLane(schema, layout, 
  * Lanes without a probe are looked at again when one may be due. Deliveries of paused lanes are woken instead, because they would
  * otherwise be found each time.
  *
- * $lateAfter, $lateBefore and $waits from `Probing` · $tenantLimits and $anyTenant from `Limits`
+ * $lateAfter, $lateBefore and $waits from `Probing` · $groupLimits and $anyGroup from `Limits`
  */
 export const claimHeldSql = (schema: string, known: string | undefined, layout: ScanLayout): string => `
 WITH ${seenLanes(schema, 'h.held_until > now()', 200)}, first AS MATERIALIZED (
   SELECT lane.lane, lane.turn_at, lane.held_until, d.id, d.tenant, d.due_at
     FROM lane LEFT JOIN LATERAL (
-      SELECT d.id, d.${layout.tenant} AS tenant, d.due_at FROM ${schema}.deliveries d
+      SELECT d.id, d.${layout.group} AS tenant, d.due_at FROM ${schema}.deliveries d
        WHERE d.channel = $channel AND ${laneConditions('d').parked} AND d.lane = lane.lane ORDER BY d.due_at LIMIT 1) d ON true
 ), late AS MATERIALIZED (
-  (SELECT d.id, d.${layout.tenant} AS tenant FROM ${schema}.deliveries d
+  (SELECT d.id, d.${layout.group} AS tenant FROM ${schema}.deliveries d
     WHERE d.channel = $channel AND d.status = 'pending' AND d.parked AND d.waiting_since <= now() - $lateAfter::float8 * interval '1 ms'
       AND ${claimable('d')}
     ORDER BY d.waiting_since LIMIT 1000)
   UNION
-  (SELECT d.id, d.${layout.tenant} AS tenant FROM ${schema}.deliveries d
+  (SELECT d.id, d.${layout.group} AS tenant FROM ${schema}.deliveries d
     WHERE d.channel = $channel AND d.status = 'pending' AND d.parked AND d.deadline IS NOT NULL
       AND d.deadline <= now() + $lateBefore::float8 * interval '1 ms' AND ${claimable('d')}
     ORDER BY d.deadline LIMIT 1000)
@@ -96,7 +96,7 @@ WITH ${seenLanes(schema, 'h.held_until > now()', 200)}, first AS MATERIALIZED (
 ), locked AS MATERIALIZED (
   SELECT d.lane, true AS held, wanted.late, ${lanePaused(schema, '$channel', 'd.lane')} AS paused, ${dueColumns}
     FROM wanted JOIN ${schema}.deliveries d ON ${byId('d', 'wanted.id')}
-   WHERE wanted.nth <= coalesce(($tenantLimits::jsonb->wanted.tenant->>0)::integer, $anyTenant::integer)
+   WHERE wanted.nth <= coalesce(($groupLimits::jsonb->wanted.tenant->>0)::integer, $anyGroup::integer)
      AND ${stillPending('d')} AND d.parked AND ${claimable('d')} AND ${mayTake(known)}
    LIMIT $slots
      FOR UPDATE OF d SKIP LOCKED

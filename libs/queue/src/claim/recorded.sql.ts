@@ -29,7 +29,7 @@ const isHead = (schema: string): string => `d.id = (
  * without a delivery if it claims none, has `found`, the number of deliveries that it could have claimed or that another claim has taken,
  * and `has_left`, whether a tenant had no room for one, or a scan has to replace deliveries of a `latestOnly` key.
  *
- * $events their ids · $closedLanes lanes that get nothing · $tenantLimits and $anyTenant from `QuickLimits`
+ * $events their ids · $closedLanes lanes that get nothing · $groupLimits and $anyGroup from `QuickLimits`
  *
  * @param extra an expression on the claimed row `d`, which is returned as `extra`
  * @param known the parameter with `Channel.knownWork`, if any
@@ -50,11 +50,11 @@ export function claimRecordedSql(
   return `
 WITH found AS MATERIALIZED (
   SELECT d.ctid AS position, NOT d.replaces AND (d.tenant = '' OR
-         row_number() OVER (PARTITION BY d.tenant) <= coalesce(($tenantLimits::jsonb->>d.tenant)::integer, $anyTenant::integer)) AS fits
+         row_number() OVER (PARTITION BY d.tenant) <= coalesce(($groupLimits::jsonb->>d.tenant)::integer, $anyGroup::integer)) AS fits
     FROM unnest($events::uuid[]) AS given (id)
    CROSS JOIN LATERAL (SELECT unnest(e.delivery_ids) AS id FROM ${schema}.events e WHERE e.id = given.id) listed
    CROSS JOIN LATERAL (
-      SELECT d.ctid, d.${layout.tenant} AS tenant, ${replaces} AS replaces FROM ${schema}.deliveries d
+      SELECT d.ctid, d.${layout.group} AS tenant, ${replaces} AS replaces FROM ${schema}.deliveries d
        WHERE d.id = listed.id AND d.channel || '' = $channel AND ${onPath[path]}
          AND (d.attempts > 0 OR d.due_at <= now() AND ${known === undefined ? 'true' : canRun(known)} AND d.lane <> ALL ($closedLanes::text[])
               AND NOT ${lanePaused(schema, '$channel', 'd.lane')} AND NOT ${laneHeld(schema, '$channel', 'd.lane')}

@@ -1,26 +1,26 @@
-/** What a scan did in one lane. */
+/** What a scan did in one member of a group; see `ScanLayout`. */
 export interface Visit {
-  readonly tenant: string;
-  readonly lane: string;
+  readonly group: string;
+  readonly member: string;
   /** Index lookups of the scan so far. */
   readonly lookups: number;
-  /** The scan skipped the first lanes of this tenant. */
+  /** The scan skipped the first members of this group. */
   readonly resumed: boolean;
   /** Number of deliveries that it tried to lock. */
   readonly taken: number;
-  /** It left due deliveries in the lane. */
+  /** The scan left due deliveries in the member. */
   readonly hasMore: boolean;
-  /** It left them because the tenant had no room. Also set if it skipped a whole handler. */
+  /** The scan left them because the group had no room. Also set if it skipped a whole handler. */
   readonly isFull: boolean;
-  /** It left the tenant here, although further lanes follow. */
+  /** The scan left the group here, although further members follow. */
   readonly isCut: boolean;
   /** Unordered deliveries only: the lane is held, and its deliveries should be parked. */
   readonly toPark?: boolean;
-  /** A destination in the lane that this process can't run. */
+  /** A destination in the member that this process can't run. */
   readonly unknown?: string | null;
-  /** Ordered deliveries only: the key to continue with, or empty after the last one. Null if the lane was skipped. */
+  /** Ordered deliveries only: the key to continue with, or empty after the last one. Null if the member was skipped. */
   readonly nextKey?: string | null;
-  /** Ordered deliveries only: other processes run the lane and nothing had expired, so its further keys can wait for the next change. */
+  /** Ordered deliveries only: other processes run the handler and nothing had expired, so its further keys can wait for the next change. */
   readonly isGlance?: boolean | null;
   /** Ordered deliveries only: heads behind which deliveries should be put to sleep. */
   readonly blocking?: readonly string[] | null;
@@ -30,29 +30,29 @@ export interface Visit {
 export interface ScanReport {
   /** In the order of the scan. */
   readonly visits: readonly Visit[];
-  /** It stopped, although further tenants follow. */
+  /** The scan stopped, although further groups follow. */
   readonly isCut: boolean;
 }
 
-/** Where a scan starts. Tenants and lanes that are not listed start with their first lane or key. */
+/** Where a scan starts. Groups and members that are not listed start with their first member or key. */
 export interface ScanStart {
-  readonly tenant: string;
-  readonly lanes: Readonly<Record<string, string>>;
+  readonly group: string;
+  readonly members: Readonly<Record<string, string>>;
   readonly keys: Readonly<Record<string, string>>;
   /** Number of changes so far. */
   readonly change: number;
 }
 
 /**
- * The position of the scans of one claim path: among the tenants, among each tenant's lanes, and among each lane's keys. A scan continues
+ * The position of the scans of one claim path: among the groups, among each group's members, and among each member's keys. A scan continues
  * where the last one stopped, so that all get their turn. Scans end when they have seen everything since the last change.
  */
 export class ScanCursor {
-  private readonly tenants = new Walks();
-  private readonly lanes = new Walks();
+  private readonly groups = new Walks();
+  private readonly members = new Walks();
   private readonly keys = new Walks();
   private change = 0;
-  /** The change after which all tenants were seen. */
+  /** The change after which all groups were seen. */
   private seen: number | undefined;
 
   /** Deliveries may have become due anywhere. */
@@ -66,64 +66,64 @@ export class ScanCursor {
   }
 
   get isAtStart(): boolean {
-    return this.tenants.positions()[''] === undefined;
+    return this.groups.positions()[''] === undefined;
   }
 
   start(): ScanStart {
-    const tenant = this.tenants.positions()[''] ?? '';
-    return { tenant, lanes: this.lanes.positions(), keys: this.keys.positions(), change: this.change };
+    const group = this.groups.positions()[''] ?? '';
+    return { group, members: this.members.positions(), keys: this.keys.positions(), change: this.change };
   }
 
-  /** A delivery was returned without an attempt, so its lane and key have not had their turn. */
-  returnTo(tenant: string, lane: string, key: string | null): void {
-    this.lanes.returnTo(tenant, lane);
-    if (key !== null) this.keys.returnTo(lane, key);
+  /** A delivery was returned without an attempt, so its member and key have not had their turn. */
+  returnTo(group: string, member: string, key: string | null): void {
+    this.members.returnTo(group, member);
+    if (key !== null) this.keys.returnTo(member, key);
   }
 
   /** @param claimed number of deliveries that the scan could lock */
   advance(start: ScanStart, { visits, isCut }: ScanReport, claimed: number): void {
-    const byTenant = new Map<string, Visit[]>();
+    const byGroup = new Map<string, Visit[]>();
     for (const visit of visits) {
-      const earlier = byTenant.get(visit.tenant);
+      const earlier = byGroup.get(visit.group);
       if (earlier) earlier.push(visit);
-      else byTenant.set(visit.tenant, [visit]);
+      else byGroup.set(visit.group, [visit]);
     }
     const gotAll = claimed === visits.reduce((sum, { taken }) => sum + taken, 0);
-    const tenants = [...byTenant].map(([name, lanes]) => ({
+    const groups = [...byGroup].map(([name, members]) => ({
       name,
-      taken: Math.max(...lanes.map(({ taken }) => taken)),
-      hasMore: lanes.some(({ hasMore }) => hasMore),
-      isSeen: this.advanceLanes(lanes, start, gotAll),
+      taken: Math.max(...members.map(({ taken }) => taken)),
+      hasMore: members.some(({ hasMore }) => hasMore),
+      isSeen: this.advanceMembers(members, start, gotAll),
     }));
-    const resumed = start.tenant !== '';
-    const next = passedOver(tenants)?.name ?? (isCut ? after(tenants.at(-1)!.name) : '');
-    const step = { resumed, isCut, next, hasGaps: tenants.some(({ isSeen }) => !isSeen) };
-    this.seen = this.tenants.advance('', step, start.change) ? start.change : undefined;
+    const resumed = start.group !== '';
+    const next = passedOver(groups)?.name ?? (isCut ? after(groups.at(-1)!.name) : '');
+    const step = { resumed, isCut, next, hasGaps: groups.some(({ isSeen }) => !isSeen) };
+    this.seen = this.groups.advance('', step, start.change) ? start.change : undefined;
 
     if (resumed || isCut || visits.some((visit) => visit.resumed || visit.isCut)) return;
-    this.lanes.keepOnly(new Set(byTenant.keys()));
-    this.keys.keepOnly(new Set(visits.map(({ lane }) => lane)));
+    this.members.keepOnly(new Set(byGroup.keys()));
+    this.keys.keepOnly(new Set(visits.map(({ member }) => member)));
   }
 
-  /** @returns whether the tenant needs no further scan. One without room gets it when a send ends */
-  private advanceLanes(lanes: readonly Visit[], start: ScanStart, gotAll: boolean): boolean {
-    const hasGaps = lanes.filter((visit) => !this.advanceKeys(visit, start, gotAll)).length > 0;
-    const { tenant, lane, resumed, isFull, isCut } = lanes.at(-1)!;
+  /** @returns whether the group needs no further scan. One without room gets it when a send ends */
+  private advanceMembers(members: readonly Visit[], start: ScanStart, gotAll: boolean): boolean {
+    const hasGaps = members.filter((visit) => !this.advanceKeys(visit, start, gotAll)).length > 0;
+    const { group, member, resumed, isFull, isCut } = members.at(-1)!;
     // It has had no turn, so it keeps its position.
-    if (isFull && lanes.every(({ taken }) => taken === 0)) return true;
-    const next = passedOver(lanes)?.lane ?? (isCut ? after(lane) : '');
-    return this.lanes.advance(tenant, { resumed, isCut, next, hasGaps }, start.change) || isFull;
+    if (isFull && members.every(({ taken }) => taken === 0)) return true;
+    const next = passedOver(members)?.member ?? (isCut ? after(member) : '');
+    return this.members.advance(group, { resumed, isCut, next, hasGaps }, start.change) || isFull;
   }
 
-  /** @returns the same for a lane */
+  /** @returns the same for a member */
   private advanceKeys(
-    { lane, nextKey, hasMore, isGlance }: Visit,
+    { member, nextKey, hasMore, isGlance }: Visit,
     { keys, change }: ScanStart,
     gotAll: boolean,
   ): boolean {
     if (typeof nextKey !== 'string') return true;
-    const step = { resumed: Object.hasOwn(keys, lane), isCut: nextKey !== '', next: nextKey, hasGaps: false };
-    return this.keys.advance(lane, step, change) || (hasMore && gotAll) || isGlance === true;
+    const step = { resumed: Object.hasOwn(keys, member), isCut: nextKey !== '', next: nextKey, hasGaps: false };
+    return this.keys.advance(member, step, change) || (hasMore && gotAll) || isGlance === true;
   }
 }
 

@@ -1,38 +1,41 @@
 import { afterTenantsOf } from '../delivery/handler-rows';
 
 /**
- * What a scan calls tenant and lane. Slots are shared among tenants first, and then among the lanes of each. Handlers need the
- * opposite, so that one with many tenants doesn't crowd out the others: their scans call a handler the tenant, and its tenants the lanes.
+ * Which columns a scan reads as group and member. Slots are shared among groups first, and then among the members of each. Usually a
+ * group is a tenant, and its members are lanes. For handlers, a group is the handler's lane, and its members are tenants, so that a handler
+ * with many tenants doesn't crowd out the others.
+ *
+ * The scans' SQL names a group `tenant` and a member `lane` in both layouts, because a changed text needs a migration.
  *
  * The functions take SQL expressions, and return conditions on a delivery `d` that bound an index on `(channel, tenant, lane)`.
  */
 export interface ScanLayout {
-  /** The column with the scan's tenant. A swap is its own inverse, so this is also the column of `place` with the stored tenant. */
-  readonly tenant: 'tenant' | 'lane';
-  readonly lane: 'tenant' | 'lane';
+  /** The column with the group. A swap is its own inverse, so this is also the column of `place` with the stored tenant. */
+  readonly group: 'tenant' | 'lane';
+  readonly member: 'tenant' | 'lane';
   /** @param position of a `ScanCursor` */
-  fromTenant(position: string): string;
-  afterTenant(tenant: string): string;
-  lanesOf(tenant: string, side: '>' | '>=', lane: string): string;
+  fromGroup(position: string): string;
+  afterGroup(group: string): string;
+  membersOf(group: string, side: '>' | '>=', member: string): string;
 }
 
 export const tenantsFirst: ScanLayout = {
-  tenant: 'tenant',
-  lane: 'lane',
-  fromTenant: (position) => `d.tenant >= ${position}`,
-  afterTenant: (tenant) => `d.tenant > ${tenant}`,
-  lanesOf: (tenant, side, lane) => `d.tenant = ${tenant} AND d.lane ${side} ${lane}`,
+  group: 'tenant',
+  member: 'lane',
+  fromGroup: (position) => `d.tenant >= ${position}`,
+  afterGroup: (tenant) => `d.tenant > ${tenant}`,
+  membersOf: (tenant, side, lane) => `d.tenant = ${tenant} AND d.lane ${side} ${lane}`,
 };
 
 export const handlersFirst: ScanLayout = {
-  tenant: 'lane',
-  lane: 'tenant',
+  group: 'lane',
+  member: 'tenant',
   // The cursor appends U+0001 to the name that it has passed.
-  fromTenant: (position) => `d.tenant >= replace(${position}, chr(1), ${afterTenantsOf("''")})`,
-  afterTenant: (handler) => `d.tenant >= ${afterTenantsOf(handler)}`,
-  lanesOf: (handler, side, tenant) => `d.tenant ${side} ${tenant} AND d.tenant < ${afterTenantsOf(handler)}`,
+  fromGroup: (position) => `d.tenant >= replace(${position}, chr(1), ${afterTenantsOf("''")})`,
+  afterGroup: (handler) => `d.tenant >= ${afterTenantsOf(handler)}`,
+  membersOf: (handler, side, tenant) => `d.tenant ${side} ${tenant} AND d.tenant < ${afterTenantsOf(handler)}`,
 };
 
-/** SQL: the delivery `d` is in the lane that the scan visits. */
-export const inPlace = ({ tenant, lane }: ScanLayout): string =>
-  `d.tenant = place.${tenant} AND d.lane = place.${lane}`;
+/** SQL: the delivery `d` belongs to the member that the scan visits. */
+export const inPlace = ({ group, member }: ScanLayout): string =>
+  `d.tenant = place.${group} AND d.lane = place.${member}`;

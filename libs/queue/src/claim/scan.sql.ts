@@ -44,25 +44,25 @@ WITH found AS MATERIALIZED (${becameDue(schema)} LIMIT $most FOR UPDATE SKIP LOC
 )
 SELECT count(*) FILTER (WHERE ordering_key IS NULL) > 0 AS lane, count(ordering_key) > 0 AS ordered FROM ready`;
 
-/** The first lane with a ready delivery after a position, and whose it is. An index lookup, however many wait in a lane. */
-const firstLane = (schema: string, layout: ScanLayout, ready: string, where: string): string => `(
-        SELECT d.${layout.tenant} AS tenant, d.${layout.lane} AS lane FROM ${schema}.deliveries d
+/** The first member with a ready delivery after a position, and its group. An index lookup, however many deliveries wait. */
+const firstMember = (schema: string, layout: ScanLayout, ready: string, where: string): string => `(
+        SELECT d.${layout.group} AS tenant, d.${layout.member} AS lane FROM ${schema}.deliveries d
          WHERE d.channel = $channel AND ${ready} AND ${where}
          ORDER BY d.tenant, d.lane LIMIT 1)`;
 
 /** The values of `Limits` that apply to the whole scan. */
-const [free, spare, anyTenant, anyLane, ownLane] = [1, 2, 3, 4, 5].map((index) => `($limits::integer[])[${index}]`);
+const [free, spare, anyGroup, anyMember, ownMember] = [1, 2, 3, 4, 5].map((index) => `($limits::integer[])[${index}]`);
 
 /**
- * A common table expression `scan`, with a row for each lane that it visits. It steps through an index from lane to lane (a loose
- * index scan), takes from each what `Limits` allow, and stops when all slots are taken. It leaves a tenant when that has no room for a
- * due delivery. `found` has one id more than was `taken` if the lane has more.
+ * A common table expression `scan`, with a row for each member that it visits. It steps through an index from member to member (a loose
+ * index scan), takes from each what `Limits` allow, and stops when all slots are taken. It leaves a group when that has no room for a
+ * due delivery. `found` has one id more than was `taken` if the member has more.
  *
- * $firstTenant the first tenant · $maxLookups maximum number of lookups · $laneLimits `Limits.lanes` and $tenantLimits `Limits.tenants`,
- * as objects of pairs · $firstLanes the first lane of some tenants · $limits the other values of `Limits`
+ * $firstGroup the first group · $maxLookups maximum number of lookups · $memberLimits `Limits.members` and $groupLimits `Limits.groups`,
+ * as objects of pairs · $firstMembers the first member of some groups · $limits the other values of `Limits`
  *
  * @param ready {@link readyInLane} or {@link readyInKey}
- * @param contents a query for one row: `found`, up to `state.allowed + 1` ids or positions from the lane `place`, and its number of `lookups`
+ * @param contents a query for one row: `found`, up to `state.allowed + 1` ids or positions from the member `place`, and its number of `lookups`
  * @param closed from {@link closedSql}
  * @param and a condition that is checked once
  */
@@ -74,37 +74,37 @@ export function scanSql(
   closed: string,
   and = 'true',
 ): string {
-  const nextTenant = (where: string, total: string): string => `(
+  const nextGroup = (where: string, total: string): string => `(
       SELECT first.tenant, coalesce(there.lane, first.lane) AS lane, coalesce(there.lane > first.lane, false) AS resumed,
-             greatest(0, least(coalesce(($tenantLimits::jsonb->first.tenant->>0)::integer, ${anyTenant}),
+             greatest(0, least(coalesce(($groupLimits::jsonb->first.tenant->>0)::integer, ${anyGroup}),
                                greatest(${spare} - ${total},
-                                        (${free} - ${total} - coalesce(($tenantLimits::jsonb->first.tenant->>1)::integer, 0) + 3) / 4))) AS room
-        FROM ${firstLane(schema, layout, ready, where)} first
-        LEFT JOIN LATERAL ${firstLane(schema, layout, ready, layout.lanesOf('first.tenant', '>=', '$firstLanes::jsonb->>first.tenant'))} there ON true)`;
+                                        (${free} - ${total} - coalesce(($groupLimits::jsonb->first.tenant->>1)::integer, 0) + 3) / 4))) AS room
+        FROM ${firstMember(schema, layout, ready, where)} first
+        LEFT JOIN LATERAL ${firstMember(schema, layout, ready, layout.membersOf('first.tenant', '>=', '$firstMembers::jsonb->>first.tenant'))} there ON true)`;
   // OFFSET 0 keeps the planner from copying a subquery to each place that uses its result.
   const visit = (total: string): string => `LATERAL (
       SELECT state.held_until, state.paused, contents.*, least(cardinality(contents.found), state.allowed) AS taken,
              cardinality(contents.found) > state.allowed AS has_more, ${closed} AS is_closed
-        FROM (SELECT h.held_until, h.turn_at, ${lanePaused(schema, '$channel', `place.${layout.lane}`)} AS paused,
+        FROM (SELECT h.held_until, h.turn_at, ${lanePaused(schema, '$channel', `place.${layout.member}`)} AS paused,
                      greatest(0, least(place.room, $slots::integer - ${total},
-                                       coalesce(($laneLimits::jsonb->place.lane->>0)::integer,
-                                                CASE WHEN place.lane = place.tenant THEN ${ownLane} ELSE ${anyLane} END),
-                                       greatest(${spare} - ${total}, coalesce(($laneLimits::jsonb->place.lane->>1)::integer, 1)))) AS allowed
+                                       coalesce(($memberLimits::jsonb->place.lane->>0)::integer,
+                                                CASE WHEN place.lane = place.tenant THEN ${ownMember} ELSE ${anyMember} END),
+                                       greatest(${spare} - ${total}, coalesce(($memberLimits::jsonb->place.lane->>1)::integer, 1)))) AS allowed
                 FROM (SELECT) one
-                LEFT JOIN ${schema}.delivery_lanes h ON h.channel = $channel AND h.lane = place.${layout.lane} AND h.held_until > now()
+                LEFT JOIN ${schema}.delivery_lanes h ON h.channel = $channel AND h.lane = place.${layout.member} AND h.held_until > now()
               OFFSET 0) state
        CROSS JOIN LATERAL (${contents} OFFSET 0) contents) visit`;
   return `scan AS (
   SELECT place.*, visit.*, visit.lookups AS looked_up, visit.taken AS total
-    FROM ${nextTenant(layout.fromTenant('$firstTenant'), '0')} place CROSS JOIN ${visit('0')}
+    FROM ${nextGroup(layout.fromGroup('$firstGroup'), '0')} place CROSS JOIN ${visit('0')}
    WHERE NOT ${channelPaused(schema, '$channel')} AND ${and}
   UNION ALL
   SELECT place.*, visit.*, scan.looked_up + visit.lookups, scan.total + visit.taken
     FROM scan CROSS JOIN LATERAL (
       (SELECT n.tenant, n.lane, scan.resumed, scan.room - scan.taken AS room
-         FROM ${firstLane(schema, layout, ready, layout.lanesOf('scan.tenant', '>', 'scan.lane'))} n WHERE NOT ${isFull})
+         FROM ${firstMember(schema, layout, ready, layout.membersOf('scan.tenant', '>', 'scan.lane'))} n WHERE NOT ${isFull})
       UNION ALL
-      ${nextTenant(layout.afterTenant('scan.tenant'), 'scan.total')}
+      ${nextGroup(layout.afterGroup('scan.tenant'), 'scan.total')}
       LIMIT 1) place CROSS JOIN ${visit('scan.total')}
    WHERE ${goesOn}
 )`;
@@ -145,9 +145,9 @@ SELECT claimed.*, (SELECT to_json(r) FROM (
   SELECT (SELECT coalesce(json_agg(v ORDER BY v.lookups), '[]') FROM (
             SELECT tenant, lane, looked_up AS lookups, resumed, taken, has_more AS "hasMore", ${isFull} AS "isFull", ${perLane},
                    (${isFull} OR NOT ${goesOn})
-                     AND (SELECT true FROM ${firstLane(schema, layout, ready, layout.lanesOf('scan.tenant', '>', 'scan.lane'))} n) IS NOT NULL AS "isCut"
+                     AND (SELECT true FROM ${firstMember(schema, layout, ready, layout.membersOf('scan.tenant', '>', 'scan.lane'))} n) IS NOT NULL AS "isCut"
               FROM scan) v) AS visits,
-         (SELECT true FROM scan CROSS JOIN LATERAL ${firstLane(schema, layout, ready, layout.afterTenant('scan.tenant'))} n
+         (SELECT true FROM scan CROSS JOIN LATERAL ${firstMember(schema, layout, ready, layout.afterGroup('scan.tenant'))} n
            WHERE NOT ${goesOn}) IS NOT NULL AS "isCut",
          ${anyBecameDue(schema)} AS "becameDue", ${others}) r) AS report
   FROM (SELECT) one LEFT JOIN claimed ON false

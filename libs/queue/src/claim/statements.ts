@@ -27,8 +27,8 @@ export interface Statement<Parameter extends string = string> {
 /** The channel, its free slots, the lease in ms, and the token of the new claims. */
 const ofClaim = ['channel', 'slots', 'lease', 'token'] as const;
 /** See `scanSql`. */
-const ofScan = ['firstTenant', 'maxLookups', 'laneLimits', 'tenantLimits', 'firstLanes', 'limits'] as const;
-const ofRecorded = [...ofClaim, 'events', 'closedLanes', 'tenantLimits', 'anyTenant'] as const;
+const ofScan = ['firstGroup', 'maxLookups', 'memberLimits', 'groupLimits', 'firstMembers', 'limits'] as const;
+const ofRecorded = [...ofClaim, 'events', 'closedLanes', 'groupLimits', 'anyGroup'] as const;
 
 export type ClaimParameter = (typeof ofClaim)[number];
 export type ScanParameter = (typeof ofScan)[number];
@@ -43,7 +43,7 @@ export const statements = {
   },
   held: {
     name: 'deliveries_claim_held',
-    parameters: [...ofClaim, 'lateAfter', 'lateBefore', 'tenantLimits', 'anyTenant', 'waits'],
+    parameters: [...ofClaim, 'lateAfter', 'lateBefore', 'groupLimits', 'anyGroup', 'waits'],
     sql: claimHeldSql,
   },
   park: { name: 'deliveries_park', parameters: ['channel', 'tenants', 'lanes', 'most'], sql: parkSql, isUniform: true },

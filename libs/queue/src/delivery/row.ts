@@ -27,8 +27,8 @@ export interface Claim {
   readonly askedAt: number;
   /** When it was due before it was claimed, in microseconds since 1970. */
   readonly wasDueAt: number;
-  /** Set if its handler has given it a tenant: what scans and shares call its tenant and lane. See `ScanLayout`. */
-  readonly sharesAs?: { readonly tenant: string; readonly lane: string } | undefined;
+  /** Set if its handler has given it a tenant: its group and member in scans and shares. See `ScanLayout`. */
+  readonly sharesAs?: { readonly group: string; readonly member: string } | undefined;
   /** Set when the send has written its success in its own transaction. */
   isSettled?: boolean;
   /** Set when the send has thrown. `method` names the handler's or channel's method. */
@@ -47,7 +47,7 @@ export interface ThrownError {
 }
 
 /** Where a delivery stands in the queue. */
-export interface Place {
+export interface QueuePosition {
   readonly channel: string;
   readonly ordering_key: string | null;
   /** Empty for none. */
@@ -57,7 +57,7 @@ export interface Place {
 }
 
 /** A claimed delivery, as the statement returns it. */
-export interface ClaimRow extends Place {
+export interface ClaimRow extends QueuePosition {
   readonly id: string;
   readonly event_id: string;
   readonly destination: string;
@@ -79,7 +79,7 @@ export interface ClaimRow extends Place {
   readonly held?: boolean;
 }
 
-const placeColumns: Record<keyof Place, string> = {
+const placeColumns: Record<keyof QueuePosition, string> = {
   channel: 'd.channel',
   ordering_key: 'd.ordering_key',
   lane: 'd.lane',
@@ -87,7 +87,7 @@ const placeColumns: Record<keyof Place, string> = {
 };
 
 /** SQL for the other columns of a {@link ClaimRow}. `d` is the claimed row, and `due` what the claim read of it before. */
-const otherColumns: Record<keyof Omit<ClaimRow, keyof Place | 'held'>, string> = {
+const otherColumns: Record<keyof Omit<ClaimRow, keyof QueuePosition | 'held'>, string> = {
   id: 'd.id',
   event_id: 'd.event_id',
   destination: 'd.destination',
@@ -123,7 +123,12 @@ export const noColumns = Object.keys(columns)
   .join(', ');
 
 /** @param askedAt `performance.now()` before the statement was sent */
-export function claimOf(row: Omit<ClaimRow, keyof Place>, place: Place, token: string, askedAt: number): Claim {
+export function claimOf(
+  row: Omit<ClaimRow, keyof QueuePosition>,
+  place: QueuePosition,
+  token: string,
+  askedAt: number,
+): Claim {
   const handlerTenant = handlerTenantOf(place.channel, place.lane, place.tenant);
   return {
     // Frozen, because the channel receives it, and it is read again when the outcome is written.
@@ -141,7 +146,7 @@ export function claimOf(row: Omit<ClaimRow, keyof Place>, place: Place, token: s
       retriedAt: row.retried_at,
       deadline: row.deadline,
     }),
-    sharesAs: handlerTenant === undefined ? undefined : { tenant: place.lane, lane: place.tenant },
+    sharesAs: handlerTenant === undefined ? undefined : { group: place.lane, member: place.tenant },
     token,
     attempt: row.attempts,
     attemptSinceRetry: row.attempts - row.attempts_at_retry,

@@ -87,7 +87,7 @@ export class Batch {
           .find((source) => source.destination === destination)!
           .draftOf(payload, occurred_at);
         deliveries.push({
-          ...newDelivery(event_id, namedDraft(channel.name, channel.handler, draft, `Handler "${handler.name}"`)),
+          ...newDelivery(event_id, namedDraft(channel.name, channel.instance, draft, `Handler "${handler.name}"`)),
           id,
         });
       } catch (error) {

@@ -9,7 +9,7 @@ import {
   group,
   listOf,
   numberLike,
-  type Place,
+  type OptionPath,
   type Resolved,
   type Rule,
 } from '../../../options/src';
@@ -136,7 +136,7 @@ export interface ChannelDefaults extends Omit<ResolvedSettings, 'maxAge'> {}
  * @param others names of valid options that are read elsewhere
  */
 export function channelSettings(
-  place: Place,
+  place: OptionPath,
   given: unknown,
   lower?: ResolvedSettings,
   others?: readonly string[],
@@ -148,7 +148,7 @@ export function channelSettings(
 
 /** Checks the order only if both bounds are given. Otherwise one of them is a default, which adapts to the other. */
 export function requireBoundsInOrder(
-  place: Place,
+  place: OptionPath,
   { retry: given }: Pick<ChannelSettings, 'retry'>,
   { retry: read }: Pick<ResolvedSettings, 'retry'>,
 ): void {
@@ -163,7 +163,7 @@ export function requireBoundsInOrder(
 export const outlastsLease = ({ lease, sendTimeout }: Pick<ResolvedSettings, 'lease' | 'sendTimeout'>): boolean =>
   lease < sendTimeout + 5_000;
 
-export function requireLeaseOverTimeout(place: Place, { lease, sendTimeout }: ResolvedSettings): void {
+export function requireLeaseOverTimeout(place: OptionPath, { lease, sendTimeout }: ResolvedSettings): void {
   if (!outlastsLease({ lease, sendTimeout })) return;
   const rule = `must be at least sendTimeout and 5 seconds (${sendTimeout + 5_000} ms), so that an outcome is written while the claim still holds`;
   place.at('lease').refuse(lease, rule, 'Raise lease or lower sendTimeout');

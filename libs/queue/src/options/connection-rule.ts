@@ -1,5 +1,5 @@
 import type { PoolConfig } from 'pg';
-import { cleaned, isObject, type Place, type Rule, secretLike, serverUrlIn } from '../../../options/src';
+import { cleaned, isObject, type OptionPath, type Rule, secretLike, serverUrlIn } from '../../../options/src';
 
 const scheme = /^postgres(ql)?:\/\//i;
 
@@ -22,7 +22,7 @@ export const connection: Rule<string | PoolConfig, PoolConfig> = {
   },
 };
 
-function urlIn(given: string, at: Place): string {
+function urlIn(given: string, at: OptionPath): string {
   // The consoles of hosts offer the URL as a command, or as a line for `.env`.
   const url = serverUrlIn(cleaned(given).replace(/^(psql\s+|[A-Z_]+=)/, ''));
   if (url === '')

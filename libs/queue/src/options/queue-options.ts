@@ -13,7 +13,7 @@ import {
   names,
   object,
   oneOf,
-  Place,
+  OptionPath,
   required,
   text,
 } from '../../../options/src';
@@ -160,7 +160,7 @@ export interface QueueOptions extends Given<typeof queueOptions> {}
 /** Which attempts are logged. */
 export type LogAttempts = NonNullable<QueueOptions['logAttempts']>;
 
-export const modulePlace = new Place('DeliveriesModule', DeliveriesOptionsError);
+export const modulePlace = new OptionPath('DeliveriesModule', DeliveriesOptionsError);
 
 /**
  * Checks the options that Nest needs before the factory of `forRootAsync` runs.

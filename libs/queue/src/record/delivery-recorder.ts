@@ -235,16 +235,16 @@ export class DeliveryRecorder {
     channelClass: Type<C>,
     given: DraftOf<C> | readonly DraftOf<C>[] | DraftQuery,
   ): Promise<RecordedDelivery | RecordedDelivery[] | number> {
-    const { name, handler } = this.channels.of(channelClass);
+    const { name, instance } = this.channels.of(channelClass);
     const event = enqueued(name);
     if (given instanceof DraftQuery) {
       await this.insert(tx, [event], []);
-      const queried = await this.insertQueried(tx, [event], [{ eventId: event.id, ...queryOf(name, handler, given) }]);
+      const queried = await this.insertQueried(tx, [event], [{ eventId: event.id, ...queryOf(name, instance, given) }]);
       if (!queried.has(event.id)) await this.queries.takeBack(tx, [event.id]);
       return queried.get(event.id) ?? 0;
     }
     const drafts = (Array.isArray(given) ? given : [given]) as readonly DeliveryDraft[];
-    const deliveries = drafts.map((draft) => newDelivery(event.id, namedDraft(name, handler, draft)));
+    const deliveries = drafts.map((draft) => newDelivery(event.id, namedDraft(name, instance, draft)));
     await this.insert(tx, [event], deliveries, { skipIdleEvent: true });
     const recorded = deliveries.map((delivery) => delivery.recorded);
     return Array.isArray(given) ? recorded : recorded[0]!;

@@ -15,15 +15,15 @@ import type { QueryOfEvent } from './query-inserter';
 type NamedDraft = Pick<NewDelivery, 'draft' | 'names'>;
 
 /** @throws InvalidDraftError */
-export function namedDraft(channel: string, handler: object | null, given: DeliveryDraft, title?: string): NamedDraft {
+export function namedDraft(channel: string, instance: object | null, given: DeliveryDraft, title?: string): NamedDraft {
   const draft = checkDraft(channel, given, title);
-  return { draft, names: { ...namesOfDraft(handler, given), subject: draft.subject } };
+  return { draft, names: { ...namesOfDraft(instance, given), subject: draft.subject } };
 }
 
-export const queryOf = (channel: string, handler: object, query: DraftQuery): Omit<QueryOfEvent, 'eventId'> => ({
+export const queryOf = (channel: string, instance: object, query: DraftQuery): Omit<QueryOfEvent, 'eventId'> => ({
   channel,
   query,
-  hasAccounts: namingOf(handler).hasAccounts ?? false,
+  hasAccounts: namingOf(instance).hasAccounts ?? false,
 });
 
 export function newDelivery(eventId: string, { draft, names }: NamedDraft): NewDelivery {
@@ -94,17 +94,17 @@ function* stepsOf(
     const { id, type } = all.events[index]!;
     const deliveries: NewDelivery[] = [];
     const queriesBefore = all.queries.length;
-    for (const { name, handler, lanes } of channels) {
-      if (handler[tuning]?.ignoresEvents) continue;
+    for (const { name, instance, lanes } of channels) {
+      if (instance[tuning]?.ignoresEvents) continue;
       // It may run statements, so the call has to know first that a transaction is open.
       // oxlint-disable-next-line typescript/unbound-method -- not called
-      if (types.isAsyncFunction(handler.deliveries)) yield;
-      const returned: unknown = handler.deliveries(event, tx);
+      if (types.isAsyncFunction(instance.deliveries)) yield;
+      const returned: unknown = instance.deliveries(event, tx);
       const wanted = Array.isArray(returned) ? returned : yield returned;
-      if (wanted instanceof DraftQuery) all.queries.push({ eventId: id, ...queryOf(name, handler, wanted) });
+      if (wanted instanceof DraftQuery) all.queries.push({ eventId: id, ...queryOf(name, instance, wanted) });
       else
         for (const draft of checkDraftList(name, wanted))
-          deliveries.push(newDelivery(id, namedDraft(name, handler, draft, lanes?.get(draft.lane!)!.declared.title)));
+          deliveries.push(newDelivery(id, namedDraft(name, instance, draft, lanes?.get(draft.lane!)!.declared.title)));
     }
     unwanted.note(type, deliveries.length + all.queries.length - queriesBefore);
     all.deliveries.push(deliveries);

@@ -203,7 +203,7 @@ export class AttemptRunner {
       const untilDeadline = delivery.deadline === null ? Infinity : delivery.deadline.getTime() - startedAt;
       const timeout = Math.min(lease.timeout(), Math.max(1, untilDeadline));
       const { outcome, returning } = await send(
-        channel.handler,
+        channel.instance,
         lease,
         timeout,
         this.shutdown,
@@ -289,14 +289,14 @@ export class AttemptRunner {
   private successMayWait(lease: Lease): number {
     const { channel, claim } = lease;
     if (isOrdered(claim)) return 0;
-    const { successesWait = 0 } = channel.handler[tuning] ?? {};
+    const { successesWait = 0 } = channel.instance[tuning] ?? {};
     const waitsLong = claim.attempt === 1 && !this.stopping && lease.left() > 10 * successesWait;
     return Math.max(waitsLong ? successesWait : 0, this.sending.now > 1 ? gatherFor : 0);
   }
 
-  private hookedWrite({ handler }: Channel, { delivery }: Claim, { status }: Settlement): HookedWrite | undefined {
-    if (status !== 'failed' || !handler.onFailed) return undefined;
-    return new HookedWrite(this.parts.openTransaction, (tx) => handler.onFailed!(delivery, tx));
+  private hookedWrite({ instance }: Channel, { delivery }: Claim, { status }: Settlement): HookedWrite | undefined {
+    if (status !== 'failed' || !instance.onFailed) return undefined;
+    return new HookedWrite(this.parts.openTransaction, (tx) => instance.onFailed!(delivery, tx));
   }
 
   /** Reports the attempt to metrics and logs. */
@@ -331,7 +331,7 @@ export class AttemptRunner {
 
 const isOrdered = (claim: Claim): boolean => claim.delivery.orderingKey !== null;
 
-const holdsLanes = ({ handler }: Channel): boolean => handler[tuning]?.handlers?.holdsLanes ?? true;
+const holdsLanes = ({ instance }: Channel): boolean => instance[tuning]?.handlers?.holdsLanes ?? true;
 
 /** A channel that ignores its signal keeps its slot until it returns or the lease expires. */
 async function waitForChannel(lease: Lease, returned: Promise<void>): Promise<void> {

@@ -196,7 +196,7 @@ export class ChannelWorker {
     try {
       // The scan reports an error that persists.
       const claimed = await this.lanes.claimRecorded(work, () => this.claimSlots()).catch(() => undefined);
-      if (!claimed || claimed.hasLeft) this.requestScan(work.path);
+      if (!claimed || claimed.hasMore) this.requestScan(work.path);
       for (const path of this.contest.ended(claimed?.wasLate ?? false)) this.requestScan(path);
       await this.startAll(claimed?.claims ?? []);
     } finally {

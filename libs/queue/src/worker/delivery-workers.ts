@@ -70,7 +70,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       schema,
       options.paused,
       (name) => handlers.knownWorkOf(name),
-      (name) => channels.get(name)?.handler[tuning]?.handlers !== undefined,
+      (name) => channels.get(name)?.instance[tuning]?.handlers !== undefined,
     );
     const settler = new Settler(database, schema, ({ id, attempt }) => void claimer.uncountCrash(id, attempt));
     const gate = new SoloGate(() => this.wake());

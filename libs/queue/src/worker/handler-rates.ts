@@ -10,8 +10,8 @@ import { codeOf } from '../database/connection-errors';
 import { claimOfAttempt } from '../send/send';
 
 /** The `perSecond` of a delivery's handler. */
-export const rateOf = ({ handler }: Channel, { delivery }: Claim): number | undefined =>
-  handler[tuning]?.handlers?.rates.get(delivery.lane!);
+export const rateOf = ({ instance }: Channel, { delivery }: Claim): number | undefined =>
+  instance[tuning]?.handlers?.rates.get(delivery.lane!);
 
 const repeats = new WeakMap<Claim, () => Promise<Outcome | undefined>>();
 

@@ -8,7 +8,7 @@ import { type Claim, type ScanPath, scanPaths } from '../delivery/row';
 import type { LaneHolds } from '../pause/lane-holds';
 import { doChores } from './chores';
 import { probingOf } from './probing';
-import { hasRoom, placeOf, Shares } from './shares';
+import { hasRoom, memberOf, Shares } from './shares';
 import { TurnWaiters } from './turn-waiters';
 
 /** How long to wait before parked deliveries are woken again, if enough of them were ready the last time, in ms. */
@@ -38,7 +38,7 @@ const nothingDone: ChoresDone = { claims: [], readied: [] };
 class Scans {
   readonly cursor = new ScanCursor();
   /** Deliveries wait for a send to end. */
-  hasLeft = false;
+  hasMore = false;
   /** The last scan, until what it asks for is done. That comes before the next claim, so that it delays no send. */
   chores: Scanned | undefined;
   /** When to look into held lanes again, by `performance.now()`. */
@@ -54,7 +54,7 @@ export class LaneScheduler {
   private readonly isOfHandlers: boolean;
   private readonly scans: Record<ScanPath, Scans> = { lane: new Scans(), ordered: new Scans() };
   private endedSends = 0;
-  /** Whether the scans of ordering keys read held lanes until they are back at the first tenant. */
+  /** Whether the scans of ordering keys read held lanes until they are back at the first group. */
   private readsHeldKeys = false;
   /** When to wake parked deliveries again, by `performance.now()`. */
   private nextWakeAt = 0;
@@ -65,10 +65,10 @@ export class LaneScheduler {
     private readonly claimer: Claimer,
     private readonly holds: LaneHolds,
   ) {
-    const handlers = channel.handler[tuning]?.handlers;
+    const handlers = channel.instance[tuning]?.handlers;
     this.isOfHandlers = handlers !== undefined;
     this.waiters = new TurnWaiters(handlers?.rates);
-    // Scans and shares call a handler the tenant; see `ScanLayout`.
+    // Each handler is a group; see `ScanLayout`.
     const caps = [...(channel.lanes ?? [])].flatMap(([name, { declared }]) => {
       const { concurrency } = declared.settings;
       return concurrency === undefined ? [] : [[name, concurrency] as const];
@@ -79,7 +79,7 @@ export class LaneScheduler {
   /** Deliveries may have become due anywhere on this path. */
   changed(path: ScanPath): void {
     this.scans[path].cursor.changed();
-    this.scans[path].hasLeft = false;
+    this.scans[path].hasMore = false;
   }
 
   /**
@@ -98,10 +98,10 @@ export class LaneScheduler {
     return this.inTurn(async () => {
       const limits = this.shares.quickLimits(this.isOfHandlers, this.waiters.rooms());
       const room = Math.min(slots(), limits.slots);
-      if (!events || count > room || scanPaths.some((each) => this.scans[each].hasLeft)) return undefined;
+      if (!events || count > room || scanPaths.some((each) => this.scans[each].hasMore)) return undefined;
       const closed = this.holds.uncommitted(this.channel.name);
       const claimed = await this.claimer.claimRecorded(this.channel, path, events, { ...limits, slots: room }, closed);
-      const visits = claimed.claims.map((claim) => ({ ...placeOf(claim), taken: 1, hasMore: false }));
+      const visits = claimed.claims.map((claim) => ({ ...memberOf(claim), taken: 1, hasMore: false }));
       this.started(claimed.claims, visits);
       return claimed;
     });
@@ -110,17 +110,15 @@ export class LaneScheduler {
   private started(...[claims, visits = []]: Parameters<Shares['started']>): void {
     this.waiters.add(claims);
     // A handler that waits for its rate has no use for more slots, so the others needn't keep to their shares.
-    const rivals = visits.map((visit) =>
-      this.waiters.roomOf(visit.tenant) > 0 ? visit : { ...visit, hasMore: false },
-    );
+    const rivals = visits.map((visit) => (this.waiters.roomOf(visit.group) > 0 ? visit : { ...visit, hasMore: false }));
     this.shares.started(claims, rivals);
   }
 
   /** Call when a claim has waited for its handler's rate. @returns as for {@link ended} */
   waited(claim: Claim, hasTurn: boolean): ScanPath[] {
     if (hasTurn) return this.madeRoom(claim);
-    const { tenant, lane } = placeOf(claim);
-    this.scansOf(claim).cursor.returnTo(tenant, lane, claim.delivery.orderingKey);
+    const { group, member } = memberOf(claim);
+    this.scansOf(claim).cursor.returnTo(group, member, claim.delivery.orderingKey);
     return [];
   }
 
@@ -144,14 +142,14 @@ export class LaneScheduler {
     if (claim.delivery.lane === null) return [];
     this.shares.freed(claim);
     // Thousands may be about to expire in the same lane.
-    if (claim.inHeldLane) Object.assign(this.scansOf(claim), { lateAt: 0, hasLeft: true });
+    if (claim.inHeldLane) Object.assign(this.scansOf(claim), { lateAt: 0, hasMore: true });
     return this.madeRoom(claim);
   }
 
   private madeRoom(claim: Claim): ScanPath[] {
     this.waiters.delete(claim);
     this.endedSends += 1;
-    const paths = scanPaths.filter((path) => this.scans[path].hasLeft);
+    const paths = scanPaths.filter((path) => this.scans[path].hasMore);
     for (const path of paths) this.changed(path);
     return paths;
   }
@@ -161,8 +159,8 @@ export class LaneScheduler {
     const done = slots() > 0 ? await this.doChores(path, slots) : nothingDone;
     const isScanDue = done.claims.length === 0 && slots() > 0 && !scans.cursor.isDone;
     const found = isScanDue ? await this.scan(path, slots()) : { claims: done.claims, lookups: 0 };
-    const hasMore = scans.chores !== undefined || !scans.cursor.isDone;
-    return { ...found, more: scanPaths.filter((each) => (each === path ? hasMore : done.readied.includes(each))) };
+    const goesOn = scans.chores !== undefined || !scans.cursor.isDone;
+    return { ...found, more: scanPaths.filter((each) => (each === path ? goesOn : done.readied.includes(each))) };
   }
 
   private async doChores(path: ScanPath, slots: () => number): Promise<ChoresDone> {
@@ -203,7 +201,7 @@ export class LaneScheduler {
     for (const { unknown } of visits) if (unknown) this.channel.onUnknown?.(unknown);
 
     const left = visits.filter(({ hasMore }) => hasMore);
-    if (left.length > 0 || holdsOver) scans.hasLeft = true;
+    if (left.length > 0 || holdsOver) scans.hasMore = true;
     // If another process has locked what the scan chose, it tries once more.
     const isWorthIt =
       claims.length > 0 || this.endedSends > endedBefore || (!scans.wasEmpty && left.some(({ taken }) => taken > 0));

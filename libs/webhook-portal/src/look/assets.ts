@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { extname } from 'node:path';
 import { asset, type Asset, html, isAssetExtension, theme as shared } from '../../../pages/src';
-import type { Place } from '../../../options/src';
+import type { OptionPath } from '../../../options/src';
 import { script } from './script';
 import { style } from './style';
 import { type ResolvedTheme, themeCss } from './theme';
@@ -20,7 +20,7 @@ export class PortalAssets {
   private readonly all: ReadonlyMap<string, Asset>;
 
   /** @throws for a theme without contrast, or a logo that can't be read */
-  constructor(name: string, theme: ResolvedTheme, logo: string | undefined, at: Place) {
+  constructor(name: string, theme: ResolvedTheme, logo: string | undefined, at: OptionPath) {
     const sheet = asset('portal', 'css', shared + themeCss(theme, at.at('theme')) + style);
     const code = asset('portal', 'js', script);
     const image = logo === undefined ? undefined : readLogo(logo, at.at('logo'));
@@ -38,7 +38,7 @@ export class PortalAssets {
 const initialOf = (name: string, color = '#16181d'): string =>
   html`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><rect width="32" height="32" rx="7" fill="${color}"/><text x="16" y="23" font-family="system-ui, sans-serif" font-size="20" font-weight="700" text-anchor="middle" fill="#fff">${Array.from(name)[0]}</text></svg>`.toString();
 
-function readLogo(path: string, at: Place): Asset {
+function readLogo(path: string, at: OptionPath): Asset {
   const extension = extname(path).slice(1).toLowerCase();
   if (!isAssetExtension(extension)) return at.refuse(path, 'must be an SVG, PNG, JPG or WebP file', 'Convert it');
   try {

@@ -1,4 +1,4 @@
-import { byDefault, either, type Given, nested, type Place, type Resolved, text } from '../../../options/src';
+import { byDefault, either, type Given, nested, type OptionPath, type Resolved, text } from '../../../options/src';
 import { palette } from '../../../pages/src';
 import { type Color, contrast, mix, readable, readColor, writeColor } from './color';
 
@@ -43,7 +43,7 @@ const black: Color = [0, 0, 0];
  * Overrides the variables of the shared style sheet. Colors that the theme doesn't set are derived, so that text on them stays readable.
  * @throws if a color has too little contrast
  */
-export function themeCss(theme: ResolvedTheme, at: Place): string {
+export function themeCss(theme: ResolvedTheme, at: OptionPath): string {
   const { radius, font, dark } = theme;
   const light = complete(theme, 0, at);
   // An accent that was chosen for a light background becomes lighter.
@@ -63,7 +63,7 @@ ${dark === false ? '  color-scheme: light;\n' : ''}${radius ? `  --radius: ${rad
 function complete(
   given: Colors,
   mode: 0 | 1,
-  at: Place,
+  at: OptionPath,
   accentFor?: (around: readonly Color[]) => string | undefined,
 ): Record<ColorName, string> {
   const own = Object.fromEntries(Object.entries(palette).map(([name, pair]) => [name, pair[mode]])) as Record<
@@ -102,7 +102,7 @@ function complete(
   };
 }
 
-function requireContrast(value: string, around: readonly Color[], names: string, at: Place): void {
+function requireContrast(value: string, around: readonly Color[], names: string, at: OptionPath): void {
   const ratio = Math.min(...around.map((each) => contrast(readColor(value), each)));
   if (ratio >= 4.5) return;
   const rule = `must have a contrast of at least 4.5:1 with ${names}; it has ${(Math.floor(ratio * 10) / 10).toFixed(1)}:1`;

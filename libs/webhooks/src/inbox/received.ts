@@ -1,6 +1,6 @@
 import type { Handled } from 'nest-deliveries';
 import type { InboxSelection } from '../../../handlers/src';
-import { like, Place } from '../../../options/src';
+import { like, OptionPath } from '../../../options/src';
 import { WebhookConfigurationError } from '../errors';
 
 export interface ReceivedOptions<Payload> {
@@ -26,7 +26,7 @@ export function received<Payload = unknown>(
   kind?: string,
   given: ReceivedOptions<Payload> = {},
 ): Handled<Payload> {
-  const place = new Place('received(…)', WebhookConfigurationError);
+  const place = new OptionPath('received(…)', WebhookConfigurationError);
   const example = "Write, for example, received('stripe', 'invoice.paid')";
   if (typeof source !== 'string') place.at('source').refuse(source, 'must be the name of a sender', example);
   if (kind !== undefined && (typeof kind !== 'string' || kind === '')) {

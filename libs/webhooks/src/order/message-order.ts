@@ -11,7 +11,7 @@ import { messageIdOf, uuidOf } from '../sign/values';
 import { endOldFailuresSql, existsSql, placesSql } from '../message/order.sql';
 
 /** Where a message stands in the order of an endpoint. */
-interface Place {
+interface MessagePosition {
   readonly message: string;
   readonly endpoint: string;
   readonly delivery: string;
@@ -74,22 +74,22 @@ export class MessageOrder {
     }
   }
 
-  private async placeOf({ id, tenant }: EndpointName, messageId: string): Promise<Place | undefined> {
+  private async placeOf({ id, tenant }: EndpointName, messageId: string): Promise<MessagePosition | undefined> {
     const message = uuidIn(messageId);
     return (await this.placesOf(tenant, message ? [message] : [])).find(({ endpoint }) => endpoint === id);
   }
 
-  private async placesOf(tenant: string, messages: readonly string[]): Promise<Place[]> {
+  private async placesOf(tenant: string, messages: readonly string[]): Promise<MessagePosition[]> {
     if (messages.length === 0) return [];
     const { database, schema } = this.tables;
-    return database.rows<Place>(placesSql(schema), [tenant, messages]);
+    return database.rows<MessagePosition>(placesSql(schema), [tenant, messages]);
   }
 }
 
 const cannotSkip = (): WebhookStateError =>
   new WebhookStateError('Only a message that is sent in order, and that waits or has failed, can be skipped.');
 
-function shownOf(place: Place | undefined): Partial<MessageAtEndpoint> {
+function shownOf(place: MessagePosition | undefined): Partial<MessageAtEndpoint> {
   if (place?.is_skipped) return { skipped: true };
   if (place?.waits_for) return { waitsFor: messageIdOf(place.waits_for), nextAttemptAt: undefined };
   return place?.blocks ? { blocks: place.blocks } : {};

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { checkDestination } from 'nest-deliveries/outbound-http';
-import { byDefault, count, duration, type Given, like, Place, required, secretLike } from '../../../options/src';
+import { byDefault, count, duration, type Given, like, OptionPath, required, secretLike } from '../../../options/src';
 import { WebhookConfigurationError } from '../errors';
 import { checkNamespace, Redacted } from '../sign/values';
 import { type WebhookScheme, webhookSchemes } from '../send/post-webhook';
@@ -156,7 +156,7 @@ export class WebhookConfig extends Redacted {
   ) {
     super();
     this.#options = given;
-    const read = new Place('WebhookConfig', WebhookConfigurationError).read(options, given);
+    const read = new OptionPath('WebhookConfig', WebhookConfigurationError).read(options, given);
     const { namespace, destination, schemes } = read;
     this.namespace = namespace;
     this.destination = destination;

@@ -5,7 +5,7 @@ import { Logger, type OnApplicationShutdown } from '@nestjs/common';
 import { type WebhookKeyring } from '../seal/keyring';
 import { attemptsInWindow, backoffOver, WebhookConfig } from './webhook-config';
 import { WebhookConfigurationError } from '../errors';
-import { type Given, instanceOf, Place, required, type Rule } from '../../../options/src';
+import { type Given, instanceOf, OptionPath, required, type Rule } from '../../../options/src';
 import { WebhookSigningKey } from '../sign/signing-key';
 import { NamespaceStore, requireSame, sealControl } from './namespace-store';
 import { WebhookOutbox } from './webhook-outbox';
@@ -73,7 +73,7 @@ export class WebhookOutboxes implements OnApplicationShutdown {
     key: WebhookSigningKey,
     { keyring = this.keyring, ...workers }: OutboxWorkers & { readonly keyring?: WebhookKeyring } = {},
   ): Promise<WebhookOutbox> {
-    new Place('WebhookOutboxes', WebhookConfigurationError).read(outboxOptions, { config, signingKey: key });
+    new OptionPath('WebhookOutboxes', WebhookConfigurationError).read(outboxOptions, { config, signingKey: key });
     const { namespace } = config;
     if (!keyring) {
       throw new WebhookConfigurationError(

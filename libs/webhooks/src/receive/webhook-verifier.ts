@@ -6,7 +6,7 @@ import {
   type Given,
   like,
   oneOf,
-  Place,
+  OptionPath,
   type Rule,
   secretLike,
   text,
@@ -141,7 +141,7 @@ export class WebhookVerifier extends Redacted {
     options: WebhookVerifierOptions,
   ) {
     super();
-    const place = new Place(`Receiver "${source}"`, WebhookConfigurationError);
+    const place = new OptionPath(`Receiver "${source}"`, WebhookConfigurationError);
     const read = place.read(verifierOptions, options);
     const { path, rullst, standard, stripe, github, verify, broker, tolerance, limit } = read;
     this.tolerance = tolerance;

@@ -29,13 +29,13 @@ export interface LogFacts {
   readonly page: AuditPage;
   /** The latest operations on many messages. */
   readonly operations: readonly Operation[];
-  readonly nameOf: (receiver: Place) => string;
+  readonly nameOf: (receiver: ReceiverKey) => string;
 }
 
-type Place = Pick<Receiver, 'channel' | 'lane'>;
+type ReceiverKey = Pick<Receiver, 'channel' | 'lane'>;
 
 /** The channel or receiver that an entry is about, if any. */
-export function placeOf({ payload }: AuditEvent): Place | undefined {
+export function placeOf({ payload }: AuditEvent): ReceiverKey | undefined {
   const about = Object(payload) as Record<string, unknown>;
   const { channel, lane } = Object(about.conditions ?? about) as Record<string, unknown>;
   return typeof channel === 'string'
