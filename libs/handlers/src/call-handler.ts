@@ -1,8 +1,10 @@
 import { isObservable, lastValueFrom, type Observable, takeUntil } from 'rxjs';
 import {
+  abortOfOpenAttempt,
   asCause,
   type Attempt,
   cancelled,
+  DeliveriesLogger,
   type Delivery,
   endOfAttempt,
   failed,
@@ -28,7 +30,23 @@ export async function callHandler(...call: Parameters<typeof resultOfHandler>): 
   const [name] = unsuccessful.find(([, create]) => create === result) ?? [];
   if (name)
     throw new TypeError(`The handler returned the function ${name} without calling it. Write return ${name}(…).`);
-  return isOutcome(result) ? result : succeeded();
+  const outcome = isOutcome(result) ? result : succeeded();
+  const [handler, , delivery, attempt] = call;
+  // An abort rolls a transactional handler back, whatever it returns.
+  if (outcome.type === 'succeeded' && !handler.transactional) warnIfCutShort(handler, delivery, attempt);
+  return outcome;
+}
+
+/** The attempts whose handler has read its signal. No other handler can have stopped because of it. */
+const withSignal = new WeakSet<Attempt>();
+
+function warnIfCutShort({ name }: Handler, { id }: Delivery, attempt: Attempt): void {
+  const kind = abortOfOpenAttempt(attempt);
+  if (kind === undefined || !withSignal.has(attempt)) return;
+  new DeliveriesLogger().warn(
+    `Handler "${name}" returned after a ${kind} had aborted its signal, so delivery ${id} counts as succeeded. If the handler stopped ` +
+      'early, the rest of its work is not done. To stop and run again, call signal.throwIfAborted() instead of returning.',
+  );
 }
 
 export function resultOfHandler(
@@ -68,6 +86,7 @@ class HandlerCall implements Handling<unknown> {
   }
 
   get signal(): AbortSignal {
+    withSignal.add(this.#running);
     return this.#running.signal;
   }
 }

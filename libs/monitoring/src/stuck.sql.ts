@@ -1,4 +1,4 @@
-import { besideLatestOnly, isPaused, unfinished } from '../../queue/src';
+import { besideLatestOnly, isPaused, shutdownKind, unfinished } from '../../queue/src';
 import { hasKeyOf, mostCounted, mostHeads } from './due.sql';
 import { isFaultOf } from './error-cause';
 
@@ -40,6 +40,8 @@ const mostExamined = 1_000;
 const sampleSize = 20;
 
 const isRejected = isFaultOf('message', 'd.last_error');
+/** A shutdown is no failure of a handler. */
+const wasOnlyInterrupted = `(d.is_pending AND d.failures = 0 AND d.last_error = '${shutdownKind}')`;
 const columns = `d.id, d.lane, d.status = 'pending' AS is_pending, d.ordering_key, d.ordinal, d.last_error, d.waiting_since, d.due_at, d.attempts_at_retry,
        d.attempts - d.attempts_at_retry - (d.claim_token IS NOT NULL)::integer AS failures`;
 
@@ -70,6 +72,7 @@ function findStuck(schema: string): string {
     SELECT head.*, k.pending, true FROM (SELECT * FROM queues WHERE has_failed LIMIT ${mostHeads}) k CROSS JOIN LATERAL (
       ${deliveries(columns, `${unfinished('d')} AND d.ordering_key = k.ordering_key AND d.ordinal = k.head`)} LIMIT 1) head) d
    WHERE d.is_head AND d.waiting_since < now() - interval '1 minute' AND (d.blocked > 0 OR d.is_pending AND d.failures >= 3 OR ${isRejected})
+     AND ${wasOnlyInterrupted} IS NOT TRUE
 )`;
 }
 

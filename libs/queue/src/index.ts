@@ -91,9 +91,10 @@ export {
   type RetryAfter,
   skipped,
   succeeded,
+  shutdownKind,
   unnamedKind,
 } from './delivery/outcome';
-export { endOfAttempt, noteThrown, prolong } from './send/send';
+export { abortOfOpenAttempt, endOfAttempt, noteThrown, prolong } from './send/send';
 export { correctFailureSql, markOverdueSql } from './change/overdue.sql';
 export { nameHandlerInSpan } from './process/tracing';
 export { LoggedError } from './send/logged-error';

@@ -182,11 +182,12 @@ class AttemptInFlight implements Attempt {
   readonly isHeld: () => Promise<boolean>;
   /** Set from the timeout until the worker stops waiting for the channel. */
   onProlong: ((work: Promise<unknown>) => Promise<void>) | undefined;
+  /** The worker no longer waits for a result. */
+  hasEnded = false;
   readonly #lease: SendLease;
   private readonly endsAt: number;
   private controller: AbortController | undefined;
   private timer: NodeJS.Timeout | undefined;
-  private hasEnded = false;
   private kind: string | undefined;
   private listeners: (() => void)[] | undefined;
 
@@ -269,6 +270,12 @@ export const claimOfAttempt = (attempt: Attempt): Claim => AttemptInFlight.claim
 export function noteThrown(attempt: Attempt, error: unknown, method: string): void {
   if (attempt instanceof AttemptInFlight && attempt.abortedFor === undefined)
     claimOfAttempt(attempt).thrown ??= { error, method };
+}
+
+/** Why the signal has aborted, if it has and a result still counts. */
+export function abortOfOpenAttempt(attempt: Attempt): string | undefined {
+  const kind = attempt instanceof AttemptInFlight && !attempt.hasEnded ? attempt.abortedFor : undefined;
+  return kind === claimLostKind ? undefined : kind;
 }
 
 /** Resolves when no result can count any more. That is later than the abort of the signal, after which a late result still does. */

@@ -3,6 +3,8 @@ import { startAge } from '../order/subject-keys';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
 import { laneHeld } from '../pause/lane-holds.sql';
 
+const isExtra = 'd.planned_at IS NOT NULL';
+
 const thrownValues = [`>>'class'`, `>>'place'`, `>'details'`]
   .map((field) => `, $11::jsonb->(n::integer - 1)-${field}`)
   .join('');
@@ -44,8 +46,9 @@ const thrownValues = [`>>'class'`, `>>'place'`, `>'details'`]
  * $9 whether the channel of an ordered delivery has not returned · $10 token for the deliveries that the chain claims
  *
  * @param thrown adds $11, a JSON list with a `ThrownError` or null for each outcome. Batches without one don't pay for it
+ * @param isUncounted the condition under which an attempt counts neither for `maxAttempts` nor for the backoff
  */
-export const settleSql = (schema: string, thrown?: string): string => `
+export const settleSql = (schema: string, thrown?: string, isUncounted = isExtra): string => `
 WITH outcome AS (
   SELECT * FROM unnest($1::uuid[], $2::uuid[], $3::text[], $4::float8[], $5::text[], $6::text[], $7::timestamptz[],
                        $8::float8[], $9::boolean[]) WITH ORDINALITY
@@ -61,7 +64,7 @@ WITH outcome AS (
          due_at = CASE WHEN l.due_in IS NULL THEN d.due_at
                        ELSE greatest(coalesce(d.planned_at, clock_timestamp() + l.due_in * interval '1 ms'), clock_timestamp(),
                                      CASE WHEN l.still_sending THEN d.lease_expires_at END) END,
-         attempts_at_retry = least(d.attempts, d.attempts_at_retry + (d.planned_at IS NOT NULL)::integer), planned_at = NULL,
+         attempts_at_retry = least(d.attempts, d.attempts_at_retry + (${isUncounted})::integer), planned_at = NULL,
          settled_at = CASE WHEN l.due_in IS NULL THEN clock_timestamp() END,
          last_error = l.error,
          claim_token = NULL, parked = false, lease_expires_at = CASE WHEN l.still_sending THEN d.lease_expires_at END,
@@ -108,6 +111,13 @@ SELECT CASE (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d
        n::integer, ${noColumns}
   FROM outcome o
  WHERE n NOT IN (SELECT n FROM settled)`;
+
+/**
+ * {@link settleSql} with $11, and with $12: for each outcome, whether its attempt doesn't count. It runs only during a shutdown, so it needs
+ * no function for poolers.
+ */
+export const settleUncountedSql = (schema: string): string =>
+  settleSql(schema, '_thrown', `${isExtra} OR ($12::boolean[])[l.n]`);
 
 /**
  * A cheaper statement for batches of plain successes, the most common case: they need no attempt rows and no chain. Returns

@@ -6,7 +6,7 @@ import { textsFor } from '../database/texts-for';
 import { codeOf, isOutage } from '../database/connection-errors';
 import type { WorkerDatabase } from '../database/worker-database';
 import { DeliveriesLogger } from '../process/deliveries-logger';
-import { settleSql, settleSuccessesSql, wroteBeforeSql } from './settle.sql';
+import { settleSql, settleSuccessesSql, settleUncountedSql, wroteBeforeSql } from './settle.sql';
 import { openTransaction, type TransactionHandle } from '../transaction/open-transaction';
 import { textColumns } from '../transaction/reshaped-results';
 import { inOwnContext } from '../process/own-context';
@@ -29,6 +29,8 @@ export interface OutcomeToWrite {
   readonly chainLease?: number | undefined;
   /** The channel has not returned from sending an ordered delivery, so its key stays blocked until the lease expires. */
   readonly stillSending?: boolean;
+  /** The attempt keeps its number, but counts neither for `maxAttempts` nor for the backoff. */
+  readonly isUncounted?: boolean;
   /** Nothing waits for this outcome, so it may wait this long to share the commit of others, in ms. */
   readonly mayWait?: number;
   /** Set if the channel's `onFailed` has to run in the same transaction. */
@@ -206,7 +208,8 @@ export class Settler {
     const values = settleParameters(batch, chainToken);
     const variant = variantFor(batch);
     const name = `deliveries_settle${variant ?? ''}`;
-    const rows = await this.database.query<SettleRow>(name, this.text(settleSql, variant), values);
+    const text = variant === '_uncounted' ? this.text(settleUncountedSql) : this.text(settleSql, variant);
+    const rows = await this.database.query<SettleRow>(name, text, values);
     const answers: SettleAnswer[] = [];
     for (const row of rows) answers[row.after - 1] = answerOf(row, chainToken, askedAt);
     return answers;
@@ -316,6 +319,7 @@ const answerOf = (row: SettleRow, chainToken: string, askedAt: number): SettleAn
  * @param chainToken token for the next deliveries of the same ordering keys
  */
 function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string): unknown[] {
+  const variant = variantFor(batch);
   return [
     arrayOf(batch.map((entry) => entry.id)),
     arrayOf(batch.map((entry) => entry.token)),
@@ -327,12 +331,15 @@ function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string):
     batch.map((entry) => entry.chainLease ?? null),
     batch.map((entry) => entry.stillSending ?? false),
     chainToken,
-    ...(variantFor(batch) ? [JSON.stringify(batch.map(({ thrown }) => thrown))] : []),
+    ...(variant ? [JSON.stringify(batch.map(({ thrown }) => thrown))] : []),
+    ...(variant === '_uncounted' ? [batch.map(({ isUncounted }) => isUncounted === true)] : []),
   ];
 }
 
-const variantFor = (batch: readonly OutcomeToWrite[]): string | undefined =>
-  batch.some(({ thrown }) => thrown) ? '_thrown' : undefined;
+function variantFor(batch: readonly OutcomeToWrite[]): '_uncounted' | '_thrown' | undefined {
+  if (batch.some(({ isUncounted }) => isUncounted)) return '_uncounted';
+  return batch.some(({ thrown }) => thrown) ? '_thrown' : undefined;
+}
 
 const hookTries = 3;
 

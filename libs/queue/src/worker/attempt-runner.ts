@@ -3,7 +3,7 @@ import type { Claimer } from '../claim/claimer';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Claim } from '../delivery/row';
 import type { Delivery } from '../delivery/delivery';
-import { hasLatestOnlyKey } from '../delivery/handler-rows';
+import { hasHandlers, hasLatestOnlyKey } from '../delivery/handler-rows';
 import { kindOfThrown, retry } from '../delivery/outcome';
 import type { AttemptObserver, SendTimes } from './attempt-observer';
 import type { Channel } from '../channel/channel-registry';
@@ -278,6 +278,8 @@ export class AttemptRunner {
         giveUpAt: lease.endsAt - Math.min(1_000, channel.lease / 10),
         chainLease: afterwards === 'chain' ? channel.lease : undefined,
         stillSending: isOrdered(claim) && sent.returning !== undefined && lease.left() > 0,
+        // Other channels count it, because their receiver may have got the request.
+        isUncounted: sent.outcome.type === 'interrupted' && hasHandlers(channel.name),
         mayWait: settlement.status === 'succeeded' && afterwards === 'refill' ? this.successMayWait(lease) : 0,
         withHook: this.hookedWrite(channel, claim, settlement),
       };
