@@ -25,19 +25,29 @@ export function watchBootstraps(modules: ModulesContainer, starter: object): voi
   }
 }
 
-/** Nest doesn't tell which hook it waits for, so the method is replaced until Nest calls it. */
+/**
+ * Nest doesn't tell which hook it waits for, so the method is replaced until Nest calls it. Other modules may meanwhile read the
+ * replacement's metadata, keep it as a listener or wrap it, so it must look and behave like the method.
+ */
 function watch(instance: OnApplicationBootstrap): void {
   const own = Object.getOwnPropertyDescriptor(instance, hook);
-  const watched = async (): Promise<void> => {
-    if (own) Reflect.defineProperty(instance, hook, own);
-    else Reflect.deleteProperty(instance, hook);
-    const timer = setTimeout(() => warn(instance), patience * 1_000);
-    try {
-      await instance[hook]();
-    } finally {
-      clearTimeout(timer);
-    }
-  };
+  const current = (): OnApplicationBootstrap[typeof hook] => Reflect.get(instance, hook);
+  const method = current();
+  const watched = new Proxy(method, {
+    apply(_, self: unknown, given: unknown[]): unknown {
+      // Nest passes no arguments.
+      if (given.length > 0 || current() !== watched) return Reflect.apply(method, self, given);
+      if (own) Reflect.defineProperty(instance, hook, own);
+      else Reflect.deleteProperty(instance, hook);
+      const result: unknown = instance[hook]();
+      if (typeof Object(result).then !== 'function') return result;
+      const timer = setTimeout(() => warn(instance), patience * 1_000);
+      return Promise.resolve(result).finally(() => clearTimeout(timer));
+    },
+  });
+  for (const key of Reflect.getOwnMetadataKeys(method)) {
+    Reflect.defineMetadata(key, Reflect.getOwnMetadata(key, method), watched);
+  }
   Reflect.defineProperty(instance, hook, { value: watched, configurable: true, writable: true });
 }
 
