@@ -6,9 +6,11 @@ import {
   incomingOfSql,
   inKeysOfHandler,
   inTenantsOfHandler,
+  ofHandlers,
 } from '../delivery/handler-rows';
-import { inEachIndex, waits } from '../delivery/states.sql';
+import { headSql, inEachIndex, waits } from '../delivery/states.sql';
 import { isPaused } from '../pause/channel-pauses';
+import { laneHeld } from '../pause/lane-holds.sql';
 
 /** Serverless applications start many processes a day. Only those that reported last are compared. */
 const mostProcesses = 500;
@@ -24,7 +26,8 @@ const seconds = (time: string): string => `date_part('epoch', ${time})`;
  */
 function pendingSql(schema: string): string {
   const first = (channel: string, { where, order }: { where: string; order: string }, and = 'true'): string => `
-    SELECT d.id, d.channel, d.destination, d.lane, d.due_at, d.waiting_since, d.lease_expires_at FROM ${schema}.deliveries d
+    SELECT d.id, d.channel, d.destination, d.lane, d.due_at, d.waiting_since, d.lease_expires_at, d.last_error, d.ordering_key, d.ordinal
+      FROM ${schema}.deliveries d
      WHERE d.channel = ${channel} AND ${where} AND ${and} ORDER BY ${order} LIMIT ${mostRead}`;
   return `
   SELECT d.* FROM unnest(${channels}) c (name) CROSS JOIN LATERAL (${inEachIndex((index) => first('c.name', index))}) d
@@ -40,10 +43,24 @@ function pendingSql(schema: string): string {
 }
 
 /**
+ * Processes without an email's handler postpone it by up to 30 s, so its `due_at` is never old, and its lease proves nothing. If it has an
+ * error and no process has reported its handler, that time is rather a retry by an older release.
+ */
+const isOverdue = (schema: string, row: string): string => `
+  ${row}.due_at < now() + CASE
+    WHEN ${row}.channel = '${emailHandlersChannel}' AND (${row}.last_error IS NULL OR ${row}.destination IN (SELECT destination FROM ${schema}.delivery_handlers))
+    THEN interval '31 s' ELSE interval '-1 minute' END`;
+
+/** A worker with the handler would have taken `d`, or the head of its key. */
+const isLeftWaiting = (schema: string): string => `
+  d.waiting_since < now() - interval '1 minute' AND ${isOverdue(schema, 'd')}
+  AND (d.ordering_key IS NULL OR NOT (${ofHandlers('d.channel')}) OR (${headSql(schema, `h.status = 'pending' AND ${isOverdue(schema, 'h')}`)}) IS NOT FALSE)`;
+
+/**
  * One row with `Facts`.
  *
- * Processes without an email's handler postpone it by up to 30 s, so its `due_at` is never old, and its lease proves nothing. Processes of
- * older releases don't report, so a recent success counts as a sign of life too.
+ * Processes of 1.0.0 and earlier don't report. So a handler is only unattended if it leaves deliveries waiting that it could run, and has
+ * neither an attempt under way nor a recent success.
  */
 export const factsSql = (schema: string): string => `
 WITH process AS MATERIALIZED (
@@ -55,13 +72,12 @@ WITH process AS MATERIALIZED (
          jsonb_to_recordset(p.handlers) AS n (channel text, destination text, runs boolean),
          LATERAL (SELECT n.channel UNION ALL SELECT ${incomingOfSql('n.channel')} WHERE n.runs) c
 ), unattended AS MATERIALIZED (
-  SELECT d.channel, d.destination, min(d.lane) AS lane, count(*) AS waiting, ${seconds('min(d.waiting_since)')} AS since
+  SELECT d.channel, d.destination, min(d.lane) AS lane, count(*) AS waiting, ${seconds('min(d.waiting_since)')} AS since,
+         bool_or(${isLeftWaiting(schema)}) AS is_left_waiting,
+         bool_or(bool_or(d.channel = '${handlersChannel}' AND d.lease_expires_at > now())) OVER (PARTITION BY d.channel, min(d.lane)) IS TRUE AS is_running
     FROM (${pendingSql(schema)}) d
    WHERE (d.channel, d.destination) NOT IN (SELECT * FROM attended)
    GROUP BY d.channel, d.destination
-  HAVING bool_or(d.waiting_since < now() - interval '1 minute'
-                 AND d.due_at < now() + CASE d.channel WHEN '${emailHandlersChannel}' THEN interval '31 s' ELSE interval '-1 minute' END)
-     AND bool_or(d.channel = '${handlersChannel}' AND d.lease_expires_at > now()) IS NOT TRUE
 )
 SELECT ${seconds('now()')} AS now,
        (SELECT coalesce(json_agg(p), '[]')
@@ -73,7 +89,8 @@ SELECT ${seconds('now()')} AS now,
           FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE settings->>'latestOnly' = 'true') h) AS "latestOnly",
        has_table_privilege('${schema}.delivery_replays', 'SELECT') AS "mayReadReplays",
        (SELECT coalesce(json_agg(u ORDER BY u.since), '[]') FROM unattended u
-         WHERE NOT ${isPaused(schema, 'u')} AND u.destination NOT IN (
+         WHERE u.is_left_waiting AND NOT u.is_running AND NOT ${laneHeld(schema, 'u.channel', 'u.lane')}
+           AND NOT ${isPaused(schema, 'u')} AND u.destination NOT IN (
            SELECT d.destination FROM ${schema}.deliveries d
             WHERE d.channel = u.channel AND d.status = 'succeeded' AND d.settled_at > now() - interval '90 s'
             ORDER BY d.settled_at DESC LIMIT 100)) AS unattended`;

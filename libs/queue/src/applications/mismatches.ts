@@ -37,7 +37,7 @@ const deployment = 15 * 60;
 
 /** SQL condition: the role may call {@link findMismatches}. */
 export const mayReadProcesses = (schema: string): string =>
-  ['delivery_processes', 'delivery_handlers', 'deliveries', 'delivery_pauses']
+  ['delivery_processes', 'delivery_handlers', 'deliveries', 'delivery_pauses', 'delivery_lanes']
     .map((table) => `has_table_privilege('${schema}.${table}', 'SELECT')`)
     .join(' AND ');
 
