@@ -11,6 +11,8 @@ import { watchdog } from './watchdog';
 export interface PostgresOptions {
   /** Folder for persistent data. Default: a temporary folder, removed when the server stops. */
   readonly directory?: string;
+  /** Where to create the temporary folder. Default: the system's location. */
+  readonly temporaryRoot?: string;
   /** The folder with `postgres`, `initdb` and `pg_ctl`. Default: those of the installed PostgreSQL. */
   readonly programs?: string;
   /** The first port to try. If it is in use, the next one is tried. Default: a random port. */
@@ -41,7 +43,7 @@ export async function startPostgres(options: PostgresOptions = {}): Promise<Post
   const programs = options.programs ?? findPrograms(account);
 
   // Contains the log and temporary data. The watchdog removes it.
-  const temporary = mkdtempSync(join(tmpdir(), 'nest-deliveries-postgres-'));
+  const temporary = mkdtempSync(join(options.temporaryRoot ?? tmpdir(), 'nest-deliveries-postgres-'));
   if (account) chownSync(temporary, account.uid, account.gid);
 
   const folder = kept || temporary;

@@ -1,6 +1,11 @@
 const { AsyncLocalStorage } = require('node:async_hooks');
 const vm = require('node:vm');
 const { TestEnvironment } = require('jest-environment-node');
+const { measureCpu } = require('./cpu-times.cjs');
+
+const servers = JSON.parse(process.env.TEST_PG_SERVERS);
+const server = servers[process.env.JEST_WORKER_ID % servers.length];
+process.env.TEST_PG_ADMIN_URL = server.url;
 
 /**
  * The storages that the current test file has used. Before version 24, Node copies the value of every storage that was ever used to
@@ -33,19 +38,21 @@ vm.compileFunction = (source, parameters, options) => {
  * an interceptor in C++ and a Proxy, which V8 can't optimize.
  */
 module.exports = class extends TestEnvironment {
-  constructor(...args) {
+  constructor(config, context) {
     const { createContext } = vm;
     vm.createContext = () => createContext(vm.constants.DONT_CONTEXTIFY);
     try {
-      super(...args);
+      super(config, context);
     } finally {
       vm.createContext = createContext;
     }
+    this.noteCpu = measureCpu(context.testPath, server.pid);
   }
 
   async teardown() {
     await super.teardown();
     for (const storage of storages) storage.disable();
     storages.clear();
+    this.noteCpu();
   }
 };

@@ -9,26 +9,44 @@ import { findChromium } from './find-program';
 import { databaseUrl, TEMPLATE } from './test-database';
 import { findKeptServer, putProgramsOnPath, startTestServer } from './test-server';
 
+/** The part of Jest's configuration that says how large the run is. */
+interface Run {
+  readonly maxWorkers: number;
+  readonly testPathPatterns: { isSet(): boolean };
+}
+
 declare global {
-  var testServer: Postgres | undefined;
+  var testServers: Postgres[];
 }
 
 /**
- * One server for the whole run: `TEST_DATABASE_URL` (needs a superuser or CREATEDB), the one of `npm run db`, or a new one without durability.
- * Sets `PATH`, `TEST_PG_ADMIN_URL` and `TEST_CHROMIUM` for the workers.
+ * Provides the server of `TEST_DATABASE_URL` (needs a superuser or CREATEDB), the one of `npm run db`, or new ones without durability.
+ * Sets `PATH`, `TEST_PG_SERVERS` and `TEST_CHROMIUM` for the workers.
  */
-export default async function globalSetup(): Promise<void> {
+export default async function globalSetup({ maxWorkers, testPathPatterns }: Run): Promise<void> {
   await putProgramsOnPath().catch((error: Error) => {
     // With a given server, only the tests that start their own need the programs.
     if (!process.env.TEST_DATABASE_URL) throw error;
     process.stderr.write(`${error.message}\n`);
   });
   const running = process.env.TEST_DATABASE_URL || (await findKeptServer());
-  globalThis.testServer = running ? undefined : await startTestServer();
-  const adminUrl = running ?? globalThis.testServer?.url ?? '';
-  process.env.TEST_PG_ADMIN_URL = adminUrl;
+  // In a whole run, each worker has its own server. On a shared one, a long transaction changes the costs that other files count, and
+  // each new database forces a checkpoint of all others.
+  const length = testPathPatterns.isSet() ? 1 : maxWorkers;
+  globalThis.testServers = running ? [] : await Promise.all(Array.from({ length }, startTestServer));
+  const urls = running ? [running] : globalThis.testServers.map(({ url }) => url);
+  await Promise.all(urls.map(prepareTemplate));
+  const servers = urls.map(async (url) => ({ url, pid: running ? undefined : await postmasterOf(url) }));
+  process.env.TEST_PG_SERVERS = JSON.stringify(await Promise.all(servers));
   process.env.TEST_CHROMIUM ||= findChromium() ?? '';
-  await prepareTemplate(adminUrl);
+}
+
+async function postmasterOf(url: string): Promise<number> {
+  const client = new Client({ connectionString: url });
+  await client.connect();
+  const { rows } = await client.query<{ file: string }>(`SELECT pg_read_file('postmaster.pid') AS file`);
+  await client.end();
+  return Number.parseInt(rows[0]!.file, 10);
 }
 
 /** Creates the template and its tables, unless these migrations have created it before. */

@@ -1,6 +1,6 @@
 import './global-setup';
 
-/** Stops the server of the run, unless it came from `TEST_DATABASE_URL`. */
+/** Stops the servers that the run has started. */
 export default async function globalTeardown(): Promise<void> {
-  await globalThis.testServer?.stop();
+  await Promise.all(globalThis.testServers.map((server) => server.stop()));
 }

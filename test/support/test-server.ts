@@ -23,18 +23,8 @@ export async function putProgramsOnPath(): Promise<void> {
 }
 
 /** Uses a folder in memory if possible. Servers that tests start themselves use the default location. */
-export async function startTestServer(): Promise<Postgres> {
-  const settings = { max_connections: '300' };
-  const folder = folderInMemory();
-  if (folder === undefined) return await startPostgres({ settings });
-  const { TMPDIR } = process.env;
-  process.env.TMPDIR = folder;
-  try {
-    return await startPostgres({ settings });
-  } finally {
-    if (TMPDIR === undefined) delete process.env.TMPDIR;
-    else process.env.TMPDIR = TMPDIR;
-  }
+export function startTestServer(): Promise<Postgres> {
+  return startPostgres({ settings: { max_connections: '300' }, temporaryRoot: folderInMemory() });
 }
 
 /** The URL of the server that `npm run db` started, if it still runs. */
