@@ -14,7 +14,7 @@ export interface TsChildOptions {
 
 /**
  * Runs a TypeScript file in Node without a build step. Decorators and the path aliases of tsconfig.json work, and the child exits when this
- * process does. A Nest application takes 1.2 s to start.
+ * process does. Source maps would take a fifth of its start, so set `NODE_OPTIONS=--enable-source-maps` to get exact lines in stack traces.
  *
  * @param entryFile Absolute path, or relative to the repository's root
  */
@@ -22,7 +22,7 @@ export function spawnTs(entryFile: string, options: TsChildOptions = {}): ChildP
   const root = join(__dirname, '..', '..');
   const { args = [], env = {}, cwd = root, stdio = ['ignore', 'pipe', 'pipe', 'ipc'] } = options;
   const hook = join(__dirname, 'ts-hook.cjs');
-  return spawn(process.execPath, ['--enable-source-maps', '--require', hook, resolve(root, entryFile), ...args], {
+  return spawn(process.execPath, ['--require', hook, resolve(root, entryFile), ...args], {
     cwd,
     env: { ...process.env, ...env },
     stdio,

@@ -60,7 +60,7 @@ export function spawnRelease(release: Release, entryFile: string, options: TsChi
   const { args = [], env = {}, cwd = root, stdio = ['ignore', 'pipe', 'pipe', 'ipc'] } = options;
   // The release's own hook reads the path aliases from the release's tsconfig.json.
   const hook = join(checkout(release), 'test', 'support', 'ts-hook.cjs');
-  return spawn(process.execPath, ['--enable-source-maps', '--require', hook, resolve(root, entryFile), ...args], {
+  return spawn(process.execPath, ['--require', hook, resolve(root, entryFile), ...args], {
     cwd,
     env: { ...process.env, ...env },
     stdio,

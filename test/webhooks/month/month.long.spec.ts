@@ -6,8 +6,8 @@ it('as many months as fit in ten minutes go as the guides say', async () => {
   let months = 0;
   const fitsAnother = (): boolean => ((performance.now() - began) * (months + 1)) / months < 10 * minute;
   do {
-    // `npm run test:slow` has the seeds 1 to 3.
-    const counts = await liveMonth(4 + months);
+    // `npm run test:slow` has seed 1.
+    const counts = await liveMonth(2 + months);
     expect(counts.get('state: accepted')).toBeGreaterThan(0);
     months += 1;
   } while (fitsAnother());

@@ -1,7 +1,7 @@
 import { liveMonth } from './month';
 import { minute } from './time';
 
-const seeds = process.env.MONTH_SEED?.split(',').map(Number) ?? [1, 2, 3];
+const seeds = process.env.MONTH_SEED?.split(',').map(Number) ?? [1];
 
 it.each(seeds)(
   'a month of webhooks goes as the guides say (seed %i)',
