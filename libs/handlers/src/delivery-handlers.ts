@@ -10,6 +10,7 @@ import {
   type DeliveryDraft,
   DeliveryRecorder,
   handlersChannel,
+  type HandlerTiming,
   KnownHandlers,
   type LocalHandler,
   Queue,
@@ -25,6 +26,7 @@ import { HandlerMetric } from './handler-metric';
 import { HandlerRunner } from './handler-runner';
 import { HandlersChannel, type StoredMessages } from './handlers.channel';
 import { missingForHandlers } from './missing-handlers';
+import { askFor } from './placement';
 
 type DeclareChannel = Parameters<ChannelRegistry['declare']>[0];
 
@@ -37,12 +39,20 @@ const localHandler = (channel: string, handler: Handler): LocalHandler => ({
   name: handler.name,
   transactional: handler.transactional,
   latestOnly: handler.latestOnly !== undefined,
+  timing: timingOf(handler),
   sources: handler.sources.map((source) => ({
     destination: source.destination,
     type: source.type ?? null,
     draftOf: (payload, occurredAt) => draftsOf([[handler, source]], { type: source.type!, payload }, occurredAt)[0]!,
+    notBeforeOf: (payload) => askFor.notBefore(handler, () => payload),
   })),
 });
+
+function timingOf({ orderingKey, notBefore, delay }: Handler): HandlerTiming | undefined {
+  if (orderingKey) return { isOrdered: true };
+  if (notBefore) return { hasNotBefore: true };
+  return delay ? { delay } : undefined;
+}
 
 /** Adds the channel of the handlers and their metric, if the application has a handler. The inbox reaches handlers through it. */
 @Injectable()

@@ -13,7 +13,13 @@ export {
 } from './change/change.sql';
 export { findMismatches, mayReadProcesses, type Mismatch, readMismatches } from './applications/mismatches';
 export { ProcessReports } from './applications/process-reports';
-export { KnownHandlers, type LocalHandler, type StoredHandler } from './channel/known-handlers';
+export {
+  type HandlerTiming,
+  KnownHandlers,
+  type LocalHandler,
+  type LocalSource,
+  type StoredHandler,
+} from './channel/known-handlers';
 export { forgetEventsSql, notePurge } from './clean-up/purge.sql';
 export { unsubscribe, type Unsubscribed } from './incoming/unsubscribe';
 export { LaneControl } from './change/lane-control';

@@ -82,6 +82,13 @@ it('replays from the page of a handler, and logs it', async () => {
   ]);
 });
 
+it('shows overdue events above the button that replays them', async () => {
+  await record(await stage.start(), ...changes(3));
+  await stage.start([stage.index({ delay: 1 })]);
+  const page = await ServedPage.open(`${(await dashboard()).url}replay?handler=index&channel=handlers&preview=true`);
+  expect(page.text).toMatch(/3 events are overdue.*Replay over an hour/s);
+});
+
 it('lists processes, with their names as text', async () => {
   await (await stage.start([stage.index()], subscribes)).close();
   const api = await stage.start();

@@ -151,7 +151,11 @@ it('selects by period and subject, also among thousands of other events', async 
     subject: 'product_1',
     from: new Date(0),
   });
-  expect(warnings).toEqual([expect.stringMatching(/reach back only to 20\d\d-/), expect.stringContaining('its story')]);
+  expect(warnings).toEqual([
+    expect.stringMatching(/reach back only to 20\d\d-/),
+    expect.stringContaining('its story'),
+    expect.stringContaining('may be older'),
+  ]);
 });
 
 it('refuses what it cannot replay, and says what exists', async () => {

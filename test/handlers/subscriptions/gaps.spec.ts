@@ -82,6 +82,12 @@ describe('missed events', () => {
     expect(await advice()).toEqual([]);
   });
 
+  it('lead to a dry run first if a replay could bring them out of order', async () => {
+    const { before } = await miss(handlerOf(orderPaid, { name: 'crm', orderingKey: ({ orderId }) => orderId }));
+    const dryRun = expect.stringMatching(/replay --handler crm [^"]* --dry-run".*out of order/);
+    expect([...before, ...(await advice())]).toEqual([dryRun, dryRun]);
+  });
+
   it('have to be recorded again for a handler with latestOnly', async () => {
     const { before } = await miss(handlerOf(orderPaid, { name: 'crm', latestOnly: ({ orderId }) => orderId }));
     expect(before).toEqual([expect.stringMatching(/^(?!.*nest-deliveries replay).*record .* again/)]);

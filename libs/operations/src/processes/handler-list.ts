@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { choiceIn, didYouMean } from '../../../options/src';
-import { OwnDatabase, Queue } from '../../../queue/src';
+import { type HandlerTiming, OwnDatabase, Queue } from '../../../queue/src';
 import { read } from '../find/read';
 
 /** A handler that a process has reported, now or in the past. */
@@ -15,6 +15,7 @@ export interface ListedHandler {
   /** Whether a live process runs it. */
   readonly isRun: boolean;
   readonly latestOnly: boolean;
+  readonly timing: HandlerTiming | null;
 }
 
 /** A subscription outlives the code for its event type. If the handler runs, its current types and settings decide. */
@@ -22,7 +23,8 @@ const handlersSql = (schema: string): string => `
 SELECT h.channel, h.name, min(h.application) AS application, bool_or(h."isRun") AS "isRun",
        coalesce(jsonb_object_agg(h.type, h.destination) FILTER (WHERE h.type IS NOT NULL AND h.is_current), '{}') AS destinations,
        coalesce(jsonb_agg(h.type ORDER BY h.type) FILTER (WHERE h.subscribed), '[]') AS subscriptions,
-       bool_or(h.is_current AND h.settings @> '{"latestOnly": true}') AS "latestOnly"
+       bool_or(h.is_current AND h.settings @> '{"latestOnly": true}') AS "latestOnly",
+       jsonb_agg(h.settings->'timing') FILTER (WHERE h.is_current AND h.settings ? 'timing') -> 0 AS timing
   FROM (SELECT *, "isRun" = bool_or("isRun") OVER (PARTITION BY channel, name) AS is_current
           FROM jsonb_to_recordset(${schema}.stored_handlers())
             AS h (channel text, name text, type text, destination text, application text, subscribed boolean, settings jsonb, "isRun" boolean)) h

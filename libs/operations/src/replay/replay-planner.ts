@@ -1,12 +1,13 @@
 import { Injectable } from '@nestjs/common';
-import { OwnDatabase, Queue, RequestTimeoutError } from '../../../queue/src';
+import { KnownHandlers, OwnDatabase, Queue, RequestTimeoutError } from '../../../queue/src';
 import { optionalFlag, optionalInstant, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { read } from '../find/read';
 import { idsBetween } from '../find/id-range';
 import { type ListedHandler, HandlerList } from '../processes/handler-list';
 import { addSkips, judgeEvents, mostRead, nextEvents, type Walk } from './event-walk';
 import { noSkips, type ReplayPreview, type ReplayRequest } from './replay';
-import { type Reach, reachText, subjectReach, warningsOf, whyNoReplay } from './replay-words';
+import { type Reach, reachText, staleWarnings, subjectReach, warningsOf, whyNoReplay } from './replay-words';
+import { StaleEvents, type Staleness } from './stale-events';
 
 /** How long events are counted at most, in ms. */
 const countFor = 10_000;
@@ -24,6 +25,7 @@ export class ReplayPlanner {
   constructor(
     private readonly database: OwnDatabase,
     private readonly handlers: HandlerList,
+    private readonly known: KnownHandlers,
     private readonly queue: Queue,
   ) {}
 
@@ -39,7 +41,8 @@ export class ReplayPlanner {
       if (walk.subject === null) read.refuse('from', `and until must span at least one event. ${exists}`);
       read.refuse('subject', `must be that of an event in the period. ${subjectReach} ${exists}`);
     }
-    const warnings = warningsOf(handler, walk, reach);
+    const stale = await this.stalenessOf(handler, walk, counted.capped ? Infinity : counted.count);
+    const warnings = [...warningsOf(handler, walk, reach), ...staleWarnings(handler, stale)];
     return { handler: handler.name, walk, preview: { ...counted, until: walk.until, warnings } };
   }
 
@@ -76,6 +79,20 @@ export class ReplayPlanner {
         afterId = next;
       }
       return { count, capped: afterId !== undefined, skipped };
+    }, countFor);
+  }
+
+  private async stalenessOf(
+    { channel, name, timing: reported }: ListedHandler,
+    walk: Walk,
+    total: number,
+  ): Promise<Staleness> {
+    const local = this.known.local.find((each) => each.channel === channel && each.name === name);
+    const timing = local ? local.timing : reported;
+    if (!timing || total === 0) return {};
+    return await this.database.read(async (run) => {
+      const [row] = await run<{ now: Date }>(nowSql);
+      return new StaleEvents(run, this.queue.schema, walk, local).count(timing, total, row!.now);
     }, countFor);
   }
 

@@ -2,6 +2,7 @@ import { handlersChannel } from '../../../queue/src';
 import type { ListedHandler } from '../processes/handler-list';
 import type { Walk } from './event-walk';
 import type { Replay, ReplayPreview, ReplaySkips } from './replay';
+import type { StaleCount, Staleness } from './stale-events';
 
 /** When the stored events of some types were recorded. Null if there are none. */
 export interface Reach {
@@ -45,6 +46,31 @@ export function warningsOf(
     subject !== null && subjectReach,
     !isRun && `No live process reports that it runs "${name}". The events wait until one does.`,
   ].filter((warning) => typeof warning === 'string');
+}
+
+export function staleWarnings({ application }: ListedHandler, { overdue, overtaken }: Staleness): string[] {
+  const warning = (stale: StaleCount | undefined, problem: string): string[] => {
+    if (!stale || stale.count === 0) return [];
+    const events = eventsText(stale.count);
+    if (stale.lacks === 'time') return [`Events may be ${problem} There were too many events to count these.`];
+    if (stale.lacks === 'code')
+      return [
+        `Up to ${events} may be ${problem} The exact number needs the handler's code, so preview the replay in "${application}".`,
+      ];
+    return [`${events} ${stale.count === 1 ? 'is' : 'are'} ${problem}`];
+  };
+  return [
+    ...warning(
+      overdue,
+      "overdue by the handler's delay or notBefore, and would run at once. If that is too late, start the period later, or let the " +
+        'handler return skipped(…) for a time long past.',
+    ),
+    ...warning(
+      overtaken,
+      'older than one with the same ordering key that the handler already got, and could undo its work. Let the handler read the current ' +
+        'state first. Or, if its work is safe to repeat, replay with "again", up to now and for all subjects, so that each key ends with its newest event.',
+    ),
+  ];
 }
 
 const reasons: Readonly<Record<keyof ReplaySkips, string>> = {

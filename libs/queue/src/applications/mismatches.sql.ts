@@ -87,6 +87,7 @@ SELECT ${seconds('now()')} AS now,
        (SELECT coalesce(json_agg(h), '[]') FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE subscribed) h) AS subscribed,
        (SELECT coalesce(json_agg(h), '[]')
           FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE settings->>'latestOnly' = 'true') h) AS "latestOnly",
+       (SELECT coalesce(json_agg(h), '[]') FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE settings ? 'timing') h) AS timed,
        has_table_privilege('${schema}.delivery_replays', 'SELECT') AS "mayReadReplays",
        (SELECT coalesce(json_agg(u ORDER BY u.since), '[]') FROM unattended u
          WHERE u.is_left_waiting AND NOT u.is_running AND NOT ${laneHeld(schema, 'u.channel', 'u.lane')}
@@ -135,6 +136,8 @@ export interface Facts {
   readonly builds: Readonly<Record<string, readonly ReportedHandler[]>>;
   readonly subscribed: readonly Destination[];
   readonly latestOnly: readonly Destination[];
+  /** The handlers with `orderingKey`, `delay` or `notBefore`. */
+  readonly timed: readonly Destination[];
   readonly mayReadReplays: boolean;
   readonly unattended: readonly (Destination & { readonly waiting: number; readonly since: number })[];
 }

@@ -53,7 +53,7 @@ export async function findMismatches(run: WorkerStatement, schema: string): Prom
   for (const gap of facts!.mayReadReplays ? gapsOf(facts!) : []) {
     const { channel, name, type } = gap.handler;
     const replays = await run(coveringReplaySql(schema), [channel, name, type, dateOf(gap.first), dateOf(gap.last)]);
-    if (replays.length === 0) gaps.push(notReplayed(gap));
+    if (replays.length === 0) gaps.push(notReplayed(gap, facts!));
   }
   return [...sharedTables(facts!, schema), ...missedEvents(facts!), ...gaps, ...missingHandlers(facts!)];
 }
@@ -62,10 +62,14 @@ const keyOf = ({ channel, destination }: Destination): string => `${channel} ${d
 const quoted = (name: string | null): string => JSON.stringify(name);
 const dateOf = (seconds: number): Date => new Date(seconds * 1_000);
 
-const replayCommand = ({ channel, name }: ReportedHandler, from: number): string =>
-  `"npx nest-deliveries replay --handler ${name} --channel ${channel} --from ${dateOf(from).toISOString()}"`;
+function replayCommand(handler: ReportedHandler, from: number, timed: Facts['timed']): string {
+  const command = `npx nest-deliveries replay --handler ${handler.name} --channel ${handler.channel} --from ${dateOf(from).toISOString()}`;
+  return timed.some((each) => keyOf(each) === keyOf(handler))
+    ? `a replay, but first read the warnings of "${command} --dry-run", because the events may come too late or out of order`
+    : `"${command}"`;
+}
 
-function missedEvents({ now, processes, builds, subscribed, latestOnly }: Facts): Mismatch[] {
+function missedEvents({ now, processes, builds, subscribed, latestOnly, timed }: Facts): Mismatch[] {
   const keys = new Map(Object.entries(builds).map(([build, handlers]) => [build, new Set(handlers.map(keyOf))]));
   const liveBuilds = new Set(processes.filter(({ isLive }) => isLive).map(({ build }) => build));
   const running = [...liveBuilds].flatMap((build) => builds[build]!).filter(({ runs, type }) => runs && type !== null);
@@ -83,7 +87,7 @@ function missedEvents({ now, processes, builds, subscribed, latestOnly }: Facts)
       if (since === undefined || (!isAtOnce && now - since < deployment)) return [];
       const repair = latestOnly.some((each) => keyOf(each) === key)
         ? "record the newest event of each key again, because a handler with latestOnly can't be replayed"
-        : `give it the missed events with ${replayCommand(handler, having[0]!.startedAt)}`;
+        : `give it the missed events with ${replayCommand(handler, having[0]!.startedAt, timed)}`;
       return [missed(handler, homes[0]!, application, since, repair)];
     });
   });
@@ -169,11 +173,11 @@ function gapsOf({ processes, builds, subscribed, latestOnly }: Facts): Gap[] {
   });
 }
 
-const notReplayed = ({ handler, handledSince, first }: Gap): Mismatch => ({
+const notReplayed = ({ handler, handledSince, first }: Gap, { timed }: Facts): Mismatch => ({
   kind: 'missed_events',
   key: `gap:${keyOf(handler)}`,
   problem: `Handler ${quoted(handler.name)} has subscribed, but may still lack events ${quoted(handler.type)} that were recorded before that.`,
-  action: `Give it those with ${replayCommand(handler, handledSince)}. If it ran before that time, choose an earlier one.`,
+  action: `Give it those with ${replayCommand(handler, handledSince, timed)}. If it ran before that time, choose an earlier one.`,
   since: dateOf(first),
   channel: handler.channel,
   handler: handler.name,

@@ -184,7 +184,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     const { options } = this.queue;
     const now = performance.now();
     const channels = this.sentChannels();
-    const handlers = this.handlers.local.flatMap(({ channel, name, transactional, latestOnly, sources }) => {
+    const handlers = this.handlers.local.flatMap(({ channel, name, transactional, latestOnly, timing, sources }) => {
       const ofChannel = this.channels.get(channel)!;
       const { retention, maxAge } = ofChannel.lanes?.get(name) ?? ofChannel;
       return sources.map(({ destination, type }) => ({
@@ -194,7 +194,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
         type,
         subscribed: type !== null && options.handlers?.subscribe === true,
         runs: channels.includes(channel),
-        settings: { retention, maxAge, transactional, latestOnly },
+        settings: { retention, maxAge, transactional, latestOnly, timing },
       }));
     });
     return {

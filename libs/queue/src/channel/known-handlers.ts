@@ -14,6 +14,16 @@ export interface LocalSource {
   readonly type: string | null;
   /** Calls the handler's functions, such as `orderingKey`, and throws what they throw. */
   readonly draftOf: (payload: unknown, occurredAt: Date) => DeliveryDraft;
+  /** What the handler's `notBefore` returns. Unlike the draft, it includes past times. */
+  readonly notBeforeOf: (payload: unknown) => Date | undefined;
+}
+
+/** The options of a handler for which it matters when an event arrives. */
+export interface HandlerTiming {
+  readonly isOrdered?: true;
+  readonly hasNotBefore?: true;
+  /** In ms. */
+  readonly delay?: number;
 }
 
 /** A handler whose code this process has. */
@@ -22,6 +32,8 @@ export interface LocalHandler {
   readonly name: string;
   readonly transactional: boolean;
   readonly latestOnly: boolean;
+  /** Undefined if it has none of those options, or if a process of 1.1.0 has reported it. */
+  readonly timing?: HandlerTiming | undefined;
   readonly sources: readonly LocalSource[];
 }
 
@@ -33,7 +45,8 @@ export interface StoredHandler {
   readonly type: string | null;
   readonly subscribed: boolean;
   readonly application: string;
-  readonly settings: Pick<Channel, 'retention' | 'maxAge'> & Pick<LocalHandler, 'transactional' | 'latestOnly'>;
+  readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
+    Pick<LocalHandler, 'transactional' | 'latestOnly' | 'timing'>;
   /** Whether a live process runs it. */
   readonly isRun: boolean;
 }
