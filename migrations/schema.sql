@@ -331,6 +331,8 @@ CREATE TABLE delivery_processes (
   drained_at timestamp with time zone,
   -- Set by a clean shutdown
   stopped_at timestamp with time zone,
+  -- Whether it listens for SIGTERM. Null for processes of 1.1.0
+  has_shutdown_hooks boolean,
   CONSTRAINT delivery_processes_pkey PRIMARY KEY (id)
 ) WITH (fillfactor=50);
 
@@ -1225,6 +1227,18 @@ BEGIN
        LIMIT 1000 FOR UPDATE SKIP LOCKED));
   END IF;
   RETURN true;
+END $function$;
+
+-- Stores has_shutdown_hooks for a process that has called report_process
+CREATE OR REPLACE FUNCTION deliveries.report_shutdown_hooks(process uuid, has_hooks boolean)
+ RETURNS void
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  UPDATE "deliveries".delivery_processes p SET has_shutdown_hooks = has_hooks WHERE p.id = process AND p.has_shutdown_hooks IS DISTINCT FROM has_hooks;
 END $function$;
 
 -- Keeps database_identity.written_by equal to the xmin of its row

@@ -24,6 +24,7 @@ import { replaysStep } from './0023-replays';
 import { workerFunctionsStep24 } from './0024-worker-functions';
 import { eventRetentionStep } from './0025-event-retention';
 import { emptyPayloadsStep } from './0026-empty-payloads';
+import { shutdownHooksStep } from './0027-shutdown-hooks';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -54,6 +55,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   workerFunctionsStep24,
   eventRetentionStep,
   emptyPayloadsStep,
+  shutdownHooksStep,
 ];
 
 /** The schema version that this release requires. */

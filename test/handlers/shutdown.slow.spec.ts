@@ -54,12 +54,14 @@ it('uses up no attempt and no step of the backoff, for every kind of handler', a
   const begun = (attempt: number) =>
     until(`attempt ${attempt} has begun`, () => numbers.length === attempt * handlers.length);
 
-  const first = await deploy();
+  const first = stage.keep(await deploy());
   await record({ recorder: first.get(DeliveryRecorder) }, ...orders(1));
   await post(await first.getUrl(), 'stripe', invoicePaid());
-  await begun(1).finally(() => first.close());
-  const second = await deploy();
-  await begun(2).finally(() => second.close());
+  await begun(1);
+  await first.close();
+  const second = stage.keep(await deploy());
+  await begun(2);
+  await second.close();
   expect(stage.errors).toEqual([]);
   stage.keep(await deploy());
   await begun(3);

@@ -180,6 +180,7 @@ export {
   storedTenant,
   storedTenantSql,
 } from './delivery/handler-rows';
+export { lacksShutdownHooks, shutdownHooksAdvice } from './process/shutdown-hooks';
 export { isOutdated, replacedBySql } from './order/latest-only.sql';
 export { anotherTurn } from './worker/handler-rates';
 export { inSubjectKeys, isSubjectKey, pendingInLane } from './order/subject-keys';

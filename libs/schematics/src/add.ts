@@ -1,6 +1,7 @@
 import { addModule, configuresModule } from './add-module';
-import { edit, type Manifest, readManifest, type Rule, type Tree } from './project';
-import { rootModulePath } from './root-module';
+import { addShutdownHooks } from './add-shutdown-hooks';
+import { edit, findSource, type Manifest, readManifest, type Rule, type Tree } from './project';
+import { entryPath, rootModulePath } from './root-module';
 
 interface AddOptions {
   /** Set by the Nest CLI. */
@@ -22,7 +23,7 @@ const clients: readonly (readonly [packages: RegExp, name: string])[] = [
   [/^postgres$/, 'Postgres.js'],
 ];
 
-/** `nest add nest-deliveries`: installs the peer dependencies, and adds the module to the root module. */
+/** `nest add nest-deliveries`: installs the peer dependencies, adds the module to the root module, and enables shutdown hooks. */
 export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rule {
   return (tree, context) => {
     const { logger } = context;
@@ -36,7 +37,7 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
 
     const path = rootModulePath(tree, sourceRoot);
     const options = client === 'TypeORM' ? '' : '{ connection: process.env.DATABASE_URL }';
-    const configured = findSetUp(tree, sourceRoot);
+    const configured = findSource(tree, sourceRoot, configuresModule);
     const isAdded =
       configured === undefined && tree.exists(path) && edit(tree, path, (text) => addModule(text, options));
     if (configured !== undefined) logger.info(`DeliveriesModule is already set up in ${configured}.`);
@@ -44,20 +45,11 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
       logger.warn(
         `No module found in ${path}. Add DeliveriesModule.forRoot(${options}) to the imports of your root module.`,
       );
+    addShutdownHooks(tree, context, sourceRoot, entryPath(tree, sourceRoot));
     if (options && configured === undefined) logger.info('Set DATABASE_URL to the URL of your PostgreSQL database.');
     logger.info(`Record events in your ${client} transactions with DeliveryRecorder.`);
     logger.info('Create your first handler: npx nest generate --collection nest-deliveries handler <name>');
   };
-}
-
-/** The source file, other than a test, that configures the module. */
-function findSetUp(tree: Tree, sourceRoot: string): string | undefined {
-  let found: string | undefined;
-  tree.getDir(sourceRoot).visit((path) => {
-    if (/(?<![.-]spec|\.test)\.ts$/.test(path) && configuresModule(String(tree.read(path))))
-      found ??= path.replace(/^\//, '');
-  });
-  return found;
 }
 
 /** Adds what is missing to package.json, in versions that fit the application. */

@@ -50,3 +50,12 @@ export function edit(tree: Tree, path: string, change: (text: string) => string 
   tree.overwrite(path, text.includes('\r\n') ? changed.replaceAll(/\r?\n/g, '\r\n') : changed);
   return true;
 }
+
+/** The first source file, other than a test, whose text matches. */
+export function findSource(tree: Tree, sourceRoot: string, matches: (text: string) => boolean): string | undefined {
+  let found: string | undefined;
+  tree.getDir(sourceRoot).visit((path) => {
+    if (/(?<![.-]spec|\.test)\.ts$/.test(path) && matches(String(tree.read(path)))) found ??= path.replace(/^\//, '');
+  });
+  return found;
+}

@@ -1,11 +1,16 @@
 import { posix } from 'node:path';
 import type { Tree } from './project';
 
+/** The file that `nest start` runs. */
+export function entryPath(tree: Tree, sourceRoot: string): string {
+  const entryFile = /"entryFile"\s*:\s*"([^"]+)"/.exec(String(tree.read('nest-cli.json') ?? ''))?.[1] ?? 'main';
+  return posix.join(sourceRoot, `${entryFile}.ts`);
+}
+
 /** The file of the module that the application's entry file starts, or else the usual `app.module.ts`. */
 export function rootModulePath(tree: Tree, sourceRoot: string): string {
   const read = (path: string): string => (tree.exists(path) ? String(tree.read(path)) : '');
-  const entryFile = /"entryFile"\s*:\s*"([^"]+)"/.exec(read('nest-cli.json'))?.[1] ?? 'main';
-  const entry = posix.join(sourceRoot, `${entryFile}.ts`);
+  const entry = entryPath(tree, sourceRoot);
   const from = startedFrom(read(entry))?.replace(/\.[jt]s$/, '');
   const files = from === undefined ? [] : placesOf(from, entry, sourceRoot);
   const found = files

@@ -102,3 +102,51 @@ it('takes app.module.ts if main.ts leads to a file without a module', () => {
   const { module } = run({ ...plain, 'src/main.ts': main, 'src/index.ts': "export * from './app.module';" });
   expect(module).toContain('DeliveriesModule.forRoot()');
 });
+
+describe('shutdown hooks', () => {
+  const mainWith = (...lines: string[]): string =>
+    `async function bootstrap() {\n${lines.map((line) => `  ${line}\n`).join('')}}\n`;
+  const create = 'const app = await NestFactory.create(AppModule);';
+  const enable = 'app.enableShutdownHooks();';
+
+  it.each([
+    [create, enable],
+    [`${create} // app.enableShutdownHooks();`, enable],
+    ['const worker = await NestFactory.createApplicationContext(AppModule)', 'worker.enableShutdownHooks()'],
+    [
+      `const app: App = await NestFactory.create<App>(\n AppModule, // :)\n new Adapter({ url: 'http://a/)' }),\n);`,
+      enable,
+    ],
+  ])('are enabled once after %j', (creation, added) => {
+    const rest = 'await prisma.enableShutdownHooks(app);';
+    const { files } = run({
+      ...plain,
+      'src/main.ts': mainWith(creation, rest),
+      'src/other.ts': mainWith(create, enable),
+    });
+    expect(files['src/main.ts']).toBe(mainWith(creation, added, rest));
+    expect(run(files).files).toEqual(files);
+  });
+
+  it('are left alone if a helper enables them', () => {
+    const main = mainWith(create, 'setUp(app);');
+    const { files, said } = run({
+      ...plain,
+      'src/main.ts': main,
+      'src/set-up.ts': `app.enableShutdownHooks(['SIGTERM']);`,
+    });
+    expect(files['src/main.ts']).toBe(main);
+    expect(String(said)).not.toContain('enableShutdownHooks');
+  });
+
+  it.each([
+    [mainWith('const app = await createApp();'), 'Add app.enableShutdownHooks()'],
+    [mainWith('const url = await NestFactory.create(AppModule)', '.then(listen);'), 'Add app.enableShutdownHooks()'],
+    [mainWith(create, 'const other = await NestFactory.create(Other);'), 'Add app.enableShutdownHooks()'],
+    [mainWith(create, `process.on('SIGTERM', stop);`), 'awaits app.close()'],
+  ])('are explained instead for %j', (main, advice) => {
+    const { files, said } = run({ ...plain, 'src/main.ts': main });
+    expect(files['src/main.ts']).toBe(main);
+    expect(said).toContainEqual(expect.stringContaining(advice));
+  });
+});

@@ -35,6 +35,7 @@ import {
   runnersSql,
   stumblingSql,
   waitingInLanesSql,
+  withoutHooksSql,
 } from './facts.sql';
 import { many, minute } from './finding';
 import { loopsSql } from './loops.sql';
@@ -78,6 +79,7 @@ export class FactsReading {
     waiting: [],
     loops: [],
     areProcessesDying: false,
+    withoutHooks: [],
     stumbling: [],
     recovered: [],
     stuck: [],
@@ -139,8 +141,10 @@ export class FactsReading {
       }),
       this.explanation('stopped processes', async (run) => {
         if (facts.waiting.some(({ handler }) => handler)) facts.runners = await run(runnersSql(schema));
-        if (facts.waiting.some(({ crashes }) => crashes > 0))
+        if (facts.waiting.some(({ crashes }) => crashes > 0)) {
           facts.areProcessesDying = (await run(dyingProcessesSql(schema))).length > 0;
+          facts.withoutHooks = await run(withoutHooksSql(schema));
+        }
       }),
       this.check('blocked keys', (run) => this.readBlocked(run)),
       this.explanation(stuckCheck, (run) => this.readStuck(run)),

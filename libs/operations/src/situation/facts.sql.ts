@@ -1,4 +1,4 @@
-import { inEachIndex, isOwnPause, isWaiting, mayReadProcesses, waits } from '../../../queue/src';
+import { inEachIndex, isOwnPause, isWaiting, lacksShutdownHooks, mayReadProcesses, waits } from '../../../queue/src';
 import { blockedSql, isDown, isFaultOf, mayReadSenders, mostCounted, withWaiting } from '../../../monitoring/src';
 import { pausesSql } from '../change/pauses';
 import { allChannelsSql, tenantOfLaneSql } from '../find/pairs.sql';
@@ -114,6 +114,13 @@ SELECT p.application FROM ${schema}.delivery_processes p
  WHERE p.stopped_at IS NULL AND p.drained_at IS NULL AND p.channels <> '{}' AND p.started_at > now() - interval '15 minutes'
    AND p.seen_at < least(p.started_at + interval '2 minutes', now() - interval '90 s')
  GROUP BY p.application HAVING count(*) >= 3 AND max(p.started_at) > min(p.started_at) + interval '10 s'`;
+
+/** The channels and handlers of recent workers that had no shutdown hooks, and haven't shut down. */
+export const withoutHooksSql = (schema: string): string => `
+SELECT DISTINCT c.channel, h.name AS handler
+  FROM ${schema}.delivery_processes p CROSS JOIN unnest(p.channels) AS c (channel)
+  LEFT JOIN jsonb_to_recordset(p.handlers) AS h (channel text, name text) ON h.channel = c.channel
+ WHERE p.stopped_at IS NULL AND p.drained_at IS NULL AND p.seen_at > now() - interval '1 hour' AND ${lacksShutdownHooks(schema)}`;
 
 /** The channels that have paused themselves. */
 export const ownPausesSql = (schema: string): string => `

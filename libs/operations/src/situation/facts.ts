@@ -202,6 +202,8 @@ export interface Facts {
   readonly loops: readonly LoopFacts[];
   /** Whether workers have ended repeatedly, soon after their start and without shutting down. */
   readonly areProcessesDying: boolean;
+  /** What processes without shutdown hooks have run lately. Only read after crashes. */
+  readonly withoutHooks: readonly Pick<Work, 'channel' | 'handler'>[];
   /** Two of the receivers that have begun to fail, but don't count as down yet. */
   readonly stumbling: readonly { readonly channel: string; readonly lane: string | null }[];
   readonly recovered: readonly RecoveredFacts[];

@@ -1,4 +1,4 @@
-import { handlersChannel } from '../../../queue/src';
+import { handlersChannel, shutdownHooksAdvice } from '../../../queue/src';
 import type { Facts, WaitingWork } from './facts';
 import { about, earliest, type Finding, isPaused, minute, sumOf } from './finding';
 import { loopLength } from './loops.sql';
@@ -28,7 +28,9 @@ export function crashFindings(facts: Facts): Finding[] {
     first &&
     first.crashes > aloneFrom &&
     (!second || second.hasSurvived !== first.hasSurvived || second.crashes === aloneFrom);
-  if (standsOut) return [culpritFinding(first)];
+  const lacksHooks = (work: WaitingWork): boolean =>
+    facts.withoutHooks.some(({ channel, handler }) => channel === work.channel && handler === work.handler);
+  if (standsOut) return [culpritFinding(first, lacksHooks(first))];
   return [
     {
       ...crash,
@@ -36,16 +38,28 @@ export function crashFindings(facts: Facts): Finding[] {
       ...(suspects.length === 1 && aboutWork(suspects[0]!, 'pending')),
       since: earliest(suspects.map(({ since }) => since)),
       waiting: sumOf(suspects, ({ waiting }) => waiting),
-      problem: `Workers keep crashing while they run ${listOf(suspects.map(nameOf))}.`,
-      advice:
-        'Look in the log of the workers for the cause, such as a lack of memory. To find out what is at fault, ' +
-        (suspects.length === 1
-          ? 'pause it and see whether the crashes end.'
-          : 'pause these and resume them one at a time.'),
+      ...(suspects.some(lacksHooks) ? restartWords(suspects) : crashWords(suspects)),
       actions: ['see'],
     },
   ];
 }
+
+type Words = Pick<Finding, 'problem' | 'advice'>;
+
+const crashWords = (suspects: readonly WaitingWork[]): Words => ({
+  problem: `Workers keep crashing while they run ${listOf(suspects.map(nameOf))}.`,
+  advice:
+    'Look in the log of the workers for the cause, such as a lack of memory. To find out what is at fault, ' +
+    (suspects.length === 1
+      ? 'pause it and see whether the crashes end.'
+      : 'pause these and resume them one at a time.'),
+});
+
+/** The tables can't tell such a restart from a crash, and six of either fail a delivery. So both are equally severe. */
+const restartWords = (suspects: readonly WaitingWork[]): Words => ({
+  problem: `Workers without shutdown hooks were restarted, or crashed, while they ran ${listOf(suspects.map(nameOf))}.`,
+  advice: `${shutdownHooksAdvice} If there were no restarts, look in the log of the workers for the cause.`,
+});
 
 /** None if the crashes have ended, or may have: those from before a suspect was paused say nothing about the others. */
 function suspectsOf(facts: Facts): WaitingWork[] {
@@ -63,13 +77,15 @@ function suspectsOf(facts: Facts): WaitingWork[] {
 
 const crash = { kind: 'not_sending', severity: 'critical', harm: 'at_risk', error: 'crashed' } as const;
 
-const culpritFinding = (work: WaitingWork): Finding => ({
+const culpritFinding = (work: WaitingWork, lacksHooks: boolean): Finding => ({
   ...crash,
   ...aboutWork(work, 'pending'),
   since: work.since,
   waiting: work.waiting,
-  problem: `${nameOf(work)} crashes its process. That also interrupts all other work.`,
-  advice: `Pause ${work.channel === handlersChannel ? 'it' : work.channel}, look in the log for the cause, such as a lack of memory, and resume it after the fix.`,
+  problem: `${nameOf(work)} crashes its process${lacksHooks ? ', or restarts keep interrupting it' : ''}. That also interrupts all other work.`,
+  advice:
+    (lacksHooks ? `${shutdownHooksAdvice} If there were no restarts, the crashes are real. ` : '') +
+    `Pause ${work.channel === handlersChannel ? 'it' : work.channel}, look in the log for the cause, such as a lack of memory, and resume it after the fix.`,
   actions: ['pause', 'see'],
 });
 

@@ -103,7 +103,10 @@ const meanings = new Map<string | null | undefined, string>([
     "It got no connection from the application's database pool. Find what holds the connections, or enlarge the pool.",
   ],
   ['timeout', 'It does not finish within its sendTimeout. Find out what it waits for.'],
-  ['crashed', 'It crashed its process six times, and will do so again until it is fixed.'],
+  [
+    'crashed',
+    'It crashed its process six times, and will do so again until it is fixed. Without app.enableShutdownHooks(), restarts count as crashes.',
+  ],
   ['expired', 'It was not done within its maxAge.'],
   ['no_answer', 'The mailer has not answered. The emails may still be sent, so check the relay before a retry.'],
 ]);

@@ -11,8 +11,10 @@ import type { DueWork } from '../delivery/due-work';
 import { libraryVersion, thisApplication } from '../process/application';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
+import { hasShutdownHooks } from '../process/shutdown-hooks';
 import { within } from '../process/within';
 import { Queue } from '../queue';
+import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
 
 /** Time between two reports in ms, unless `pollInterval` is longer. A process counts as live for three of them. */
@@ -25,10 +27,13 @@ const retryAfter = 5_000;
 const timeout = 3_000;
 /** How long shutdown waits for the last report, in ms. */
 const stopPatience = 1_000;
+/** How long after its start a process checks again for shutdown hooks, in ms. An application context can only enable them then. */
+const hooksAfter = 250;
 /** Limits memory and the row if an application makes up its event types. */
 const mostTypes = 500;
 
 interface Occasion {
+  readonly isStart?: boolean;
   readonly drains?: boolean;
   /** Whether to look for mismatches too, which a process at rest does at every second report. */
   readonly compares?: boolean;
@@ -56,6 +61,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   private warned = new Set<string>();
   private polled = 0;
   private isFailing = false;
+  private hadHooks = false;
   private isInBackground = false;
 
   constructor(
@@ -69,8 +75,12 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   }
 
   onApplicationBootstrap(): void {
-    if (!this.queue.options.passive)
-      this.queue.start.afterwards(() => this.send({ compares: this.sentChannels().length > 0 }));
+    if (this.queue.options.passive) return;
+    this.queue.start.afterwards(async () => {
+      const sends = this.sentChannels().length > 0;
+      await this.send({ compares: sends, isStart: true });
+      if (sends && this.isInBackground) this.loop.wake(hooksAfter);
+    });
   }
 
   async beforeApplicationShutdown(): Promise<void> {
@@ -124,7 +134,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
 
   private async catchUp(): Promise<void> {
     const left = this.overdueAt - performance.now();
-    if (left <= 0) await this.send();
+    if (left <= 0 || this.hadHooks !== hasShutdownHooks()) await this.send();
     else this.loop.wake(Math.min(left, this.interval));
   }
 
@@ -133,13 +143,14 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     return (this.last = this.last.then(() => this.unwanted.logAfter(() => this.sendNow(occasion))));
   }
 
-  private async sendNow({ drains = false, compares = true, also }: Occasion): Promise<void> {
+  private async sendNow({ isStart = false, drains = false, compares = true, also }: Occasion): Promise<void> {
     const since = this.isFailing ? -Infinity : this.reportedAt;
     this.reportedAt = performance.now();
     this.overdueAt = Infinity;
+    this.hadHooks = hasShutdownHooks();
     try {
       await this.database.transaction(async (run) => {
-        await this.store(run, this.contents(since, drains), compares);
+        await this.store(run, this.contents(since, drains), { compares, isStart });
         await also?.(run);
       }, timeout);
       this.isFailing = false;
@@ -152,19 +163,28 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     }
   }
 
-  private async store(run: WorkerStatement, contents: object, compares: boolean): Promise<void> {
+  private async store(run: WorkerStatement, contents: object, { compares, isStart }: Occasion): Promise<void> {
     const { schema, options } = this.queue;
     const [row] = await run<{ may_read: boolean; stored: StoredHandler[] }>(
       `SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may_read, ${schema}.report_event_retention($2, $3),
+              ${schema}.report_shutdown_hooks($2, $4),
               set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true)
          FROM ${schema}.report_process($1::text::jsonb)`,
       // A command may run without the options of the application.
-      [JSON.stringify(contents), this.id, options.passive ? null : options.eventRetention],
+      [JSON.stringify(contents), this.id, options.passive ? null : options.eventRetention, this.hadHooks],
     );
     this.handlers.learn(row!.stored);
     // After a failure, the report goes alone, in case this read was the cause.
-    if (compares && row!.may_read && !this.isFailing && !this.loop.isStopped && !options.passive)
+    if (compares && row!.may_read && !this.isFailing && !this.loop.isStopped && !options.passive) {
       this.warnOf(await findMismatches(run, schema));
+      if (isStart) await this.warnOfInterrupted(run);
+    }
+  }
+
+  private async warnOfInterrupted(run: WorkerStatement): Promise<void> {
+    const channels = this.sentChannels().map((name) => this.channels.get(name)!);
+    const warning = await describeInterruptedWork(run, this.queue.schema, this.id, channels);
+    if (warning) this.logger.warn(warning);
   }
 
   private sentChannels(): string[] {

@@ -3,8 +3,9 @@ import type { Claimer } from '../claim/claimer';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Claim } from '../delivery/row';
 import type { Delivery } from '../delivery/delivery';
-import { hasHandlers, hasLatestOnlyKey } from '../delivery/handler-rows';
+import { handlerNameOf, hasHandlers, hasLatestOnlyKey } from '../delivery/handler-rows';
 import { kindOfThrown, retry } from '../delivery/outcome';
+import { hasShutdownHooks, shutdownHooksAdvice } from '../process/shutdown-hooks';
 import type { AttemptObserver, SendTimes } from './attempt-observer';
 import type { Channel } from '../channel/channel-registry';
 import type { KnownHandlers } from '../channel/known-handlers';
@@ -85,6 +86,7 @@ export class AttemptRunner {
   private readonly settling = new InFlightCount();
   private readonly withoutSlot = new Set<Claim>();
   private stopping = false;
+  private hasNamedHooks = false;
 
   constructor(
     private readonly parts: RunnerParts,
@@ -200,6 +202,7 @@ export class AttemptRunner {
         return undefined;
       }
 
+      if (claim.crashes > 0) this.nameMissingHooks(delivery);
       const untilDeadline = delivery.deadline === null ? Infinity : delivery.deadline.getTime() - startedAt;
       const timeout = Math.min(lease.timeout(), Math.max(1, untilDeadline));
       const { outcome, returning } = await send(
@@ -218,6 +221,15 @@ export class AttemptRunner {
     } catch (error) {
       return { outcome: retry(kindOfThrown(error)), startedAt };
     }
+  }
+
+  /** After a deployment to other hosts, this is the first sign that the old processes were cut off. */
+  private nameMissingHooks({ id, channel, destination }: Delivery): void {
+    if (this.hasNamedHooks || !hasHandlers(channel) || hasShutdownHooks()) return;
+    this.hasNamedHooks = true;
+    this.logger.warn(
+      `Delivery ${id} for ${JSON.stringify(handlerNameOf(destination))} runs again, because an earlier attempt never ended. ${shutdownHooksAdvice}`,
+    );
   }
 
   private async giveBack(claim: Claim): Promise<Ended> {

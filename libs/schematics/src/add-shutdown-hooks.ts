@@ -1,0 +1,46 @@
+import { type Context, edit, findSource, type Tree } from './project';
+
+/** Adds `enableShutdownHooks` to the entry file, or says what to add. Without it, every restart acts like a crash. */
+export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
+  const main = String(tree.read(entry) ?? '');
+  // Another file that creates an application is the entry of another process.
+  const fileThat = (does: (text: string) => boolean): string | undefined =>
+    findSource(tree, sourceRoot, (text) => (text === main || !text.includes('NestFactory.create')) && does(text));
+  if (fileThat(enablesHooks) !== undefined) return;
+
+  const listener = fileThat((text) => /\bprocess\s*\.on(ce)?\(/.test(onlyCode(text)) && text.includes('SIGTERM'));
+  if (listener !== undefined)
+    logger.warn(`${listener} handles SIGTERM. Check that it awaits app.close(), so that running handlers can finish.`);
+  else if (tree.exists(entry) && edit(tree, entry, withHooks))
+    logger.info(`Enabled shutdown hooks in ${entry}, so that running handlers can finish before a restart.`);
+  else
+    logger.warn(
+      'Add app.enableShutdownHooks() where you create the application. Otherwise, every restart interrupts running handlers.',
+    );
+}
+
+/** A common recipe for Prisma has a method of this name, which takes the application and handles no signal. */
+const enablesHooks = (text: string): boolean => /\.enableShutdownHooks\s*\((?!\s*app\s*\))/.test(onlyCode(text));
+
+/** Replaces comments and strings with spaces, so that positions stay the same. */
+const onlyCode = (text: string): string =>
+  text.replaceAll(/\/\/.*|\/\*[^]*?\*\/|(['"])(?:\\.|(?!\1)[^\\\n])*\1|`(?:\\[^]|[^\\`])*`/g, (found) =>
+    ' '.repeat(found.length),
+  );
+
+/** @returns undefined unless exactly one statement creates an application and assigns it to a variable */
+function withHooks(text: string): string | undefined {
+  const code = onlyCode(text);
+  const [creation, another] = code.matchAll(
+    /^([ \t]*)(?:const|let)\s+(\w+)[^=;\n]*=\s*await\s+NestFactory\s*\.create\w*\s*(?:<[^(]*>)?\(/gm,
+  );
+  if (!creation || another) return undefined;
+  const [start, indent, app] = creation;
+  let end = creation.index + start.length;
+  for (let depth = 1; depth > 0 && end < code.length; end += 1)
+    depth += Number(code[end] === '(') - Number(code[end] === ')');
+  const [lineEnd, semicolon] = /^(;?)[ \t]*\n(?!\s*\.)/.exec(code.slice(end)) ?? [];
+  if (!lineEnd) return undefined;
+  end += lineEnd.length;
+  return `${text.slice(0, end)}${indent}${app}.enableShutdownHooks()${semicolon}\n${text.slice(end)}`;
+}

@@ -1,0 +1,79 @@
+import { once } from 'node:events';
+import { spawnTs } from '../support/ts-child';
+import { until } from '../support/until';
+import { useReplayStage } from './replay/support';
+import { handlerOf, orderPaid, orders, record } from './support';
+
+const stage = useReplayStage();
+
+async function startWorker(...args: string[]) {
+  const child = spawnTs('test/handlers/restarted.child.ts', {
+    args: [stage.database.url, ...args],
+    stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+  });
+  const exited = once(child, 'exit');
+  const said: string[] = [];
+  child.on('message', (text: string) => said.push(text));
+  const kill = (signal: NodeJS.Signals): Promise<unknown> => (child.kill(signal), exited);
+  const is = (state: string) => until(`the worker is ${state}`, () => said.includes(state), 60_000);
+  stage.keep({ close: () => kill('SIGKILL') });
+  await is('started');
+  return { kill, is, warnings: () => said.filter((text) => text.includes(' ')) };
+}
+
+const endLease = () => stage.database.query('UPDATE deliveries.deliveries SET lease_expires_at = now()');
+
+beforeEach(async () => {
+  await record(await stage.start([handlerOf(orderPaid, { name: 'export' })], { run: [] }), ...orders(1));
+});
+
+it('names the missing shutdown hooks in the log, the first line and doctor', async () => {
+  const first = await startWorker();
+  await first.is('running');
+  expect(first.warnings()).toEqual([]);
+  await first.kill('SIGTERM');
+
+  const second = await startWorker();
+  const [lease] = await stage.database.query<{ end: Date }>(
+    'SELECT lease_expires_at AS end FROM deliveries.deliveries',
+  );
+  expect(second.warnings()).toEqual([
+    expect.stringMatching(
+      `That interrupted handler "export" \\(1 delivery\\).*${lease!.end.toISOString()}.*enableShutdownHooks`,
+    ),
+  ]);
+  await endLease();
+  await second.is('running');
+  expect(second.warnings()[1]).toMatch(/"export" runs again.*enableShutdownHooks/);
+  await second.kill('SIGTERM');
+
+  await endLease();
+  await stage.database.query(`UPDATE deliveries.deliveries SET waiting_since = now() - interval '2 minutes'`);
+  for (const command of ['situation', 'doctor']) {
+    const { stdout } = await stage.command(command);
+    expect(stdout).toMatch(/Workers without shutdown hooks.*export.*app\.enableShutdownHooks\(\)/s);
+    expect(stdout).not.toContain('memory');
+  }
+});
+
+it('reports neither a live neighbour as ended, nor missing hooks for a process that has them', async () => {
+  const first = await startWorker('hooks');
+  await first.is('running');
+  const neighbour = await startWorker('hooks');
+  expect(neighbour.warnings()).toEqual([]);
+  await until(
+    'both have reported their hooks',
+    async () => (await stage.count('delivery_processes WHERE has_shutdown_hooks')) === 2,
+  );
+  await first.kill('SIGKILL');
+
+  const next = await startWorker('hooks');
+  expect(next.warnings()).toEqual([
+    expect.stringMatching(/^(?!.*enableShutdownHooks).*may have interrupted handler "export"/),
+  ]);
+  await stage.database.query(
+    `UPDATE deliveries.deliveries SET crashes = 1, waiting_since = now() - interval '2 minutes'`,
+  );
+  await endLease();
+  expect((await stage.command('situation')).stdout).toMatch(/Workers keep crashing.*lack of memory/s);
+});
