@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import { ProcessReports } from '../applications/process-reports';
 import { ChannelRegistry } from '../channel/channel-registry';
-import { KnownHandlers, type StoredHandler } from '../channel/known-handlers';
+import { KnownHandlers } from '../channel/known-handlers';
 import { codeOf, isOutage } from '../database/connection-errors';
 import { WorkerDatabase, type WorkerStatement } from '../database/worker-database';
 import { handlerChannels, incomingOf } from '../delivery/handler-rows';
@@ -34,7 +34,7 @@ import {
   pageOfOrderingsSql,
 } from './clean-up.sql';
 import { EventRetention } from './event-retention';
-import { handlerRetentionSql, retentionOfHandlers } from './handler-retention';
+import { channelsToClean, type HandlerRetentionRow, handlerRetentionSql } from './handler-retention';
 import { type AbandonCursor, KeyAbandoner } from './key-abandoner';
 
 /** Maximum number of rows that one transaction deletes, which takes about 50 ms. */
@@ -160,27 +160,13 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
 
   /** The channels of handlers are shared with other applications, which have their own retention. */
   private async keptChannels(): Promise<KeptChannel[]> {
-    const channels = this.channels.all();
-    if (this.handlers.local.length === 0) return channels;
-    const [row] = await this.database.query<{ stored: StoredHandler[]; incoming: string[] }>(
+    const [row] = await this.database.query<HandlerRetentionRow>(
       'deliveries_retention',
       handlerRetentionSql(this.queue.schema),
-      [handlerChannels.map(incomingOf)],
+      [[...handlerChannels, ...handlerChannels.map(incomingOf)]],
       { mayRepeat: true },
     );
-    return channels.flatMap(({ name, retention }) => {
-      const ofHandlers = retentionOfHandlers(
-        { name, retention },
-        row!.stored,
-        this.handlers,
-        this.reports.application.name,
-      );
-      return [name, ...row!.incoming.filter((each) => each === incomingOf(name))].map((each) => ({
-        name: each,
-        retention,
-        ofHandlers,
-      }));
-    });
+    return channelsToClean(this.channels.all(), row!, this.handlers, this.reports.application.name);
   }
 
   /** @returns false if another process is cleaning up or this one is shutting down */
@@ -246,12 +232,11 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
         return row!.seen > 0;
       },
       async (run) => {
-        if (eventRetention === Infinity) return false;
-        const [row] = await run<Count>(deleteIdleEventsSql(this.queue.schema), [eventRetention, batchSize]);
-        tally.events += row!.count;
-        return row!.count === batchSize;
-      },
-      async (run) => {
+        if (eventRetention !== Infinity) {
+          const [idle] = await run<Count>(deleteIdleEventsSql(this.queue.schema), [eventRetention, batchSize]);
+          tally.events += idle!.count;
+          if (idle!.count === batchSize) return true;
+        }
         const [row] = await run<Count>(deleteAuditEventsSql(this.queue.schema), [auditRetention, batchSize]);
         tally.auditEvents += row!.count;
         return row!.count === batchSize;

@@ -1,17 +1,48 @@
 import type { KnownHandlers, StoredHandler } from '../channel/known-handlers';
+import { handlerChannels, incomingOf } from '../delivery/handler-rows';
 import { endings, type KeptChannel, manual, type Retention } from './retention';
 
-/** The stored handlers, and which of the incoming channels $1 have deliveries that ended there. */
+/** The stored handlers, and which of the channels $1 have deliveries that ended there. */
 export const handlerRetentionSql = (schema: string): string => `
 SELECT ${schema}.stored_handlers() AS stored,
        (SELECT coalesce(json_agg(c.name), '[]') FROM unnest($1::text[]) c (name)
-         WHERE EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = c.name AND d.status <> 'pending' OFFSET 0)) AS incoming`;
+         WHERE EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = c.name AND d.status <> 'pending' OFFSET 0)) AS ended`;
+
+export interface HandlerRetentionRow {
+  readonly stored: readonly StoredHandler[];
+  readonly ended: readonly string[];
+}
+
+/** Handlers of 1.0.0 and earlier have no stored retention, so a process without their channel keeps their deliveries. */
+const unknownRetention: Retention = { succeeded: manual, failed: manual, cancelled: manual };
+
+/**
+ * The channels of this process, and those of handlers that it lacks but has to clean up: a subscriber may leave that to the application
+ * that records, and a handler that no process runs may be retired.
+ */
+export function channelsToClean(
+  own: readonly KeptChannel[],
+  { stored, ended }: HandlerRetentionRow,
+  known: KnownHandlers,
+  ownApplication: string,
+): KeptChannel[] {
+  const isOwn = (name: string): boolean => own.some((each) => each.name === name);
+  const foreign = handlerChannels
+    .filter((name) => !isOwn(name) && stored.some((each) => each.channel === name && (each.subscribed || !each.isRun)))
+    .map((name) => ({ name, retention: unknownRetention }));
+  return [...own, ...foreign].flatMap(({ name, retention }) => {
+    const ofHandlers = retentionOfHandlers({ name, retention }, stored, known, ownApplication);
+    return [name, incomingOf(name)]
+      .filter((each) => ended.includes(each) || (each === name && isOwn(name)))
+      .map((each) => ({ name: each, retention, ofHandlers }));
+  });
+}
 
 /**
  * The retention of each handler in a channel. A process follows its own options for the handlers of its application, and the stored ones
  * for those that it lacks. If it has the code of another application's handler, the longer one holds.
  */
-export function retentionOfHandlers(
+function retentionOfHandlers(
   own: KeptChannel,
   stored: readonly StoredHandler[],
   known: KnownHandlers,

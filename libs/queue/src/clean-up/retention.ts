@@ -51,7 +51,7 @@ export interface KeptChannel {
 }
 
 /**
- * The clean-up steps for the channels of this process. Deliveries of other channels are left alone. A failed delivery with an
+ * The clean-up steps for these channels. Deliveries of other channels are left alone. A failed delivery with an
  * ordering key is not simply deleted, because the deliveries behind it would then be sent out of order. Instead, its key is
  * abandoned.
  */
