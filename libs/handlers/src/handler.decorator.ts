@@ -34,8 +34,9 @@ export interface Handling<Tx = undefined> {
 
 export interface DeliveryHandlerOptions<Payload = unknown> {
   /**
-   * Stored with each delivery, and shown in the dashboard, commands and metrics: 1 to 100 of `A-Z a-z 0-9 . _ : -`. Keep it when you
-   * rename the method, since waiting deliveries find their handler by it.
+   * The handler's permanent id, which the dashboard, commands and metrics show: 1 to 100 of `A-Z a-z 0-9 . _ : -`. Keep it when you
+   * rename or move the method. A new name is a second handler: it gets none of the waiting deliveries, and with `subscribe`, both
+   * get each new event.
    */
   readonly name: string;
   /** Runs the handler in a transaction that commits together with its success, so that its writes happen exactly once. Default: false. */

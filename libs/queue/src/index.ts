@@ -11,7 +11,13 @@ export {
   sendLocked,
   skippedError,
 } from './change/change.sql';
-export { findMismatches, mayReadProcesses, type Mismatch, readMismatches } from './applications/mismatches';
+export {
+  findMismatches,
+  mayReadProcesses,
+  type Mismatch,
+  readMismatches,
+  tooOldToPrepare,
+} from './applications/mismatches';
 export { ProcessReports } from './applications/process-reports';
 export {
   type HandlerTiming,

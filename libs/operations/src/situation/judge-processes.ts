@@ -1,5 +1,5 @@
 import { missingHandlerAdvice } from '../../../monitoring/src';
-import { handlersChannel, type Mismatch, preparedOf } from '../../../queue/src';
+import { handlersChannel, type Mismatch, preparedOf, tooOldToPrepare } from '../../../queue/src';
 import type { Facts, RunnerFacts, WaitingWork } from './facts';
 import { earliest, type Finding, isPaused, minute, sumOf } from './finding';
 import { aboutWork } from './own-work';
@@ -12,7 +12,7 @@ export const stoppedAdvice =
 export const mismatchFindings = ({ mismatches }: Facts): Finding[] =>
   mismatches
     .filter(({ kind }) => kind !== 'missing_handler')
-    .map(({ kind, channel = null, handler = null, since, problem, action }) => ({
+    .map(({ kind, channel = null, handler = null, successors, since, problem, action }) => ({
       kind: 'obstacle',
       severity: 'warning',
       harm: 'at_risk',
@@ -20,10 +20,15 @@ export const mismatchFindings = ({ mismatches }: Facts): Finding[] =>
       handler,
       since,
       error: kind,
-      problem: `${kind === 'missed_events' ? `${handler} misses events` : 'Two environments share these tables'}.\n${problem}`,
+      problem: `${headlineOf(kind, handler, successors)}.\n${problem}`,
       advice: action,
       actions: [],
     }));
+
+function headlineOf(kind: Mismatch['kind'], handler: string | null, successors: readonly string[] = []): string {
+  if (kind === 'renamed_handler') return `${handler} seems renamed to ${successors.join(' or ')}`;
+  return kind === 'missed_events' ? `${handler} misses events` : 'Two environments share these tables';
+}
 
 /** One for each handler whose deliveries wait while no process runs it. They may be in its incoming channel too. */
 export function unattendedFindings(facts: Facts): Finding[] {
@@ -61,6 +66,8 @@ function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
   }
   if (missing.length === 0 && !works.some((each) => isLeft(each, facts))) return [];
   const lanes = facts.channels.find((each) => each.channel === channel)?.limits?.lanes;
+  // This finding is the more severe one, and takes the first line from the warning.
+  const rename = facts.mismatches.find((each) => each.kind === 'renamed_handler' && isIts(each));
   const isMissing =
     missing.length > 0 || runner?.state === 'replaced' || (channel === handlersChannel && !lanes?.has(handler));
   return [
@@ -70,7 +77,9 @@ function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
       since: earliest(works.map(({ since }) => since)),
       waiting: sumOf(works, ({ waiting }) => waiting),
       error: isMissing ? 'missing_handler' : null,
-      advice: adviceFor(runner, missing[0]),
+      advice: rename
+        ? `${headlineOf(rename.kind, 'It', rename.successors)}. ${rename.action}`
+        : adviceFor(runner, missing[0]),
     },
   ];
 }
@@ -86,7 +95,8 @@ function adviceFor(runner: RunnerFacts | undefined, missing: Mismatch | undefine
   if (!runner) return missing?.action ?? stoppedAdvice;
   const { application, host, state } = runner;
   const worker = `Its last worker, ${application} on ${host},`;
-  if (state === 'stopped') return `${worker} was shut down. Start it again.`;
+  if (state === 'stopped')
+    return `${worker} was shut down. Start it again.${missing?.isIncoming ? ` ${tooOldToPrepare}` : ''}`;
   if (state === 'silent')
     return `${worker} was killed, hangs or has lost the database. Look at its log, and start it again.`;
   if (state === 'drained') return `${worker} has not drained for an hour. Check its schedule.`;

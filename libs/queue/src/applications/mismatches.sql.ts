@@ -82,13 +82,15 @@ WITH process AS MATERIALIZED (
 SELECT ${seconds('now()')} AS now,
        (SELECT coalesce(json_agg(p), '[]')
           FROM (SELECT application, application_schema AS schema, is_production AS "isProduction", channels, build, recorded,
-                       ${seconds('started_at')} AS "startedAt", live_until > now() AS "isLive" FROM process ORDER BY started_at) p) AS processes,
+                       ${seconds('started_at')} AS "startedAt", ${seconds('seen_at')} AS "seenAt", live_until > now() AS "isLive"
+                  FROM process ORDER BY started_at) p) AS processes,
        (SELECT coalesce(json_object_agg(build, handlers), '{}') FROM (SELECT DISTINCT ON (build) build, handlers FROM process) p) AS builds,
        (SELECT coalesce(json_agg(h), '[]') FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE subscribed) h) AS subscribed,
        (SELECT coalesce(json_agg(h), '[]')
           FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE settings->>'latestOnly' = 'true') h) AS "latestOnly",
        (SELECT coalesce(json_agg(h), '[]') FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE settings ? 'timing') h) AS timed,
        has_table_privilege('${schema}.delivery_replays', 'SELECT') AS "mayReadReplays",
+       (SELECT coalesce(json_agg(u), '[]') FROM (SELECT channel, destination FROM unattended) u) AS "leftBehind",
        (SELECT coalesce(json_agg(u ORDER BY u.since), '[]') FROM unattended u
          WHERE u.is_left_waiting AND NOT u.is_running AND NOT ${laneHeld(schema, 'u.channel', 'u.lane')}
            AND NOT ${isPaused(schema, 'u')} AND u.destination NOT IN (
@@ -125,6 +127,7 @@ export interface ReportedProcess {
   /** By event type, in seconds after its start. */
   readonly recorded: Readonly<Record<string, { readonly first: number; readonly last: number }>>;
   readonly startedAt: number;
+  readonly seenAt: number;
   readonly isLive: boolean;
 }
 
@@ -139,5 +142,7 @@ export interface Facts {
   /** The handlers with `orderingKey`, `delay` or `notBefore`. */
   readonly timed: readonly Destination[];
   readonly mayReadReplays: boolean;
+  /** Those with pending deliveries, due or not, that no live process has. */
+  readonly leftBehind: readonly Destination[];
   readonly unattended: readonly (Destination & { readonly waiting: number; readonly since: number })[];
 }

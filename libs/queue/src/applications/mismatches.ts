@@ -8,6 +8,7 @@ import {
   type ReportedHandler,
   type ReportedProcess,
 } from './mismatches.sql';
+import { findRenames, type Rename } from './renames';
 
 /** A way in which the applications on one database don't fit together. */
 export interface Mismatch {
@@ -15,8 +16,9 @@ export interface Mismatch {
    * - `missed_events`: an application records events without a handler that another one runs, or did so until it subscribed
    * - `shared_tables`: two environments take each other's deliveries
    * - `missing_handler`: deliveries wait for a handler that no live process has
+   * - `renamed_handler`: another name has taken the place of a handler that still has a subscription or deliveries
    */
-  readonly kind: 'missed_events' | 'shared_tables' | 'missing_handler';
+  readonly kind: 'missed_events' | 'shared_tables' | 'missing_handler' | 'renamed_handler';
   /** Stays the same while the mismatch lasts. */
   readonly key: string;
   readonly problem: string;
@@ -30,10 +32,15 @@ export interface Mismatch {
   readonly waiting?: number;
   /** Of `missing_handler`: the deliveries have not been prepared. */
   readonly isIncoming?: boolean;
+  /** Of `renamed_handler`: the names that have taken its place. */
+  readonly successors?: readonly string[];
 }
 
 /** How long old and new processes may run side by side without a warning, in seconds. */
 const deployment = 15 * 60;
+
+/** Those workers don't report, so a rollback to them looks like downtime. */
+export const tooOldToPrepare = "Workers of nest-deliveries 1.0.0 can't run these deliveries.";
 
 /** SQL condition: the role may call {@link findMismatches}. */
 export const mayReadProcesses = (schema: string): string =>
@@ -55,7 +62,8 @@ export async function findMismatches(run: WorkerStatement, schema: string): Prom
     const replays = await run(coveringReplaySql(schema), [channel, name, type, dateOf(gap.first), dateOf(gap.last)]);
     if (replays.length === 0) gaps.push(notReplayed(gap, facts!));
   }
-  return [...sharedTables(facts!, schema), ...missedEvents(facts!), ...gaps, ...missingHandlers(facts!)];
+  const renames = findRenames(facts!, deployment).map(renamed);
+  return [...sharedTables(facts!, schema), ...missedEvents(facts!), ...gaps, ...renames, ...missingHandlers(facts!)];
 }
 
 const keyOf = ({ channel, destination }: Destination): string => `${channel} ${destination}`;
@@ -138,7 +146,7 @@ const missed = (
   destination,
 });
 
-/** A period in which processes without a handler recorded its events, while it ran without its present subscription. */
+/** A period in which processes without a handler recorded its events, after it first ran and before its present subscription. */
 interface Gap {
   readonly handler: ReportedHandler;
   readonly handledSince: number;
@@ -156,15 +164,22 @@ function gapsOf({ processes, builds, subscribed, latestOnly }: Facts): Gap[] {
   return [...replayable].flatMap((key) => {
     const handlerIn = ({ build }: ReportedProcess): ReportedHandler | undefined => byBuild.get(build)!.get(key);
     const subscriber = processes.find((each) => handlerIn(each)?.subscribed);
-    const earlier = processes.find((each) => each.application === subscriber?.application && handlerIn(each)?.runs);
-    if (!subscriber || !earlier || earlier.startedAt >= subscriber.startedAt) return [];
+    if (!subscriber) return [];
+    const runners = processes.filter((each) => each.startedAt < subscriber.startedAt && handlerIn(each)?.runs);
+    const earlier =
+      runners.find(({ application }) => application === subscriber.application) ??
+      runners.findLast(({ isLive }) => !isLive);
+    if (!earlier) return [];
+    // If it has moved, only the processes that dropped it count. For others, its subscription may be older than the rows show.
+    const hasMoved = earlier.application !== subscriber.application;
     const handler = handlerIn(subscriber)!;
     const periods = processes
       .filter((each) => !handlerIn(each) && Object.hasOwn(each.recorded, handler.type!))
+      .filter((each) => !hasMoved || (each.application === earlier.application && each.startedAt > earlier.startedAt))
       .map(({ application, startedAt, recorded }) => ({
         first: Math.max(earlier.startedAt, startedAt + recorded[handler.type!]!.first),
         last: Math.min(subscriber.startedAt, startedAt + recorded[handler.type!]!.last),
-        tolerated: application === earlier.application ? deployment : 0,
+        tolerated: application === subscriber.application ? deployment : 0,
       }))
       .filter(({ first, last, tolerated }) => last >= Math.max(first, earlier.startedAt + tolerated));
     if (periods.length === 0) return [];
@@ -182,6 +197,21 @@ const notReplayed = ({ handler, handledSince, first }: Gap, { timed }: Facts): M
   channel: handler.channel,
   handler: handler.name,
   destination: handler.destination,
+});
+
+const renamed = ({ application, channel, abandoned, successors, isSubscribed, since }: Rename): Mismatch => ({
+  kind: 'renamed_handler',
+  key: `renamed:${channel} ${abandoned}`,
+  problem:
+    `Handler ${successors.map(quoted).join(' or ')} seems to replace ${quoted(abandoned)} in ${quoted(application)}. Each name is a separate handler: ` +
+    `waiting deliveries stay with ${quoted(abandoned)}${isSubscribed ? ', and events are handled twice while both run' : ''}.`,
+  action:
+    `A name is a permanent id, so keep the original one. If ${quoted(abandoned)} is meant to end, ` +
+    `${isSubscribed ? `run "npx nest-deliveries unsubscribe ${abandoned}" and ` : ''}cancel its deliveries.`,
+  since: dateOf(since),
+  channel,
+  handler: abandoned,
+  successors,
 });
 
 function sharedTables({ processes, builds }: Facts, tables: string): Mismatch[] {
@@ -220,17 +250,19 @@ function missingHandlers({ unattended, subscribed }: Facts): Mismatch[] {
     const key = keyOf({ channel, destination });
     const ending = subscriptions.has(key) ? `, run "npx nest-deliveries unsubscribe ${handler}" and` : '';
     const older = found.get(key);
+    const isUnprepared = isIncoming(stored) || older?.isIncoming === true;
+    const release = isUnprepared ? ` ${tooOldToPrepare}` : '';
     found.set(key, {
       kind: 'missing_handler',
       key: `missing:${key}`,
       problem: `Deliveries wait for the handler ${quoted(destination)}, which no running process has.`,
-      action: `Start a worker that has it. If it was removed or renamed${ending || ', restore it or'} cancel its deliveries.`,
+      action: `Start a worker that has it.${release} If it was removed or renamed${ending || ', restore it or'} cancel its deliveries.`,
       since: older?.since ?? dateOf(since),
       channel,
       handler,
       destination,
       waiting: waiting + (older?.waiting ?? 0),
-      isIncoming: isIncoming(stored) || older?.isIncoming === true,
+      isIncoming: isUnprepared,
     });
   }
   return [...found.values()];

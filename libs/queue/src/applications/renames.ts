@@ -1,0 +1,87 @@
+import { inboxSenderOf, preparedOf } from '../delivery/handler-rows';
+import type { Destination, Facts } from './mismatches.sql';
+
+/** A handler whose place others have taken, and which still has a subscription or pending deliveries. */
+export interface Rename {
+  readonly application: string;
+  readonly channel: string;
+  readonly abandoned: string;
+  readonly successors: readonly string[];
+  readonly isSubscribed: boolean;
+  /** In seconds since 1970. */
+  readonly since: number;
+}
+
+/** The period in which the processes of one application had a handler for one event type or sender. */
+interface Tenure extends Destination {
+  readonly application: string;
+  readonly name: string;
+  readonly builds: Set<string>;
+  readonly from: number;
+  /** `Facts.now` while one of them is live. */
+  until: number;
+}
+
+/**
+ * Finds names that follow each other for the same event within an application, and that no process had together.
+ * @param deployment how long old and new processes may run side by side, in seconds
+ */
+export function findRenames(facts: Facts, deployment: number): Rename[] {
+  const groups = tenuresBySource(facts);
+  const live = groups.flat().filter(({ until }) => until === facts.now);
+  const found = new Map<string, Rename>();
+  for (const group of groups) {
+    for (const old of group) {
+      const successors = group.filter((next) => follows(next, old) && !areRoles(next, old, deployment));
+      if (successors.length === 0) continue;
+      const { application, channel, name, destination } = old;
+      const isIts = (each: Destination): boolean =>
+        preparedOf(each.channel) === channel && each.destination === destination;
+      const hasMoved = live.some((each) => isIts(each) && each.application !== application);
+      const isSubscribed = facts.subscribed.some(isIts);
+      if (hasMoved || !(isSubscribed || facts.leftBehind.some(isIts))) continue;
+      found.set(`${channel} ${name}`, {
+        application,
+        channel,
+        abandoned: name,
+        successors: successors.map((each) => each.name),
+        isSubscribed,
+        since: Math.max(old.from, successors[0]!.from),
+      });
+    }
+  }
+  return [...found.values()];
+}
+
+/** After a rollback, the earlier name follows the later one. */
+const follows = (next: Tenure, old: Tenure): boolean =>
+  (next.until === old.until ? next.from > old.from : next.until > old.until) &&
+  ![...next.builds].some((build) => old.builds.has(build));
+
+/** One entry script can start different modules. Those run side by side for long, and either still do or were deployed together. */
+const areRoles = (a: Tenure, b: Tenure, deployment: number): boolean =>
+  Math.min(a.until, b.until) - Math.max(a.from, b.from) >= deployment &&
+  (a.until === b.until || Math.abs(a.from - b.from) < deployment);
+
+function tenuresBySource({ now, processes, builds }: Facts): Tenure[][] {
+  const groups = new Map<string, Map<string, Tenure>>();
+  for (const { application, build, startedAt, seenAt, isLive } of processes) {
+    for (const { channel, name, type, destination } of builds[build]!) {
+      const source = JSON.stringify([application, channel, type, inboxSenderOf(destination)]);
+      const group = groups.get(source) ?? new Map<string, Tenure>();
+      const tenure = group.get(name) ?? {
+        application,
+        channel,
+        name,
+        destination,
+        builds: new Set(),
+        from: startedAt,
+        until: 0,
+      };
+      tenure.builds.add(build);
+      tenure.until = Math.min(now, Math.max(tenure.until, isLive ? now : seenAt));
+      groups.set(source, group.set(name, tenure));
+    }
+  }
+  return [...groups.values()].map((group) => [...group.values()]);
+}

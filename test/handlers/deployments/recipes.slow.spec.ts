@@ -1,0 +1,196 @@
+import { deliveryEvent } from 'nest-deliveries';
+import { changeAll } from '../../support/change-all';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { emailHandlerOf, report, subscribe, useApplications } from '../subscriptions/support';
+import { handlerOf, orderPaid, orders, record } from '../support';
+import { command, commandsIn } from './support/guide';
+
+const stage = useApplications();
+const by = { actor: 'test' };
+const paymentReceived = deliveryEvent<{ orderId: string }>('payment_received');
+const paid = (orderId: string) => orderPaid({ orderId });
+let ran: string[];
+beforeEach(() => void (ran = []));
+
+const handler = (name: string, options = {}, event: typeof paymentReceived = orderPaid) =>
+  handlerOf(event, { name, ...options }, ({ orderId }) => void ran.push(orderId));
+const printed = async (...args: string[]) => (await command(stage.database.url, args)).stdout.replaceAll(/\s+/g, ' ');
+
+async function follow(heading: string): Promise<void> {
+  for (const args of commandsIn('several-applications.md', heading))
+    expect(await command(stage.database.url, args)).toMatchObject({ code: 0 });
+}
+
+describe('replacing a handler', () => {
+  const warnings = () => stage.logged('seems to replace');
+  const both = '"loyalty" seems to replace "points"';
+
+  it('by way of a new event type handles each event once, without a warning', async () => {
+    const [earlier, later] = [handler('search-index'), handler('search', {}, paymentReceived)];
+    const [first, api] = [await stage.start('worker', [earlier], subscribe), await stage.start('api')];
+    const second = await stage.start('worker', [earlier, later], subscribe);
+    await record(api, paid('1'));
+    await first.close();
+    await record(api, paymentReceived({ orderId: '2' }), paid('3'));
+    await stage.reach(3);
+    await stage.start('worker', [later], subscribe);
+    await second.close();
+    await follow('Retire a handler');
+    await record(api, paymentReceived({ orderId: '4' }));
+    await stage.reach(0, 'pending');
+    await report(api);
+    expect(ran.toSorted()).toEqual(['1', '2', '3', '4']);
+    expect(stage.log).toEqual([]);
+  });
+
+  it('by its name alone is reported in the log, by doctor and in the first line, until the old name is retired', async () => {
+    const old = await stage.start('worker', [handler('points')], subscribe);
+    const next = await stage.start('worker', [handler('loyalty')], subscribe);
+    expect(warnings()).toEqual([expect.stringContaining(both)]);
+    await old.close();
+    expect(await printed('doctor')).toContain(both);
+    expect(await printed('situation')).toMatch(/points seems renamed to loyalty.*unsubscribe points/);
+    await record(next, paid('1'));
+    await stage.reach(1);
+    await stage.advance('2m');
+    expect(await next.operations.situation()).toMatchObject({
+      severity: 'critical',
+      advice: expect.stringContaining('renamed to loyalty'),
+    });
+    await next.operations.unsubscribe('points', by);
+    expect(await printed('situation')).not.toContain('points');
+  });
+
+  it('by its name alone is reported without a subscription, while deliveries are scheduled for the old name', async () => {
+    const old = await stage.start('shop', [handler('points', { delay: '7d' })]);
+    await record(old, paid('1'));
+    await old.close();
+    const next = await stage.start('shop', [handler('loyalty', { delay: '7d' })]);
+    expect(warnings()).toEqual([expect.stringContaining(both)]);
+    expect(warnings()[0]).not.toContain('unsubscribe');
+    await changeAll(next.operations, 'cancel', { channel: 'handlers', lane: 'points' });
+    expect(await printed('situation')).not.toContain('points');
+  });
+
+  it('and rolling that back advises to retire the new name', async () => {
+    for (const name of ['points', 'loyalty']) await (await stage.start('worker', [handler(name)], subscribe)).close();
+    await stage.start('worker', [handler('points')], subscribe);
+    expect(warnings().at(-1)).toMatch(/"points" seems to replace "loyalty".*unsubscribe loyalty/);
+  });
+
+  it('is not suspected when handlers of one event are added, removed or moved', async () => {
+    const [points, crm] = [handler('points'), handler('crm')];
+    for (const handlers of [[points], [points, crm], [crm]])
+      await (await stage.start('worker', handlers, subscribe)).close();
+    await stage.start('billing', [points, crm], subscribe);
+    await stage.start('worker', [handler('loyalty')], subscribe);
+    expect(warnings()).toEqual([]);
+  });
+
+  it('is not suspected of roles that have run side by side, even while one is down', async () => {
+    const first = await stage.start('worker', [handler('points')], subscribe);
+    const second = await stage.start('worker', [handler('loyalty')], subscribe);
+    await stage.advance('16m');
+    await report(first, second);
+    expect(await printed('situation')).not.toContain('points');
+    await first.close();
+    expect(await printed('situation')).not.toContain('points');
+  });
+});
+
+describe('moving a handler', () => {
+  const index = handler('search-index', { orderingKey: () => 'all' });
+
+  it('to a worker and back handles each event once and in order, without a warning', async () => {
+    const first = await stage.start('api', [index]);
+    await record(first, paid('1'));
+    const worker = await stage.start('worker', [index], subscribe);
+    const second = await stage.start('api');
+    await record(second, paid('2'));
+    await record(first, paid('3'));
+    await first.close();
+
+    const third = await stage.start('api', [index]);
+    await record(second, paid('4'));
+    await record(third, paid('5'));
+    await second.close();
+    await worker.close();
+    await follow('Move a handler');
+    await record(third, paid('6'));
+    await stage.reach(0, 'pending');
+    await report(third);
+    expect(ran.join('')).toBe('123456');
+    expect(stage.log).toEqual([]);
+  });
+
+  it('out of the API before the worker subscribes is reported, with the replay that repairs it', async () => {
+    const first = await stage.start('api', [index]);
+    await record(first, paid('1'));
+    await stage.reach(1);
+    await first.close();
+    const second = await stage.start('api');
+    await record(second, paid('2'));
+    await report(second);
+    await stage.start('worker', [index], subscribe);
+    const warnings = stage.logged('may still lack events');
+    expect(warnings).toHaveLength(1);
+    await printed(.../"npx nest-deliveries (.*?)"/.exec(warnings[0]!)![1]!.split(' '));
+    await stage.reach(2);
+    expect(ran).toEqual(['1', '2']);
+    expect(await printed('situation')).not.toContain('misses events');
+  });
+});
+
+describe('after the only application with handlers is retired', () => {
+  const retention = { succeeded: '50d', cancelled: '90d' } as const;
+  async function cleanUpAfter(time: `${number}d`, api: DeliveriesApp): Promise<string[]> {
+    await stage.advance(time);
+    await api.cleaner.runOnce();
+    return (await stage.rows()).map(({ status }) => status);
+  }
+
+  it('the API purges a person, and deletes the rest at the retention of the handler', async () => {
+    const api = await stage.start('api');
+    const index = handlerOf(orderPaid, {
+      name: 'search-index',
+      recipient: ({ accountId }) => ({ accountId }),
+      notBefore: ({ orderId }) => (orderId === 'scheduled' ? new Date(Date.now() + 3_600_000) : null),
+    });
+    const ofBoth = (orderId: string) => ['ada', 'bob'].map((accountId) => orderPaid({ orderId, accountId }));
+    const worker = await stage.start('worker', [index], { ...subscribe, retention });
+    await record(api, ...ofBoth('handled'), ...ofBoth('scheduled'));
+    await stage.reach(2);
+    await worker.close();
+    await record(api, ...ofBoth('unprepared'));
+    await follow('Retire a handler');
+    await stage.reach(0, 'pending');
+    const recipient = { accountId: 'ada' };
+    expect(await api.recorder.transaction((tx) => api.operations.purge(tx, 'handlers', { recipient }))).toBe(2);
+
+    expect(await cleanUpAfter('49d', api)).toHaveLength(4);
+    expect(await cleanUpAfter('2d', api)).toEqual(Array(3).fill('cancelled'));
+    expect(await cleanUpAfter('40d', api)).toEqual([]);
+    await cleanUpAfter('31d', api);
+    expect(await stage.database.query('SELECT payload FROM deliveries.events WHERE NOT audit')).toEqual([]);
+  });
+
+  it('an application without email handlers deletes their deliveries', async () => {
+    const { withEmail } = await stage.mail();
+    const worker = await stage.start('worker', [emailHandlerOf('receipt')], { ...withEmail(), retention });
+    await record(worker, ...orders(1));
+    await stage.reach(1);
+    await worker.close();
+    expect(await cleanUpAfter('51d', await stage.start('api', [handler('crm')]))).toEqual([]);
+  });
+
+  it('the API keeps the deliveries of a handler whose retention it cannot know', async () => {
+    const worker = await stage.start('worker', [handler('crm'), handler('points')]);
+    await record(worker, ...orders(1));
+    await stage.reach(2);
+    await worker.close();
+    // Processes of 1.0.0 don't report their handlers.
+    await stage.database.query(`DELETE FROM deliveries.delivery_handlers WHERE name = 'points'`);
+    await cleanUpAfter('200d', await stage.start('api'));
+    expect(await stage.rows()).toMatchObject([{ lane: 'points' }]);
+  });
+});
