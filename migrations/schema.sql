@@ -171,8 +171,12 @@ CREATE TABLE delivery_handlers (
   application text NOT NULL,
   -- retention by status and maxAge, in ms, and the options that matter to a replay
   settings jsonb NOT NULL,
+  -- The handler subscribes to some event type, or an ended subscription has left incoming deliveries
+  may_have_backlog boolean DEFAULT false NOT NULL,
   CONSTRAINT delivery_handlers_pkey PRIMARY KEY (channel, destination)
 );
+-- For recording: the handlers for which fan_out runs
+CREATE INDEX delivery_handlers_fan_out_idx ON delivery_handlers USING btree (type) WHERE subscribed OR may_have_backlog;
 -- For recording: the subscribers of an event
 CREATE INDEX delivery_handlers_subscribed_idx ON delivery_handlers USING btree (type) WHERE subscribed;
 
@@ -273,6 +277,10 @@ CREATE TABLE delivery_orderings (
   -- Number of ordinals assigned by the last statement, which passes it to the conflict branch of its upsert
   last_taken integer NOT NULL,
   last_recorded_at timestamp with time zone NOT NULL,
+  -- Of a latestOnly key: the highest incoming ordinal that was prepared
+  newest_commit bigint,
+  -- Of a latestOnly key: the newest delivery that was purged during its preparation
+  purged_ordinal bigint,
   CONSTRAINT delivery_orderings_pkey PRIMARY KEY (channel, ordering_key),
   CONSTRAINT delivery_orderings_times CHECK (LEAST(last_recorded_at) >= '1970-01-01 00:00:00+00'::timestamp with time zone AND GREATEST(last_recorded_at) < '10000-01-01 00:00:00+00'::timestamp with time zone)
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=10000, autovacuum_analyze_scale_factor=0.02);
@@ -784,23 +792,37 @@ CREATE OR REPLACE FUNCTION deliveries.fan_out()
  SET plan_cache_mode TO 'force_generic_plan'
 AS $function$
 DECLARE
-  subscriber record;
+  handler record;
   delivery uuid;
+  has_key boolean;
   place tid := NEW.ctid;
+  -- The start of the COMMIT, so all events of a transaction have the same.
+  committed_at timestamptz := statement_timestamp();
 BEGIN
   -- A restore without the schema inserts old events. A recent one may be due to a clock that was set back, so it only counts as restored
   -- without row_security, which the scripts of pg_dump turn off.
   IF NEW.audit OR NEW.occurred_at < now() - interval '1 hour' OR NEW.occurred_at < now() AND current_setting('row_security') = 'off' THEN RETURN NULL; END IF;
-  FOR subscriber IN
-    SELECT h.channel, h.channel || '.incoming' AS incoming, h.name, h.destination FROM "deliveries".delivery_handlers h WHERE h.type = NEW.type AND h.subscribed
+  FOR handler IN
+    SELECT h.channel, h.channel || '.incoming' AS incoming, h.name, h.destination, h.subscribed
+      FROM "deliveries".delivery_handlers h WHERE h.type = NEW.type AND (h.subscribed OR h.may_have_backlog)
   LOOP
-    SELECT d.id INTO delivery FROM "deliveries".deliveries d
-     WHERE d.id = ANY (NEW.delivery_ids) AND d.destination = subscriber.destination AND d.channel || '' IN (subscriber.channel, subscriber.incoming);
-    IF FOUND THEN
-      -- The recorder has the handler too. Its delivery must not overtake those of other applications.
+    SELECT d.id, d.ordering_key IS NOT NULL INTO delivery, has_key FROM "deliveries".deliveries d
+     WHERE d.id = ANY (NEW.delivery_ids) AND d.destination = handler.destination AND d.channel || '' IN (handler.channel, handler.incoming);
+    IF NOT handler.subscribed THEN
+      CONTINUE WHEN has_key IS NOT TRUE;
+      CONTINUE WHEN NOT (
+        SELECT true FROM "deliveries".deliveries i
+         WHERE i.channel = handler.channel || '.incoming' AND i.ordering_key = handler.name AND i.status = 'pending' ORDER BY i.ordinal LIMIT 1) IS TRUE;
+      -- Processes of 1.0.0 neither report nor prepare.
+      CONTINUE WHEN NOT EXISTS (
+        SELECT FROM "deliveries".delivery_processes p
+         WHERE p.live_until > now() AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', handler.channel, 'destination', handler.destination)));
+    END IF;
+    IF delivery IS NOT NULL THEN
+      -- The recorder has the handler too. Its delivery must not overtake those that wait to be prepared.
       UPDATE "deliveries".deliveries d
-         SET channel = subscriber.incoming, lane = subscriber.name, tenant = subscriber.name, ordering_key = subscriber.name,
-             ordinal = nextval('"deliveries".incoming_order'), due_at = d.created_at, waiting_since = d.created_at
+         SET channel = handler.incoming, lane = handler.name, tenant = handler.name, ordering_key = handler.name,
+             ordinal = "deliveries".next_incoming_ordinal(), due_at = d.created_at, waiting_since = d.created_at, ready_at = greatest(d.created_at, committed_at)
        WHERE d.id = delivery AND d.created_at >= now();
       IF FOUND THEN DELETE FROM "deliveries".delivery_subjects s WHERE s.event_id = NEW.id AND s.delivery_id = delivery; END IF;
       CONTINUE;
@@ -813,9 +835,9 @@ BEGIN
     IF NOT FOUND THEN UPDATE "deliveries".events e SET delivery_ids = e.delivery_ids || delivery WHERE e.id = NEW.id; END IF;
     -- The recorder has deleted the event again.
     EXIT WHEN NOT FOUND;
-    INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, lane, payload, ordering_key, ordinal, due_at, waiting_since, created_at)
-    VALUES (delivery, NEW.id, subscriber.incoming, subscriber.destination, subscriber.name, coalesce(NEW.empty_payload, NEW.payload),
-            subscriber.name, nextval('"deliveries".incoming_order'), NEW.occurred_at, NEW.occurred_at, NEW.occurred_at);
+    INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, lane, payload, ordering_key, ordinal, due_at, waiting_since, created_at, ready_at)
+    VALUES (delivery, NEW.id, handler.incoming, handler.destination, handler.name, coalesce(NEW.empty_payload, NEW.payload),
+            handler.name, "deliveries".next_incoming_ordinal(), NEW.occurred_at, NEW.occurred_at, NEW.occurred_at, greatest(NEW.occurred_at, committed_at));
   END LOOP;
   RETURN NULL;
 END $function$;
@@ -830,7 +852,7 @@ CREATE OR REPLACE FUNCTION deliveries.has_subscribers(event_type text)
  SET enable_seqscan TO 'off'
 AS $function$
 BEGIN
-  PERFORM FROM "deliveries".delivery_handlers h WHERE h.type = event_type AND h.subscribed;
+  PERFORM FROM "deliveries".delivery_handlers h WHERE h.type = event_type AND (h.subscribed OR h.may_have_backlog);
   IF NOT FOUND THEN RETURN false; END IF;
   -- Overrides an earlier SET CONSTRAINTS ALL IMMEDIATE.
   SET CONSTRAINTS "deliveries".fan_out DEFERRED;
@@ -872,8 +894,12 @@ CREATE OR REPLACE FUNCTION deliveries.next_incoming_ordinal()
  SECURITY DEFINER
  SET search_path TO 'pg_catalog', 'pg_temp'
 AS $function$
+DECLARE
+  counted bigint := nextval('"deliveries".incoming_order');
+  clock bigint := extract(epoch FROM clock_timestamp()) * 1000000;
 BEGIN
-  RETURN nextval('"deliveries".incoming_order');
+  -- If the clock was set back, the sequence keeps counting.
+  RETURN CASE WHEN counted >= clock THEN counted ELSE setval('"deliveries".incoming_order', clock) END;
 END $function$;
 
 -- When a replay has work to do. Null for a role that may not continue replays
@@ -885,6 +911,30 @@ AS $function$
 BEGIN
   IF NOT has_table_privilege('"deliveries".delivery_replays', 'UPDATE') THEN RETURN NULL; END IF;
   RETURN (SELECT min(r.next_at) FROM "deliveries".delivery_replays r WHERE r.ended_at IS NULL);
+END $function$;
+
+-- Updates may_have_backlog. Processes call it with each report
+CREATE OR REPLACE FUNCTION deliveries.note_backlogs()
+ RETURNS void
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE handler record;
+BEGIN
+  FOR handler IN
+    SELECT h.channel, h.name, bool_or(h.subscribed) OR (
+        SELECT true FROM "deliveries".deliveries i
+         WHERE i.channel = h.channel || '.incoming' AND i.ordering_key = h.name AND i.status = 'pending' ORDER BY i.ordinal LIMIT 1) IS TRUE AS may_have_backlog
+      FROM "deliveries".delivery_handlers h WHERE h.subscribed OR h.may_have_backlog GROUP BY h.channel, h.name
+  LOOP
+    UPDATE "deliveries".delivery_handlers SET may_have_backlog = handler.may_have_backlog WHERE ctid = ANY (ARRAY (
+      SELECT h.ctid FROM "deliveries".delivery_handlers h
+       WHERE h.channel = handler.channel AND h.name = handler.name AND h.may_have_backlog <> handler.may_have_backlog FOR UPDATE SKIP LOCKED));
+  END LOOP;
 END $function$;
 
 -- Makes a purge apply to incoming deliveries, also those of later replays, and holds back their preparation until the commit. Returns true
@@ -1668,6 +1718,8 @@ BEGIN
   RETURN NULL;
 END $function$;
 REVOKE ALL ON FUNCTION webhook_take_ordinals() FROM PUBLIC;
+
+-- Generated from a statement of the workers: worker_backlog_8b272e93;
 
 -- Generated from a statement of the workers: worker_claim_1039e58a;
 

@@ -25,6 +25,8 @@ import { workerFunctionsStep24 } from './0024-worker-functions';
 import { eventRetentionStep } from './0025-event-retention';
 import { emptyPayloadsStep } from './0026-empty-payloads';
 import { shutdownHooksStep } from './0027-shutdown-hooks';
+import { commitOrderStep } from './0028-commit-order';
+import { workerFunctionsStep29 } from './0029-worker-functions';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -56,6 +58,8 @@ export const migrationSteps: readonly MigrationStep[] = [
   eventRetentionStep,
   emptyPayloadsStep,
   shutdownHooksStep,
+  commitOrderStep,
+  workerFunctionsStep29,
 ];
 
 /** The schema version that this release requires. */

@@ -4,7 +4,14 @@ import type { TestDatabase } from '../support/test-database';
 import { restore } from './support/fixture';
 
 /** Tables whose size doesn't depend on traffic or on the number of customers. A step may read them. */
-const small = ['schema_migrations', 'database_identity', 'delivery_channels', 'webhook_namespaces', 'webhook_places'];
+const small = [
+  'schema_migrations',
+  'database_identity',
+  'delivery_channels',
+  'delivery_handlers',
+  'webhook_namespaces',
+  'webhook_places',
+];
 
 /** The modes that wait for writers or for a vacuum, weakest first. */
 const modes = {

@@ -42,15 +42,16 @@ export function handlerDraft(
 ): DeliveryDraft {
   const { name, delay, hasLane } = handler;
   const keyOption = handler.latestOnly ? 'latestOnly' : 'orderingKey';
-  const dueAt = delay ? new Date((occurredAt?.getTime() ?? Date.now()) + delay) : notBefore;
+  const recordedAt = occurredAt?.getTime() ?? Date.now();
+  const dueAt = delay ? new Date(recordedAt + delay) : notBefore;
   return {
     destination: source.destination,
     payload,
     ...(hasLane && { lane: name }),
     ...(key !== undefined && { orderingKey: storedKey(name, keyOption, key, source.messages !== undefined) }),
     ...(tenant !== undefined && { tenant: storedTenant(name, tenant) }),
-    // Only a delivery without a time wakes the workers.
-    ...(dueAt && dueAt.getTime() > Date.now() && { notBefore: dueAt }),
+    // Only a delivery without a time wakes the workers. Preparation also needs a time that has passed since the event.
+    ...(dueAt && dueAt.getTime() > Math.min(recordedAt, Date.now()) && { notBefore: dueAt }),
   };
 }
 

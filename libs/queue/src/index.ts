@@ -26,7 +26,7 @@ export {
   type LocalSource,
   type StoredHandler,
 } from './channel/known-handlers';
-export { forgetEventsSql, notePurge } from './clean-up/purge.sql';
+export { eraseSql, notePurge } from './clean-up/purge.sql';
 export { unsubscribe, type Unsubscribed } from './incoming/unsubscribe';
 export { LaneControl } from './change/lane-control';
 export { hurrySql } from './change/send-now.sql';

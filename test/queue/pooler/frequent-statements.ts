@@ -8,6 +8,7 @@ import {
   type Variant,
 } from '../../../libs/queue/src/claim/statements';
 import { scanPaths } from '../../../libs/queue/src/delivery/row';
+import { checkBacklogSql } from '../../../libs/queue/src/incoming/backlog.sql';
 import { waitingHandlersSql } from '../../../libs/queue/src/incoming/prepare.sql';
 import { endHoldSql, holdLaneSql } from '../../../libs/queue/src/pause/lane-holds.sql';
 import { reserveSql } from '../../../libs/queue/src/pause/pacer';
@@ -35,6 +36,7 @@ export function frequentStatements(schema: string): [name: string, text: string]
     ...inVariant('known', varied),
     ['deliveries_waiting', waitingSql(schema)],
     ['deliveries_incoming', waitingHandlersSql(schema)],
+    ['deliveries_backlog', checkBacklogSql(schema)],
     ['deliveries_is_valid', areValidSql(schema)],
     ['deliveries_renew', renewSql(schema)],
     ['deliveries_give_back', giveBackSql(schema)],

@@ -6,7 +6,7 @@ import {
   DeliveryNotFoundError,
   DeliveryStateError,
   type DeliveryStatus,
-  forgetEventsSql,
+  eraseSql,
   GuardedStatement,
   headSql,
   lockedColumns,
@@ -213,11 +213,7 @@ export const purge = (schema: string): GuardedStatement =>
    WHERE d.channel = $2::text AND d.recipient @> $3::text::jsonb AND ${isOpen()}
    ORDER BY d.id
      FOR UPDATE
-), erased AS (
-  DELETE FROM ${schema}.deliveries d
-   WHERE d.id = ANY (ARRAY (SELECT id FROM found)) AND NOT EXISTS (SELECT FROM found WHERE found.is_ordered)
-  RETURNING d.id, d.event_id
-), ${forgetEventsSql(schema)}`,
+), ${eraseSql(schema, 'SELECT id FROM found WHERE NOT EXISTS (SELECT FROM found WHERE found.is_ordered)')}`,
     {
       rows: `SELECT (SELECT count(*) FROM erased)::integer AS erased,
                     (SELECT count(*) FROM found WHERE is_ordered)::integer AS ordered`,

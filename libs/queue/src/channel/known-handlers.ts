@@ -55,6 +55,7 @@ export interface StoredHandler {
 @Injectable()
 export class KnownHandlers {
   private own: readonly LocalHandler[] = [];
+  private subscribed: readonly StoredHandler[] = [];
   /** By event type. */
   private readonly incoming = new Map<string, DueWork[]>();
   /** The `maxAge` of the handlers that this process lacks, by channel and name. */
@@ -88,11 +89,22 @@ export class KnownHandlers {
   }
 
   has(channel: string, name: string): boolean {
-    return this.local.some((each) => each.name === name && each.channel === channel);
+    return this.find(channel, name) !== undefined;
+  }
+
+  find(channel: string, name: string): LocalHandler | undefined {
+    return this.local.find((each) => each.name === name && each.channel === channel);
+  }
+
+  /** Whether this or another process has subscribed the handler to an event type. */
+  isSubscribed({ channel, name }: LocalHandler): boolean {
+    if (this.queue.options.handlers?.subscribe) return true;
+    return this.subscribed.some((each) => each.name === name && each.channel === channel);
   }
 
   learn(stored: readonly StoredHandler[]): void {
     for (const each of [this.incoming, this.ages, this.work]) each.clear();
+    this.subscribed = stored.filter((each) => each.subscribed);
     for (const { channel, name, type, subscribed, settings } of stored) {
       if (subscribed) {
         this.incoming.set(type!, [

@@ -1,6 +1,7 @@
 import { abandonedSql } from '../change/change.sql';
 import { unfinished } from '../delivery/row';
-import { handlerNameSql, isLatestOnly } from '../delivery/handler-rows';
+import { handlerNameSql, handlerOfLatestOnlySql, isLatestOnly } from '../delivery/handler-rows';
+import { inBacklog } from '../delivery/states.sql';
 
 /** SQL for a `HandlerChoice`. */
 const chosen = (names: string, isAmong: string): string =>
@@ -247,7 +248,8 @@ SELECT o.ordering_key
 
 /**
  * Deletes locked rows whose keys have no unfinished deliveries. Ended deliveries may remain: an ordered delivery that succeeded
- * or was cancelled is never sent again, and later deliveries of the key get higher ordinals.
+ * or was cancelled is never sent again, and later deliveries of the key get higher ordinals. A `latestOnly` key stays while its handler has
+ * an older event to prepare, which may belong to the key.
  *
  * $1 channel · $2 keys
  */
@@ -258,6 +260,9 @@ WITH deleted AS (
      AND NOT EXISTS (
        SELECT FROM ${schema}.deliveries d
         WHERE d.channel = o.channel AND d.ordering_key = o.ordering_key AND ${unfinished('d')})
+     AND (o.newest_commit IS NULL OR (
+       SELECT d.ordinal < o.newest_commit FROM ${schema}.deliveries d
+        WHERE ${inBacklog('o.channel', handlerOfLatestOnlySql('o.ordering_key'))} ORDER BY d.ordinal LIMIT 1) IS NOT TRUE)
   RETURNING o.ordering_key
 )
 SELECT count(*)::integer AS count FROM deleted`;

@@ -1,11 +1,13 @@
 import { GuardedStatement, isOpen } from '../database/guarded-statement';
+import { isLatestOnly } from '../delivery/handler-rows';
+import { replaceOlderSql } from '../order/latest-only.sql';
 import { emptyEventsSql, purgeMark } from './clean-up.sql';
 
 /**
  * Common table expressions that follow `erased`, the purged deliveries. Their events may be about the person too. Each is emptied with
  * its last delivery: here, or later by clean-up.
  */
-export const forgetEventsSql = (schema: string): string => `caused AS MATERIALIZED (
+const forgetEventsSql = (schema: string): string => `caused AS MATERIALIZED (
   SELECT e.id, (SELECT d.id FROM ${schema}.deliveries d
                  WHERE d.id = ANY (e.delivery_ids) AND d.id NOT IN (SELECT id FROM erased) LIMIT 1) IS NULL AS is_last
     FROM ${schema}.events e
@@ -14,6 +16,19 @@ export const forgetEventsSql = (schema: string): string => `caused AS MATERIALIZ
 ), marked AS (
   INSERT INTO ${schema}.delivery_removals (event_id, removed_at) SELECT id, ${purgeMark} FROM caused WHERE NOT is_last
 )`;
+
+/**
+ * Common table expressions that purge deliveries, and list them as `erased`. Like a cancel, this replaces the older deliveries of a
+ * `latestOnly` key, of which one would otherwise run. `newest_erased` lists those that replace.
+ * @param ids a query
+ */
+export const eraseSql = (schema: string, ids: string): string => `erased AS (
+  DELETE FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (${ids}))
+  RETURNING d.id, d.event_id, d.channel, d.ordering_key, d.ordinal, d.status
+), newest_erased AS (
+  SELECT DISTINCT ON (channel, ordering_key) * FROM erased WHERE ${isLatestOnly('erased')} AND status IN ('pending', 'failed')
+   ORDER BY channel, ordering_key, ordinal DESC
+), ${replaceOlderSql(schema, 'SELECT * FROM newest_erased', 'ALL', 'o.id NOT IN (SELECT id FROM erased)')}, ${forgetEventsSql(schema)}`;
 
 /**
  * Runs before the purge of a channel of handlers. It waits for a preparation in progress, so that the purge sees its deliveries, and leaves

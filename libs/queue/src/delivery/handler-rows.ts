@@ -98,6 +98,10 @@ export function storedKey(handler: string, option: KeyOption, key: string, isSec
 /** The key in a {@link storedKey}, or its digest. */
 export const plainKey = (stored: string | null | undefined): string | undefined => stored?.replace(/^[^/]*\//, '');
 
+/** SQL for the handler of a {@link storedKey} from `latestOnly`. */
+export const handlerOfLatestOnlySql = (stored: string): string =>
+  `substring(${stored} FROM '^${latestOnlyPrefix}([^/]*)')`;
+
 /** SQL: the delivery `d` has a key of this handler. It is one range in the index of keys. */
 export const inKeysOfHandler = (handler: string, option: KeyOption): string =>
   `d.ordering_key >= '${prefixOf(option)}' || ${handler} || '/' AND d.ordering_key < '${prefixOf(option)}' || ${handler} || '0'`;

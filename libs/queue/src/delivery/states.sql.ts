@@ -1,5 +1,5 @@
 import { laneConditions, unfinished } from './row';
-import { isLatestOnly } from './handler-rows';
+import { incomingOfSql, isLatestOnly } from './handler-rows';
 
 /*
  * The states of a pending delivery, as SQL conditions on the alias `d`. `docs/states.md` has their diagram, and the table that every
@@ -52,6 +52,10 @@ export const waits = {
     dueSince: 'd.waiting_since',
   },
 } as const;
+
+/** It is in the backlog of a handler, which is the queue of its deliveries that wait to be prepared. */
+export const inBacklog = (channel: string, name: string): string =>
+  `d.channel = ${incomingOfSql(channel)} AND ${waits.ordered.where} AND d.ordering_key = ${name}`;
 
 /** A query for pending deliveries, with one part for each index. @param select returns a SELECT */
 export const inEachIndex = (select: (index: (typeof waits)[keyof typeof waits]) => string): string =>

@@ -1,6 +1,7 @@
 import type { Channel } from '../channel/channel-registry';
 import type { LocalHandler, StoredHandler } from '../channel/known-handlers';
 import type { WorkerStatement } from '../database/worker-database';
+import { hasLatestOnlyKey } from '../delivery/handler-rows';
 import { takeOrdinals } from '../order/ordinals.sql';
 import { giveOrdinals, type NewDelivery } from '../record/delivery-inserter';
 import { namedDraft, newDelivery } from '../record/fan-out';
@@ -13,6 +14,7 @@ import {
   failSql,
   frontSql,
   type IncomingRow,
+  keepNewestSql,
   lockHandlerSql,
   moveSql,
   requeueSql,
@@ -51,8 +53,10 @@ export class Batch {
     const { deliveries, failures } = this.draft(rows.filter((row) => !row.is_double));
     if (failures.length > 0) await run(failSql(schema), [idsOf(failures), failures.map(({ error }) => classOf(error))]);
     if (deliveries.length > 0) await this.move(deliveries);
-    const retried = rows.filter((row) => row.is_retried);
-    if (handler.latestOnly && retried.length > 0) await run(cancelOutdatedSql(schema), [idsOf(retried)]);
+    // Before the purges, because a purged delivery that is still pending replaces the others of its key.
+    if (deliveries.some(({ draft }) => hasLatestOnlyKey(draft))) await this.endOutdated(rows);
+    if (deliveries.some(({ draft }) => draft.recipient !== null))
+      await run(applyPurgesSql(schema), [handler.channel, idsOf(deliveries)]);
     return { deliveries, failures, isFull: rows.length === batchSize };
   }
 
@@ -105,6 +109,9 @@ export class Batch {
     // Claims take deliveries without a key by due time, so those times rise through the batch.
     const rows = deliveries.map(({ id, ordinal, draft }, index) => ({
       ...draft,
+      ...(draft.notBefore &&
+        draft.notBefore.getTime() <= Date.now() && { notBefore: null, overdueSince: draft.notBefore }),
+      isLatestOnly: hasLatestOnlyKey(draft),
       payload: undefined,
       id,
       ordinal,
@@ -113,7 +120,13 @@ export class Batch {
     await run(moveSql(schema), [channel.name, JSON.stringify(rows)]);
     const story = storyCall([], deliveries, undefined);
     if (story) await run(`SELECT ${storySql(schema, story.of, `''`, 0)}`, [...story.values]);
-    if (deliveries.some(({ draft }) => draft.recipient !== null))
-      await run(applyPurgesSql(schema), [channel.name, idsOf(deliveries)]);
+  }
+
+  /** An event that was passed over or retried enters its key late, and must not replace a newer one. */
+  private async endOutdated(rows: readonly IncomingRow[]): Promise<void> {
+    const { run, schema, channel } = this;
+    await run(keepNewestSql(schema), [channel.name, idsOf(rows), rows.map((row) => row.commit_ordinal)]);
+    const retried = rows.filter((row) => row.is_retried);
+    if (retried.length > 0) await run(cancelOutdatedSql(schema), [idsOf(retried)]);
   }
 }

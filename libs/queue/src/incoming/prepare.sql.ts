@@ -1,20 +1,18 @@
-import { forgetEventsSql } from '../clean-up/purge.sql';
-import { incomingOfSql, replacedError } from '../delivery/handler-rows';
+import { eraseSql } from '../clean-up/purge.sql';
+import { incomingOfSql, isLatestOnly, replacedError } from '../delivery/handler-rows';
 import { byId } from '../delivery/row';
-import { waits } from '../delivery/states.sql';
+import { inBacklog, waits } from '../delivery/states.sql';
+import { microseconds } from './backlog.sql';
 
 /** The `last_error` of a delivery for which a function of its handler, such as `orderingKey`, has thrown. */
 const invalidDraft = 'invalid_draft';
-
-const queued = (channel: string, name: string): string =>
-  `d.channel = ${incomingOfSql(channel)} AND ${waits.ordered.where} AND d.ordering_key = ${name}`;
 
 const retried = (channel: string, name: string): string =>
   `d.channel = ${incomingOfSql(channel)} AND ${waits.inLane.where} AND d.tenant = ${name} AND d.lane = ${name} AND d.due_at <= now()`;
 
 /** Which handlers have something to prepare. $1 channels · $2 names */
 export const waitingHandlersSql = (schema: string): string => `
-SELECT (SELECT true FROM ${schema}.deliveries d WHERE ${queued('h.channel', 'h.name')} ORDER BY d.ordinal LIMIT 1) AS queued,
+SELECT (SELECT true FROM ${schema}.deliveries d WHERE ${inBacklog('h.channel', 'h.name')} ORDER BY d.ordinal LIMIT 1) AS queued,
        (SELECT true FROM ${schema}.deliveries d WHERE ${retried('h.channel', 'h.name')} ORDER BY d.due_at LIMIT 1) AS retried
   FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS h (channel, name, place) ORDER BY h.place`;
 
@@ -45,10 +43,11 @@ UPDATE ${schema}.deliveries d SET ordering_key = d.lane, ordinal = numbered.ordi
  */
 export const frontSql = (schema: string): string => `
 SELECT d.id, d.event_id, d.destination, d.payload, d.retried_at IS NOT NULL AS is_retried, coalesce(e.occurred_at, d.created_at) AS occurred_at,
+       CASE WHEN d.retried_at IS NULL THEN d.ordinal ELSE ${microseconds('d.ready_at')} END::text AS commit_ordinal,
        d.created_at = e.occurred_at AND EXISTS (
          SELECT FROM ${schema}.deliveries own
           WHERE own.id = ANY (e.delivery_ids[:array_position(e.delivery_ids, d.id) - 1]) AND own.channel || own.destination = $1 || d.destination) AS is_double
-  FROM (SELECT d.* FROM ${schema}.deliveries d WHERE ${queued('$1', '$2')} AND d.destination <> ALL ($4::text[])
+  FROM (SELECT d.* FROM ${schema}.deliveries d WHERE ${inBacklog('$1', '$2')} AND d.destination <> ALL ($4::text[])
          ORDER BY d.ordinal LIMIT $3 FOR UPDATE) d
   LEFT JOIN ${schema}.events e ON ${byId('e', 'd.event_id')}
  ORDER BY d.ordinal`;
@@ -60,17 +59,26 @@ export interface IncomingRow {
   readonly payload: unknown;
   readonly is_retried: boolean;
   readonly occurred_at: Date;
+  /** Its place among the commits. A retry has taken a new ordinal, so the time of its commit stands in, if that is known. */
+  readonly commit_ordinal: string | null;
   readonly is_double: boolean | null;
 }
 
-/** Moves deliveries to their handler's channel, where their `maxAge` starts. $1 channel · $2 checked drafts with id and ordinal */
+/**
+ * Moves deliveries to their handler's channel, where their `maxAge` starts. One with a `latestOnly` key gets the due time that it would have
+ * had in the recording application, because `BacklogCheck` compares that with the commits of other events.
+ *
+ * $1 channel · $2 checked drafts with id and ordinal
+ */
 export const moveSql = (schema: string): string => `
 UPDATE ${schema}.deliveries d
    SET channel = $1, lane = n.lane, tenant = coalesce(nullif(n.tenant, ''), n.lane), recipient = n.recipient::jsonb,
        ordering_key = n."orderingKey", ordinal = n.ordinal, deadline = n.deadline, planned_at = NULL, ready_at = now(),
-       due_at = greatest(now() - n.behind * interval '1 us', n."notBefore"), waiting_since = greatest(now(), n."notBefore")
+       due_at = greatest(n."notBefore", CASE WHEN n."isLatestOnly" THEN least(now(), greatest(d.due_at, d.ready_at, n."overdueSince"))
+                                             ELSE now() - n.behind * interval '1 us' END),
+       waiting_since = greatest(now(), n."notBefore")
   FROM json_to_recordset($2::json) AS n (id uuid, lane text, tenant text, recipient text, "orderingKey" text, ordinal bigint,
-                                         "notBefore" timestamptz, deadline timestamptz, behind integer)
+                                         "notBefore" timestamptz, "overdueSince" timestamptz, deadline timestamptz, behind integer, "isLatestOnly" boolean)
  WHERE ${byId('d', 'n.id')}`;
 
 /** A failure leaves the queue, so that it blocks nothing. $1 ids · $2 classes of the errors */
@@ -88,7 +96,10 @@ SELECT id, attempts, now(), now(), 'failed', '${invalidDraft}', error_class FROM
 export const deleteDoublesSql = (schema: string): string =>
   `DELETE FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
-/** Deletes prepared deliveries whose recipients were purged after their events. $1 channel · $2 ids */
+/**
+ * Deletes prepared deliveries whose recipients were purged after their events. It can't replace an older delivery that a worker has just
+ * claimed, so it leaves `purged_ordinal` for that worker's `BacklogCheck`. $1 channel · $2 ids
+ */
 export const applyPurgesSql = (schema: string): string => `
 WITH prepared AS MATERIALIZED (
   SELECT d.id, d.recipient, least(d.created_at, (SELECT e.occurred_at FROM ${schema}.events e WHERE e.id = d.event_id)) AS occurred_at
@@ -97,12 +108,34 @@ WITH prepared AS MATERIALIZED (
   SELECT * FROM ${schema}.noted_purges($1, (SELECT min(occurred_at) FROM prepared))
 ), hashed AS MATERIALIZED (
   SELECT id, occurred_at, ${schema}.hashed_recipient(recipient) AS recipient FROM prepared WHERE EXISTS (SELECT FROM purges)
-), erased AS (
-  DELETE FROM ${schema}.deliveries d
-   WHERE d.id = ANY (ARRAY (SELECT h.id FROM hashed h JOIN purges p ON p.purged_at >= h.occurred_at AND h.recipient @> p.recipient))
-  RETURNING d.id, d.event_id
-), ${forgetEventsSql(schema)}
-SELECT`;
+), ${eraseSql(schema, 'SELECT h.id FROM hashed h JOIN purges p ON p.purged_at >= h.occurred_at AND h.recipient @> p.recipient')}
+UPDATE ${schema}.delivery_orderings o SET purged_ordinal = n.ordinal
+  FROM newest_erased n WHERE o.channel = $1 AND o.ordering_key = ANY (ARRAY[n.ordering_key])`;
+
+/**
+ * Notes the newest commit of each `latestOnly` key, and skips the deliveries that an earlier batch has overtaken. The batch has locked the
+ * keys. A commit from the future is ignored: it was numbered on another server, and would replace every new event.
+ *
+ * $1 channel · $2 ids of prepared deliveries · $3 their `commit_ordinal`
+ */
+export const keepNewestSql = (schema: string): string => `
+WITH prepared AS MATERIALIZED (
+  SELECT d.id, d.ordering_key, d.retried_at, n.commit_ordinal, (
+           SELECT o.newest_commit FROM ${schema}.delivery_orderings o
+            WHERE o.channel = $1 AND o.ordering_key = d.ordering_key AND o.newest_commit < (SELECT ${schema}.next_incoming_ordinal())) AS newest_commit
+    FROM unnest($2::uuid[], $3::bigint[]) AS n (id, commit_ordinal) JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}
+   WHERE ${isLatestOnly('d')}
+), noted AS (
+  UPDATE ${schema}.delivery_orderings o SET newest_commit = n.newest_commit
+    FROM (SELECT ordering_key, max(greatest(commit_ordinal, newest_commit)) AS newest_commit FROM prepared GROUP BY ordering_key) n
+   WHERE o.channel = $1 AND o.ordering_key = ANY (ARRAY[n.ordering_key])
+), replaced AS (
+  UPDATE ${schema}.deliveries d SET status = 'succeeded', last_error = '${replacedError}', settled_at = now()
+   WHERE d.id = ANY (ARRAY (SELECT id FROM prepared WHERE commit_ordinal < newest_commit AND retried_at IS NULL))
+  RETURNING d.id, d.attempts
+)
+INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
+SELECT id, attempts + 1, now(), now(), 'skipped', '${replacedError}' FROM replaced`;
 
 /**
  * For `latestOnly`: a retried delivery has lost its place, and must not replace a newer event of its key. Those are found by the names

@@ -31,6 +31,9 @@ export interface Round {
   isBusy: boolean;
 }
 
+/** What a handler has to prepare. */
+type Waiting = Record<'queued' | 'retried', true | null>;
+
 /** Turns incoming deliveries into those that workers claim, with the code of this process's handlers. See README.md. */
 @Injectable()
 export class Preparer {
@@ -39,6 +42,9 @@ export class Preparer {
   private readonly cutOff = new AbortController();
   /** The channels for the next pass. */
   private readonly woken = new Set<string>();
+  /** Whether this process has ever found a backlog of a handler. It has no entry until the process has looked. */
+  private readonly hadBacklog = new Map<LocalHandler, boolean>();
+  private readonly looks = new Set<Promise<unknown>>();
 
   constructor(
     private readonly database: WorkerDatabase,
@@ -51,6 +57,13 @@ export class Preparer {
   /** Whether this process has handlers in the channel. */
   serves(channel: string): boolean {
     return this.handlers.local.some((handler) => handler.channel === channel);
+  }
+
+  /** Sends no statement. An ended subscription may have left a backlog, which the look at the start of the process finds. */
+  async mayHaveBacklog(handler: LocalHandler): Promise<boolean> {
+    if (this.handlers.isSubscribed(handler)) return true;
+    if (!this.hadBacklog.has(handler)) await Promise.all(this.looks);
+    return this.hadBacklog.get(handler) ?? true;
   }
 
   /** Prepares the deliveries of a channel in the background, until none is left. */
@@ -69,20 +82,26 @@ export class Preparer {
     const round: Round = { count: 0, hasMore: false, isBusy: false };
     const handlers = this.handlers.local.filter(({ channel }) => channels.includes(channel));
     if (handlers.length === 0 || this.loop.isStopped) return round;
-    const values = [handlers.map(({ channel }) => channel), handlers.map(({ name }) => name)];
-    const waiting = await this.database
-      .query<Record<'queued' | 'retried', true | null>>(
-        'deliveries_incoming',
-        waitingHandlersSql(this.queue.schema),
-        values,
-        { mayRepeat: true },
-      )
-      // Claims read the same table, and report the error.
-      .catch(() => []);
+    const look = this.lookFor(handlers);
+    this.looks.add(look);
+    const waiting = await look;
+    this.looks.delete(look);
     for (const [index, { queued, retried }] of waiting.entries()) {
       if ((queued || retried) && !this.loop.isStopped) await this.prepare(handlers[index]!, retried === true, round);
     }
     return round;
+  }
+
+  private async lookFor(handlers: readonly LocalHandler[]): Promise<Waiting[]> {
+    const values = [handlers.map(({ channel }) => channel), handlers.map(({ name }) => name)];
+    const waiting = await this.database
+      .query<Waiting>('deliveries_incoming', waitingHandlersSql(this.queue.schema), values, { mayRepeat: true })
+      // Claims read the same table, and report the error.
+      .catch(() => []);
+    for (const [index, { queued }] of waiting.entries()) {
+      if (!this.hadBacklog.get(handlers[index]!)) this.hadBacklog.set(handlers[index]!, queued === true);
+    }
+    return waiting;
   }
 
   private async pass(): Promise<void> {

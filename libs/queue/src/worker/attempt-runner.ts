@@ -3,8 +3,9 @@ import type { Claimer } from '../claim/claimer';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Claim } from '../delivery/row';
 import type { Delivery } from '../delivery/delivery';
-import { handlerNameOf, hasHandlers, hasLatestOnlyKey } from '../delivery/handler-rows';
-import { kindOfThrown, retry } from '../delivery/outcome';
+import { handlerNameOf, hasHandlers, hasLatestOnlyKey, replacedError } from '../delivery/handler-rows';
+import { kindOfThrown, retry, skipped } from '../delivery/outcome';
+import type { BacklogCheck, BacklogWait } from '../incoming/backlog-check';
 import { hasShutdownHooks, shutdownHooksAdvice } from '../process/shutdown-hooks';
 import type { AttemptObserver, SendTimes } from './attempt-observer';
 import type { Channel } from '../channel/channel-registry';
@@ -66,6 +67,7 @@ export interface RunnerParts {
   readonly settler: Settler;
   readonly holds: LaneHolds;
   readonly handlers: KnownHandlers;
+  readonly backlog: BacklogCheck;
   readonly rates: HandlerRates;
   readonly observer: Pick<AttemptObserver, 'ended'> & { heldBriefly?(): void };
   readonly openTransaction: Queue['transaction'];
@@ -85,6 +87,7 @@ export class AttemptRunner {
   private readonly sending = new InFlightCount();
   private readonly settling = new InFlightCount();
   private readonly withoutSlot = new Set<Claim>();
+  private readonly workingSince = performance.now();
   private stopping = false;
   private hasNamedHooks = false;
 
@@ -151,7 +154,12 @@ export class AttemptRunner {
       this.parts.claimer,
       onProlonged,
     );
-    const sent = await this.send(lease, slot);
+    const verdict = hasLatestOnlyKey(claim.delivery)
+      ? await this.parts.backlog.judge(claim, this.workingSince)
+      : 'start';
+    if (typeof verdict === 'object') return this.waitForBacklog(claim, verdict);
+    if (verdict === 'outdated') return this.giveBack(claim).finally(() => this.onKeyFree(channel.name));
+    const sent = verdict === 'replaced' ? asReplaced(claim) : await this.send(lease, slot);
     if (!sent) return this.giveBack(claim);
     if (sent.times && !lease.isProlonged) slot?.sent(sent.times.took);
     if (sent.outcome.type === 'postponed') return this.postpone(lease, sent.outcome, sent);
@@ -235,6 +243,20 @@ export class AttemptRunner {
   private async giveBack(claim: Claim): Promise<Ended> {
     await this.parts.claimer.giveBack([claim], (given) => given.wasDueAt);
     return { delivery: claim.delivery, result: 'lost' };
+  }
+
+  /** Returns the claim without counting an attempt, so that its slot is free for other handlers. */
+  private async waitForBacklog(claim: Claim, { delay, holdsHandler, endsSoon }: BacklogWait): Promise<Ended> {
+    const { claimer, holds, observer } = this.parts;
+    const { channel, lane, destination } = claim.delivery;
+    if (holdsHandler && lane !== null) holds.hold({ channel, lane }, 'postponed', delay, delay);
+    await claimer.giveBack([claim], () => (claim.claimedAt + delay) * 1_000);
+    if (endsSoon) {
+      // One wake-up for each handler and claim, because those deliveries fall due together.
+      void holds.wakeAfter({ channel, lane: `${handlerNameOf(destination)} ${claim.token}` }, delay);
+      observer.heldBriefly?.();
+    }
+    return { delivery: claim.delivery, result: 'postponed' };
   }
 
   /** Returns the claim without counting an attempt, and holds the lane. It needs no probes, since its end is known. */
@@ -344,6 +366,8 @@ export class AttemptRunner {
 }
 
 const isOrdered = (claim: Claim): boolean => claim.delivery.orderingKey !== null;
+
+const asReplaced = (claim: Claim): Attempted => ({ outcome: skipped(replacedError), startedAt: databaseNow(claim) });
 
 const holdsLanes = ({ instance }: Channel): boolean => instance[tuning]?.handlers?.holdsLanes ?? true;
 

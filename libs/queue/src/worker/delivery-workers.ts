@@ -4,6 +4,7 @@ import { KnownHandlers } from '../channel/known-handlers';
 import { Claimer } from '../claim/claimer';
 import type { DueWork } from '../delivery/due-work';
 import { incomingOf, isIncoming, preparedOf } from '../delivery/handler-rows';
+import { BacklogCheck } from '../incoming/backlog-check';
 import { Preparer } from '../incoming/preparer';
 import type { Claim } from '../delivery/row';
 import { LaneHolds } from '../pause/lane-holds';
@@ -79,6 +80,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       settler,
       holds,
       handlers,
+      backlog: new BacklogCheck(database, schema, handlers, preparer, (channel) => this.prepare(channel)),
       rates: new HandlerRates(database, schema),
       gate,
       observer,

@@ -1,0 +1,45 @@
+import { byId, unfinished } from '../delivery/row';
+import { inBacklog } from '../delivery/states.sql';
+
+/** SQL for a time in microseconds since 1970. */
+export const microseconds = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::bigint`;
+
+/**
+ * What a worker must know before it starts `latestOnly` deliveries of one handler. It needs a single snapshot: between two, a batch could
+ * take a newer event from the backlog to its key, and neither would show it.
+ *
+ * The front leaves out what preparation passes over. `ready_at` is the time of its commit, and is null before schema version 28.
+ *
+ * $1 channel · $2 name · $3 the handler's destinations in this process · $4 ids · $5 their cut-offs in microseconds since 1970
+ */
+export const checkBacklogSql = (schema: string): string => `
+WITH front AS MATERIALIZED (
+  SELECT coalesce(d.ready_at, d.created_at) AS committed_at, d.destination <> ALL ($3::text[]) AS is_foreign
+    FROM ${schema}.deliveries d
+   WHERE ${inBacklog('$1::text', '$2::text')} AND (d.destination = ANY ($3::text[]) OR d.destination = ANY (ARRAY (
+           SELECT h.destination FROM jsonb_to_recordset(${schema}.stored_handlers()) AS h (channel text, destination text, "isRun" boolean)
+            WHERE h.channel = $1 AND h."isRun")))
+   ORDER BY d.ordinal LIMIT 1
+)
+SELECT ${microseconds('front.committed_at')}::float8 AS front_us, front.is_foreign,
+       d.status IS DISTINCT FROM 'pending' OR (
+         SELECT true FROM ${schema}.deliveries newer
+          WHERE newer.channel = d.channel AND ${unfinished('newer')} AND newer.ordering_key = d.ordering_key AND newer.ordinal > d.ordinal
+            AND ${microseconds('newer.created_at')} <= asked.cut_off
+          ORDER BY newer.ordinal LIMIT 1) AS is_outdated,
+       (SELECT o.purged_ordinal > d.ordinal FROM ${schema}.delivery_orderings o WHERE o.channel = d.channel AND o.ordering_key = d.ordering_key) AS is_replaced
+  FROM unnest($4::uuid[], $5::float8[]) WITH ORDINALITY AS asked (id, cut_off, place)
+  LEFT JOIN ${schema}.deliveries d ON ${byId('d', 'asked.id')}
+  LEFT JOIN front ON true
+ ORDER BY asked.place`;
+
+export interface BacklogRow {
+  /** When the first event of the backlog was committed. Null without a backlog. */
+  readonly front_us: number | null;
+  /** Only another version of the handler can prepare that event. */
+  readonly is_foreign: boolean | null;
+  /** Since its claim, the delivery has ended, or a newer one was prepared. */
+  readonly is_outdated: boolean | null;
+  /** A newer delivery was prepared and purged. */
+  readonly is_replaced: boolean | null;
+}
