@@ -21,6 +21,7 @@ describe.each([
   './held-back',
   './isolation-and-role',
   './leaving',
+  './unit-of-work.slow',
   '../handlers/surrounding',
 ])('%s', (name) => {
   require(`${name}.spec`);

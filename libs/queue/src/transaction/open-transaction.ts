@@ -11,7 +11,7 @@ import {
 } from '../database/host-connection';
 import { rowsOf } from './reshaped-results';
 import { ownTypes } from '../database/type-parsers';
-import { noteUnflushed } from './unit-of-work';
+import { markEntities } from './mikro-orm/unit-of-work';
 import {
   behindProxy,
   type Gate,
@@ -59,8 +59,8 @@ export interface ClientTransaction extends OpenTransaction {
   readonly refusesLate?: boolean;
   /** Whether the application has ended the transaction itself. */
   hasEnded?(): boolean;
-  /** For a client that keeps changes in memory. The returned function tells whether they are still the same. */
-  unflushed?(): () => boolean;
+  /** For a client that keeps changes in memory. The returned function restores it after a rollback, and tells whether it could. */
+  markMemory?(depth: number): () => Promise<boolean>;
   /**
    * For a client whose commit and rollback end only the innermost nested transaction. The returned function makes it forget those that were
    * opened since, and tells whether there were any.
@@ -207,7 +207,7 @@ function mikroOrm(em: Unknown): ClientTransaction {
   // A transaction of Knex in version 6, and of Kysely in version 7.
   const inner = em.getTransactionContext() as TransactionHandle | undefined;
   if (!inner) return refuse('mikroorm');
-  return { ...clientOf(inner), client: 'mikroorm', refusesLate: true, unflushed: () => noteUnflushed(em) };
+  return { ...clientOf(inner), client: 'mikroorm', refusesLate: true, markMemory: (depth) => markEntities(em, depth) };
 }
 
 /** Drizzle names its classes in a static property, because `instanceof` fails with two copies of it. */

@@ -130,7 +130,7 @@ export class Scope implements Author {
     if (isolation !== undefined) await this.requireIsolation(isolation);
     // A call whose caller has failed leaves its savepoint behind, and the caller must roll back past it.
     const name = `deliveries_call_${this.depth}`;
-    let isSameInMemory: (() => boolean) | undefined;
+    let restoreMemory: (() => Promise<boolean>) | undefined;
     statements.beginSavepoint(this);
     try {
       await this.query(`SAVEPOINT ${name}`);
@@ -139,7 +139,7 @@ export class Scope implements Author {
       throw error;
     }
     try {
-      isSameInMemory = statements.client.unflushed?.();
+      restoreMemory = statements.client.markMemory?.(this.depth);
       const result = await this.run(work);
       await this.query(`RELEASE ${name}`);
       statements.endSavepoint(this);
@@ -148,7 +148,7 @@ export class Scope implements Author {
     } catch (error) {
       this.end(false);
       if (!(await this.undo(name))) this.parent!.damage ??= damaged(error);
-      else if (isSameInMemory?.() === false) this.parent!.damage ??= unflushed(error);
+      else if (restoreMemory && !(await restoreMemory().catch(() => false))) this.parent!.damage ??= unflushed(error);
       throw error;
     }
   }

@@ -1,0 +1,191 @@
+import { isDeepStrictEqual } from 'node:util';
+import {
+  type Columns,
+  difference,
+  type EntityState,
+  type EntityStates,
+  haveSameChanges,
+  helperOf,
+  isNew,
+  isSameList,
+  metaOf,
+  statesOf,
+  without,
+} from './entity-state';
+
+/** An entity that a failed call has loaded, written or deleted. */
+interface Suspect {
+  readonly entity: any;
+  readonly before: EntityState | undefined;
+  readonly now: EntityState;
+  /** The same entity in another `EntityManager`, if its row exists. */
+  copy?: any;
+}
+
+const keyOf = (entity: object): string => helperOf(entity).getSerializedPrimaryKey();
+/** The caller's unflushed changes stay unflushed. */
+const reading = { filters: false, flushMode: 'commit', cache: false };
+
+/**
+ * Makes the entities agree with their rows after a rollback to a savepoint. Otherwise, MikroORM would skip a later write of the same values.
+ * `em.refresh` would also discard the caller's unflushed changes, so the rows are read through a fork.
+ * @returns whether there was anything to read
+ */
+export async function reload(em: any, before: EntityStates, now: EntityStates): Promise<boolean> {
+  const deleted = [...before.keys()].filter((entity) => before.get(entity)!.stored && isNew(entity));
+  const suspects: Suspect[] = [...new Map([...now, ...statesOf(em, deleted)])]
+    .map(([entity, state]) => ({ entity, before: before.get(entity), now: state }))
+    .filter(isSuspect);
+  if (suspects.length === 0) return false;
+  const fork = em.fork({ flushMode: 'commit' });
+  fork.setTransactionContext(em.getTransactionContext());
+  const unread = statesOf(
+    em,
+    suspects.map(({ entity }) => entity),
+  );
+  for (const group of byTable(suspects)) await readCopies(fork, group);
+  requireUnchanged(em, unread);
+
+  const existing = suspects.filter(({ copy }) => copy);
+  forget(
+    em,
+    suspects.filter(({ copy }) => !copy).map(({ entity }) => entity),
+  );
+  for (const { entity } of existing) em.getUnitOfWork().register(entity);
+  for (const suspect of existing) restoreColumns(em, suspect);
+  for (const suspect of existing) {
+    for (const name of changedCollections(suspect)) await restoreCollection(em, suspect, name);
+  }
+  return true;
+}
+
+/** Makes entities without a row new again, so that they are inserted only if the application persists them once more. */
+export function forget(em: any, entities: readonly any[]): void {
+  const unit = em.getUnitOfWork();
+  // `unsetIdentity` cuts the relations from entities in the map. Those among the forgotten ones must stay.
+  for (const entity of entities) unit.getIdentityMap().delete(entity);
+  for (const entity of entities) {
+    unit.unsetIdentity(entity);
+    for (const { name, kind } of metaOf(entity).relations) {
+      if (kind !== 'm:n' || !entity[name]) continue;
+      entity[name].getSnapshot()?.splice(0);
+      entity[name].setDirty();
+    }
+  }
+}
+
+/** A caller that doesn't await the failed call could change an entity while its row is read. That change must not be overwritten. */
+function requireUnchanged(em: any, earlier: EntityStates): void {
+  const now = statesOf(em, earlier.keys());
+  const hasSameColumns = [...earlier].every(([entity, { columns }]) =>
+    isDeepStrictEqual(columns, now.get(entity)!.columns),
+  );
+  if (!hasSameColumns || !haveSameChanges(earlier, now))
+    throw new Error('An entity was changed while it was reloaded.');
+}
+
+function isSuspect(suspect: Suspect): boolean {
+  const { entity, before, now } = suspect;
+  if (!now.stored) return before?.stored !== undefined;
+  if (changedCollections(suspect).length > 0) return true;
+  if (before)
+    return !isDeepStrictEqual([before.stored, before.columns, before.version], [now.stored, now.columns, now.version]);
+  return helperOf(entity).isInitialized() || Object.keys(now.columns).length > metaOf(entity).primaryKeys.length;
+}
+
+function changedCollections({ before, now }: Suspect): string[] {
+  return Object.keys(now.collections).filter((name) => {
+    const [earlier, { items, isLoaded }] = [before?.collections[name], now.collections[name]!];
+    // The caller's unflushed changes are still there, so the call has flushed nothing.
+    if (earlier?.isUnflushed) return false;
+    return !isSameList(earlier?.items, items) || (isLoaded && !earlier?.isLoaded);
+  });
+}
+
+function byTable(suspects: readonly Suspect[]): Iterable<Suspect[]> {
+  const groups = new Map<string, Suspect[]>();
+  for (const suspect of suspects) {
+    const table = `${helperOf(suspect.entity).getSchema()} ${metaOf(suspect.entity)['_id']}`;
+    if (!groups.get(table)?.push(suspect)) groups.set(table, [suspect]);
+  }
+  return groups.values();
+}
+
+async function readCopies(fork: any, group: readonly Suspect[]): Promise<void> {
+  const [meta, schema] = [metaOf(group[0]!.entity), helperOf(group[0]!.entity).getSchema()];
+  const populate: string[] = meta.props
+    .filter(({ name, lazy }: any) => lazy && group.some(({ now }) => name in now.columns))
+    .map(({ name }: any) => name);
+  const keys = group.map(({ entity }) => helperOf(entity).getPrimaryKey());
+  const copies: object[] = await fork.find(meta.class, keys, { ...reading, schema, populate });
+  const byKey = new Map(copies.map((copy) => [keyOf(copy), copy]));
+  for (const suspect of group) suspect.copy = byKey.get(keyOf(suspect.entity));
+  for (const name of new Set(group.flatMap(changedCollections))) {
+    const owners = group.filter(
+      (each) => each.copy && each.now.collections[name]?.isLoaded && changedCollections(each).includes(name),
+    );
+    await fork.populate(
+      owners.map(({ copy }) => copy),
+      [name],
+      { schema },
+    );
+  }
+}
+
+function restoreColumns(em: any, { entity, before, now, copy }: Suspect): void {
+  const [meta, helper, comparator] = [metaOf(entity), helperOf(entity), em.getComparator()];
+  const row: Columns = comparator.prepareEntity(copy);
+  const columns = Object.keys({ ...before?.columns, ...now.columns }).filter(
+    (name) => !(now.stored && name in now.changed),
+  );
+  const stored = Object.fromEntries(columns.map((name) => [name, row[name] ?? null]));
+  const hydrate = (data: Columns, isFromDatabase: boolean): void =>
+    helper.hydrator.hydrate(
+      entity,
+      meta,
+      data,
+      em.getEntityFactory(),
+      'full',
+      false,
+      isFromDatabase,
+      helper.getSchema(),
+    );
+  for (const column of Object.keys(difference(em, entity, comparator.prepareEntity(entity), stored))) {
+    const { name, kind, ref } = meta.properties[rootOf(meta, column)];
+    if (kind === 'embedded') entity[name] = copy[name];
+    else if (kind === 'scalar') hydrate({ [name]: (ref ? copy[name]?.unwrap() : copy[name]) ?? null }, false);
+    else hydrate({ [name]: stored[name] }, true);
+  }
+  // The caller has based its work on the earlier version, so an optimistic lock must compare that one.
+  if (now.version !== undefined)
+    hydrate({ [meta.versionProperty]: before?.version ?? copy[meta.versionProperty] }, false);
+  helper['__originalEntityData'] = { ...now.stored, ...stored };
+}
+
+/** The entity's property that holds a column. */
+function rootOf(meta: any, name: string): string {
+  const parent: string | undefined = meta.properties[name]?.embedded?.[0];
+  return parent === undefined ? name : rootOf(meta, parent);
+}
+
+async function restoreCollection(em: any, { entity, before, now, copy }: Suspect, name: string): Promise<void> {
+  const [collection, earlier, later] = [entity[name], before?.collections[name], now.collections[name]!];
+  if (!later.isLoaded) {
+    for (const item of without(later.items, earlier?.items)) collection.removeWithoutPropagation(item);
+    collection.takeSnapshot();
+    return;
+  }
+  const items: object[] = [];
+  for (const each of copy[name].getItems()) {
+    const [type, key, schema] = [metaOf(each).class, helperOf(each).getPrimaryKey(), helperOf(each).getSchema()];
+    const own = em.getReference(type, key, { schema });
+    if (!helperOf(own).isInitialized()) await em.findOne(type, key, { ...reading, schema });
+    items.push(own);
+  }
+  // Keeps the selection and the order with which the application has loaded them.
+  const known = earlier?.isLoaded ? earlier.items : later.items;
+  const isPartial: boolean = collection.isPartial?.() ?? false;
+  const isSelected = isPartial || earlier?.isLoaded;
+  const ordered = [...without(known, without(known, items)), ...(isSelected ? [] : without(items, known))];
+  if (!isSameList(ordered, later.items)) collection.hydrate(ordered, false, isPartial);
+}
