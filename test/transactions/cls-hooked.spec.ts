@@ -24,3 +24,13 @@ it('outside leaves a transaction that is kept in cls-hooked', async () => {
   await expect(order).rejects.toThrow(Undone);
   expect(await stage.counter()).toBe(2);
 });
+
+it('stores all of a chain of statements that outlasts the commit', async () => {
+  initializeTransactionalContext({ storageDriver: StorageDriver.CLS_HOOKED });
+  const { recorder, credits } = await stage.application('typeorm-transactional');
+  const chain = async () => {
+    for (let n = 0; n < 210; n += 1) await credits.grant();
+  };
+  await Promise.all(await recorder.transaction(async () => [chain()]));
+  expect(await stage.counter()).toBe(210);
+});

@@ -20,6 +20,7 @@ describe.each([
   './emit',
   './held-back',
   './isolation-and-role',
+  './late-work.slow',
   './leaving',
   './unit-of-work.slow',
   '../handlers/surrounding',

@@ -8,6 +8,7 @@ import type { GuardedFunction } from '../database/guarded-function';
 import { enterColumn, type GuardedStatement, homeSql, readEntered } from '../database/guarded-statement';
 import { hostConnection, namedQuery, prepared, type PreparedStatement } from '../database/host-connection';
 import { beforeCommitMethod } from './commit-method';
+import { asOwnCall } from './late-work';
 import { MaybeFloating } from './maybe-floating';
 import {
   adviceFor,
@@ -288,7 +289,7 @@ export class CallerTransactions {
     work: (tx: CallerTransaction, answer?: string | null) => Promise<T>,
     shortcut?: Shortcut,
   ): Promise<T> {
-    return tx instanceof CallerTransaction ? work(tx) : noted(tx, this.run(tx, work, shortcut && { shortcut }));
+    return tx instanceof CallerTransaction ? work(tx) : noted(tx, () => this.run(tx, work, shortcut && { shortcut }));
   }
 
   /**
@@ -331,7 +332,7 @@ export class CallerTransactions {
   ): Promise<T> {
     const answered = async (joined: CallerTransaction, answer?: string | null): Promise<T> =>
       work(answer ?? (await callIn(joined, first)), joined);
-    return tx instanceof CallerTransaction ? answered(tx) : noted(tx, this.run(tx, answered, first));
+    return tx instanceof CallerTransaction ? answered(tx) : noted(tx, () => this.run(tx, answered, first));
   }
 
   /**
@@ -451,7 +452,10 @@ function follow(runner: QueryRunner, state: ConnectionState): FollowedTransactio
 }
 
 /** A transaction that the module has opened waits for the call, in case its `await` was forgotten. */
-function noted<T>(tx: TransactionHandle, call: Promise<T>): Promise<T> {
-  for (const { statements } of Scope.all()) statements.noteCall(tx, call);
+function noted<T>(tx: TransactionHandle, start: () => Promise<T>): Promise<T> {
+  const scopes = Scope.all().filter(({ statements }) => statements.isOf(tx));
+  const shared = scopes.find(({ statements }) => statements.isShared);
+  const call = shared ? asOwnCall(shared, start) : start();
+  for (const { statements } of scopes) statements.noteCall(call);
   return MaybeFloating.of(call);
 }

@@ -247,7 +247,7 @@ const kysely = (tx: Unknown): ClientTransaction => ({
   client: 'kysely',
   connection: tx,
   origin: tx.getExecutor?.().adapter,
-  watch: (gate) => tx.getExecutor().provideConnection(async (connection: object) => watchKysely(connection, gate)),
+  watch: (gate) => watchKysely(tx.getExecutor(), gate),
   async query(sql, parameters) {
     const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] };
     // Plugins may rename columns.

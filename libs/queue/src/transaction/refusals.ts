@@ -13,6 +13,12 @@ export const committing = (): TransactionRequiredError =>
       'in recorder.outside(() => …).',
   );
 
+export const commitOverdue = (ms: number): TransactionRequiredError =>
+  new TransactionRequiredError(
+    `This work was not run, because it has waited ${ms / 1_000} s for the end of the transaction that started it. If a hook of the commit ` +
+      'awaits it, await it in the callback instead, or start it in recorder.outside(() => …).',
+  );
+
 export const damaged = (cause: unknown): TransactionRequiredError =>
   new TransactionRequiredError(
     'The transaction was rolled back, because a call that had joined it failed and could not be undone alone. Await ' +
@@ -55,7 +61,8 @@ export const saysAborted = (error: unknown): boolean =>
 
 const caughtEarlier =
   'An earlier statement of this transaction failed and its error was caught, so nothing can be committed. Let that error through, ' +
-  'or run the statement in a savepoint. ';
+  'or run the statement in a savepoint. If it belongs to a listener or other work that is not awaited, start that work in ' +
+  'recorder.outside(() => …) or in a nested recorder.transaction. ';
 
 /** Adds the reason to PostgreSQL's "current transaction is aborted". The error keeps its class and its code. */
 export function explainAborted(error: unknown, failure: unknown): unknown {

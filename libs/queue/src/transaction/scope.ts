@@ -73,8 +73,7 @@ export class Scope implements Author {
       const result = await withAsyncValue(Scope, scopes, () => statements.by(this, work));
       await this.close();
       if (this.damage) throw this.damage;
-      await statements.drain(this);
-      if (!this.parent && !this.isUndone) statements.state = 'committing';
+      await (this.parent ? statements.drain(this) : statements.close(this));
       return result;
     } catch (error) {
       this.end(false);

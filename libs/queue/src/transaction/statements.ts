@@ -32,7 +32,11 @@ export class Statements implements Gate {
   /** For the application's code. */
   tx!: TransactionHandle;
   client!: ClientTransaction;
-  state: 'open' | 'committing' | 'committed' | 'rolled back' = 'open';
+  /** While it is `finishing`, statements still run, but the transaction packages no longer hand it out. */
+  state: 'open' | 'finishing' | 'committing' | 'committed' | 'rolled back' = 'open';
+  /** Whether a transaction package knows it too. */
+  isShared = false;
+  hasFailedToEnd = false;
   /** Returns what a statement of the application has to wait for. Needs {@link canHold}. */
   hold: ((text: string) => Promise<unknown> | undefined) | undefined;
   private watch!: Watch;
@@ -58,7 +62,17 @@ export class Statements implements Gate {
   }
 
   get isClosed(): boolean {
-    return this.state !== 'open';
+    return this.state !== 'open' && this.state !== 'finishing';
+  }
+
+  /** It takes no new work, and its outcome is not known yet. */
+  get isEnding(): boolean {
+    return this.state === 'finishing' || this.state === 'committing';
+  }
+
+  /** Whether it is waiting for the database. */
+  get isBusy(): boolean {
+    return [...this.running].some(({ isCall }) => !isCall);
   }
 
   get canHold(): boolean {
@@ -98,9 +112,17 @@ export class Statements implements Gate {
     return this.heldFor(this.author, '');
   }
 
-  /** Lets the end of a callback wait for a call such as `record`, if `tx` is this transaction. */
-  noteCall(tx: TransactionHandle, call: Promise<unknown>): void {
-    if (tx !== this.tx && tx !== this.opened && queryRunnerOf(tx) !== this.client.connection) return;
+  noteFailedEnd(): void {
+    this.hasFailedToEnd = true;
+    this.state = 'rolled back';
+  }
+
+  isOf(tx: TransactionHandle): boolean {
+    return tx === this.tx || tx === this.opened || queryRunnerOf(tx) === this.client.connection;
+  }
+
+  /** Lets the end of a callback wait for a call such as `record`. */
+  noteCall(call: Promise<unknown>): void {
     const running = { author: this.author, isCall: true };
     if (!this.watch.isComplete) this.mix(running.author);
     this.running.add(running);
@@ -121,14 +143,30 @@ export class Statements implements Gate {
     return isMixed;
   }
 
-  /** Waits for what a callback has started without `await`. Clients take some ticks from a call to its statement. */
-  async drain(of: Author): Promise<void> {
+  /** Drains the callback of the transaction, and then refuses the application's statements. */
+  async close(of: Author): Promise<void> {
+    const isDrained = await this.drain(of);
+    if (!isDrained && this.isShared && !this.isClosed) {
+      // The next step of a long chain becomes late work, and the step that is under way ends here.
+      this.state = 'finishing';
+      await this.drain(of);
+    }
+    if (!this.isClosed) this.state = 'committing';
+  }
+
+  /**
+   * Waits for what a callback has started without `await`. Clients take some ticks from a call to its statement.
+   * @returns false if it has given up
+   */
+  async drain(of: Author): Promise<boolean> {
     for (let round = 0; round < longestChain; round += 1) {
       await nextTurn();
-      const left = [...this.running].filter(({ author }) => author?.isWithin(of));
-      if (left.length === 0) return;
-      await this.waitFor(left);
+      // Once there is late work, a call may be waiting for it.
+      const left = [...this.running].filter(({ author, isCall }) => author?.isWithin(of) && !(isCall && this.isEnding));
+      if (left.length === 0) return true;
+      await Promise.all([this.waitFor(left), this.watch.queued?.()]);
     }
+    return false;
   }
 
   /** Waits for statements that a rollback or commit could overtake. */

@@ -5,6 +5,7 @@ import { inOwnContext } from '../process/own-context';
 import { Queue } from '../queue';
 import type { Isolation, TransactionOptions } from './application-transactions';
 import { type CallerTransaction, CallerTransactions, followTransactions } from './caller-transaction';
+import { afterCommit } from './late-work';
 import { queryRunnerOf, type TransactionHandle } from './open-transaction';
 import { nestedStillOpen, rolledBack } from './refusals';
 import { Scope } from './scope';
@@ -13,9 +14,10 @@ import { Statements } from './statements';
 import {
   findHosts,
   hostAtHome,
-  leaveHost,
+  leaveHosts,
   lend,
   openWithHost,
+  storedIn,
   type TransactionHost,
   usesClientOf,
 } from './transaction-hosts';
@@ -34,10 +36,8 @@ export class SurroundingTransaction implements OnApplicationShutdown {
   private readonly typeOrm: TypeOrmTransactional | undefined;
   private foundHosts: readonly TransactionHost[] | undefined;
   private opener: Promise<TransactionHost | undefined> | undefined;
-  private restoreStores: (() => void) | undefined;
+  private restorePackage: readonly ((() => void) | undefined)[] | undefined;
   private unwatchPool: (() => void) | undefined;
-  /** Transactions that a package knows too. Code can leave them through it. */
-  private readonly shared = new WeakSet<Scope>();
 
   constructor(
     private readonly queue: Queue,
@@ -73,7 +73,13 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     if (!scope) return await inNew();
     const site = callSite();
     const joined = (): Promise<T> => prepare(scope.tx, () => work(scope.tx), true);
-    return await this.inOpenScope(scope, (open) => open.join(joined, isolation, site), inNew);
+    // A copy of a host's store still has the ended transaction, which the option `transaction` could join.
+    const afterwards = (): Promise<T> =>
+      leaveHosts(
+        this.hosts.filter((host) => storedIn(host) === scope.tx),
+        inNew,
+      );
+    return await this.inOpenScope(scope, (open) => open.join(joined, isolation, site), afterwards);
   }
 
   /**
@@ -92,8 +98,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
 
   /** Calls `work` without the transactions of any module or package, but with the rest of the async context. */
   outside<T>(work: () => T): T {
-    const withoutHosts = this.hosts.reduce((inner, host) => () => leaveHost(host, inner), work);
-    return Scope.leave(() => leaveTypeOrmTransactional(withoutHosts));
+    return Scope.leave(() => leaveTypeOrmTransactional(() => leaveHosts(this.hosts, work)));
   }
 
   /** Opens a new transaction with the application's database client. @returns the result of `work`, after the commit */
@@ -132,7 +137,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
   /** Runs code of the application with a new transaction as its surrounding one. */
   surround<T>(scope: Scope, work: Work<T>): Promise<T> {
     const hosts = this.joins ? this.hosts.filter((host) => usesClientOf(host, scope.tx)) : [];
-    if (hosts.length > 0 || this.typeOrm?.find() === scope.tx) this.shared.add(scope);
+    scope.statements.isShared = hosts.length > 0 || this.typeOrm?.find() === scope.tx;
     const lent = hosts.reduce(
       (inner, host) => () => lend(host, scope.tx, scope.kept, inner),
       () => work(scope.tx),
@@ -142,8 +147,8 @@ export class SurroundingTransaction implements OnApplicationShutdown {
 
   /** The DataSource may outlive the module. */
   onApplicationShutdown(): void {
+    for (const restore of this.restorePackage ?? []) restore?.();
     this.unwatchPool?.();
-    this.restoreStores?.();
   }
 
   /** Either a transaction that a package has opened, or the module's scope in which the calling code began, or neither. */
@@ -151,7 +156,8 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     const innermost = Scope.of(this);
     const found = this.ofPackages();
     if (found && found !== innermost?.tx) return { tx: found };
-    const hasLeft = !found && innermost && !innermost.statements.isClosed && this.shared.has(innermost.root);
+    // Code can leave a shared transaction through its package.
+    const hasLeft = !found && innermost?.statements.state === 'open' && innermost.statements.isShared;
     return { scope: hasLeft ? undefined : innermost };
   }
 
@@ -174,7 +180,9 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     const { queue, typeOrm } = this;
     typeOrm?.subscribe();
     this.unwatchPool ??= this.watchPool();
-    if (this.joins && typeOrm?.name !== undefined) this.restoreStores ??= separateStores(() => Scope.of(this));
+    const current = (): Scope | undefined => Scope.of(this);
+    if (this.joins && typeOrm?.name !== undefined)
+      this.restorePackage ??= [separateStores(current), ...typeOrm.divertLateWork(current)];
     if (queue.options.transaction || !this.joins) return await queue.transaction(work, options);
     if (typeOrm?.name !== undefined) return await typeOrm.open(work, options);
     const host = !typeOrm && this.hosts.length > 0 && (await this.openingHost());
@@ -204,20 +212,24 @@ export class SurroundingTransaction implements OnApplicationShutdown {
   private checkQuery(runner: QueryRunner): Promise<void> | undefined {
     const scope = Scope.of(this);
     if (!scope?.statements.isClosed) return undefined;
+    const isRolledBack = scope.isRolledBack || scope.statements.hasFailedToEnd;
     // TypeORM would send it after the ROLLBACK.
-    if (runner === queryRunnerOf(scope.tx)) return scope.isRolledBack ? Promise.reject(rolledBack()) : undefined;
+    if (runner === queryRunnerOf(scope.tx)) return isRolledBack ? Promise.reject(rolledBack()) : undefined;
     // When a transaction ends, typeorm-transactional gives its repositories the pool again.
     if (this.typeOrm!.name === undefined || !this.joins) return undefined;
     // Another transaction that is under way must reach its end, or its connection would return to the pool inside it.
     if (followTransactions(this.queue.dataSource!).stateOf(runner)?.levels.length) return undefined;
-    return scope.root.kept.then(() => (scope.isRolledBack ? Promise.reject(rolledBack()) : undefined));
+    return afterCommit(scope);
   }
 
   /** The transaction that is current for `@Transactional()`. */
   private ofPackages(onlyIfPatched = false): TransactionHandle | undefined {
     return (
       this.typeOrm?.find(onlyIfPatched) ??
-      this.hosts.find((host) => host.isTransactionActive() && this.isOurs(host.tx))?.tx
+      this.hosts
+        .filter((host) => host.isTransactionActive())
+        .map(storedIn)
+        .find((tx) => this.isOurs(tx))
     );
   }
 

@@ -1,8 +1,13 @@
 import type { DiscoveryService } from '@nestjs/core';
 import type { TransactionOptions } from './application-transactions';
 import { type CallerTransactions, otherDatabase } from './caller-transaction';
+import { afterCommit } from './late-work';
 import { drizzleKinds, openTransaction, queryRunnerOf, type TransactionHandle } from './open-transaction';
 import { withPgQuery } from './pg-query';
+import { Scope } from './scope';
+import { noteHandOut } from './typeorm-operations';
+import { waitingClients } from './waiting-clients';
+import { replaceMethod } from './watch';
 
 /** The part of `TransactionHost` from `@nestjs-cls/transactional` that is used here. */
 export interface TransactionHost {
@@ -48,9 +53,13 @@ const canOpen = (client: object): boolean =>
     ? String(Reflect.get(client, '_activeProvider')).startsWith('postgres')
     : drizzleKinds(client).some((kind) => /^Pg(Async)?Database$/.test(String(kind)));
 
+/** What the host's `tx` would be without {@link divertLateWork}. */
+export const storedIn = (host: TransactionHost): TransactionHandle =>
+  Reflect.get(Object.getPrototypeOf(host), 'tx', host) as TransactionHandle;
+
 /** Whether the host's repositories can work with `tx`. */
 export function usesClientOf(host: TransactionHost, tx: TransactionHandle): boolean {
-  const [own, others] = [marksOf(host.tx), marksOf(tx)];
+  const [own, others] = [marksOf(storedIn(host)), marksOf(tx)];
   return own[0] !== undefined && own.every((mark, index) => mark === others[index]);
 }
 
@@ -59,6 +68,7 @@ export function usesClientOf(host: TransactionHost, tx: TransactionHandle): bool
  * writing through the pool.
  */
 export function lend<T>(host: TransactionHost, tx: TransactionHandle, kept: Promise<boolean>, work: () => T): T {
+  if (!Object.hasOwn(host, 'tx')) divertLateWork(host);
   return host.cls.run({ ifNested: 'inherit' }, () => {
     host.setTxInstance(tx);
     void kept.then((isKept) => isKept && host.setTxInstance(undefined));
@@ -66,14 +76,42 @@ export function lend<T>(host: TransactionHost, tx: TransactionHandle, kept: Prom
   });
 }
 
+/** Changes the host instead of its store, because each `@Transactional()` method and `cls.run` works with a copy of the store. */
+function divertLateWork(host: TransactionHost): void {
+  const lender = (): Scope | undefined =>
+    Scope.all().find(({ tx, isRolledBack }) => !isRolledBack && tx === storedIn(host));
+  const get = (): unknown => {
+    const scope = lender();
+    if (!scope) return storedIn(host);
+    const { state, client } = scope.statements;
+    if (state === 'open') {
+      noteHandOut(scope);
+      return scope.tx;
+    }
+    const root = leaveHost(host, () => storedIn(host));
+    return state === 'committed' ? root : (waitingClients[client.client]?.(root, () => afterCommit(scope)) ?? scope.tx);
+  };
+  Object.defineProperty(host, 'tx', { get, configurable: true });
+  replaceMethod(host, 'withTransaction', (call, given) => {
+    const [propagation] = given;
+    const joinsOrOpens = typeof propagation !== 'string' || propagation === 'REQUIRED' || propagation === 'NESTED';
+    const scope = joinsOrOpens ? lender() : undefined;
+    if (!scope || scope.statements.state === 'open') return call(...given);
+    return afterCommit(scope).then(() => leaveHost(host, () => call(...given)));
+  });
+}
+
 /** Like the host's `withoutTransaction`, which takes only functions that return a promise. */
-export function leaveHost<T>(host: TransactionHost, work: () => T): T {
+function leaveHost<T>(host: TransactionHost, work: () => T): T {
   if (!host.isTransactionActive()) return work();
   return host.cls.run({ ifNested: 'inherit' }, () => {
     host.setTxInstance(undefined);
     return work();
   });
 }
+
+export const leaveHosts = <T>(hosts: readonly TransactionHost[], work: () => T): T =>
+  hosts.reduce((inner, host) => () => leaveHost(host, inner), work)();
 
 /** The host of a Prisma or Drizzle client on the module's database. It opens a transaction with each to find out. */
 export async function hostAtHome(

@@ -2,7 +2,7 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import { framesOf, frameText } from '../send/stack-frames';
 
 /** How long work may wait before a warning says for what, in ms. */
-const patience = 10_000;
+export const patience = 10_000;
 /** Limits memory and log. */
 const mostWarnings = 200;
 

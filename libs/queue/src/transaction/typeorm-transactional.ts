@@ -6,7 +6,10 @@ import type { TransactionOptions } from './application-transactions';
 import { followTransactions } from './caller-transaction';
 import { knownConnection } from '../database/host-connection';
 import { DeliveriesOptionsError } from '../errors';
+import { afterCommit, refuseControl } from './late-work';
 import type { Scope } from './scope';
+import { forgetHandOut, noteHandOut } from './typeorm-operations';
+import { waitingRunner } from './waiting-clients';
 import { replaceMethod } from './watch';
 
 /** The part of the package that is used here. */
@@ -34,6 +37,7 @@ export class TypeOrmTransactional implements EntitySubscriberInterface {
   find(onlyIfPatched = false): EntityManager | undefined {
     // The package always patches repositories, but the data source only by default.
     const { manager } = this.name === undefined || onlyIfPatched ? this.dataSource : repositoryOf(this.dataSource);
+    forgetHandOut();
     return manager.queryRunner?.isTransactionActive ? manager : undefined;
   }
 
@@ -51,6 +55,32 @@ export class TypeOrmTransactional implements EntitySubscriberInterface {
     return withOwnStore(() =>
       load().runInTransaction(inTransaction, { connectionName: this.name!, propagation: 'REQUIRES_NEW' }),
     );
+  }
+
+  /**
+   * Gives late work the pool, as the package does after its own callbacks, and makes it wait there for the commit.
+   * @returns the functions that end this
+   */
+  divertLateWork(current: () => Scope | undefined): (() => void)[] {
+    if (!storage()) return [];
+    return [
+      replaceMethod(common!.getTransactionalContext!()!, 'get', (get, given) => {
+        const [value, scope] = [get(...given) as unknown, current()];
+        if (!scope || value !== scope.tx) return value;
+        if (scope.statements.isEnding) return null;
+        if (!scope.statements.isClosed) noteHandOut(scope);
+        return value;
+      }),
+      replaceMethod(this.dataSource, 'createQueryRunner', (create, given) => {
+        const [runner, scope] = [create(...given) as QueryRunner, current()];
+        return scope?.statements.isEnding ? waitingRunner(runner, () => afterCommit(scope)) : runner;
+      }),
+      replaceMethod(this.dataSource, 'query', async (query, given) => {
+        const [text, , runner] = given;
+        if (current()?.statements.isEnding && !runner && !this.find(true)) refuseControl(text);
+        return await query(...given);
+      }),
+    ];
   }
 
   /** Call before each transaction, because `initialize` replaces the list of subscribers. */

@@ -14,6 +14,9 @@ export interface Gate {
   admit(): Promise<unknown> | undefined;
   /** The application's code has ended, and the client is about to commit or roll back. */
   readonly isClosed: boolean;
+  /** The client's COMMIT or ROLLBACK has failed. */
+  readonly hasFailedToEnd: boolean;
+  noteFailedEnd(): void;
 }
 
 export interface Watch {
@@ -23,6 +26,8 @@ export interface Watch {
   readonly canHold?: boolean;
   /** What the application must use for its statements to be seen. */
   readonly handle?: object;
+  /** Waits for the statements that the client has queued before the gate. */
+  readonly queued?: () => Promise<unknown>;
   readonly stop?: () => void;
 }
 
@@ -52,19 +57,51 @@ export function replaceMethod(object: object, name: string, by: (original: Call,
   };
 }
 
-/** Stops watching with the answer to the client's last statement, because the pool may hand the connection on right after it. */
+/**
+ * Stops watching with the answer to the client's last statement, because the pool may hand the connection on right after it. A failed COMMIT
+ * is not the last: most clients then send ROLLBACK, and a statement behind that would commit by itself.
+ */
 function sendOnConnection<T>(gate: Gate, stop: () => void, run: () => Promise<T>, text: string): Promise<T> {
   const isLast = gate.isClosed && /^\s*(COMMIT|END|ROLLBACK|ABORT)\b(?!.*\bTO\b)/i.test(text);
-  return gate.send(isLast ? () => run().finally(stop) : run, text);
+  if (!isLast) return gate.send(run, text);
+  return gate.send(async () => {
+    try {
+      const result = await run();
+      stop();
+      return result;
+    } catch (error) {
+      gate.noteFailedEnd();
+      throw error;
+    }
+  }, text);
+}
+
+/** Changes each time that the pool of `pg` or Knex hands the connection out. */
+const checkoutOf = (client: object): unknown => Reflect.get(client, 'release') ?? Reflect.get(client, '__knexTxId');
+
+/** A cursor of `pg-cursor` ignores `close` until it is sent, and would then block its connection. */
+function closeAfter(sent: Promise<unknown>, cursor: { close?: unknown } | undefined): void {
+  if (typeof cursor?.close !== 'function') return;
+  const restore = replaceMethod(cursor, 'close', (close, given) => sent.then(() => close(...given)));
+  void sent.then(restore);
 }
 
 /** A connection of `pg`, whose `query` takes a callback, returns a promise, or starts a cursor or stream. */
 export function watchPg(client: object, gate: Gate): Watch {
+  const checkout = checkoutOf(client);
   const stop: () => void = replaceMethod(client, 'query', (query, given) => {
+    // Some clients return the connection to the pool without a ROLLBACK if their COMMIT fails.
+    if (gate.hasFailedToEnd && checkoutOf(client) !== checkout) {
+      stop();
+      return query(...given);
+    }
     const [first] = given;
     if (!first || first.submit || first.callback) {
       const send = (): unknown => query(...given);
-      return gate.admit()?.then(send, send) ? first : send();
+      const sent = gate.admit()?.then(send, send);
+      if (!sent) return send();
+      closeAfter(sent, first?.cursor ?? first);
+      return first;
     }
     const text = String(first.text ?? first);
     const at = given.findIndex((each) => typeof each === 'function');
@@ -78,8 +115,10 @@ export function watchPg(client: object, gate: Gate): Watch {
   return { isComplete: true, canHold: true, stop };
 }
 
-/** A `DatabaseConnection` of Kysely. It runs one statement at a time, so none can be held for another. */
-export function watchKysely(connection: object, gate: Gate): Watch {
+/** The `QueryExecutor` of a transaction of Kysely. It runs one statement at a time, so none can be held for another. */
+export async function watchKysely(executor: { provideConnection: Call }, gate: Gate): Promise<Watch> {
+  const takeTurn = (): Promise<object> => executor.provideConnection(async (provided: object) => provided);
+  const connection = await takeTurn();
   const stop = (): void => restorers.forEach((restore) => restore());
   const restorers: (() => void)[] = [
     replaceMethod(connection, 'executeQuery', (execute, given) =>
@@ -90,7 +129,7 @@ export function watchKysely(connection: object, gate: Gate): Watch {
       return stream(...given);
     }),
   ];
-  return { isComplete: true, stop };
+  return { isComplete: true, queued: takeTurn, stop };
 }
 
 /** A proxy that passes each public property through `wrap`. */
@@ -109,7 +148,7 @@ function proxyOf(target: object, wrap: (value: any, name: string) => unknown, tr
 }
 
 /** Keeps the properties of a function, and leaves other values as they are. */
-const onCall = (value: unknown, call: (given: any[]) => unknown): unknown =>
+export const onCall = (value: unknown, call: (given: any[]) => unknown): unknown =>
   typeof value === 'function' ? new Proxy(value, { apply: (_, __, given) => call(given) }) : value;
 
 /** Gives the callback of a nested transaction a watched handle too. */
@@ -117,7 +156,7 @@ const withInner = (given: unknown[], watch: (inner: any) => object): unknown[] =
   given.map((each) => (typeof each === 'function' ? (inner: object): unknown => each(watch(inner)) : each));
 
 /** A transaction of Prisma, one of its models, or an operation. Prisma starts an operation when it is awaited. */
-export function watchedPrisma(target: any, gate: Gate): object {
+export function watchedPrisma(target: any, gate: Pick<Gate, 'send'>): object {
   const watch = (inner: object): object => watchedPrisma(inner, gate);
   let started: any;
   const proxy: object = proxyOf(target, (value, name) => {

@@ -13,7 +13,7 @@ import {
 } from 'nest-deliveries';
 import type { Client } from 'pg';
 import { until } from '../../../support/until';
-import { type ClientName, clients, type Setup } from './clients';
+import { allClients, type ClientName, type Setup } from './clients';
 
 export type Mode = 'join' | 'separate';
 type Work = (tx: any) => Promise<unknown>;
@@ -33,7 +33,7 @@ const once = { transactional: true, maxAttempts: 1 } as const;
 
 /** Its deliveries stay in the table. */
 @DeliveryChannel({ name: 'notes', maxAge: '1d', workers: 0 })
-class Notes {
+export class Notes {
   deliveries(event: DeliveryEvent) {
     if (!noted.is(event)) return [];
     const { name, isKeyed } = event.payload;
@@ -65,8 +65,9 @@ export async function startApplication(
   observer: Client,
   client: ClientName,
   mode: Mode,
+  poolSize = 10,
 ): Promise<Application> {
-  const setup: Setup = await clients[client](url);
+  const setup: Setup = await allClients[client](url, poolSize);
   const deliveries = DeliveriesModule.forRoot({
     migrate: true,
     pollInterval: 100,

@@ -18,10 +18,13 @@ export interface Setup {
   /** With a transaction package: what its services write through, without getting a `tx`. */
   readonly current?: (app: INestApplicationContext) => unknown;
   readonly requiresNew?: (app: INestApplicationContext, work: () => Promise<void>) => Promise<void>;
+  /** Runs `work` like a method with `@Transactional()`. */
+  readonly transactional?: (app: INestApplicationContext, work: () => Promise<unknown>) => Promise<unknown>;
+  /** The client that the option `transaction` uses. */
+  readonly root?: any;
   readonly close?: () => unknown;
 }
 
-const max = 10;
 const insertSql = (handle: string): string => `INSERT INTO account (handle) VALUES ('${handle}')`;
 const query: Setup['insert'] = (tx, handle) => tx.query(insertSql(handle));
 const execute: Setup['insert'] = (tx, handle) => tx.execute(insertSql(handle));
@@ -34,15 +37,16 @@ const create: Setup['insert'] = (tx, handle) => tx.account.create({ data: { hand
 const patient = { timeout: 60_000, maxWait: 60_000 };
 
 /** As the manual of `pg` asks for. */
-const poolAt = (url: string): Pool => new Pool({ connectionString: url, max }).on('error', () => undefined);
-const postgresAt = (url: string): any => {
+const poolAt = (url: string, max: number): Pool =>
+  new Pool({ connectionString: url, max }).on('error', () => undefined);
+const postgresAt = (url: string, max: number): any => {
   const postgres = require('postgres');
   return (postgres.default ?? postgres)(url, { max, onnotice: () => undefined });
 };
 
-const Account = new EntitySchema({ name: 'account', columns: { handle: { type: String, primary: true } } });
+export const Account = new EntitySchema({ name: 'account', columns: { handle: { type: String, primary: true } } });
 
-function typeOrm(url: string, prepare = (source: DataSource): DataSource => source): Setup {
+function typeOrm(url: string, max: number, prepare = (source: DataSource): DataSource => source): Setup {
   const database = TypeOrmModule.forRootAsync({
     useFactory: () => ({ type: 'postgres', url, entities: [Account], poolSize: max, retryAttempts: 0 }),
     dataSourceFactory: async (options) => prepare(new DataSource(options!)),
@@ -55,8 +59,9 @@ function inOption(
   transaction: DeliveriesOptions['transaction'],
   insert: Setup['insert'],
   close: Setup['close'],
+  root?: unknown,
 ): Setup {
-  return { options: { connection: url, transaction }, insert, close };
+  return { options: { connection: url, transaction }, insert, close, root };
 }
 
 @Module({})
@@ -75,13 +80,17 @@ function withHost(setup: Setup, adapter: any, client?: unknown): Setup {
     imports: [...(setup.imports ?? []), provided, cls],
     current: (app) => app.get(TransactionHost).tx,
     requiresNew: (app, work) => app.get(TransactionHost).withTransaction(Propagation.RequiresNew, work),
+    transactional: (app, work) => app.get(TransactionHost).withTransaction(work),
   };
 }
 
+/** @param max connections */
+type Open = (url: string, max: number) => Setup | Promise<Setup>;
+
 export const clients = {
   pg: (url) => ({ options: { connection: url }, insert: query }),
-  TypeORM: (url) => typeOrm(url),
-  Prisma(url) {
+  TypeORM: (url, max) => typeOrm(url, max),
+  Prisma(url, max) {
     const prisma = openPrisma(url, require, undefined, max);
     return inOption(
       url,
@@ -90,8 +99,8 @@ export const clients = {
       () => prisma.$disconnect(),
     );
   },
-  Drizzle(url) {
-    const db = require('drizzle-orm/node-postgres').drizzle({ client: poolAt(url) });
+  Drizzle(url, max) {
+    const db = require('drizzle-orm/node-postgres').drizzle({ client: poolAt(url, max) });
     return inOption(
       url,
       (run) => db.transaction(run),
@@ -99,17 +108,18 @@ export const clients = {
       () => db.$client.end(),
     );
   },
-  'Drizzle on Postgres.js'(url) {
-    const db = require('drizzle-orm/postgres-js').drizzle({ client: postgresAt(url) });
+  'Drizzle on Postgres.js'(url, max) {
+    const db = require('drizzle-orm/postgres-js').drizzle({ client: postgresAt(url, max) });
     return inOption(
       url,
       (run) => db.transaction(run),
       execute,
       () => db.$client.end({ timeout: 1 }),
+      db,
     );
   },
-  'Postgres.js'(url) {
-    const sql = postgresAt(url);
+  'Postgres.js'(url, max) {
+    const sql = postgresAt(url, max);
     const insert: Setup['insert'] = (tx, handle) => tx`INSERT INTO account (handle) VALUES (${handle})`;
     return inOption(
       url,
@@ -118,18 +128,19 @@ export const clients = {
       () => sql.end({ timeout: 1 }),
     );
   },
-  Kysely(url) {
+  Kysely(url, max) {
     const { Kysely, PostgresDialect } = require('kysely');
-    const db = new Kysely({ dialect: new PostgresDialect({ pool: poolAt(url) }) });
+    const db = new Kysely({ dialect: new PostgresDialect({ pool: poolAt(url, max) }) });
     const insert: Setup['insert'] = (tx, handle) => tx.insertInto('account').values({ handle }).execute();
     return inOption(
       url,
       (run) => db.transaction().execute(run),
       insert,
       () => db.destroy(),
+      db,
     );
   },
-  Knex(url) {
+  Knex(url, max) {
     const knex = require('knex')({ client: 'pg', connection: url, pool: { min: 0, max } });
     const insert: Setup['insert'] = (tx, handle) => tx('account').insert({ handle });
     return inOption(
@@ -137,9 +148,10 @@ export const clients = {
       (run) => knex.transaction(run),
       insert,
       () => knex.destroy(),
+      knex,
     );
   },
-  Sequelize(url) {
+  Sequelize(url, max) {
     const sequelize = new (require('sequelize').Sequelize)(url, { logging: false, pool: { max } });
     const insert: Setup['insert'] = (transaction, handle) => sequelize.query(insertSql(handle), { transaction });
     return inOption(
@@ -149,7 +161,7 @@ export const clients = {
       () => sequelize.close(),
     );
   },
-  async MikroORM(url) {
+  async MikroORM(url, max) {
     const mikro = require('@mikro-orm/postgresql');
     const entity = new mikro.EntitySchema({
       name: 'Account',
@@ -164,23 +176,32 @@ export const clients = {
       () => orm.close(true),
     );
   },
-  'typeorm-transactional'(url) {
+  'typeorm-transactional'(url, max) {
     const library: typeof import('typeorm-transactional') = require('typeorm-transactional');
     library.initializeTransactionalContext({ storageDriver: library.StorageDriver.ASYNC_LOCAL_STORAGE });
     library.deleteDataSourceByName('default');
     return {
-      ...typeOrm(url, library.addTransactionalDataSource),
+      ...typeOrm(url, max, library.addTransactionalDataSource),
       current: (app) => app.get(DataSource).manager,
       requiresNew: async (_, work) => library.runInTransaction(work, { propagation: library.Propagation.REQUIRES_NEW }),
+      transactional: async (_, work) => library.runInTransaction(work),
     };
   },
-  'nestjs-cls with TypeORM'(url) {
+  'nestjs-cls with TypeORM'(url, max) {
     const { TransactionalAdapterTypeOrm } = require('@nestjs-cls/transactional-adapter-typeorm');
-    return withHost(typeOrm(url), new TransactionalAdapterTypeOrm({ dataSourceToken: DataSource }));
+    return withHost(typeOrm(url, max), new TransactionalAdapterTypeOrm({ dataSourceToken: DataSource }));
   },
-  'nestjs-cls with Prisma'(url) {
+  'nestjs-cls with Prisma'(url, max) {
     const { TransactionalAdapterPrisma } = require('@nestjs-cls/transactional-adapter-prisma');
-    const prisma = openPrisma(url, require, undefined, max);
+    const prisma = openPrisma(url, require, undefined, max).$extends({
+      model: {
+        account: {
+          signUp(this: any, handle: string) {
+            return this.create({ data: { handle } });
+          },
+        },
+      },
+    });
     const adapter = new TransactionalAdapterPrisma({ prismaInjectionToken: 'client', defaultTxOptions: patient });
     return withHost(
       inOption(url, undefined, orPg(create), () => prisma.$disconnect()),
@@ -188,16 +209,51 @@ export const clients = {
       prisma,
     );
   },
-  'nestjs-cls with Drizzle'(url) {
+  'nestjs-cls with Drizzle'(url, max) {
     const { TransactionalAdapterDrizzleOrm } = require('@nestjs-cls/transactional-adapter-drizzle-orm');
-    const db = require('drizzle-orm/node-postgres').drizzle({ client: poolAt(url) });
+    const { pgTable, text } = require('drizzle-orm/pg-core');
+    const account = pgTable('account', { handle: text() });
+    const db = require('drizzle-orm/node-postgres').drizzle({ client: poolAt(url, max), schema: { account } });
     const adapter = new TransactionalAdapterDrizzleOrm({ drizzleInstanceToken: 'client' });
     return withHost(
-      inOption(url, undefined, orPg(execute), () => db.$client.end()),
+      inOption(
+        url,
+        undefined,
+        orPg((tx, handle) => tx.insert(account).values({ handle })),
+        () => db.$client.end(),
+      ),
       adapter,
       db,
     );
   },
-} satisfies Record<string, (url: string) => Setup | Promise<Setup>>;
+} satisfies Record<string, Open>;
 
-export type ClientName = keyof typeof clients;
+/** Adds nestjs-cls to a client that has the option `transaction`, with an adapter that opens transactions in the same way. */
+function withOwnAdapter(setup: Setup): Setup {
+  const optionsFactory = (root: unknown): object => ({
+    getFallbackInstance: () => root,
+    wrapWithTransaction: async (_: unknown, work: () => Promise<unknown>, setTx: (tx: unknown) => void) =>
+      await setup.options!.transaction!((tx: unknown) => (setTx(tx), work())),
+  });
+  return withHost(setup, { connectionToken: 'client', optionsFactory }, setup.root);
+}
+
+/** The further ones differ from {@link clients} only in work that outlives its callback. */
+export const allClients = {
+  ...clients,
+  'nestjs-cls with Drizzle on Postgres.js': (url, max) => withOwnAdapter(clients['Drizzle on Postgres.js'](url, max)),
+  'nestjs-cls with Kysely': (url, max) => withOwnAdapter(clients.Kysely(url, max)),
+  // Here the option goes through the host.
+  'nestjs-cls with Knex'(url, max) {
+    const host = (): TransactionHost<any> => TransactionHost.getInstance();
+    const options: DeliveriesOptions = {
+      connection: url,
+      transaction: (run) => host().withTransaction(() => run(host().tx)),
+    };
+    return { ...withOwnAdapter(clients.Knex(url, max)), options };
+  },
+} satisfies Record<string, Open>;
+
+export type ClientName = keyof typeof allClients;
+
+export const withPackage = (Object.keys(allClients) as ClientName[]).filter((name) => /cls|transactional/.test(name));

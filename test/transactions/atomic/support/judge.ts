@@ -44,21 +44,26 @@ function rejectedWithoutCause(program: Program, calls: readonly Call[]): Call | 
   return hasCause ? undefined : calls.find((call) => call.result === 'rejected' && mustResolve(call));
 }
 
+export async function findOpenTransaction(observer: Client, patience: number): Promise<Violation | undefined> {
+  // Not `until`, which waits longer in the long run: after 10 s, a pool closes an idle connection and so hides its transaction.
+  for (const end = performance.now() + patience; ; await delay(10)) {
+    const isLast = performance.now() > end;
+    const [open] = (await observer.query<{ query: string }>(`SELECT query ${inTransaction}`)).rows;
+    if (!open) return undefined;
+    if (isLast) return { rule: 'left in a transaction', detail: `after ${open.query.slice(0, 70)}` };
+  }
+}
+
 export async function judge(
   observer: Client,
   program: Program,
   calls: readonly Call[],
   patience: number,
 ): Promise<Violation | undefined> {
-  // Not `until`, which waits longer in the long run: after 10 s, a pool closes an idle connection and so hides its transaction.
-  for (const end = performance.now() + patience; ; await delay(10)) {
-    const isLast = performance.now() > end;
-    const [open] = (await observer.query<{ query: string }>(`SELECT query ${inTransaction}`)).rows;
-    if (!open) break;
-    if (isLast) return { rule: 'left in a transaction', detail: `after ${open.query.slice(0, 70)}` };
-  }
+  const open = await findOpenTransaction(observer, patience);
+  if (open) return open;
 
-  const stored = (await observer.query<{ name: string }>(takeRows)).rows.map(({ name }) => name);
+  const stored = await removeRows(observer);
   const expected = calls.filter(isKept).flatMap(({ kind, name }) => Array<string>(rowsOf[kind] ?? 0).fill(name));
   for (const name of expected) {
     if (!stored.includes(name)) return { rule: 'lost', detail: name };
@@ -71,4 +76,6 @@ export async function judge(
   return rejected && { rule: 'rejected without a cause', detail: rejected.name };
 }
 
-export const removeRows = (observer: Client): Promise<unknown> => observer.query(takeRows);
+/** @returns their names */
+export const removeRows = async (observer: Client): Promise<string[]> =>
+  (await observer.query<{ name: string }>(takeRows)).rows.map(({ name }) => name);

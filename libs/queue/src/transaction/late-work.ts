@@ -1,0 +1,42 @@
+import { asyncValue, withAsyncValue } from '../process/async-values';
+import { within } from '../process/within';
+import { commitOverdue, committing, rolledBack } from './refusals';
+import type { Scope } from './scope';
+import { controlsIn } from './transaction-control';
+import { patience } from './traps';
+
+// Late work uses a transaction package when the transaction takes no new work. It waits for the outcome, and runs on the pool after a commit.
+
+/** By the outermost scope. All of its late work shares one time limit. */
+const outcomes = new WeakMap<Scope, Promise<void>>();
+
+/** Runs a call such as `record`. The commit may wait for it, so nothing in it may wait for the commit. */
+export const asOwnCall = <T>(scope: Scope, call: () => T): T => withAsyncValue(asOwnCall, scope.root, call);
+
+/**
+ * Resolves when late work that began in this scope may use the pool.
+ * @throws TransactionRequiredError
+ */
+export async function afterCommit(scope: Scope): Promise<void> {
+  const { root, statements } = scope;
+  if (statements.isEnding && !scope.isRolledBack) {
+    if (asyncValue(asOwnCall) === root) throw committing();
+    if (!outcomes.has(root)) outcomes.set(root, outcomeOf(root));
+    await outcomes.get(root);
+  }
+  if (scope.isRolledBack || statements.state === 'rolled back') throw rolledBack();
+  if (statements.isEnding) throw commitOverdue(patience);
+}
+
+/** A hook of the commit may await the late work, so the wait has a limit. It is extended while the transaction waits for the database. */
+async function outcomeOf({ kept, statements }: Scope): Promise<void> {
+  do await within(patience, kept);
+  while (statements.isEnding && statements.isBusy);
+}
+
+/** On a pool, a lone BEGIN would leave a connection inside a transaction. @throws TransactionRequiredError */
+export function refuseControl(text: unknown): void {
+  const controls = controlsIn(String(text));
+  const isWhole = controls[0]?.does === 'begin' && controls.at(-1)!.does === 'commit';
+  if (controls.length > 0 && !isWhole) throw committing();
+}

@@ -1,0 +1,111 @@
+import type { DataSource, EntityManager, QueryRunner } from 'typeorm';
+import { TransactionRequiredError } from '../errors';
+import { asyncValue, withAsyncValue } from '../process/async-values';
+import { propertyOf } from '../process/thrown';
+import { afterCommit, refuseControl } from './late-work';
+import { queryRunnerOf } from './open-transaction';
+import { committing } from './refusals';
+import type { Scope } from './scope';
+import { replaceMethod } from './watch';
+
+// An operation such as `save` awaits the application's subscribers between its statements, so the commit can overtake it. The transaction can't
+// wait for it, because a subscriber may await the commit. If it was called through a transaction package, it finishes on another connection.
+
+const operations = [
+  'save',
+  'remove',
+  'softRemove',
+  'recover',
+  'insert',
+  'upsert',
+  'update',
+  'delete',
+  'softDelete',
+  'restore',
+  'query',
+];
+
+/**
+ * The scope whose manager a package has just returned. That is the same object as the callback's `tx`, so a call counts as the package's only
+ * if it is the next one, with no `await` in between.
+ */
+let handedOut: Scope | undefined;
+const followed = new WeakSet<object>();
+
+export function forgetHandOut(): void {
+  handedOut = undefined;
+}
+
+export function noteHandOut(scope: Scope): void {
+  if (scope.statements.client.client !== 'typeorm') return;
+  if (!followed.has(scope.tx)) follow(queryRunnerOf(scope.tx) as QueryRunner);
+  followed.add(scope.tx);
+  if (!handedOut) void Promise.resolve().then(forgetHandOut);
+  handedOut = scope;
+}
+
+class Operation {
+  private isRunning = true;
+  private other: QueryRunner | undefined;
+
+  constructor(private readonly scope: Scope) {}
+
+  /** The operation that the calling code is part of, if its transaction takes no more statements. */
+  static overtaken(manager: EntityManager): Operation | undefined {
+    const operation = asyncValue(manager) as Operation | undefined;
+    return operation?.isRunning && operation.scope.statements.isClosed ? operation : undefined;
+  }
+
+  async run(call: () => unknown): Promise<unknown> {
+    try {
+      return await withAsyncValue(this.scope.tx, this, call);
+    } finally {
+      this.isRunning = false;
+      // A subscriber may have left a transaction open.
+      if (this.other?.isTransactionActive) await this.other.query('ROLLBACK').catch(() => undefined);
+      await this.other?.release();
+    }
+  }
+
+  /** Calls a method of the other connection's runner or manager, after the commit. */
+  async forward(to: 'runner' | 'manager', name: string, given: unknown[]): Promise<unknown> {
+    if (name === 'query') refuseControl(given[0]);
+    await afterCommit(this.scope);
+    if (!this.isRunning) throw committing();
+    this.other ??= (this.scope.statements.client.origin as DataSource).createQueryRunner('master');
+    const target = to === 'runner' ? this.other : this.other.manager;
+    return await Reflect.apply(Reflect.get(target, name), target, given);
+  }
+}
+
+function follow(runner: QueryRunner): void {
+  const { manager } = runner;
+  // All other methods that run statements begin with `createQueryBuilder`, and so use up the hand-out too.
+  for (const name of [...operations, 'transaction', 'createQueryBuilder']) {
+    replaceMethod(manager, name, (call, given) => {
+      const scope = handedOut?.tx === manager && operations.includes(name) ? handedOut : undefined;
+      const overtaken = name === 'createQueryBuilder' ? undefined : Operation.overtaken(manager);
+      forgetHandOut();
+      try {
+        if (overtaken) return overtaken.forward('manager', name, given);
+        return scope ? new Operation(scope).run(() => call(...given)) : call(...given);
+      } finally {
+        // With typeorm-transactional, TypeORM itself asks the package for the manager.
+        forgetHandOut();
+      }
+    });
+  }
+  for (const name of ['query', 'startTransaction', 'commitTransaction', 'rollbackTransaction']) {
+    replaceMethod(runner, name, async (call, given) => {
+      const forward = (): Promise<unknown> | undefined => Operation.overtaken(manager)?.forward('runner', name, given);
+      try {
+        return await (forward() ?? call(...given));
+      } catch (error) {
+        // The transaction has closed while a subscriber delayed the statement.
+        const again = propertyOf(error, 'driverError') instanceof TransactionRequiredError && forward();
+        if (!again) throw error;
+        return await again;
+      }
+    });
+  }
+}

@@ -1,0 +1,102 @@
+import type { DataSource, EntityManager, QueryRunner } from 'typeorm';
+import { refuseControl } from './late-work';
+import type { Client } from './open-transaction';
+import { type Gate, onCall, replaceMethod, watchedPrisma } from './watch';
+
+// Copies of the application's root clients that wait before they take a connection. The copy opens transactions as the original does, so an
+// operation with several statements stays atomic.
+
+/** Rejects if the work must not run. */
+type Wait = () => Promise<void>;
+
+/** For each client whose transactions a `TransactionHost` can borrow. */
+export const waitingClients: Partial<Record<Client, (root: any, wait: Wait) => object>> = {
+  typeorm: waitingTypeOrm,
+  prisma: waitingPrisma,
+  drizzle: waitingDrizzle,
+  kysely: waitingKysely,
+  knex: waitingKnex,
+};
+
+function delayMethod(object: object, name: string, wait: Wait): void {
+  replaceMethod(object, name, (call, given) => wait().then(() => call(...given)));
+}
+
+export function waitingRunner(runner: QueryRunner, wait: Wait): QueryRunner {
+  delayMethod(runner, 'connect', wait);
+  return runner;
+}
+
+function waitingTypeOrm(root: EntityManager, wait: Wait): object {
+  const original = root.dataSource ?? Reflect.get(root, 'connection');
+  const copy = Object.create(original) as DataSource;
+  copy.createQueryRunner = (mode) => waitingRunner(original.createQueryRunner(mode), wait);
+  replaceMethod(copy, 'query', async (query, given) => {
+    refuseControl(given[0]);
+    return await query(...given);
+  });
+  return copy.createEntityManager();
+}
+
+function waitingPrisma(root: any, wait: Wait): object {
+  const after = (first: Wait): Pick<Gate, 'send'> => ({ send: (run) => first().then(run) });
+  return new Proxy(watchedPrisma(root, after(wait)), {
+    get(watched, name) {
+      if (name === '$transaction') return (...given: unknown[]) => wait().then(() => root.$transaction(...given));
+      if (!/^\$(query|execute)Raw/.test(String(name))) return Reflect.get(watched, name);
+      return onCall(root[name], (given) =>
+        watchedPrisma(root[name](...given), after(unlessControl(given[0].sql ?? given[0], wait))),
+      );
+    },
+  });
+}
+
+const unlessControl =
+  (text: unknown, wait: Wait): Wait =>
+  async () => {
+    refuseControl(text);
+    await wait();
+  };
+
+function waitingDrizzle(given: any, wait: Wait): object {
+  // The methods of `withReplicas` ignore `this`.
+  const root = given.$primary ?? given;
+  const session: object = Object.create(root.session);
+  Reflect.set(session, 'transaction', (...parts: unknown[]) => wait().then(() => root.session.transaction(...parts)));
+  replaceMethod(session, 'prepareQuery', (prepare, parts) => {
+    const query: object = prepare(...parts);
+    delayMethod(query, 'execute', unlessControl(parts[0].sql, wait));
+    return query;
+  });
+  const withSession = (original: object): object => Object.create(original, { session: { value: session } });
+  const tables = Object.entries<object>(root.query ?? {}).map(([name, table]) => [name, withSession(table)]);
+  return Object.assign(withSession(root), { query: Object.fromEntries(tables) });
+}
+
+function waitingKysely(root: any, wait: Wait): object {
+  const executor = root.getExecutor();
+  const provider = {
+    provideConnection: (...given: unknown[]) => wait().then(() => executor.provideConnection(...given)),
+  };
+  const plugin = {
+    transformQuery({ node }: { node: { sqlFragments?: string[] } }): object {
+      refuseControl(node.sqlFragments?.join(' ') ?? '');
+      return node;
+    },
+    transformResult: async ({ result }: { result: unknown }) => result,
+  };
+  // Kysely's fields are private. Only methods such as `withPlugin` make an instance with another executor, which they get from the present one.
+  const copy = root.withoutPlugins();
+  copy.getExecutor().withPlugin = () => executor.withConnectionProvider(provider).withPlugin(plugin);
+  return copy.withPlugin(plugin);
+}
+
+function waitingKnex(root: any, wait: Wait): object {
+  const copy = root.withUserParams(root.userParams);
+  delayMethod(copy.client, 'acquireConnection', wait);
+  replaceMethod(copy.client, 'query', async (query, given) => {
+    refuseControl(given[1].sql);
+    return await query(...given);
+  });
+  return copy;
+}
