@@ -6,7 +6,7 @@ import { endOf, spawnTs, type TsChildEnd } from '../../../support/ts-child';
 import { type ClientName, clients } from './clients';
 import type { Result, Search } from './search.child';
 
-const firstSeed = Number(process.env.TEST_SEED ?? 1);
+export const firstSeed = Number(process.env.TEST_SEED ?? 1);
 
 /** Each client in both modes, and each with other programs. */
 export const combinations = (Object.keys(clients) as ClientName[])
@@ -14,8 +14,11 @@ export const combinations = (Object.keys(clients) as ClientName[])
   .map((combination, index) => ({ ...combination, seed: firstSeed * 100 + index }));
 
 /** Keeps a process that searches for counterexamples, in today's code or that of a release. */
-export function useSearcher(release?: Release): (search: Search) => Promise<Result> {
-  const file = 'test/transactions/atomic/support/search.child.ts';
+export const useSearcher = (release?: Release): ((search: Search) => Promise<Result>) => useChild('search', release);
+
+/** Keeps a process with its own database. The returned function sends it a message, and waits for the answer. */
+export function useChild(name: string, release?: Release): (message: object) => Promise<any> {
+  const file = `test/transactions/atomic/support/${name}.child.ts`;
   let database: TestDatabase;
   let child: ChildProcess;
   let ended: Promise<TsChildEnd>;
@@ -30,11 +33,11 @@ export function useSearcher(release?: Release): (search: Search) => Promise<Resu
     await ended;
     await database.drop();
   });
-  return (search) => {
-    child.send(search);
+  return (message) => {
+    child.send(message);
     return Promise.race([
-      once(child, 'message').then(([result]) => result as Result),
-      ended.then(({ stderr }) => Promise.reject(new Error(`The search has crashed: ${stderr}`))),
+      once(child, 'message').then(([answer]) => answer),
+      ended.then(({ stderr }) => Promise.reject(new Error(`${file} has crashed: ${stderr}`))),
     ]);
   };
 }

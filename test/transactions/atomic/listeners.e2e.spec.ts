@@ -1,0 +1,106 @@
+// Random programs with listeners that aren't awaited. What a release or the transaction package's own transaction stores, today's code stores too.
+import { readFileSync } from 'node:fs';
+import fc from 'fast-check';
+import { withPackage } from './support/clients';
+import { type Listener, type ListenerProgram, listenerPrograms, type Observed, rowsOfJob } from './support/listeners';
+import type { Run } from './support/listeners.child';
+import { firstSeed, useChild } from './support/searcher';
+
+type Runner = (run: Run) => Promise<Observed[]>;
+const today: Runner = useChild('listeners');
+const released: Record<string, Runner> = {
+  '1.0.0': useChild('listeners', '1.0.0'),
+  '1.1.0': useChild('listeners', '1.1.0'),
+};
+const count = Number(process.env.TEST_PROGRAMS ?? 10);
+
+const failsInTransaction = ({ listeners }: ListenerProgram): boolean =>
+  listeners.some(({ job, at }) => at === 'at once' && (job === 'caughtDuplicate' || job === 'failingMethod'));
+
+/** Where today's code stores less than an oracle may. The upgrade guide lists each under the same words. */
+const exceptions: Record<string, (listener: Listener, program: ListenerProgram) => boolean> = {
+  // The transaction waits for running statements. It can't tell a harmless error from the failed half of a transfer.
+  "A listener's statement fails before the commit": (_, program) => failsInTransaction(program),
+  // It stands for this transaction, with its role and settings, so it must not reach the pool.
+  'Late work uses a `tx` that it has kept': ({ through, at }) => through !== 'package' && at !== 'at once',
+  // The call promises to be atomic with `tx`, and the commit may be waiting for it.
+  'Late work calls `record` or `enqueue`': ({ job, at }) => job === 'record' && at !== 'at once',
+};
+
+/** Whether the listener has stored all of its rows or, if it is meant to fail, none. */
+function hasWorked(program: ListenerProgram, { result, listeners }: Observed, index: number): boolean {
+  const [{ job }, seen] = [program.listeners[index]!, listeners[index]!];
+  return (
+    result === 'resolved' && seen.rows === rowsOfJob[job] && (seen.result === 'resolved') === (job !== 'failingMethod')
+  );
+}
+
+/** The listeners that should have worked. With oracles, only those that have worked in one of them. */
+const lostIn = (program: ListenerProgram, seen: Observed, oracles?: Observed[]): Listener[] =>
+  program.listeners.filter(
+    (listener, index) =>
+      (oracles?.some((oracle) => hasWorked(program, oracle, index)) ?? program.ending === 'commit') &&
+      !hasWorked(program, seen, index) &&
+      !Object.values(exceptions).some((applies) => applies(listener, program)),
+  );
+
+function faultOf(program: ListenerProgram, seen: Observed, oracles: Observed[]): string | undefined {
+  const commits = program.ending === 'commit' && !failsInTransaction(program);
+  if (lostIn(program, seen, oracles).length > 0) return 'stores less than an oracle';
+  if (lostIn(program, seen).length > 0) return 'loses the work of a listener';
+  if (commits !== (seen.result === 'resolved'))
+    return commits ? 'rejects without a cause' : 'resolves without a commit';
+  if (!commits && seen.listeners.some(({ rows }) => rows > 0)) return 'stores rows without a commit';
+  return seen.leavesTransactionOpen ? 'leaves a transaction open' : undefined;
+}
+
+const inPackage = (programs: readonly ListenerProgram[]): ListenerProgram[] =>
+  programs.map((program) => ({ ...program, place: 'package' }));
+const sample = (seed: number, numRuns: number): ListenerProgram[] =>
+  fc.sample(listenerPrograms, { seed, numRuns, unbiased: true });
+
+it.each(withPackage.map((client, index) => ({ client, seed: firstSeed * 100 + index })))(
+  'stores what the releases and the package store, with $client (seed $seed)',
+  async ({ client, seed }) => {
+    const programs = sample(seed, count);
+    const committing = programs.filter(({ ending }) => ending === 'commit');
+    const [seen, ...oracles] = await Promise.all([
+      today({ client, programs }),
+      ...Object.values(released).map((run) => run({ client, programs: committing })),
+    ]);
+    oracles.push(await today({ client, programs: inPackage(committing) }));
+
+    const judged = programs.map((program, index) => {
+      const expected = oracles.flatMap((oracle) => oracle[committing.indexOf(program)] ?? []);
+      return { fault: faultOf(program, seen[index]!, expected), program, seen: seen[index], expected };
+    });
+    expect(judged.find(({ fault }) => fault)).toBeUndefined();
+  },
+);
+
+it.each<[string, Run['client'], (listener: Listener) => boolean]>([
+  ['a write during the commit', 'nestjs-cls with TypeORM', ({ job, at }) => job === 'write' && at === 'committing'],
+  ['the end of a long chain', 'typeorm-transactional', ({ job }) => job === 'chain'],
+])('the same comparison finds that 1.1.0 loses %s', async (_, client, isSuspect) => {
+  const programs = sample(1, 300)
+    .filter(({ ending, listeners }) => ending === 'commit' && listeners.some(isSuspect))
+    .slice(0, 4);
+  const [seen, ...oracles] = await Promise.all([
+    released['1.1.0']!({ client, programs }),
+    released['1.0.0']!({ client, programs }),
+    today({ client, programs: inPackage(programs) }),
+  ]);
+  const lost = programs.flatMap((program, index) =>
+    lostIn(
+      program,
+      seen[index]!,
+      oracles.map((oracle) => oracle[index]!),
+    ),
+  );
+  expect(lost.filter(isSuspect)).not.toEqual([]);
+});
+
+it('the upgrade guide lists every exception', () => {
+  const guide = readFileSync('docs/upgrading.md', 'utf8');
+  expect(Object.keys(exceptions).filter((words) => !guide.includes(words))).toEqual([]);
+});
