@@ -12,13 +12,12 @@ process.env.TEST_PG_ADMIN_URL = server.url;
  * each new promise. Left enabled, they would make each file of a worker slower than the previous one, and keep its memory.
  */
 const storages = new Set();
-for (const name of ['run', 'enterWith']) {
-  const original = AsyncLocalStorage.prototype[name];
-  AsyncLocalStorage.prototype[name] = function (...args) {
-    storages.add(this);
-    return original.apply(this, args);
-  };
-}
+// oxlint-disable no-underscore-dangle -- Node's name. A wrapper around `run` would appear in the stacks that the library reads.
+const enable = AsyncLocalStorage.prototype._enable;
+AsyncLocalStorage.prototype._enable = function () {
+  storages.add(this);
+  enable.call(this);
+};
 
 /** Compiled modules by path. Jest would compile about 1,500 again for each test file, but a script can run in any number of contexts. */
 const scripts = new Map();
