@@ -4,7 +4,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { relative } from 'node:path';
 import istanbul from 'istanbul-lib-coverage';
 
-const commands = { core: 'npm test', rest: 'npm run test:slow' };
+const commands = { quick: 'npm test', slow: 'npm run test:slow' };
 const changedAt = (file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
 
 function fail(message) {

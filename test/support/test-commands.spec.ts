@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -13,8 +13,17 @@ it('each spec file that is not a long one belongs to exactly one project', () =>
     .filter((name) => name.endsWith('.spec.ts'))
     .map((name) => `test/${name}`);
   expect(files.filter((file) => projectsOf(file).length !== (file.includes('.long.') ? 0 : 1))).toEqual([]);
-  const added = ['test/queue/lanes/new', 'test/new/lanes', 'libs/queue/src/new', 'test/queue/lanes/new.e2e'];
-  expect(added.map((name) => projectsOf(`${name}.spec.ts`))).toEqual([['core'], ['rest'], ['rest'], ['e2e']]);
+  const added = ['test/queue/new', 'test/queue/new.slow', 'test/queue/new.e2e', 'test/queue/new.long'];
+  expect(added.map((name) => projectsOf(`${name}.spec.ts`))).toEqual([['quick'], ['slow'], ['e2e'], []]);
+});
+
+it('the index names each folder of tests, and each library has one', () => {
+  const index = readFileSync(join(root, 'test/README.md'), 'utf8');
+  const folders = readdirSync(join(root, 'test'), { withFileTypes: true }).filter((each) => each.isDirectory());
+  expect(folders.map(({ name }) => name).filter((name) => !index.includes(`](${name})`))).toEqual([]);
+  const { status, stderr } = spawnSync(process.execPath, ['scripts/test-library.mjs', 'mail'], { encoding: 'utf8' });
+  const libraries = readdirSync(join(root, 'libs')).join(', ');
+  expect([status, stderr]).toEqual([1, `There are no tests of a library "mail". Name one of: ${libraries}.\n`]);
 });
 
 describe('the check of coverage', () => {
@@ -40,17 +49,17 @@ describe('the check of coverage', () => {
   }
 
   it('passes if the two commands together take every branch', () => {
-    expect(check({ core: [1, 0], rest: [0, 2] })).toEqual([0, expect.stringContaining('all 2 branches')]);
+    expect(check({ quick: [1, 0], slow: [0, 2] })).toEqual([0, expect.stringContaining('all 2 branches')]);
   });
 
   it('names a branch that neither takes', () => {
     const message = expect.stringContaining('source.ts:7: if, taken 3 and 0 times');
-    expect(check({ core: [1, 0], rest: [2, 0] })).toEqual([1, message]);
+    expect(check({ quick: [1, 0], slow: [2, 0] })).toEqual([1, message]);
   });
 
   it('refuses a report that is missing or outdated', () => {
     const refused = [1, expect.stringContaining('"npm test" is missing or older than the code')];
-    expect(check({ rest: [1, 1] })).toEqual(refused);
-    expect(check({ core: [1, 1], rest: [1, 1] }, -60)).toEqual(refused);
+    expect(check({ slow: [1, 1] })).toEqual(refused);
+    expect(check({ quick: [1, 1], slow: [1, 1] }, -60)).toEqual(refused);
   });
 });

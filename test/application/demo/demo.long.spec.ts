@@ -1,3 +1,4 @@
+// @starts-first
 import { join } from 'node:path';
 import { runTs } from '../../support/ts-child';
 

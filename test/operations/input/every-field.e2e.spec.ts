@@ -1,3 +1,4 @@
+// @starts-first
 // Finds the fields by itself, so that new pages, routes and options are covered without a change here.
 import { targetsOfCommands } from './support/commands';
 import { targetsOfPages } from './support/pages';

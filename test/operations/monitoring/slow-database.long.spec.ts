@@ -1,3 +1,4 @@
+// @starts-first
 import { expectCalm, slowSpell } from './support/slow-database';
 
 it('only readiness fails while the database is slow for two minutes, longer than any lease [BL-097]', async () => {

@@ -1,3 +1,4 @@
+// @starts-first
 import { checkHistories } from './check-histories';
 
 // In the long run this test has one of two cores; two lanes keep that core busy while PostgreSQL works.

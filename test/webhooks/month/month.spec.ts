@@ -1,3 +1,4 @@
+// @starts-first
 import { liveMonth } from './month';
 import { minute } from './time';
 

@@ -1,3 +1,4 @@
+// @starts-first
 import { join } from 'node:path';
 import type { BrowserContextOptions } from 'playwright-core';
 import { describeInBrowser } from '../../operations/browser/support/browser';
