@@ -1,8 +1,15 @@
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { migrationScript, migrationSteps } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
 import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
-import { frontSql, waitingHandlersSql } from '../../../libs/queue/src/incoming/prepare.sql';
+import { checkBacklogSql } from '../../../libs/queue/src/incoming/backlog.sql';
+import { ofOneStatement } from '../../../libs/queue/src/database/worker-settings';
+import {
+  applyPurgesSql,
+  frontSql,
+  keepNewestSql,
+  waitingHandlersSql,
+} from '../../../libs/queue/src/incoming/prepare.sql';
 import { factsSql } from '../../../libs/queue/src/applications/mismatches.sql';
 import { OwnDatabase } from '../../../libs/queue/src';
 import { handlerOf, orderPaid, orders, record } from '../../handlers/support';
@@ -83,12 +90,27 @@ it('an idle subscriber looks for incoming deliveries in the statement of its pol
   expect(sent('deliveries_incoming')).toHaveLength(1);
 });
 
+it.each([
+  ['without subscriptions is not checked for a backlog', {}, 0],
+  ['of a subscriber is checked with one statement', subscribe, 1],
+])('a latestOnly handler %s', async (_, options, checks) => {
+  const index = handlerOf(orderPaid, { name: 'index', latestOnly: ({ orderId }) => orderId });
+  await record(await stage.start('api', [index], { workers: 0 }), ...orders(1));
+  const sent = await statementsOf(async () => {
+    await stage.start('worker', [index], { ...options, listen: false });
+    await stage.reach(1);
+  });
+  expect(sent.filter((name) => name === 'deliveries_backlog')).toHaveLength(checks);
+  expect(sent.filter((name) => name === 'deliveries_incoming')).toHaveLength(1);
+});
+
 it('preparing and looking for mismatches read about as much of a long backlog as of a short one', async () => {
   await (await stage.start('worker', [crm], subscribe)).close();
   const api = await stage.start('api');
   const statements: [string, unknown[]][] = [
     [waitingHandlersSql('deliveries'), [['handlers'], ['crm']]],
     [frontSql('deliveries'), ['handlers', 'crm', 100, []]],
+    [checkBacklogSql('deliveries'), ['handlers', 'crm', ['crm (order_paid)'], [randomUUID()], [0]]],
     [factsSql('deliveries'), []],
   ];
   const buffers = () =>
@@ -106,6 +128,28 @@ it('preparing and looking for mismatches read about as much of a long backlog as
   const short = await buffers();
   await record(api, ...orders(6_000));
   for (const [index, long] of (await buffers()).entries()) expect(long).toBeLessThan(1.5 * short[index]! + 10);
+});
+
+it('preparing a latestOnly event reads only its own key', async () => {
+  const index = handlerOf(orderPaid, {
+    name: 'index',
+    latestOnly: ({ orderId }) => orderId,
+    recipient: () => 'ada',
+    delay: '1h',
+  });
+  const worker = await stage.start('worker', [index], { ...subscribe, workers: 0 });
+  await record(worker, ...orders(300));
+  await worker.workers.sendDue();
+  const ids = (await stage.rows()).slice(0, 10).map(({ id }) => id);
+  const read = await worker.module.get(OwnDatabase).transaction(async (run) => {
+    await run(`SELECT ${ofOneStatement}, deliveries.note_purge('handlers', '"ada"')`);
+    await run(keepNewestSql('deliveries'), ['handlers', ids, ids.map(() => '9000000000000000'), true]);
+    await run(applyPurgesSql('deliveries'), ['handlers', ids]);
+    return run<{ keys: number }>(
+      `SELECT pg_stat_get_xact_tuples_returned('deliveries.delivery_orderings_pkey'::regclass)::integer AS keys`,
+    );
+  });
+  expect(read[0]!.keys).toBeLessThan(100);
 });
 
 describe('roles without the rights on processes and handlers', () => {

@@ -4,6 +4,7 @@ import { DeliveryDrainer, type DeliveryHandlerOptions } from 'nest-deliveries';
 import { email, emailAddress, EmailHandler } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Client } from 'pg';
+import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
 import { receipt } from '../../channels/email/support/kinds';
 import { startPgBouncer, testWithPgBouncer } from '../../queue/pooler/pgbouncer';
 import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
@@ -140,6 +141,26 @@ describe('a reminder that was called off behind a backlog is not sent', () => {
     expect(sent).toEqual(['kept']);
   });
 
+  it('if another worker prepares the call-off just after the reminder was claimed', async () => {
+    const api = await stopWithReminders();
+    const [slow, other] = [
+      await stage.start('worker', [reminders()], byHand),
+      await stage.start('worker', [reminders()], byHand),
+    ];
+    await record(api, callOff('kept'), callOff('off'));
+    await stage.advance('2h');
+    const resume = await stallPreparation();
+    const database = slow.module.get(WorkerDatabase);
+    const query = database.query.bind(database);
+    jest.spyOn(database, 'query').mockImplementation(async (name, ...rest) => {
+      if (name === 'deliveries_backlog') await resume().then(() => prepare(other));
+      return query(name, ...rest);
+    });
+    await slow.workers.sendDue();
+    await drain(other);
+    expect([sent, await stage.rows(`status <> 'succeeded'`)]).toEqual([[], []]);
+  });
+
   it('if one transaction has recorded both', async () => {
     await stage.start('worker', [reminders()], subscribe);
     await record(await stage.start('api'), reminderSet({ id: 'off', at: 0 }), ...backlog(450), callOff('off'));
@@ -190,6 +211,19 @@ describe('a due reminder runs', () => {
     await resume();
     await until('both are sent', () => record(api, ...backlog(1)).then(() => sent.length === 2));
     expect(await stage.rows(`channel = 'handlers.incoming' AND payload->>'id' = 'busy'`)).toHaveLength(1);
+  });
+
+  it('after PostgreSQL has refused the check for newer events, without losing an attempt', async () => {
+    await stopWithReminders();
+    await stage.advance('2h');
+    const worker = await stage.start('worker', [reminders()], byHand);
+    await stage.database.query('ALTER TABLE deliveries.delivery_orderings RENAME purged_ordinal TO hidden');
+    await drain(worker);
+    expect([sent, stage.logged('Handler "reminder" waits, because PostgreSQL refuses').length]).toEqual([[], 1]);
+    await stage.database.query('ALTER TABLE deliveries.delivery_orderings RENAME hidden TO purged_ordinal');
+    await stage.advance('1m');
+    await drain(worker);
+    expect(await stage.rows()).toMatchObject(Array(2).fill({ status: 'succeeded', attempts: 1 }));
   });
 
   it('beside events that no process can prepare', async () => {

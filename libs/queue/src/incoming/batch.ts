@@ -124,8 +124,9 @@ export class Batch {
 
   /** An event that was passed over or retried enters its key late, and must not replace a newer one. */
   private async endOutdated(rows: readonly IncomingRow[]): Promise<void> {
-    const { run, schema, channel } = this;
-    await run(keepNewestSql(schema), [channel.name, idsOf(rows), rows.map((row) => row.commit_ordinal)]);
+    const { run, schema, handler } = this;
+    const commits = rows.map((row) => row.commit_ordinal);
+    await run(keepNewestSql(schema), [handler.channel, idsOf(rows), commits, handler.sources.length > 1]);
     const retried = rows.filter((row) => row.is_retried);
     if (retried.length > 0) await run(cancelOutdatedSql(schema), [idsOf(retried)]);
   }

@@ -10,6 +10,10 @@ const invalidDraft = 'invalid_draft';
 const retried = (channel: string, name: string): string =>
   `d.channel = ${incomingOfSql(channel)} AND ${waits.inLane.where} AND d.tenant = ${name} AND d.lane = ${name} AND d.due_at <= now()`;
 
+/** SQL: `o` is the row of a key in `table`, which the batch has locked. With outdated statistics, a join reads all keys of the channel $1. */
+const rowsOfKeys = (schema: string, table: string): string => `o.ctid = ANY (ARRAY (
+     SELECT (SELECT k.ctid FROM ${schema}.delivery_orderings k WHERE k.channel = $1 AND k.ordering_key = n.ordering_key) FROM ${table} n))`;
+
 /** Which handlers have something to prepare. $1 channels · $2 names */
 export const waitingHandlersSql = (schema: string): string => `
 SELECT (SELECT true FROM ${schema}.deliveries d WHERE ${inBacklog('h.channel', 'h.name')} ORDER BY d.ordinal LIMIT 1) AS queued,
@@ -109,29 +113,47 @@ WITH prepared AS MATERIALIZED (
 ), hashed AS MATERIALIZED (
   SELECT id, occurred_at, ${schema}.hashed_recipient(recipient) AS recipient FROM prepared WHERE EXISTS (SELECT FROM purges)
 ), ${eraseSql(schema, 'SELECT h.id FROM hashed h JOIN purges p ON p.purged_at >= h.occurred_at AND h.recipient @> p.recipient')}
-UPDATE ${schema}.delivery_orderings o SET purged_ordinal = n.ordinal
-  FROM newest_erased n WHERE o.channel = $1 AND o.ordering_key = ANY (ARRAY[n.ordering_key])`;
+UPDATE ${schema}.delivery_orderings o SET purged_ordinal = (SELECT n.ordinal FROM newest_erased n WHERE n.ordering_key = o.ordering_key)
+ WHERE ${rowsOfKeys(schema, 'newest_erased')}`;
+
+/**
+ * SQL for a key without `newest_commit`, which workers of 1.1.0 don't store: an earlier batch has prepared an event of another type that was
+ * recorded after the commit of `d`. The limit bounds the cost, because every event of a backlog may have the key as its subject.
+ */
+const wasOvertaken = (schema: string): string => `EXISTS (
+     SELECT FROM ${schema}.delivery_subjects own CROSS JOIN LATERAL (
+         SELECT s.delivery_id, s.kind FROM ${schema}.delivery_subjects s WHERE s.name = own.name AND s.event_id > own.event_id ORDER BY s.event_id LIMIT 100) s
+       JOIN ${schema}.deliveries newer ON ${byId('newer', 's.delivery_id')}
+      WHERE own.event_id = d.event_id AND own.delivery_id = d.id AND own.kind = 'ordering_key' AND s.kind = 'ordering_key' AND s.delivery_id <> ALL ($2)
+        AND newer.channel || newer.ordering_key = $1 || d.ordering_key AND newer.destination <> d.destination
+        AND ${microseconds('newer.created_at')} > d.committed_us OFFSET 0)`;
 
 /**
  * Notes the newest commit of each `latestOnly` key, and skips the deliveries that an earlier batch has overtaken. The batch has locked the
  * keys. A commit from the future is ignored: it was numbered on another server, and would replace every new event.
  *
- * $1 channel · $2 ids of prepared deliveries · $3 their `commit_ordinal`
+ * $1 channel · $2 ids of prepared deliveries · $3 their `commit_ordinal` · $4 whether the handler has several event types
  */
 export const keepNewestSql = (schema: string): string => `
 WITH prepared AS MATERIALIZED (
-  SELECT d.id, d.ordering_key, d.retried_at, n.commit_ordinal, (
+  SELECT d.id, d.event_id, d.destination, d.ordering_key, d.retried_at, n.commit_ordinal, (
            SELECT o.newest_commit FROM ${schema}.delivery_orderings o
-            WHERE o.channel = $1 AND o.ordering_key = d.ordering_key AND o.newest_commit < (SELECT ${schema}.next_incoming_ordinal())) AS newest_commit
+            WHERE o.channel = $1 AND o.ordering_key = d.ordering_key AND o.newest_commit < (SELECT ${schema}.next_incoming_ordinal())) AS newest_commit,
+         greatest(n.commit_ordinal, ${microseconds('d.created_at')}) AS committed_us
     FROM unnest($2::uuid[], $3::bigint[]) AS n (id, commit_ordinal) JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}
    WHERE ${isLatestOnly('d')}
+), overtaken AS MATERIALIZED (
+  SELECT d.id FROM prepared d
+   WHERE d.retried_at IS NULL AND coalesce(d.commit_ordinal < d.newest_commit, $4 AND ${wasOvertaken(schema)})
+), newest AS MATERIALIZED (
+  SELECT ordering_key, max(greatest(commit_ordinal, newest_commit)) AS commit_ordinal FROM prepared
+   WHERE id NOT IN (SELECT id FROM overtaken) GROUP BY ordering_key
 ), noted AS (
-  UPDATE ${schema}.delivery_orderings o SET newest_commit = n.newest_commit
-    FROM (SELECT ordering_key, max(greatest(commit_ordinal, newest_commit)) AS newest_commit FROM prepared GROUP BY ordering_key) n
-   WHERE o.channel = $1 AND o.ordering_key = ANY (ARRAY[n.ordering_key])
+  UPDATE ${schema}.delivery_orderings o SET newest_commit = (SELECT n.commit_ordinal FROM newest n WHERE n.ordering_key = o.ordering_key)
+   WHERE ${rowsOfKeys(schema, 'newest')}
 ), replaced AS (
   UPDATE ${schema}.deliveries d SET status = 'succeeded', last_error = '${replacedError}', settled_at = now()
-   WHERE d.id = ANY (ARRAY (SELECT id FROM prepared WHERE commit_ordinal < newest_commit AND retried_at IS NULL))
+   WHERE d.id = ANY (ARRAY (SELECT id FROM overtaken))
   RETURNING d.id, d.attempts
 )
 INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
