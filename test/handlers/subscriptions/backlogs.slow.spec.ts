@@ -167,28 +167,28 @@ describe('a reminder that was called off behind a backlog is not sent', () => {
     await caughtUp();
     expect(sent).toEqual([]);
   });
+});
 
-  testWithPgBouncer('by a restricted role behind a pooler', async () => {
-    const api = await callOffInDowntime();
-    await record(api, remind('task', 'ada'), remind('task', 'bob'));
-    await purge(api, 'bob');
-    const role = `application_${randomBytes(4).toString('hex')}`;
-    await stage.database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'test'`);
-    stage.afterwards(() => stage.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
-    await stage.database.query(grantsOf('rights', 'application', role).join(';'));
-    const url = Object.assign(new URL(stage.database.url), { username: role, password: 'test' });
-    const pooler = await startPgBouncer(url.href);
-    stage.afterwards(() => pooler.close());
-    const worker = await stage.start(
-      'worker',
-      [reminders()],
-      { ...subscribe, migrate: false, listen: false },
-      pooler.url,
-    );
-    await caughtUp();
-    expect([sent, await stage.rows(`last_error = 'replaced'`)]).toMatchObject([['kept'], [{}, {}]]);
-    expect(await purge(worker, 'ada')).toBe(1);
-  });
+testWithPgBouncer('call-offs and purges hold for a restricted role behind a pooler', async () => {
+  const api = await callOffInDowntime();
+  await record(api, remind('task', 'ada'), remind('task', 'bob'));
+  await purge(api, 'bob');
+  const role = `application_${randomBytes(4).toString('hex')}`;
+  await stage.database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'test'`);
+  stage.afterwards(() => stage.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+  await stage.database.query(grantsOf('rights', 'application', role).join(';'));
+  const url = Object.assign(new URL(stage.database.url), { username: role, password: 'test' });
+  const pooler = await startPgBouncer(url.href);
+  stage.afterwards(() => pooler.close());
+  const worker = await stage.start(
+    'worker',
+    [reminders()],
+    { ...subscribe, migrate: false, listen: false },
+    pooler.url,
+  );
+  await caughtUp();
+  expect([sent, await stage.rows(`last_error = 'replaced'`)]).toMatchObject([['kept'], [{}, {}]]);
+  expect(await purge(worker, 'ada')).toBe(1);
 });
 
 describe('a due reminder runs', () => {

@@ -15,7 +15,7 @@ import { type Reminder, reminderMoved, reminderOptions, reminderSet } from '../.
 const connection = process.argv[3];
 const sent: string[] = [];
 
-async function start(events: (typeof reminderSet | typeof reminderMoved)[]) {
+async function start(events: (typeof reminderSet)[]) {
   @Injectable()
   class Reminders {
     @DeliveryHandler(events, reminderOptions)
