@@ -218,7 +218,8 @@ export { DeliveryRecorder, type DraftOf, type RecordedEvent } from './record/del
 export { refuseSecondEvent } from './record/second-event';
 export { storableText, strictJson } from './record/strict-json';
 export { asCause, type Cause, currentCause } from './story/cause';
-export { digestOf, nameDeliveries, type NameKind, nameKinds, type Names, storedName } from './story/names';
+export { digestOf } from './delivery/digest';
+export { nameDeliveries, type NameKind, nameKinds, type Names, storedName } from './story/names';
 export { callWithStory, storyCall, wholeEvent } from './story/story.sql';
 export {
   type MessageSink,

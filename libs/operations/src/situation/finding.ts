@@ -1,6 +1,6 @@
 import { everyChannel, hasHandlers, isHold } from '../../../queue/src';
 import type { Facts } from './facts';
-import type { Situation } from './situation';
+import type { ReceiverKey, Situation } from './situation';
 
 /** A situation without what is the same for all, and without the fields that don't apply. */
 export type Finding = Pick<Situation, 'kind' | 'severity' | 'actions'> & Partial<Situation>;
@@ -28,12 +28,6 @@ export function earliest(times: readonly (Date | null)[]): Date | null {
 
 /** The first failure is written a moment before it is reported. */
 export const justBefore = (time: Date): Date => new Date(time.getTime() - 1_000);
-
-/** Identifies a receiver. */
-export interface ReceiverKey {
-  readonly channel: string;
-  readonly lane: string | null;
-}
 
 export const isSame = (a: ReceiverKey, b: ReceiverKey): boolean => a.channel === b.channel && a.lane === b.lane;
 

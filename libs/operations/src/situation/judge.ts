@@ -3,18 +3,7 @@ import { everyChannel, isHold, isIncoming, pausedAsCopy, pausedByOption } from '
 import type { PauseView } from '../change/pauses';
 import { backlogOf } from './backlog';
 import type { ChannelFacts, Facts, LaggingFacts, RecoveredFacts } from './facts';
-import {
-  checksOmitted,
-  day,
-  earliest,
-  type Finding,
-  isSame,
-  justBefore,
-  many,
-  minute,
-  type ReceiverKey,
-  sumOf,
-} from './finding';
+import { checksOmitted, day, earliest, type Finding, isSame, justBefore, many, minute, sumOf } from './finding';
 import { crashFindings, loopFindings } from './judge-code';
 import { failingFindings, keyErrors, refusingFindings } from './judge-failing';
 import { withHarm } from './judge-harm';
@@ -23,7 +12,7 @@ import { senderFinding } from './judge-senders';
 import { stuckFindings, withoutOutages } from './judge-stuck';
 import { unansweredFindings } from './judge-unanswered';
 import { backFindings, laggingFinding } from './judge-working';
-import { type Severity, type Situation, situationKinds } from './situation';
+import { type ReceiverKey, type Severity, type Situation, situationKinds } from './situation';
 
 /** A receiver whose attempts take this long, in ms, is behind because of itself, even if the whole channel is. */
 const slow = 1_000;

@@ -1,7 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, codeOf, DeliveriesLogger, inOwnContext, within } from '../../../queue/src';
-import type { ReceiverKey } from './finding';
-import type { Receiver } from './situation';
+import type { Receiver, ReceiverKey } from './situation';
 
 /** How long a channel may take, in ms. After that, lanes are shown without names. */
 const patience = 1_000;

@@ -75,6 +75,9 @@ export interface Receiver {
   readonly name: string;
 }
 
+/** Identifies a receiver. */
+export type ReceiverKey = Pick<Receiver, 'channel' | 'lane'>;
+
 /** The state of the queue, or one of its problems. */
 export interface Situation {
   readonly kind: SituationKind;

@@ -1,4 +1,4 @@
-import { digestOf } from '../story/names';
+import { digestOf } from './digest';
 
 /*
  * How the deliveries of handlers are stored. Only this file spells their channels, and builds or parses their destinations, ordering keys

@@ -1,5 +1,5 @@
-import { createHash } from 'node:crypto';
 import type { DeliveryDraft } from '../delivery/delivery';
+import { digestOf } from '../delivery/digest';
 
 /** The kinds of names in `delivery_subjects`. A row in a list shows the first that it has. */
 export const nameKinds = ['subject', 'ordering_key', 'account', 'message_id'] as const;
@@ -11,8 +11,6 @@ export type Names = { readonly [Kind in NameKind]?: string | undefined };
 
 /** In characters, as for the subject of a webhook. */
 export const longestName = 255;
-
-export const digestOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 /** A name as it is stored and searched. The end of a long one is replaced by a digest, since an index entry must fit on a page. */
 export function storedName(name: string): string {
