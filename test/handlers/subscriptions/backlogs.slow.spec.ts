@@ -1,3 +1,4 @@
+/* oxlint-disable jest/no-standalone-expect -- testWithPgBouncer declares a test */
 import { randomBytes } from 'node:crypto';
 import type { Type } from '@nestjs/common';
 import { DeliveryDrainer, type DeliveryHandlerOptions } from 'nest-deliveries';
