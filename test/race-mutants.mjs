@@ -251,8 +251,8 @@ export const mutants = [
     test: 'test/queue/clean-up/clean-up.spec.ts',
     changes: [
       [
-        "AND NOT EXISTS ( SELECT FROM ${schema}.deliveries d WHERE d.channel = o.channel AND d.ordering_key = o.ordering_key AND ${unfinished('d')}) RETURNING",
-        'RETURNING',
+        "AND NOT EXISTS ( SELECT FROM ${schema}.deliveries d WHERE d.channel = o.channel AND d.ordering_key = o.ordering_key AND ${unfinished('d')}) AND",
+        'AND',
       ],
     ],
   },
