@@ -27,7 +27,8 @@ const calls = {
 
   async start({ id, application, version }: Replica, connection: string): Promise<void> {
     process.argv[1] = join(__dirname, application);
-    const pool = new Pool({ connectionString: connection, max: 1 });
+    // `pool.end()` resolves before the connection has closed, so dropping the database can still terminate it.
+    const pool = new Pool({ connectionString: connection, max: 1 }).on('error', () => {});
     const deliveries = DeliveriesModule.forRoot({
       connection,
       handlers: { subscribe: application === 'worker' },
