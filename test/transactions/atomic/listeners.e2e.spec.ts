@@ -17,6 +17,9 @@ const count = Number(process.env.TEST_PROGRAMS ?? 10);
 const failsInTransaction = ({ listeners }: ListenerProgram): boolean =>
   listeners.some(({ job, at }) => at === 'at once' && (job === 'caughtDuplicate' || job === 'failingMethod'));
 
+/** Only these go to the oracles. The others must store nothing, and 1.0.0 can stall a handler whose listener aborts its transaction. */
+const mustCommit = (program: ListenerProgram): boolean => program.ending === 'commit' && !failsInTransaction(program);
+
 /** Where today's code stores less than an oracle may. The upgrade guide lists each under the same words. */
 const exceptions: Record<string, (listener: Listener, program: ListenerProgram) => boolean> = {
   // The transaction waits for running statements. It can't tell a harmless error from the failed half of a transfer.
@@ -45,7 +48,7 @@ const lostIn = (program: ListenerProgram, seen: Observed, oracles?: Observed[]):
   );
 
 function faultOf(program: ListenerProgram, seen: Observed, oracles: Observed[]): string | undefined {
-  const commits = program.ending === 'commit' && !failsInTransaction(program);
+  const commits = mustCommit(program);
   if (lostIn(program, seen, oracles).length > 0) return 'stores less than an oracle';
   if (lostIn(program, seen).length > 0) return 'loses the work of a listener';
   if (commits !== (seen.result === 'resolved'))
@@ -63,7 +66,7 @@ it.each(withPackage.map((client, index) => ({ client, seed: firstSeed * 100 + in
   'stores what the releases and the package store, with $client (seed $seed)',
   async ({ client, seed }) => {
     const programs = sample(seed, count);
-    const committing = programs.filter(({ ending }) => ending === 'commit');
+    const committing = programs.filter(mustCommit);
     const [seen, ...oracles] = await Promise.all([
       today({ client, programs }),
       ...Object.values(released).map((run) => run({ client, programs: committing })),
@@ -83,7 +86,7 @@ it.each<[string, Run['client'], (listener: Listener) => boolean]>([
   ['the end of a long chain', 'typeorm-transactional', ({ job }) => job === 'chain'],
 ])('the same comparison finds that 1.1.0 loses %s', async (_, client, isSuspect) => {
   const programs = sample(1, 300)
-    .filter(({ ending, listeners }) => ending === 'commit' && listeners.some(isSuspect))
+    .filter((program) => mustCommit(program) && program.listeners.some(isSuspect))
     .slice(0, 4);
   const [seen, ...oracles] = await Promise.all([
     released['1.1.0']!({ client, programs }),
