@@ -80,6 +80,23 @@ describe.each(withPackage)('with %s', (client) => {
     expect(listeners.slice(1)).not.toContain('resolved');
   });
 
+  it('refuses the listeners of a nested call that was undone, although its caller commits', async () => {
+    const committed = gate();
+    const listeners: Promise<string>[] = [];
+    const listen = (work: () => Promise<unknown>) => void listeners.push(messageOf(committed.passed.then(work)));
+    const failing = async () => {
+      listen(() => write('plain'));
+      listen(() => method(() => write('method')));
+      await method(async () => listen(() => write('from a method')));
+      listen(() => app.recorder.outside(() => write('outside')));
+      throw new Error('Undone');
+    };
+    await app.recorder.transaction(() => app.recorder.transaction(failing).catch(() => write('caller')));
+    committed.open();
+    expect(await Promise.all(listeners)).toEqual([refused, refused, refused, 'resolved']);
+    expect(await takeWritten(observer)).toEqual(['caller', 'outside']);
+  });
+
   it('stores all of 150 rows that a listener writes one by one', async () => {
     const { stored } = await run(() => [
       numbers(150).reduce<Promise<unknown>>((last, n) => last.then(() => write(n)), Promise.resolve()),

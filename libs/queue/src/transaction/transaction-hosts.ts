@@ -16,7 +16,7 @@ export interface TransactionHost {
   isTransactionActive(): boolean;
   withTransaction<T>(propagation: 'REQUIRES_NEW', options: object, work: () => Promise<T>): Promise<T>;
   // Private in its types. They are the only way to give it a transaction that is already open, and to keep that after a rollback.
-  readonly cls: { run<T>(options: { readonly ifNested: 'inherit' }, work: () => T): T };
+  readonly cls: { run<T>(options: { readonly ifNested: 'inherit' }, work: () => T): T; get(): object };
   setTxInstance(tx: TransactionHandle | undefined): void;
 }
 
@@ -63,6 +63,9 @@ export function usesClientOf(host: TransactionHost, tx: TransactionHandle): bool
   return own[0] !== undefined && own.every((mark, index) => mark === others[index]);
 }
 
+/** The stores whose transaction was removed by its commit, and not because the application has left it. */
+const committedIn = new WeakMap<object, TransactionHandle>();
+
 /**
  * Runs `work` with `tx` as the host's transaction. After a rollback it stays there, so that work that goes on fails instead of
  * writing through the pool.
@@ -71,7 +74,11 @@ export function lend<T>(host: TransactionHost, tx: TransactionHandle, kept: Prom
   if (!Object.hasOwn(host, 'tx')) divertLateWork(host);
   return host.cls.run({ ifNested: 'inherit' }, () => {
     host.setTxInstance(tx);
-    void kept.then((isKept) => isKept && host.setTxInstance(undefined));
+    const remove = (): void => {
+      host.setTxInstance(undefined);
+      committedIn.set(host.cls.get(), tx);
+    };
+    void kept.then((isKept) => isKept && remove());
     return work();
   });
 }
@@ -79,7 +86,11 @@ export function lend<T>(host: TransactionHost, tx: TransactionHandle, kept: Prom
 /** Changes the host instead of its store, because each `@Transactional()` method and `cls.run` works with a copy of the store. */
 function divertLateWork(host: TransactionHost): void {
   const lender = (): Scope | undefined =>
-    Scope.all().find(({ tx, isRolledBack }) => !isRolledBack && tx === storedIn(host));
+    Scope.all().find(({ tx, isRolledBack, statements }) => {
+      if (!isRolledBack) return tx === storedIn(host);
+      // Until its caller has committed, `tx` itself refuses the work of a nested call that was undone.
+      return statements.state === 'committed' && (tx === storedIn(host) || tx === committedIn.get(host.cls.get()));
+    });
   const get = (): unknown => {
     const scope = lender();
     if (!scope) return storedIn(host);
@@ -89,7 +100,8 @@ function divertLateWork(host: TransactionHost): void {
       return scope.tx;
     }
     const root = leaveHost(host, () => storedIn(host));
-    return state === 'committed' ? root : (waitingClients[client.client]?.(root, () => afterCommit(scope)) ?? scope.tx);
+    if (state === 'committed' && !scope.isRolledBack) return root;
+    return waitingClients[client.client]?.(root, () => afterCommit(scope)) ?? scope.tx;
   };
   Object.defineProperty(host, 'tx', { get, configurable: true });
   replaceMethod(host, 'withTransaction', (call, given) => {
