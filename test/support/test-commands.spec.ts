@@ -4,14 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const root = join(__dirname, '../..');
+const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.spec.ts'))
+  .map((name) => `test/${name}`);
 
 it('each spec file that is not a long one belongs to exactly one project', () => {
   const projects: { displayName: string; testRegex: string }[] = require('../../jest.config.cjs').projects;
   const projectsOf = (file: string): string[] =>
     projects.filter(({ testRegex }) => new RegExp(testRegex).test(join(root, file))).map((each) => each.displayName);
-  const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.spec.ts'))
-    .map((name) => `test/${name}`);
   expect(files.filter((file) => projectsOf(file).length !== (file.includes('.long.') ? 0 : 1))).toEqual([]);
   const added = ['test/queue/new', 'test/queue/new.slow', 'test/queue/new.e2e', 'test/queue/new.long'];
   expect(added.map((name) => projectsOf(`${name}.spec.ts`))).toEqual([['quick'], ['slow'], ['e2e'], []]);
@@ -19,8 +19,8 @@ it('each spec file that is not a long one belongs to exactly one project', () =>
 
 it('the index names each folder of tests, and each library has one', () => {
   const index = readFileSync(join(root, 'test/README.md'), 'utf8');
-  const folders = readdirSync(join(root, 'test'), { withFileTypes: true }).filter((each) => each.isDirectory());
-  expect(folders.map(({ name }) => name).filter((name) => !index.includes(`](${name})`))).toEqual([]);
+  const folders = new Set(files.map((file) => file.split('/')[1]));
+  expect([...folders].filter((name) => !index.includes(`](${name})`))).toEqual([]);
   const { status, stderr } = spawnSync(process.execPath, ['scripts/test-library.mjs', 'mail'], { encoding: 'utf8' });
   const libraries = readdirSync(join(root, 'libs')).join(', ');
   expect([status, stderr]).toEqual([1, `There are no tests of a library "mail". Name one of: ${libraries}.\n`]);

@@ -1,5 +1,5 @@
 # Run by alerts.spec.ts: promtool test rules alert-rules.test.yml
-rule_files: [../../docs/observability/alert-rules.yml]
+rule_files: [../../../docs/observability/alert-rules.yml]
 evaluation_interval: 1m
 tests:
   # Hooli fails from the beginning. Two replicas report the same.
