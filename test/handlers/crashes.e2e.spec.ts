@@ -9,6 +9,7 @@ import { invoicePaid, post, startInboxApp } from './inbox-app';
 import { handlerOf, increment, orderPaid, orders, record, useStage } from './support';
 
 const stage = useStage();
+const count = process.env.TEST_LONG ? 1_000 : 200;
 
 function startChild(...what: string[]) {
   const args = [stage.database.url, ...what];
@@ -19,13 +20,13 @@ function startChild(...what: string[]) {
 }
 
 it.each(['typeorm', 'prisma', 'drizzle'])(
-  '1,000 increments add up to 1,000 despite SIGKILL, with %s',
+  `${count} increments add up to ${count} despite SIGKILL, with %s`,
   async (client) => {
     const handler = handlerOf(orderPaid, { name: 'count' });
     const { recorder } = stage.keep(await startDeliveriesApp(stage.database.url, [handler], { run: [] }));
-    const events = Array.from({ length: 1_000 }, (_, n) => orderPaid({ orderId: String(n) }));
+    const events = Array.from({ length: count }, (_, n) => orderPaid({ orderId: String(n) }));
     await recorder.transaction((tx) => recorder.record(tx, events));
-    const moments = fc.tuple(fc.integer({ min: 1, max: 250 }), fc.nat(4));
+    const moments = fc.tuple(fc.integer({ min: 1, max: count / 4 }), fc.nat(4));
     for (const [runs, ms] of fc.sample(moments, { numRuns: 2, seed: client.length, unbiased: true })) {
       const { child, close } = startChild(client);
       let ran = 0;
@@ -45,7 +46,7 @@ it.each(['typeorm', 'prisma', 'drizzle'])(
     const ended = await stage.ended();
     expect(ended.filter(({ status }) => status !== 'succeeded')).toEqual([]);
     expect(ended.some(({ attempts }) => attempts > 1)).toBe(true);
-    expect(await stage.counter()).toBe(1_000);
+    expect(await stage.counter()).toBe(count);
   },
 );
 

@@ -6,7 +6,10 @@ import { describeInBrowser, TestBrowser } from './support/browser';
 import { type BusinessApp, startBusinessApp } from './support/business-app';
 import { manners, Operator } from './support/jobs';
 
-describeInBrowser('support, among 100,000 messages', () => {
+/** Several times the 5,000 rows that a search reads without an index. */
+const messages = process.env.TEST_LONG ? 100_000 : 20_000;
+
+describeInBrowser(`support, among ${messages} messages`, () => {
   let database: TestDatabase;
   let app: BusinessApp;
   let browser: TestBrowser;
@@ -16,7 +19,7 @@ describeInBrowser('support, among 100,000 messages', () => {
     [app, browser] = await Promise.all([startBusinessApp(database.url), TestBrowser.launch()]);
     const { server } = await app.endpoint('hooli', 'Shop', 204);
     await app.endpoint('hooli', 'ERP', 500);
-    await fillWebhooks(database.url, { ...app, url: server.url }, 100_000);
+    await fillWebhooks(database.url, { ...app, url: server.url }, messages);
     for (const type of ['order.placed', 'order.paid'] as const) await app.publish('hooli', type, 'ord_hooli_123');
     const tried = `SELECT FROM deliveries.deliveries WHERE tenant = 'hooli' AND attempts = 1 AND claim_token IS NULL`;
     await until('both endpoints have answered', async () => (await database.query(tried)).length === 4);
