@@ -134,7 +134,9 @@ describe('moving a handler', () => {
     await stage.start('worker', [index], subscribe);
     const warnings = stage.logged('may still lack events');
     expect(warnings).toHaveLength(1);
-    await printed(.../"npx nest-deliveries (.*?)"/.exec(warnings[0]!)![1]!.split(' '));
+    const replay = /"npx nest-deliveries (.*?) --dry-run"/.exec(warnings[0]!)![1]!.split(' ');
+    expect(await printed(...replay, '--dry-run')).toContain('would get 1 event');
+    await printed(...replay);
     await stage.reach(2);
     expect(ran).toEqual(['1', '2']);
     expect(await printed('situation')).not.toContain('misses events');
