@@ -9,9 +9,9 @@ import { aboutWork } from './own-work';
 export const stoppedAdvice =
   'Check that the processes are running, and that one of them sends this channel (options run and workers).';
 
-export const mismatchFindings = ({ mismatches }: Facts): Finding[] =>
-  mismatches
-    .filter(({ kind }) => kind !== 'missing_handler')
+export const mismatchFindings = (facts: Facts): Finding[] =>
+  facts.mismatches
+    .filter((each) => each.kind !== 'missing_handler' && !isUnattendedRename(each, facts))
     .map(({ kind, channel = null, handler = null, successors, since, problem, action }) => ({
       kind: 'obstacle',
       severity: 'warning',
@@ -24,6 +24,10 @@ export const mismatchFindings = ({ mismatches }: Facts): Finding[] =>
       advice: action,
       actions: [],
     }));
+
+/** Once deliveries wait for the abandoned name, their critical finding mentions the rename. */
+const isUnattendedRename = ({ kind, handler }: Mismatch, facts: Facts): boolean =>
+  kind === 'renamed_handler' && unattendedFindings(facts).some(({ title }) => title === handler);
 
 function headlineOf(kind: Mismatch['kind'], handler: string | null, successors: readonly string[] = []): string {
   if (kind === 'renamed_handler') return `${handler} seems renamed to ${successors.join(' or ')}`;
@@ -66,8 +70,8 @@ function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
   }
   if (missing.length === 0 && !works.some((each) => isLeft(each, facts))) return [];
   const lanes = facts.channels.find((each) => each.channel === channel)?.limits?.lanes;
-  // This finding is the more severe one, and takes the first line from the warning.
   const rename = facts.mismatches.find((each) => each.kind === 'renamed_handler' && isIts(each));
+  const cause = rename ? `${headlineOf(rename.kind, 'It', rename.successors)}. ` : '';
   const isMissing =
     missing.length > 0 || runner?.state === 'replaced' || (channel === handlersChannel && !lanes?.has(handler));
   return [
@@ -77,9 +81,7 @@ function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
       since: earliest(works.map(({ since }) => since)),
       waiting: sumOf(works, ({ waiting }) => waiting),
       error: isMissing ? 'missing_handler' : null,
-      advice: rename
-        ? `${headlineOf(rename.kind, 'It', rename.successors)}. ${rename.action}`
-        : adviceFor(runner, missing[0]),
+      advice: cause + adviceFor(runner, missing[0]),
     },
   ];
 }
