@@ -5,13 +5,13 @@ export const mutants = [
   {
     rule: 'A claim skips locked rows',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/queue/change/operations.spec.ts',
+    test: 'test/queue/change/operations.slow.spec.ts',
     changes: [['LIMIT $slots FOR UPDATE SKIP LOCKED', 'LIMIT $slots FOR UPDATE']],
   },
   {
     rule: 'A claim that takes over an expired lease has its own token',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/queue/races/expired-leases.spec.ts',
+    test: 'test/queue/races/expired-leases.slow.spec.ts',
     changes: [
       [
         'SET claim_token = $token::uuid, lease_expires_at = due.lease_end',
@@ -22,19 +22,19 @@ export const mutants = [
   {
     rule: 'A claim that takes over an expired lease counts a crash',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/queue/races/expired-leases.spec.ts',
+    test: 'test/queue/races/expired-leases.slow.spec.ts',
     changes: [['crashes = d.crashes + CASE WHEN due.claim_token IS NULL THEN 0 ELSE 1 END', 'crashes = d.crashes']],
   },
   {
     rule: 'A claim is given back only while its token holds the delivery',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/queue/races/settle.spec.ts',
+    test: 'test/queue/races/settle.slow.spec.ts',
     changes: [[' AND g.token = d.claim_token', '']],
   },
   {
     rule: 'Only the first unfinished delivery of a key is claimed',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/queue/order/heads.spec.ts',
+    test: 'test/queue/order/heads.slow.spec.ts',
     changes: [['${inKey} AND ${and}', '${inKey} AND ${and} AND d.due_at <= now()']],
   },
   {
@@ -46,19 +46,19 @@ export const mutants = [
   {
     rule: 'latestOnly replaces failed and scheduled deliveries too',
     file: 'libs/queue/src/order/latest-only.sql.ts',
-    test: 'test/handlers/jobs/latest-only.spec.ts',
+    test: 'test/handlers/jobs/latest-only.slow.spec.ts',
     changes: [['AND NOT o.blocks_key', "AND o.status = 'pending' AND o.due_at <= now()"]],
   },
   {
     rule: 'latestOnly claims the newest delivery only with all older ones replaced',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/handlers/jobs/latest-only.spec.ts',
+    test: 'test/handlers/jobs/latest-only.slow.spec.ts',
     changes: [['AND ${replace.allows}', '']],
   },
   {
     rule: 'A cancelled delivery in flight keeps its key until its lease ends',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/queue/order/heads.spec.ts',
+    test: 'test/queue/order/heads.slow.spec.ts',
     changes: [
       [
         "d.status || '' = 'cancelled' AND d.lease_expires_at <= now()",
@@ -69,25 +69,25 @@ export const mutants = [
   {
     rule: 'A delivery that was just recorded waits for the earlier ones of its key',
     file: 'libs/queue/src/claim/recorded.sql.ts',
-    test: 'test/queue/wake-up/just-recorded.spec.ts',
+    test: 'test/queue/wake-up/just-recorded.slow.spec.ts',
     changes: [['OR ${isHead(schema)})', 'OR true)']],
   },
   {
     rule: 'A delivery that was just recorded waits in a held lane',
     file: 'libs/queue/src/claim/recorded.sql.ts',
-    test: 'test/queue/wake-up/just-recorded.spec.ts',
+    test: 'test/queue/wake-up/just-recorded.slow.spec.ts',
     changes: [[" AND NOT ${laneHeld(schema, '$channel', 'd.lane')}", '']],
   },
   {
     rule: 'Deliveries that were just recorded keep to their share',
     file: 'libs/queue/src/claim/recorded.sql.ts',
-    test: 'test/queue/wake-up/just-recorded.spec.ts',
+    test: 'test/queue/wake-up/just-recorded.slow.spec.ts',
     changes: [['found.fits AND', '']],
   },
   {
     rule: 'A lane on hold is not claimed by any replica',
     file: 'libs/queue/src/claim/scan.sql.ts',
-    test: 'test/queue/lanes/lanes.spec.ts',
+    test: 'test/queue/lanes/lanes.slow.spec.ts',
     changes: [['AND h.held_until > now()', 'AND false']],
   },
   {
@@ -99,13 +99,13 @@ export const mutants = [
   {
     rule: 'A lane on hold parks deliveries whose lease has expired',
     file: 'libs/queue/src/pause/lane-holds.sql.ts',
-    test: 'test/queue/lanes/held-lanes.spec.ts',
+    test: 'test/queue/lanes/held-lanes.slow.spec.ts',
     changes: [["AND ${unleased('d')}", 'AND d.claim_token IS NULL']],
   },
   {
     rule: 'An outcome ends a delivery that was parked after its lease had expired',
     file: 'libs/queue/src/settle/settle.sql.ts',
-    test: 'test/queue/lanes/held-lanes.spec.ts',
+    test: 'test/queue/lanes/held-lanes.slow.spec.ts',
     changes: [
       ['lease_expires_at = NULL, parked = false', 'lease_expires_at = NULL'],
       ['claim_token = NULL, parked = false', 'claim_token = NULL'],
@@ -114,7 +114,7 @@ export const mutants = [
   {
     rule: 'An outcome is written only while its token holds the delivery',
     file: 'libs/queue/src/settle/settle.sql.ts',
-    test: 'test/queue/races/settle.spec.ts',
+    test: 'test/queue/races/settle.slow.spec.ts',
     changes: [
       ['AND o.token = d.claim_token', ''],
       ['AND d.claim_token = o.token FOR UPDATE', 'FOR UPDATE'],
@@ -123,31 +123,31 @@ export const mutants = [
   {
     rule: 'A success claims the next delivery of its key or none',
     file: 'libs/queue/src/settle/settle.sql.ts',
-    test: 'test/queue/order/chain.spec.ts',
+    test: 'test/queue/order/chain.slow.spec.ts',
     changes: [['LIMIT 1) n WHERE', 'LIMIT 1 FOR UPDATE SKIP LOCKED) n WHERE']],
   },
   {
     rule: 'A success claims nothing from a paused channel',
     file: 'libs/queue/src/settle/settle.sql.ts',
-    test: 'test/queue/lanes/lanes.spec.ts',
+    test: 'test/queue/lanes/lanes.slow.spec.ts',
     changes: [["AND NOT ${channelPaused(schema, 's.channel')} ", '']],
   },
   {
     rule: 'A settle retries a locked row',
     file: 'libs/queue/src/settle/settler.ts',
-    test: 'test/queue/races/settle.spec.ts',
+    test: 'test/queue/races/settle.slow.spec.ts',
     changes: [["else if (answer === 'locked')", "else if (answer === 'locked' && lockedFor < 0)"]],
   },
   {
     rule: 'An outcome whose reply was lost is looked up',
     file: 'libs/queue/src/settle/settler.ts',
-    test: 'test/queue/races/settle.spec.ts',
+    test: 'test/queue/races/settle.slow.spec.ts',
     changes: [['else if (entry.uncertain)', 'else if (false)']],
   },
   {
     rule: 'A claim that arrives after its lease ended is not sent',
     file: 'libs/queue/src/worker/attempt-runner.ts',
-    test: 'test/queue/races/settle.spec.ts',
+    test: 'test/queue/races/settle.slow.spec.ts',
     changes: [['if (left <= 0)', 'if (left <= -60_000)']],
   },
   {
@@ -159,19 +159,19 @@ export const mutants = [
   {
     rule: 'A claim that arrives during a shutdown is given back',
     file: 'libs/queue/src/worker/channel-worker.ts',
-    test: 'test/queue/worker/shutdown.spec.ts',
+    test: 'test/queue/worker/shutdown.slow.spec.ts',
     changes: [['if (this.stopping) await this.giveBack(claims);', 'if (this.stopping) return;']],
   },
   {
     rule: 'Ordering keys are locked in the same order everywhere',
     file: 'libs/queue/src/order/ordinals.sql.ts',
-    test: 'test/queue/order/commit-order.spec.ts',
+    test: 'test/queue/order/commit-order.slow.spec.ts',
     changes: [['ORDER BY n.channel, n.ordering_key', '']],
   },
   {
     rule: 'Ordinals add to what the lock finds',
     file: 'libs/queue/src/order/ordinals.sql.ts',
-    test: 'test/queue/order/commit-order.spec.ts',
+    test: 'test/queue/order/commit-order.slow.spec.ts',
     changes: [
       [
         '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint + n.count',
@@ -187,7 +187,7 @@ export const mutants = [
   {
     rule: 'Commits wake workers, released savepoints do not',
     file: 'libs/queue/src/transaction/commit-watch.ts',
-    test: 'test/queue/wake-up/wake-up.spec.ts',
+    test: 'test/queue/wake-up/wake-up.slow.spec.ts',
     changes: [['if (queryRunner.isTransactionActive) return;', '']],
   },
   {
@@ -199,7 +199,7 @@ export const mutants = [
   {
     rule: 'A statement runs in its own transaction or not at all',
     file: 'libs/queue/src/transaction/caller-transaction.ts',
-    test: 'test/queue/races/transactions.spec.ts',
+    test: 'test/queue/races/transactions.slow.spec.ts',
     changes: [
       ['if (this.connection.isReleased || underWay > 0 || levels.at(-1) !== this.level) throw this.tooLate();', ''],
     ],
@@ -207,7 +207,7 @@ export const mutants = [
   {
     rule: 'A cancel keeps the lease of an attempt in flight',
     file: 'libs/queue/src/change/change.sql.ts',
-    test: 'test/queue/change/operations.spec.ts',
+    test: 'test/queue/change/operations.slow.spec.ts',
     changes: [
       [
         'lease_expires_at = CASE WHEN d.lease_expires_at > clock_timestamp() THEN d.lease_expires_at END',
@@ -218,37 +218,37 @@ export const mutants = [
   {
     rule: 'A retry leaves pending deliveries alone',
     file: 'libs/queue/src/change/change.sql.ts',
-    test: 'test/queue/races/operators.spec.ts',
+    test: 'test/queue/races/operators.slow.spec.ts',
     changes: [["CASE WHEN d.status NOT IN ('failed', 'cancelled') THEN", "CASE WHEN d.status = 'succeeded' THEN"]],
   },
   {
     rule: 'An operation on many deliveries skips locked rows',
     file: 'libs/operations/src/background/change.sql.ts',
-    test: 'test/operations/operations.spec.ts',
+    test: 'test/operations/operations.slow.spec.ts',
     changes: [["matches, 'SKIP LOCKED')", 'matches)']],
   },
   {
     rule: 'Clean-up keeps a cancelled delivery until its lease ends',
     file: 'libs/queue/src/clean-up/clean-up.sql.ts',
-    test: 'test/queue/clean-up/clean-up.spec.ts',
+    test: 'test/queue/clean-up/clean-up.slow.spec.ts',
     changes: [['AND (d.lease_expires_at IS NULL OR d.lease_expires_at <= now())', '']],
   },
   {
     rule: 'Clean-up abandons a key as a whole',
     file: 'libs/queue/src/clean-up/clean-up.sql.ts',
-    test: 'test/queue/races/abandon.spec.ts',
+    test: 'test/queue/races/abandon.slow.spec.ts',
     changes: [['cardinality(behind) = waiting', 'cardinality(behind) <= waiting']],
   },
   {
     rule: 'Clean-up abandons a key only under the lock that recorders take',
     file: 'libs/queue/src/clean-up/clean-up.sql.ts',
-    test: 'test/queue/races/abandon.spec.ts',
+    test: 'test/queue/races/abandon.slow.spec.ts',
     changes: [['o.ordering_key = ANY($2::text[]) FOR UPDATE SKIP LOCKED', 'o.ordering_key = ANY($2::text[])']],
   },
   {
     rule: 'Clean-up keeps the row of a key that is in use',
     file: 'libs/queue/src/clean-up/clean-up.sql.ts',
-    test: 'test/queue/clean-up/clean-up.spec.ts',
+    test: 'test/queue/clean-up/clean-up.slow.spec.ts',
     changes: [
       [
         "AND NOT EXISTS ( SELECT FROM ${schema}.deliveries d WHERE d.channel = o.channel AND d.ordering_key = o.ordering_key AND ${unfinished('d')}) AND",
@@ -259,31 +259,31 @@ export const mutants = [
   {
     rule: 'LISTEN is trusted only after a notification arrived',
     file: 'libs/queue/src/wake-up/listener.ts',
-    test: 'test/queue/wake-up/wake-up.spec.ts',
+    test: 'test/queue/wake-up/wake-up.slow.spec.ts',
     changes: [['if (heard) this.isListening();', 'if (heard !== undefined) this.isListening();']],
   },
   {
     rule: 'One delivery at a time probes a lane on hold',
     file: 'libs/queue/src/pause/lane-holds.sql.ts',
-    test: 'test/queue/lanes/lanes.spec.ts',
+    test: 'test/queue/lanes/lanes.slow.spec.ts',
     changes: [['h.lane = turn.lane ), due', 'h.lane = turn.lane AND h.probes < 0 ), due']],
   },
   {
     rule: 'Concurrent calls share the quota of a namespace',
     file: 'libs/webhooks/src/outbox/namespace-store.ts',
-    test: 'test/webhooks/outbox.spec.ts',
+    test: 'test/webhooks/outbox.slow.spec.ts',
     changes: [['(place < $2::integer % 32)', '(place <= $2::integer % 32)']],
   },
   {
     rule: 'A webhook is sent only after its claim was confirmed',
     file: 'libs/webhooks/src/send/post-webhook.ts',
-    test: 'test/webhooks/outbox.spec.ts',
+    test: 'test/webhooks/outbox.slow.spec.ts',
     changes: [['attempt.isHeld().catch(() => false)', 'Promise.resolve(true)']],
   },
   {
     rule: "A handler's services join its transaction",
     file: 'libs/queue/src/transaction/surrounding-transaction.ts',
-    test: 'test/handlers/surrounding.spec.ts',
+    test: 'test/handlers/surrounding.slow.spec.ts',
     changes: [['hasLeft ? undefined : innermost', 'hasLeft || innermost?.isOpen ? undefined : innermost']],
   },
   {

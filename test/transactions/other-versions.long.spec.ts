@@ -16,14 +16,14 @@ it('loads the other versions', () => {
 });
 
 describe.each([
-  './all-or-nothing',
+  './all-or-nothing.slow',
   './emit',
-  './held-back',
-  './isolation-and-role',
+  './held-back.slow',
+  './isolation-and-role.slow',
   './late-work.slow',
-  './leaving',
+  './leaving.slow',
   './unit-of-work.slow',
-  '../handlers/surrounding',
+  '../handlers/surrounding.slow',
 ])('%s', (name) => {
   require(`${name}.spec`);
 });

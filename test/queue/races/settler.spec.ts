@@ -11,7 +11,7 @@ import {
 import { gate } from '../../support/until';
 
 // The tests fake PostgreSQL's answers, because the states that matter last only microseconds on a real server. Tests with a
-// real one are in test/queue/races/settle.spec.ts and test/queue/faults.
+// real one are in test/queue/races/settle.slow.spec.ts and test/queue/faults.
 
 type Rows = readonly object[];
 type Answer = (ids: string[], name: string) => Rows | Promise<Rows>;

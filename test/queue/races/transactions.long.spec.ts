@@ -1,2 +1,2 @@
 // In the long run, these tests run with more random runs.
-import './transactions.spec';
+import './transactions.slow.spec';

@@ -196,7 +196,7 @@ class Month {
  * @throws Error with the differences between product and model, and how to repeat the month
  */
 export async function liveMonth(seed: number): Promise<Summary['counts']> {
-  const replay = `To repeat it: MONTH_SEED=${seed} npx jest test/webhooks/month/month.spec`;
+  const replay = `To repeat it: MONTH_SEED=${seed} npx jest test/webhooks/month/month.slow.spec`;
   const { differences, counts } = await World.run((world) => new Month(world, seed).live()).catch((cause: unknown) => {
     throw new Error(`The month of seed ${seed} could not go on. ${replay}`, { cause });
   });
