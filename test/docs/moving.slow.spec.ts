@@ -10,7 +10,7 @@ import { moveFromPgBoss } from './moving/move-from-pg-boss';
 import { productEdited, ProductIndex } from './moving/product-index';
 import { Reminders, reminderSet } from './moving/reminders';
 
-// Runs the examples of docs/moving.md. Those with an outbox table are in guides.spec.ts.
+// Runs the examples of docs/moving.md. Those with an outbox table are in guides.slow.spec.ts.
 
 let database: TestDatabase;
 let app: DeliveriesApp;

@@ -67,7 +67,7 @@ it.each([
     const command = async (...args: string[]) => (await runCommand(args, stage.database.url, Commands)).stdout;
     await tester.drain({ until: '5m' });
     expect(ran.toSorted()).toEqual(['first', 'second']);
-    expect(stage.errors[0]).toMatch(/^Handler "third" failed .*TypeError: a bug\n.*operators\.spec/s);
+    expect(stage.errors[0]).toMatch(/^Handler "third" failed .*TypeError: a bug\n.*operators\.slow\.spec/s);
     // Reports are written in the background, with the real time.
     await until('the failures are reported', async () => {
       return (await stage.database.query('SELECT FROM deliveries.delivery_receivers WHERE failures = 3')).length;

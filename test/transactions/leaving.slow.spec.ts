@@ -95,7 +95,9 @@ describe('a warning', () => {
     await recorder.transaction(() => Promise.all([audit('a'), audit('b')]));
     expect(stage.warned(/recorder\.outside/)).toEqual([]);
     for (const text of ['c', 'd']) await recorder.transaction(async () => void audit(text));
-    expect(stage.warned(/recorder\.outside/)).toEqual([expect.stringMatching(/leaving\.spec\.ts:\d+.*did not await/)]);
+    expect(stage.warned(/recorder\.outside/)).toEqual([
+      expect.stringMatching(/leaving\.slow\.spec\.ts:\d+.*did not await/),
+    ]);
     expect(await stage.stored()).toHaveLength(4);
   });
 
@@ -109,7 +111,7 @@ describe('a warning', () => {
     ]);
     await until('both have warned', () => stage.warned(/waited 10 s/).length === 2, 25_000).finally(() => slow.open());
     await all;
-    expect(stage.warned(/leaving\.spec\.ts:\d+.*its turn.*recorder\.outside/)).toHaveLength(1);
+    expect(stage.warned(/leaving\.slow\.spec\.ts:\d+.*its turn.*recorder\.outside/)).toHaveLength(1);
     expect(stage.warned(/pool may be deadlocked/)).toHaveLength(1);
   });
 
@@ -121,7 +123,9 @@ describe('a warning', () => {
     await app.recorder.transaction(async () => void (await counters.save({ value: 0 })));
     await record(app, paid, paid);
     await stage.ended();
-    expect(stage.warned(/second connection/)).toEqual(Array(3).fill(expect.stringMatching(/leaving\.spec\.ts:\d+/)));
+    expect(stage.warned(/second connection/)).toEqual(
+      Array(3).fill(expect.stringMatching(/leaving\.slow\.spec\.ts:\d+/)),
+    );
   });
 
   it.each(['typeorm-transactional', 'TypeORM and @nestjs-cls/transactional'] as const)(

@@ -1,3 +1,4 @@
+// @starts-first
 import { describeCosts } from './jobs';
 
 describeCosts(1_000);

@@ -1,3 +1,4 @@
+// @starts-first
 import { replayWithKill } from './large-replay';
 
 it('continues a replay after its process was killed, while another handler goes on', async () => {

@@ -61,7 +61,7 @@ describe('a thrown value', () => {
     ['a string', throwing('Closed\u001B[2J'), /Closed�\[2J/, 'string'],
     ['credentials', credentials, /@db\/shop.*crm\.example:8443\/@ada\?page=2.*token: expired/s, 'Error'],
     ['a password that is cut', saying(`https://a:${'CANARY'.repeat(9_000)}@b`), /https:/, 'Error'],
-    ['8 MB', saying('x'.repeat(8_000_000)), /xxx…\n +at .*errors\.spec\.ts:\d+:\d+/, 'Error'],
+    ['8 MB', saying('x'.repeat(8_000_000)), /xxx…\n +at .*errors\.slow\.spec\.ts:\d+:\d+/, 'Error'],
     ['a query of Drizzle', insertTwice, /INSERT INTO logins.*23505.*duplicate key/s, 'DrizzleQueryError'],
     ['a socket of nodemailer', sendToResettingRelay, /ECONNRESET/, 'ECONNRESET'],
     ['a socket of an older nodemailer', withOlderNodemailer, /ECONNRESET/, 'ECONNRESET'],

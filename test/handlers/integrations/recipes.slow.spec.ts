@@ -93,7 +93,7 @@ describe('a failure in the log', () => {
       ...fields,
       attempt: 1,
       msg: expect.stringMatching(/^Handler "crm" failed .*RangeError.*ECONNRESET\)$/),
-      err: { type: 'RangeError', code: 'ECONNRESET', stack: expect.stringContaining('recipes.spec.ts') },
+      err: { type: 'RangeError', code: 'ECONNRESET', stack: expect.stringContaining('recipes.slow.spec.ts') },
     });
     expect(lines.find(({ msg }) => msg === 'Calling')).toMatchObject(fields);
     expect(JSON.stringify(lines)).not.toContain('CANARY');

@@ -1,3 +1,4 @@
+// @starts-first
 import { handler } from './application';
 import { expectAlarm, scenariosOf } from './scenarios';
 import { useSite } from './site';
