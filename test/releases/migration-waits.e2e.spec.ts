@@ -54,47 +54,60 @@ async function byTypeOrm(url: string): Promise<void> {
   await dataSource.runMigrations();
 }
 
-const ways = [
-  ['the command', byCommand],
-  ['the script', byScript],
-  ['TypeORM', byTypeOrm],
-] as const;
+const ways = { 'the command': byCommand, 'the script': byScript, TypeORM: byTypeOrm };
 
-describe.each(ways)('a migration by %s', (_, migrate) => {
-  it('gets its locks beside overlapping transactions of 600 ms, and fails none', async () => {
-    const { url } = await databaseAt(3);
-    const stops = [];
-    for (let writer = 0; writer < 4; writer += 1) {
-      stops.push(repeat(await connect(url), `${insertRows()}; SELECT pg_sleep(0.6)`));
-      await delay(150);
-    }
-    await migrate(withTimeout(url, 15_000));
-    await Promise.all(stops.map((stop) => stop()));
-    expect(await versionOf(await connect(url))).toBe(currentVersion);
-  });
+/** Runs a check for each way to migrate, all at once, because they mostly wait. */
+const inEachWay = (check: (migrate: (url: string) => Promise<void>) => Promise<void>) => async (): Promise<void> => {
+  const failures = Object.entries(ways).map(([way, migrate]) =>
+    check(migrate).then(
+      () => [],
+      (error: Error) => [`By ${way}: ${error.stack}`],
+    ),
+  );
+  expect((await Promise.all(failures)).flat()).toEqual([]);
+};
 
-  it('stalls no writer beside pg_dump, and gives up with its pid and age', async () => {
-    const database = await databaseAt(12);
-    const writer = await connect(database.url);
-    await writer.query(insertRows(5_000));
-    // Its output is never read, so it stops while it copies the rows.
-    const dump = spawn('pg_dump', [database.url], { stdio: ['ignore', 'pipe', 'ignore'] });
-    afterTest(() => dump.kill('SIGKILL'));
-    const { pid } = await until('it copies rows', async () => {
-      const copying = `SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'COPY%'`;
-      return (await database.query(copying))[0];
-    });
-    await writer.query(`SET lock_timeout = '1ms'`);
-    const stop = repeat(writer, `${insertRows()}; SELECT pg_sleep(0.01)`);
-    const failure = await migrate(withTimeout(database.url, 1_000)).catch((error: Error) => error.message);
-    await stop();
-    expect(failure).toMatch(
-      new RegExp(
-        `Gave up after \\d+ s.* on deliveries\\.\\w+, held by pid ${Number(pid)} \\(pg_dump, .*open for \\d+ s`,
-      ),
-    );
-    expect(await versionOf(writer)).toBe(12);
-  });
+describe('a migration by the command, the script or TypeORM', () => {
+  it(
+    'gets its locks beside overlapping transactions of 600 ms, and fails none',
+    inEachWay(async (migrate) => {
+      const { url } = await databaseAt(3);
+      const stops = [];
+      for (let writer = 0; writer < 4; writer += 1) {
+        stops.push(repeat(await connect(url), `${insertRows()}; SELECT pg_sleep(0.6)`));
+        await delay(150);
+      }
+      await migrate(withTimeout(url, 15_000));
+      await Promise.all(stops.map((stop) => stop()));
+      expect(await versionOf(await connect(url))).toBe(currentVersion);
+    }),
+  );
+
+  it(
+    'stalls no writer beside pg_dump, and gives up with its pid and age',
+    inEachWay(async (migrate) => {
+      const database = await databaseAt(12);
+      const writer = await connect(database.url);
+      await writer.query(insertRows(5_000));
+      // Its output is never read, so it stops while it copies the rows.
+      const dump = spawn('pg_dump', [database.url], { stdio: ['ignore', 'pipe', 'ignore'] });
+      afterTest(() => dump.kill('SIGKILL'));
+      const { pid } = await until('it copies rows', async () => {
+        const copying = `SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'COPY%'`;
+        return (await database.query(copying))[0];
+      });
+      await writer.query(`SET lock_timeout = '1ms'`);
+      const stop = repeat(writer, `${insertRows()}; SELECT pg_sleep(0.01)`);
+      const failure = await migrate(withTimeout(database.url, 1_000)).catch((error: Error) => error.message);
+      await stop();
+      expect(failure).toMatch(
+        new RegExp(
+          `Gave up after \\d+ s.* on deliveries\\.\\w+, held by pid ${Number(pid)} \\(pg_dump, .*open for \\d+ s`,
+        ),
+      );
+      expect(await versionOf(writer)).toBe(12);
+    }),
+  );
 });
 
 it('gets its locks beside an autovacuum, and stalls no writer until that has ended', async () => {

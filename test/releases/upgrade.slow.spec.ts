@@ -1,27 +1,62 @@
 import { currentVersion, deliveriesMigrations } from 'nest-deliveries/migrations';
 import { DataSource } from 'typeorm';
+import { runCommand } from '../operations/commands/support';
+import type { TestDatabase } from '../support/test-database';
 import { booked, messageOf, reminderSet } from './support/bookings';
 import { withBookings } from './support/checkout';
+import { restore } from './support/fixture';
 import { type Installation, installationOf } from './support/installation';
 import { startShop } from './support/shop';
 import { startingPoints } from './support/starting-points';
 
-describe.each(startingPoints)('a database of %s', (_, open) => {
+describe.each(startingPoints)('a database of $name', ({ release, prepare }) => {
+  let template: TestDatabase;
   let old: Installation;
-  beforeEach(async () => void (old = await open()));
+  beforeAll(async () => void (template = await restore(release)));
+  beforeEach(async () => {
+    old = await installationOf(release, template);
+    await prepare?.(old.database);
+  });
   afterEach(() => old.close());
+  afterAll(() => template.drop());
+
+  const drained = new Set<string>();
+
+  /** Databases with the same schema and contents send the same, so only the first of them is drained. */
+  async function expectDrainedOnce(): Promise<void> {
+    const contents = await old.contents();
+    if (drained.has(contents)) return;
+    await old.start();
+    await old.expectDrained();
+    drained.add(contents);
+  }
+
+  const migrate = (...args: string[]) => runCommand(['migrate', ...args], old.database.url);
 
   it('is upgraded whole at startup, and every waiting message is sent', async () => {
     // Without channels, so that nothing changes before the rows are compared.
     await (await startShop(old.database.url, { migrate: true })).module.close();
     await old.expectWhole();
-    await old.start();
-    await old.expectDrained();
+    await expectDrainedOnce();
   });
 
   it('is upgraded by three applications that start and send at once', async () => {
     await Promise.all([1, 2, 3].map(() => old.start({ migrate: true })));
     await old.expectDrained();
+  });
+
+  it('is upgraded whole by "deliveries migrate"', async () => {
+    const stdout = expect.stringContaining(`is at version ${currentVersion}`);
+    expect(await migrate()).toMatchObject({ code: 0, stdout, stderr: '' });
+    await old.expectWhole();
+    await expectDrainedOnce();
+  });
+
+  it('is upgraded whole by the output of "deliveries migrate --sql"', async () => {
+    const [, version] = /is at version (\d+)/.exec((await migrate('--status')).stdout)!;
+    await old.database.query((await migrate('--sql', '--from', version!)).stdout);
+    await old.expectWhole();
+    await expectDrainedOnce();
   });
 
   it('is upgraded whole by TypeORM’s migrations', async () => {
@@ -41,8 +76,7 @@ describe.each(startingPoints)('a database of %s', (_, open) => {
       await dataSource.destroy();
     }
     await old.expectWhole();
-    await old.start();
-    await old.expectDrained();
+    await expectDrainedOnce();
   });
 });
 

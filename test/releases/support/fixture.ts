@@ -66,15 +66,27 @@ export async function restore(release: Release): Promise<TestDatabase> {
   await database.query(
     `SELECT setval(schemaname || '.' || sequencename, 1000000) FROM pg_sequences WHERE schemaname = 'deliveries'`,
   );
-  // Otherwise it would count as a copy, in which sending starts paused.
-  if (rows.database_identity) {
-    await database.query(`UPDATE deliveries.database_identity SET table_oid = tableoid,
-      system_identifier = (SELECT system_identifier FROM pg_control_system()),
-      database_oid = (SELECT oid FROM pg_database WHERE datname = current_database())`);
-  }
+  await makeOriginal(database);
   const [clock] = await database.query<{ now: Date }>('SELECT now()');
   await moveTimes(database, clock!.now.getTime() - Date.parse(madeAt));
   return database;
+}
+
+/** Copying takes a fraction of the time of {@link restore}. It ends the connection of `template`. */
+export async function copyOfRestored(template: TestDatabase): Promise<TestDatabase> {
+  await template.query('SELECT pg_terminate_backend(pg_backend_pid())').catch(() => {});
+  const database = await createTestDatabase({ copyOf: template });
+  await makeOriginal(database);
+  return database;
+}
+
+/** Otherwise it would count as a copy, in which sending starts paused. */
+async function makeOriginal(database: TestDatabase): Promise<void> {
+  const [table] = await database.query(`SELECT to_regclass('deliveries.database_identity') AS name`);
+  if (table!.name === null) return;
+  await database.query(`UPDATE deliveries.database_identity SET table_oid = tableoid,
+      system_identifier = (SELECT system_identifier FROM pg_control_system()),
+      database_oid = (SELECT oid FROM pg_database WHERE datname = current_database())`);
 }
 
 /** Adds `ms` to every stored time, apart from those that stand for "always" and "never". */

@@ -1,12 +1,12 @@
 import { type DeliveriesOptions, succeeded } from 'nest-deliveries';
 import { generateKeyPairSync } from 'node:crypto';
 import { startMailSink } from '../../support/mail-sink';
-import { createTestDatabase } from '../../support/test-database';
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { backOffice, effectsSql, effectsTable, senders, store } from './back-office';
 import { bookings, subscribe } from './bookings';
 import type { Release } from './checkout';
-import { type Message, moveTimes, readFixture, readRows, restore, type Rows } from './fixture';
+import { copyOfRestored, type Message, moveTimes, readFixture, readRows, restore, type Rows } from './fixture';
 import { startReceiver } from './receiver';
 import { saleEvents } from './release-api';
 import { describeSchema } from './schema';
@@ -21,12 +21,27 @@ const logoutKeys = {
 const sorted = <T>(list: readonly T[]): T[] =>
   list.toSorted((a, b) => JSON.stringify(a).localeCompare(JSON.stringify(b)));
 
+let newestSchema: Promise<string[]> | undefined;
+
+async function describeNewest(): Promise<string[]> {
+  const fresh = await createTestDatabase();
+  try {
+    return await describeSchema(fresh);
+  } finally {
+    await fresh.drop();
+  }
+}
+
 export type Installation = Awaited<ReturnType<typeof installationOf>>;
 
-/** The database that a release left behind, its receivers, and today's application. */
-export async function installationOf(release: Release) {
+/**
+ * The database that a release left behind, its receivers, and today's application.
+ * @param template a restored database of the release to copy
+ */
+export async function installationOf(release: Release, template?: TestDatabase) {
   const fixture = readFixture(release);
-  const database = await restore(release);
+  const database = await (template ? copyOfRestored(template) : restore(release));
+  const openedAt = Date.now();
   const rowsBefore = await readRows(database);
   const [receiver, mail] = [await startReceiver(), await startMailSink()];
   const handled: Message[] = [];
@@ -84,7 +99,7 @@ export async function installationOf(release: Release) {
   /** An application that migrates at startup also reports itself. */
   const isReportOfNewProcess = (table: string, row: Rows[string][number]): boolean =>
     ['delivery_processes', 'delivery_retentions'].includes(table) &&
-    !rowsBefore.delivery_processes!.some(({ id }) => id === (row.id ?? row.process_id));
+    !rowsBefore.delivery_processes?.some(({ id }) => id === (row.id ?? row.process_id));
 
   return {
     fixture,
@@ -96,12 +111,7 @@ export async function installationOf(release: Release) {
 
     /** Checks a database that was migrated, before an application has used it. */
     async expectWhole(): Promise<void> {
-      const fresh = await createTestDatabase();
-      try {
-        expect(await describeSchema(database)).toEqual(await describeSchema(fresh));
-      } finally {
-        await fresh.drop();
-      }
+      expect(await describeSchema(database)).toEqual(await (newestSchema ??= describeNewest()));
       const rows = await readRows(database);
       const { schema_migrations: _, ...tables } = release === '0.1.0' ? converted(rowsBefore) : rowsBefore;
       for (const [table, before] of Object.entries(tables)) {
@@ -112,6 +122,24 @@ export async function installationOf(release: Release) {
         );
         expect({ [table]: sorted(after) }).toEqual({ [table]: sorted(before) });
       }
+    },
+
+    /** All rows and sequences, without what differs between two equal upgrades: their time, their process and the database's oids. */
+    async contents(): Promise<string> {
+      const { database_identity: _, ...rows } = await readRows(database);
+      const identity = await database.query(`SELECT table_oid = tableoid AND database_oid = d.oid AS own
+        FROM deliveries.database_identity, LATERAL (SELECT oid FROM pg_database WHERE datname = current_database()) d`);
+      const sequences = await database.query(
+        `SELECT sequencename, last_value FROM pg_sequences WHERE schemaname = 'deliveries' ORDER BY 1`,
+      );
+      const tables = Object.entries(rows).map(([table, all]) => [
+        table,
+        all.filter((row) => !isReportOfNewProcess(table, row)),
+      ]);
+      const before = JSON.stringify(rowsBefore);
+      return JSON.stringify([identity, sequences, tables]).replaceAll(/\d{4}-[\d-]+T[\d:.]+\+00:00/g, (time) =>
+        Date.parse(time) >= openedAt && Date.parse(time) <= Date.now() && !before.includes(time) ? 'now' : time,
+      );
     },
 
     /** With applications running: what was due is sent, the rest when its time has come, each message once and in its order. */

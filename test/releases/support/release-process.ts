@@ -2,6 +2,7 @@ import type { Serializable } from 'node:child_process';
 import { once } from 'node:events';
 import { endOf } from '../../support/ts-child';
 import { type Release, spawnRelease } from './checkout';
+import type { HostOrder } from './host.child';
 
 /** Runs a file of this folder on the code of a release. The child sends a message when it has started, and one for each that it gets. */
 export function releaseProcess(release: Release, file: string, args: string[]) {
@@ -19,3 +20,19 @@ export function releaseProcess(release: Release, file: string, args: string[]) {
     stop: (): Promise<unknown> => (child.kill('SIGKILL'), ended),
   };
 }
+
+/** One process of a release for all tests of a block. The returned function starts an application of this folder in it. */
+export function useRelease(release: Release) {
+  let host: ReturnType<typeof releaseProcess>;
+  beforeAll(() => void (host = releaseProcess(release, 'host.child.ts', [])));
+  afterAll(() => host.stop());
+  const send = <T>(order: HostOrder): Promise<T> => host.ask<T>(order);
+  return async <Started>(file: string, args: string[]) => ({
+    pid: host.pid,
+    started: await send<Started>({ start: file, args }),
+    ask: <T>(ask: unknown): Promise<T> => send<T>({ ask }),
+    stop: (): Promise<unknown> => send('stop'),
+  });
+}
+
+export type StartOld = ReturnType<typeof useRelease>;

@@ -5,11 +5,12 @@ import { WebhookOutboxes } from 'nest-deliveries/webhooks';
 import type { Release } from './checkout';
 import { fixedOrigin, redirectFixedOrigin } from './fixed-origin';
 import type { Message } from './fixture';
+import type { Hosted } from './host.child';
 import { apiOf } from './release-api';
 import { channelOf, keyringOf, startShop } from './shop';
 
-async function main([release, url, port, smtpUrl]: string[]): Promise<void> {
-  redirectFixedOrigin(Number(port));
+export async function start([release, url, port, smtpUrl]: string[]): Promise<Hosted> {
+  const endRedirect = redirectFixedOrigin(Number(port));
   const api = apiOf(release as Release);
   const Letters = channelOf('letters', succeeded);
   const features = { smtpUrl: smtpUrl!, keyring: keyringOf('newer', 'older'), ...api.options() };
@@ -17,7 +18,7 @@ async function main([release, url, port, smtpUrl]: string[]): Promise<void> {
   const { module, recorder } = shop;
   const { secrets } = await api.create(shop, 'initech', `${fixedOrigin}/hooks/initech`, ['standard']);
 
-  async function record(text: string): Promise<void> {
+  async function answer(text: string): Promise<Message[]> {
     const content = JSON.stringify({ text });
     for (const more of [{}, { lane: 'north' }, { orderingKey: 'ada' }, { dedupeKey: text }]) {
       await recorder.transaction((tx) =>
@@ -27,14 +28,11 @@ async function main([release, url, port, smtpUrl]: string[]): Promise<void> {
     const outbox = module.get(WebhookOutboxes).get('ledger');
     const event = await recorder.transaction((tx) => outbox.enqueue(tx, text, 'sale', Buffer.from(content)));
     const [id] = await api.publish(shop, 'initech', content, 1);
-    process.send!([
+    return [
       { to: '/outbox/ledger', id: event.id, content },
       { to: '/hooks/initech', id: id!, content },
-    ] satisfies Message[]);
+    ];
   }
 
-  process.on('message', (text: string) => void record(text));
-  process.send!(secrets);
+  return { started: secrets, answer, stop: () => module.close().then(endRedirect) };
 }
-
-void main(process.argv.slice(2));

@@ -2,16 +2,14 @@
 import { backOffice, senders, type Submission, submit } from './back-office';
 import type { Release } from './checkout';
 import { redirectFixedOrigin } from './fixed-origin';
+import type { Hosted } from './host.child';
 import { apiOf } from './release-api';
 import { keyringOf, patient, startShop } from './shop';
 
-async function main([release, url, port, smtpUrl, workers]: string[]): Promise<void> {
-  redirectFixedOrigin(Number(port));
+export async function start([release, url, port, smtpUrl, workers]: string[]): Promise<Hosted> {
+  const endRedirect = redirectFixedOrigin(Number(port));
   const options = apiOf(release as Release).options();
   const features = { smtpUrl: smtpUrl!, keyring: keyringOf('newer'), receive: senders, ...options };
   const shop = await startShop(url!, { migrate: true, workers: Number(workers), ...patient }, backOffice(), features);
-  process.on('message', (note: Submission) => void submit(shop, note).then((states) => process.send!(states)));
-  process.send!('started');
+  return { answer: (note: Submission) => submit(shop, note), stop: () => shop.module.close().then(endRedirect) };
 }
-
-void main(process.argv.slice(2));
