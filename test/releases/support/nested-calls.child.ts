@@ -164,7 +164,7 @@ class Handler {
 }
 
 async function runWith(client: ClientName, observer: Client, { url, of, options }: Order): Promise<object> {
-  const setup: Setup = await clients[client](url);
+  const setup: Setup = await clients[client](url, 10);
   const channels = { handlers: { maxAttempts: 1, sendTimeout: '30s' } } as const;
   const deliveries = DeliveriesModule.forRoot({
     migrate: true,
