@@ -7,7 +7,7 @@ import { ScheduleModule } from '@nestjs/schedule';
 import { DeliveriesModule, deliveryEvent, DeliveryHandler, DeliveryRecorder, type Handling } from 'nest-deliveries';
 import { Client } from 'pg';
 import { concatMap, Subject } from 'rxjs';
-import { accountTable, type ClientName, clients, type Setup } from '../../transactions/atomic/support/clients';
+import { accountTable, allClients, type ClientName, type Setup } from '../../transactions/atomic/support/clients';
 import { gate, until } from '../../support/until';
 import { eventsAsCallbacks } from './events-as-callbacks';
 
@@ -164,7 +164,7 @@ class Handler {
 }
 
 async function runWith(client: ClientName, observer: Client, { url, of, options }: Order): Promise<object> {
-  const setup: Setup = await clients[client](url, 10);
+  const setup: Setup = await allClients[client](url, 10);
   const channels = { handlers: { maxAttempts: 1, sendTimeout: '30s' } } as const;
   const deliveries = DeliveriesModule.forRoot({
     migrate: true,
