@@ -4,8 +4,8 @@ const { readFileSync } = require('node:fs');
 const { default: Sequencer } = require('@jest/test-sequencer');
 
 module.exports = class extends Sequencer {
-  sort(tests) {
-    const sorted = super.sort(tests);
+  async sort(tests) {
+    const sorted = await super.sort(tests);
     const first = sorted.filter(({ path }) => readFileSync(path, 'utf8').startsWith('// @starts-first'));
     return [...new Set([...first, ...sorted])];
   }

@@ -188,7 +188,8 @@ describe.each([
       const changed = await plainly(inMemory[name]!);
       // MikroORM 7 itself discards the tag when it loads the collection.
       const isKept = String(await loadingIn((work) => work())) === String(changed);
-      expect(await loadingIn(failing).catch(String)).toEqual(isKept ? changed : expect.stringMatching(/unflushed/));
+      const refused = expect.stringMatching(/unflushed/);
+      expect(await loadingIn(failing).catch(String)).toEqual(isKept ? changed : refused);
     },
   );
 
