@@ -339,7 +339,7 @@ CREATE TABLE delivery_processes (
   drained_at timestamp with time zone,
   -- Set by a clean shutdown
   stopped_at timestamp with time zone,
-  -- Whether it listens for SIGTERM. Null for processes of 1.1.0
+  -- Whether it listens for SIGTERM. Null if that is not known yet, and for processes of 1.1.0
   has_shutdown_hooks boolean,
   CONSTRAINT delivery_processes_pkey PRIMARY KEY (id)
 ) WITH (fillfactor=50);
@@ -1279,16 +1279,22 @@ BEGIN
   RETURN true;
 END $function$;
 
--- Stores has_shutdown_hooks for a process that has called report_process
+-- Stores and returns has_shutdown_hooks for a process that has called report_process. Null means none yet, and becomes false unless another process of the application had them
 CREATE OR REPLACE FUNCTION deliveries.report_shutdown_hooks(process uuid, has_hooks boolean)
- RETURNS void
+ RETURNS boolean
  LANGUAGE plpgsql
  SECURITY DEFINER
  SET search_path TO 'pg_catalog', 'pg_temp'
  SET jit TO 'off'
 AS $function$
 BEGIN
+  IF has_hooks IS NULL AND NOT EXISTS (
+    SELECT FROM "deliveries".delivery_processes p JOIN "deliveries".delivery_processes o ON o.application = p.application
+     WHERE p.id = process AND o.has_shutdown_hooks) THEN
+    has_hooks := false;
+  END IF;
   UPDATE "deliveries".delivery_processes p SET has_shutdown_hooks = has_hooks WHERE p.id = process AND p.has_shutdown_hooks IS DISTINCT FROM has_hooks;
+  RETURN has_hooks;
 END $function$;
 
 -- Keeps database_identity.written_by equal to the xmin of its row

@@ -10,7 +10,7 @@ Logger.prototype.warn = tell;
 
 const exporter = handlerOf(orderPaid, { name: 'export', sendTimeout: '1h' }, () => new Promise(() => tell('running')));
 
-void startDeliveriesApp(url!, [exporter], { lease: '5m' }).then(({ module }) => {
+void startDeliveriesApp(url!, [exporter], { lease: '5m', shutdownGrace: 50 }).then(({ module }) => {
   // After the start, as with `createApplicationContext`.
   if (hooks) module.enableShutdownHooks();
   return tell('started');

@@ -11,7 +11,7 @@ async function startWorker(...args: string[]) {
     args: [stage.database.url, ...args],
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
-  const exited = once(child, 'exit');
+  const exited = once(child, 'close');
   const said: string[] = [];
   child.on('message', (text: string) => said.push(text));
   const kill = (signal: NodeJS.Signals): Promise<unknown> => (child.kill(signal), exited);
@@ -54,6 +54,36 @@ it('names the missing shutdown hooks in the log, the first line and doctor', asy
     expect(stdout).toMatch(/Workers without shutdown hooks.*export.*app\.enableShutdownHooks\(\)/s);
     expect(stdout).not.toContain('memory');
   }
+});
+
+it('names the missing hooks although earlier processes had them, and not their shutdown as an error', async () => {
+  const reported = (hooks: boolean) =>
+    until('the worker has reported', () =>
+      stage.count(`delivery_processes WHERE channels <> '{}' AND has_shutdown_hooks = ${hooks}`),
+    );
+  const graceful = await startWorker('hooks');
+  await graceful.is('running');
+  await reported(true);
+  await graceful.kill('SIGTERM');
+  const abrupt = await startWorker();
+  await abrupt.is('running');
+  await reported(false);
+  await abrupt.kill('SIGTERM');
+  // As after four more such restarts.
+  await stage.database.query(
+    `UPDATE deliveries.deliveries SET attempts = attempts + 4, crashes = 4, waiting_since = now() - interval '2 minutes'`,
+  );
+  await endLease();
+  expect(await stage.count(`deliveries WHERE last_error = 'shutdown'`)).toBe(1);
+  for (const command of ['situation', 'doctor'])
+    expect((await stage.command(command)).stdout).toMatch(/^(?!.*keeps failing).*app\.enableShutdownHooks\(\)/s);
+
+  const repaired = await startWorker('hooks');
+  expect(repaired.warnings()[0]).toMatch(/interrupted handler "export".*enableShutdownHooks/);
+  await repaired.is('running');
+  await repaired.kill('SIGTERM');
+  expect(repaired.warnings()).toContainEqual(expect.stringContaining('1 delivery is still being sent'));
+  expect(await stage.count(`deliveries WHERE status = 'pending' AND claim_token IS NULL`)).toBe(1);
 });
 
 it('reports neither a live neighbour as ended, nor missing hooks for a process that has them', async () => {

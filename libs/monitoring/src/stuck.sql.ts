@@ -41,9 +41,10 @@ const sampleSize = 20;
 
 const isRejected = isFaultOf('message', 'd.last_error');
 /** A shutdown is no failure of a handler. */
-const wasOnlyInterrupted = `(d.is_pending AND d.failures = 0 AND d.last_error = '${shutdownKind}')`;
+const wasOnlyInterrupted = `(d.is_pending AND d.failures <= 0 AND d.last_error = '${shutdownKind}')`;
+/** A crash leaves `last_error` as it was, so it doesn't count as a failure with that error. */
 const columns = `d.id, d.lane, d.status = 'pending' AS is_pending, d.ordering_key, d.ordinal, d.last_error, d.waiting_since, d.due_at, d.attempts_at_retry,
-       d.attempts - d.attempts_at_retry - (d.claim_token IS NOT NULL)::integer AS failures`;
+       d.attempts - d.attempts_at_retry - d.crashes - (d.claim_token IS NOT NULL)::integer AS failures`;
 
 /**
  * Defines `stuck`, the stuck deliveries of the channel `c` with the number that each blocks. `queues` has the troubled keys with several

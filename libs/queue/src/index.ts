@@ -186,7 +186,7 @@ export {
   storedTenant,
   storedTenantSql,
 } from './delivery/handler-rows';
-export { lacksShutdownHooks, shutdownHooksAdvice } from './process/shutdown-hooks';
+export { shutdownHooksAdvice } from './process/shutdown-hooks';
 export { isOutdated, replacedBySql } from './order/latest-only.sql';
 export { anotherTurn } from './worker/handler-rates';
 export { inSubjectKeys, isSubjectKey, pendingInLane } from './order/subject-keys';
@@ -258,4 +258,4 @@ export { migrateSchema, schemaStatus, type SchemaStatus } from './deprecated';
 export { FirstToStopModule } from './worker/first-to-stop.module';
 
 keepNames(module.exports as object);
-export { channelInWords } from './delivery/in-words';
+export { channelInWords, deliveriesInWords } from './delivery/in-words';

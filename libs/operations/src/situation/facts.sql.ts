@@ -1,4 +1,4 @@
-import { inEachIndex, isOwnPause, isWaiting, lacksShutdownHooks, mayReadProcesses, waits } from '../../../queue/src';
+import { inEachIndex, isOwnPause, isWaiting, mayReadProcesses, waits } from '../../../queue/src';
 import { blockedSql, isDown, isFaultOf, mayReadSenders, mostCounted, withWaiting } from '../../../monitoring/src';
 import { pausesSql } from '../change/pauses';
 import { allChannelsSql, tenantOfLaneSql } from '../find/pairs.sql';
@@ -120,7 +120,7 @@ export const withoutHooksSql = (schema: string): string => `
 SELECT DISTINCT c.channel, h.name AS handler
   FROM ${schema}.delivery_processes p CROSS JOIN unnest(p.channels) AS c (channel)
   LEFT JOIN jsonb_to_recordset(p.handlers) AS h (channel text, name text) ON h.channel = c.channel
- WHERE p.stopped_at IS NULL AND p.drained_at IS NULL AND p.seen_at > now() - interval '1 hour' AND ${lacksShutdownHooks(schema)}`;
+ WHERE p.stopped_at IS NULL AND p.drained_at IS NULL AND p.seen_at > now() - interval '1 hour' AND p.has_shutdown_hooks IS FALSE`;
 
 /** The channels that have paused themselves. */
 export const ownPausesSql = (schema: string): string => `

@@ -3,7 +3,7 @@ import { codeOf } from '../database/connection-errors';
 import type { WorkerStatement } from '../database/worker-database';
 import { handlerNameSql, ofHandlers } from '../delivery/handler-rows';
 import { inEachIndex } from '../delivery/states.sql';
-import { lacksShutdownHooks, shutdownHooksAdvice } from '../process/shutdown-hooks';
+import { shutdownHooksAdvice } from '../process/shutdown-hooks';
 
 /** No index has the leases, so only this many deliveries are read from the front of each. */
 const mostRead = 2_000;
@@ -21,7 +21,7 @@ interface Peer {
 /** $1 the id of this process */
 const peersSql = (schema: string): string => `
 SELECT p.pid, (p.application, p.host) = (own.application, own.host) AS "isLocal", date_part('epoch', now() - p.started_at) AS age,
-       ${lacksShutdownHooks(schema)} AS "lacksHooks"
+       p.has_shutdown_hooks IS FALSE AS "lacksHooks"
   FROM ${schema}.delivery_processes own JOIN ${schema}.delivery_processes p ON p.id <> own.id AND p.channels && own.channels
  WHERE own.id = $1 AND p.stopped_at IS NULL AND p.live_until > now()
  ORDER BY p.started_at DESC`;

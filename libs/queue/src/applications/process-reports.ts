@@ -61,7 +61,8 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   private warned = new Set<string>();
   private polled = 0;
   private isFailing = false;
-  private hadHooks = false;
+  /** As last reported. Null if the process may still enable them, and so has to report again. */
+  private hadHooks: boolean | null = false;
   private isInBackground = false;
 
   constructor(
@@ -165,14 +166,20 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
 
   private async store(run: WorkerStatement, contents: object, { compares, isStart }: Occasion): Promise<void> {
     const { schema, options } = this.queue;
-    const [row] = await run<{ may_read: boolean; stored: StoredHandler[] }>(
+    const [row] = await run<{ may_read: boolean; has_hooks: boolean | null; stored: StoredHandler[] }>(
       `SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may_read, ${schema}.report_event_retention($2, $3),
-              ${schema}.report_shutdown_hooks($2, $4), ${schema}.note_backlogs(),
+              ${schema}.report_shutdown_hooks($2, $4) AS has_hooks, ${schema}.note_backlogs(),
               set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true)
          FROM ${schema}.report_process($1::text::jsonb)`,
       // A command may run without the options of the application.
-      [JSON.stringify(contents), this.id, options.passive ? null : options.eventRetention, this.hadHooks],
+      [
+        JSON.stringify(contents),
+        this.id,
+        options.passive ? null : options.eventRetention,
+        isStart && !this.hadHooks ? null : this.hadHooks,
+      ],
     );
+    this.hadHooks = row!.has_hooks;
     this.handlers.learn(row!.stored);
     // After a failure, the report goes alone, in case this read was the cause.
     if (compares && row!.may_read && !this.isFailing && !this.loop.isStopped && !options.passive) {

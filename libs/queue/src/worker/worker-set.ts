@@ -90,7 +90,7 @@ export class WorkerSet {
     await within(grace, this.runner.returned());
     if (this.inFlight() > 0) {
       new DeliveriesLogger().warn(
-        `${this.inFlight()} deliveries are still being sent at the end of the grace period. Aborting them.`,
+        `${this.inFlight()} ${this.inFlight() === 1 ? 'delivery is' : 'deliveries are'} still being sent at the end of the grace period, and will be aborted.`,
       );
       this.shutdown.abort();
       await within(abortGrace + 100, this.runner.returned());
