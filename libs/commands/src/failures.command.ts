@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { FailureFilter, FailureGroup } from '../../operations/src';
 import { OperationsCommand } from './operations';
-import { print, printJson, printLines, printStack } from './output';
+import { print, printJson, printLines, printStack, shellQuoted } from './output';
 
 /** `failures`: groups what has failed or is being retried. */
 export class FailuresCommand extends OperationsCommand {
@@ -31,13 +31,10 @@ export class FailuresCommand extends OperationsCommand {
   }
 }
 
-/** For a POSIX shell. */
-const quoted = (text: string): string => (/^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
-
 function linesOf(group: FailureGroup): string[] {
   const { receiver, error, place, retrying, failed, capped, lastAt, deliveryId, conditions } = group;
   const count = (value: number): string => `${value}${capped && value > 0 ? '+' : ''}`;
-  const flags = Object.entries(conditions).map(([name, value]) => `--${name} ${quoted(String(value))}`);
+  const flags = Object.entries(conditions).map(([name, value]) => `--${name} ${shellQuoted(String(value))}`);
   return [
     place === null ? error : `${error} in ${place}`,
     `  ${receiver.name}: ${count(retrying)} being retried, ${count(failed)} failed${lastAt ? `, last at ${lastAt.toISOString()}` : ''}`,

@@ -1,4 +1,5 @@
 import { hasSucceeded, type Operation, resultsText } from '../../operations/src';
+import { deliveriesInWords } from '../../queue/src';
 
 const past = { retry: 'Retried', send: 'Queued', cancel: 'Cancelled', restore: 'Restored' } as const;
 
@@ -13,7 +14,7 @@ export function operationText(operation: Operation): string[] {
     ),
   ];
   const progress =
-    `${verb} ${done}${done === expected ? '' : ` of ${expected}`} deliveries. ${resultsText(operation)}`.trimEnd();
+    `${verb} ${done === expected ? '' : `${done} of `}${deliveriesInWords(expected)}. ${resultsText(operation)}`.trimEnd();
   const goesOn = endedAt === null ? [`It continues in the background. Stop it with: operations ${id} --stop`] : [];
   return [progress, ...left, ...goesOn];
 }

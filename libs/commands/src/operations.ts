@@ -11,6 +11,7 @@ import {
   InvalidRequestError,
   cleanUpInWords,
   QueueSchema,
+  deliveriesInWords,
 } from '../../queue/src';
 import {
   type BeginOptions,
@@ -221,13 +222,17 @@ abstract class BulkCommand extends ManyCommand {
     const waiting = mayMiss && (await this.answer(operations.preview('send', conditions)).catch(() => undefined));
     await this.change([this.operation], conditions, options, given);
     if (waiting && waiting.count > 0)
-      printLines(`${countText(waiting)} deliveries wait for their next attempt. Add --waiting to send them now.`);
+      printLines(
+        countText(waiting) === '1'
+          ? '1 delivery waits for its next attempt. Add --waiting to send it now.'
+          : `${countText(waiting)} deliveries wait for their next attempt. Add --waiting to send them now.`,
+      );
   }
 }
 
 function printDryRun(operation: string, counted: CappedCount, { json }: Record<string, unknown>): void {
   if (json) printJson(counted);
-  else print(`It would ${operation} ${countText(counted)} deliveries. Nothing was changed.\n`);
+  else print(`It would ${operation} ${deliveriesInWords(countText(counted))}. Nothing was changed.\n`);
 }
 
 export const dryRunOption = ['--dry-run', 'only count them'] as const;
@@ -394,6 +399,6 @@ export class DeleteChannelCommand extends OperationsCommand {
     // No timeout: it deletes batch by batch until nothing is left.
     const deleted = await operations.deleteChannel(channel!, { actor: actorOf(options) });
     if (options.json) printJson({ deleted });
-    else print(`Deleted ${deleted} deliveries.\n`);
+    else print(`Deleted ${deliveriesInWords(deleted)}.\n`);
   }
 }

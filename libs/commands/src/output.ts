@@ -93,3 +93,7 @@ export function endAfterOutput(): void {
   const end = (): void => void setTimeout(() => process.exit(), closePatience).unref();
   process.stdout.write('', () => process.stderr.write('', end));
 }
+
+/** For a POSIX shell. */
+export const shellQuoted = (text: string): string =>
+  /^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;

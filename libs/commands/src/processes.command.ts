@@ -1,8 +1,9 @@
 import type { Command } from 'commander';
 import { unsubscribedText, workOf } from '../../operations/src';
+import { eventDestination } from '../../queue/src';
 import { actorOf, actorOption } from './command-options';
 import { OperationsCommand } from './operations';
-import { printJson, printLines, printTable } from './output';
+import { printJson, printLines, printTable, shellQuoted } from './output';
 
 /** `processes`: lists the processes that use the database. */
 export class ProcessesCommand extends OperationsCommand {
@@ -31,7 +32,13 @@ export class ProcessesCommand extends OperationsCommand {
 
 const consequences = [
   "What this cancels can't be retried. If the handler returns, replay its events; with latestOnly, record them again.",
-  'Deliveries that a worker has already prepared stay, including scheduled ones. Cancel those separately.',
+  'Their payloads stay until the retention of cancelled deliveries, and then that of events, has passed, even if the person was purged.',
+];
+
+/** Selects by destination, because the handler may keep other event types, and an email handler may have no lane. */
+const cancelAdvice = (handler: string, types: readonly string[]): string[] => [
+  'Deliveries that a worker has already prepared stay, including scheduled ones. If the handler has moved or will return, keep them. Otherwise, cancel them:',
+  ...types.map((type) => `npx nest-deliveries cancel --destination ${shellQuoted(eventDestination(handler, type))}`),
 ];
 
 /** `unsubscribe`: ends the subscriptions of a removed handler. */
@@ -48,6 +55,11 @@ export class UnsubscribeCommand extends OperationsCommand {
     // Its statements have their own timeout, which allows for a large backlog.
     const result = await (await this.operations()).unsubscribe(handler!, { actor: actorOf(options) });
     if (options.json) printJson(result);
-    else printLines(unsubscribedText(result), ...consequences);
+    else
+      printLines(
+        unsubscribedText(result),
+        ...consequences,
+        ...(result.ended.length > 0 ? cancelAdvice(handler!, result.ended) : []),
+      );
   }
 }

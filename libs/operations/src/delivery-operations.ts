@@ -327,6 +327,7 @@ export class DeliveryOperations extends DeprecatedOperations {
   /**
    * Deletes a person's deliveries of a channel, in any status, in the caller's transaction. If one of them has an
    * ordering key, nothing is deleted. Those that a subscribed handler has yet to take over are deleted when it does, and are not counted.
+   * If they are cancelled before that, as by `unsubscribe`, they stay until their retention ends.
    *
    * @param tx what your database client hands you inside a transaction
    * @param channel its class, or its name, such as `'handlers'`

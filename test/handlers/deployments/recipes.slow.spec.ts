@@ -1,9 +1,10 @@
-import { deliveryEvent } from 'nest-deliveries';
+import { deliveryEvent, skipped } from 'nest-deliveries';
 import { changeAll } from '../../support/change-all';
 import type { DeliveriesApp } from '../../support/deliveries-app';
+import { until } from '../../support/until';
 import { emailHandlerOf, report, subscribe, useApplications } from '../subscriptions/support';
 import { handlerOf, orderPaid, orders, record } from '../support';
-import { command, commandsIn } from './support/guide';
+import { command, commandsIn, sectionOf } from './support/guide';
 
 const stage = useApplications();
 const by = { actor: 'test' };
@@ -15,6 +16,9 @@ beforeEach(() => void (ran = []));
 const handler = (name: string, options = {}, event: typeof paymentReceived = orderPaid) =>
   handlerOf(event, { name, ...options }, ({ orderId }) => void ran.push(orderId));
 const printed = async (...args: string[]) => (await command(stage.database.url, args)).stdout.replaceAll(/\s+/g, ' ');
+
+const prepared = () =>
+  until('the backlog is prepared', async () => (await stage.rows(`channel = 'handlers.incoming'`)).length === 0);
 
 async function follow(heading: string): Promise<void> {
   for (const args of commandsIn('several-applications.md', heading))
@@ -72,10 +76,39 @@ describe('replacing a handler', () => {
     expect(await printed('situation')).not.toContain('points');
   });
 
-  it('and rolling that back advises to retire the new name', async () => {
-    for (const name of ['points', 'loyalty']) await (await stage.start('worker', [handler(name)], subscribe)).close();
-    await stage.start('worker', [handler('points')], subscribe);
-    expect(warnings().at(-1)).toMatch(/"points" seems to replace "loyalty".*unsubscribe loyalty/);
+  it('and going back as advised handles each event once, and keeps reminders and call-offs', async () => {
+    const options = {
+      latestOnly: ({ orderId }: { orderId: string }) => orderId.split(' ')[0],
+      notBefore: ({ orderId }: { orderId: string }) =>
+        orderId.endsWith('later') ? new Date(Date.now() + 3_600_000) : null,
+    };
+    const api = await stage.start('api');
+    const old = await stage.start('worker', [handler('points', options)], subscribe);
+    await record(api, paid('1 later'), paid('2 later'));
+    await prepared();
+    await old.close();
+    await record(api, paid('3'));
+    const renamed = await stage.start('worker', [handler('loyalty', options)], subscribe);
+    await record(api, paid('2 off'), paid('4'), paid('5 later'));
+    await stage.reach(2);
+    expect(warnings()[0]).toMatch(/If "points" returns, it repeats.*#undo-a-rename/);
+
+    await renamed.close();
+    await record(api, paid('6'));
+    const [, wasHandled] = /```sql(.*?)```/s.exec(sectionOf('several-applications.md', 'Undo a rename'))!;
+    const guarded = handlerOf(orderPaid, { name: 'points', ...options }, async ({ orderId }, { delivery }) => {
+      const rows = await stage.database.query(wasHandled!, [delivery.eventId]);
+      return rows.length > 0 ? skipped('already_handled') : void ran.push(orderId);
+    });
+    await stage.start('worker', [guarded], subscribe);
+    expect(warnings().at(-1)).toMatch(/Keep "points".*unsubscribe loyalty/);
+    expect(warnings().at(-1)).not.toMatch(/original|go back/);
+    await follow('Undo a rename');
+    await until('only the reminders wait', async () => (await stage.rows(`status = 'pending'`)).length === 2);
+    await stage.advance('2h');
+    await stage.reach(0, 'pending');
+    expect(ran.toSorted()).toEqual(['1 later', '2 off', '3', '4', '5 later', '6']);
+    expect(await printed('situation')).not.toContain('loyalty');
   });
 
   it('is not suspected when handlers of one event are added, removed or moved', async () => {
@@ -140,6 +173,42 @@ describe('moving a handler', () => {
     await stage.reach(2);
     expect(ran).toEqual(['1', '2']);
     expect(await printed('situation')).not.toContain('misses events');
+  });
+});
+
+describe('unsubscribe', () => {
+  it('prints the command that cancels the prepared deliveries of the ended event types, and no others', async () => {
+    const api = await stage.start('api');
+    const options = { name: 'points', delay: '7d' } as const;
+    const old = await stage.start('worker', [handlerOf([orderPaid, paymentReceived], options)], subscribe);
+    await record(api, paid('1'), paymentReceived({ orderId: '2' }));
+    await prepared();
+    await old.close();
+    await stage.start('worker', [handlerOf(paymentReceived, options)], subscribe);
+    const [, ...args] = /npx nest-deliveries (cancel) (\S+) '(.*?)'/.exec(await printed('unsubscribe', 'points')) ?? [];
+    expect(args).toHaveLength(3);
+    expect(await printed(...args)).toContain('Cancelled 1 delivery.');
+    expect(await stage.rows(`status = 'pending'`)).toMatchObject([{ destination: 'points (payment_received)' }]);
+  });
+
+  it('says that the payloads of purged people stay, unless the worker has run first', async () => {
+    const api = await stage.start('api');
+    const points = handlerOf(orderPaid, { name: 'points', recipient: ({ orderId }) => ({ orderId }) });
+    for (const orderId of ['erased', 'stays']) {
+      const worker = await stage.start('worker', [points], subscribe);
+      await record(api, paid('other'));
+      await prepared();
+      await worker.close();
+      expect(await command(stage.database.url, ['pause', 'handlers', '--lane', 'points'])).toMatchObject({ code: 0 });
+      await record(api, paid(orderId));
+      await api.recorder.transaction((tx) => api.operations.purge(tx, 'handlers', { recipient: { orderId } }));
+    }
+    expect(await printed('unsubscribe', 'points')).toMatch(/payloads stay until.*retention.*purged/);
+    const stored = `SELECT payload->>'orderId' AS id FROM deliveries.events UNION SELECT payload->>'orderId' FROM deliveries.deliveries`;
+    expect(await stage.database.query(`${stored} EXCEPT SELECT NULL ORDER BY 1`)).toEqual([
+      { id: 'other' },
+      { id: 'stays' },
+    ]);
   });
 });
 

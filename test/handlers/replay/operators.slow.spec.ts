@@ -116,7 +116,7 @@ it('unsubscribes a handler once its process is gone, and a replay fills the gap 
   await worker.close();
   await record(api, ...changes(2));
   expect((await stage.command('unsubscribe', 'index')).stdout).toMatch(
-    /^Unsubscribed from product_changed\. Cancelled 2 waiting deliveries\.\n.*can't be retried.*\n.*prepared stay.*\n$/,
+    /^Unsubscribed from product_changed\. Cancelled 2 waiting deliveries\.\n.*can't be retried.*\n.*purged.*\n.*prepared stay.*\n.*cancel --destination.*\n$/,
   );
   await record(api, ...changes(1));
   expect(await stage.count('deliveries')).toBe(2);

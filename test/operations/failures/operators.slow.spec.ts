@@ -205,7 +205,7 @@ describe('the commands', () => {
   it('leave time to stop a cancel', async () => {
     await record(posted({ bug: '503' }));
     const { id } = JSON.parse((await command('cancel', '--channel', 'post', '--start-in', '1h', '--json')).stdout);
-    expect((await command('operations', id, '--stop')).stdout).toBe('Cancelled 0 of 1 deliveries.\n');
+    expect((await command('operations', id, '--stop')).stdout).toBe('Cancelled 0 of 1 delivery.\n');
     expect(await count('failed')).toBe(1);
   });
 

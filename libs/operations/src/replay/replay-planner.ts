@@ -42,7 +42,7 @@ export class ReplayPlanner {
       read.refuse('subject', `must be that of an event in the period. ${subjectReach} ${exists}`);
     }
     const stale = await this.stalenessOf(handler, walk, counted.capped ? Infinity : counted.count);
-    const warnings = [...warningsOf(handler, walk, reach), ...staleWarnings(handler, stale)];
+    const warnings = [...warningsOf(handler, walk, reach), ...staleWarnings(handler, walk, stale)];
     return { handler: handler.name, walk, preview: { ...counted, until: walk.until, warnings } };
   }
 

@@ -48,7 +48,11 @@ export function warningsOf(
   ].filter((warning) => typeof warning === 'string');
 }
 
-export function staleWarnings({ application }: ListedHandler, { overdue, overtaken }: Staleness): string[] {
+export function staleWarnings(
+  { application }: ListedHandler,
+  { again }: Walk,
+  { overdue, overtaken }: Staleness,
+): string[] {
   const warning = (stale: StaleCount | undefined, problem: string): string[] => {
     if (!stale || stale.count === 0) return [];
     const events = eventsText(stale.count);
@@ -59,16 +63,18 @@ export function staleWarnings({ application }: ListedHandler, { overdue, overtak
       ];
     return [`${events} ${stale.count === 1 ? 'is' : 'are'} ${problem}`];
   };
+  // A replay leaves out unfinished deliveries even with `again`, and new events can overtake it.
+  const repeat = `first let its pending and failed deliveries succeed. Then replay ${again ? '' : 'with "again", '}up to now and for all subjects`;
   return [
     ...warning(
       overdue,
-      "overdue by the handler's delay or notBefore, and would run at once. If that is too late, start the period later, or let the " +
-        'handler return skipped(…) for a time long past.',
+      "overdue by the handler's delay or notBefore, and would run at once. If that is too late, " +
+        `${overdue?.areOldest ? 'start the period later, or ' : ''}let the handler return skipped(…) for a time long past.`,
     ),
     ...warning(
       overtaken,
       'older than one with the same ordering key that the handler already got, and could undo its work. Let the handler read the current ' +
-        'state first. Or, if its work is safe to repeat, replay with "again", up to now and for all subjects, so that each key ends with its newest event.',
+        `state. Or, if its work is safe to repeat, ${repeat}. Each key ends with its newest event, unless it gets a new one during the replay.`,
     ),
   ];
 }

@@ -10,8 +10,8 @@ export interface StaleCount {
 }
 
 export interface Staleness {
-  /** Their `delay` or `notBefore` has passed. */
-  readonly overdue?: StaleCount;
+  /** Their `delay` or `notBefore` has passed. `areOldest`: a later period leaves out only these, which doesn't hold for `notBefore`. */
+  readonly overdue?: StaleCount & { readonly areOldest: boolean };
   /** The handler already got a newer event of their ordering key, which the replay doesn't repeat. */
   readonly overtaken?: StaleCount;
 }
@@ -61,7 +61,8 @@ export class StaleEvents {
         ? { count: total, lacks: 'time' }
         : { count, lacks: isExact ? undefined : 'code' };
     if (isOrdered) return { overtaken: result(await this.overtaken(now), this.sources !== undefined) };
-    return { overdue: delay || this.sources ? result(await this.overdue(delay, now), true) : result(total, false) };
+    const overdue = delay || this.sources ? result(await this.overdue(delay, now), true) : result(total, false);
+    return { overdue: { ...overdue, areOldest: delay !== undefined } };
   }
 
   private async overdue(delay: number | undefined, now: Date): Promise<number> {

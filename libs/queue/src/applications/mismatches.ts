@@ -199,20 +199,27 @@ const notReplayed = ({ handler, handledSince, first }: Gap, { timed }: Facts): M
   destination: handler.destination,
 });
 
-const renamed = ({ application, channel, abandoned, successors, isSubscribed, since }: Rename): Mismatch => ({
-  kind: 'renamed_handler',
-  key: `renamed:${channel} ${abandoned}`,
-  problem:
-    `Handler ${successors.map(quoted).join(' or ')} seems to replace ${quoted(abandoned)} in ${quoted(application)}. Each name is a separate handler: ` +
-    `waiting deliveries stay with ${quoted(abandoned)}${isSubscribed ? ', and events are handled twice while both run' : ''}.`,
-  action:
-    `A name is a permanent id, so keep the original one. If ${quoted(abandoned)} is meant to end, ` +
-    `${isSubscribed ? `run "npx nest-deliveries unsubscribe ${abandoned}" and ` : ''}cancel its deliveries.`,
-  since: dateOf(since),
-  channel,
-  handler: abandoned,
-  successors,
-});
+function renamed({ application, channel, abandoned, successors, isSubscribed, isUndone, since }: Rename): Mismatch {
+  const [old, next] = [quoted(abandoned), successors.map(quoted).join(' or ')];
+  const retire =
+    `${isSubscribed ? `run "npx nest-deliveries unsubscribe ${abandoned}" and ` : ''}cancel its deliveries. ` +
+    `That drops the work that only ${old} has, such as reminders, so check what waits first.`;
+  const repeats = isSubscribed ? `If ${old} returns, it repeats every event that ${next} has handled meanwhile. ` : '';
+  return {
+    kind: 'renamed_handler',
+    key: `renamed:${channel} ${abandoned}`,
+    problem:
+      `Handler ${next} seems to replace ${old} in ${quoted(application)}. Each name is a separate handler: ` +
+      `waiting deliveries stay with ${old}${isSubscribed ? ', and both get every event, even while one is stopped' : ''}.`,
+    action: isUndone
+      ? `Keep ${next}, which is the earlier name. To retire ${old}, ${retire}`
+      : `${repeats}To go back to ${old} safely, follow docs/several-applications.md#undo-a-rename. If ${old} is meant to end, ${retire}`,
+    since: dateOf(since),
+    channel,
+    handler: abandoned,
+    successors,
+  };
+}
 
 function sharedTables({ processes, builds }: Facts, tables: string): Mismatch[] {
   const found = new Map<string, Mismatch>();

@@ -8,6 +8,8 @@ export interface Rename {
   readonly abandoned: string;
   readonly successors: readonly string[];
   readonly isSubscribed: boolean;
+  /** The successors were there first, so the application has gone back to them. */
+  readonly isUndone: boolean;
   /** In seconds since 1970. */
   readonly since: number;
 }
@@ -46,6 +48,7 @@ export function findRenames(facts: Facts, deployment: number): Rename[] {
         abandoned: name,
         successors: successors.map((each) => each.name),
         isSubscribed,
+        isUndone: successors.every(({ from }) => from < old.from),
         since: Math.max(old.from, successors[0]!.from),
       });
     }

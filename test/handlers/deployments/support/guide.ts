@@ -5,10 +5,14 @@ import { DeliveriesModule } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { type CommandResult, runCommand } from '../../../operations/commands/support';
 
+export function sectionOf(page: string, heading: string): string {
+  const text = readFileSync(join(__dirname, '../../../../docs', page), 'utf8');
+  return text.split(/^#+ /m).find((each) => each.startsWith(`${heading}\n`))!;
+}
+
 /** The arguments of each command in a section of the manual. */
 export function commandsIn(page: string, heading: string): string[][] {
-  const text = readFileSync(join(__dirname, '../../../../docs', page), 'utf8');
-  const section = text.split(/^#+ /m).find((each) => each.startsWith(`${heading}\n`))!;
+  const section = sectionOf(page, heading);
   return [...section.matchAll(/npx nest-deliveries ([^`\n]+)/g)].map(([, args]) => args!.split(' '));
 }
 
