@@ -9,6 +9,8 @@ const esmOnly = [
 ];
 
 const common = {
+  // With one id, the projects of a checkout share their compiled files.
+  id: require('node:crypto').hash('sha1', __dirname),
   rootDir: __dirname,
   roots: ['<rootDir>/test', '<rootDir>/libs', '<rootDir>/migrations', '<rootDir>/src'],
   testEnvironment: '<rootDir>/test/support/environment.cjs',
