@@ -20,6 +20,7 @@ const usualOrder = [
   'webhook_endpoints',
   'webhook_messages',
   'events',
+  'delivery_handlers',
   'deliveries',
   'delivery_lanes',
   'delivery_receivers',

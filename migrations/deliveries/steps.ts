@@ -27,6 +27,7 @@ import { emptyPayloadsStep } from './0026-empty-payloads';
 import { shutdownHooksStep } from './0027-shutdown-hooks';
 import { commitOrderStep } from './0028-commit-order';
 import { workerFunctionsStep29 } from './0029-worker-functions';
+import { backlogsStep } from './0030-backlogs';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -60,6 +61,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   shutdownHooksStep,
   commitOrderStep,
   workerFunctionsStep29,
+  backlogsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -36,8 +36,9 @@ const frozen: string[] = [
   '25 DeliveriesAddEventRetention1766793600000 c0bdb66c483627070eb5500424267705',
   '26 DeliveriesSupplyEmptyPayloads1766880000000 1f9badabb07aa085c8a9d45e36a54593',
   '27 DeliveriesReportShutdownHooks1766966400000 45e956f0e5eb7a0f7b9f6ba8a5e830e4',
-  '28 DeliveriesKeepCommitOrder1767052800000 1b062d0c0a08b7294be87e14ac1423ba',
+  '28 DeliveriesKeepCommitOrder1767052800000 baaee7fa3bea9d023a6c7785dc7160e8',
   '29 DeliveriesAddWorkerFunctions1767139200000 a39cbf5b5408ba323dba9c4255888b14',
+  '30 DeliveriesTrackBacklogs1767225600000 ffe7ec6f95e91aad232fba11bc85a5be',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -1,7 +1,8 @@
 import { applyMigrations, currentVersion } from 'nest-deliveries/migrations';
+import { runCommand } from '../operations/commands/support';
 import type { TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { migrateTo, useNeighbours } from './support/neighbours';
+import { insertRows, migrateTo, useNeighbours } from './support/neighbours';
 
 const { connect, databaseAt } = useNeighbours();
 
@@ -44,6 +45,23 @@ it('an online step lets writers pass a transaction that stays open, and tries ag
   await database.query(`SET lock_timeout = '1500ms'; DELETE FROM deliveries.webhook_inbox`);
   await application.query('COMMIT');
   expect(await migrated).toEqual([{ max: currentVersion }]);
+});
+
+it('the command upgrades 1.1.0 while transactions take their keys before and after their events', async () => {
+  const database = await databaseAt(26);
+  // A plain `record` takes its ordinal first, and a batch takes it last.
+  const [key, event] = ['DELETE FROM deliveries.delivery_orderings', insertRows()];
+  const stop = new AbortController();
+  const clients = await Promise.all([0, 1, 2, 3, 4, 5].map(() => connect(database.url)));
+  const writers = clients.map(async (client, n) => {
+    const steps = n % 2 === 0 ? [key, event] : [event, key];
+    while (!stop.signal.aborted) await client.query(steps.join(`; SELECT pg_sleep(0.0${n + 3}); `));
+  });
+  await runCommand(['migrate', '--timeout', '20s'], database.url).finally(() => stop.abort());
+  await Promise.all(writers);
+  expect(await database.query('SELECT max(version) FROM deliveries.schema_migrations')).toEqual([
+    { max: currentVersion },
+  ]);
 });
 
 it('applyMigrations also works without a transaction', async () => {
