@@ -54,5 +54,5 @@ module.exports = {
   testTimeout: process.env.TEST_LONG ? 2_400_000 : 180_000,
   testSequencer: '<rootDir>/test/support/sequencer.cjs',
   // More than the two cores of CI, because many tests wait for leases, timeouts and child processes.
-  maxWorkers: 4,
+  maxWorkers: 3,
 };

@@ -1,3 +1,4 @@
+// @starts-first
 // The applications and examples of each release, taken unchanged from git, with today's package.
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -12,7 +12,7 @@ const released: Record<string, Runner> = {
   '1.0.0': useChild('listeners', '1.0.0'),
   '1.1.0': useChild('listeners', '1.1.0'),
 };
-const count = Number(process.env.TEST_PROGRAMS ?? 10);
+const count = Number(process.env.TEST_PROGRAMS ?? (process.env.TEST_LONG ? 50 : 7));
 
 const failsInTransaction = ({ listeners }: ListenerProgram): boolean =>
   listeners.some(({ job, at }) => at === 'at once' && (job === 'caughtDuplicate' || job === 'failingMethod'));

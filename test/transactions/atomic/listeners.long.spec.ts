@@ -1,0 +1,2 @@
+// In the long run, these tests run more programs.
+import './listeners.e2e.spec';
