@@ -77,7 +77,11 @@ export async function startAgain({ module }: DeliveriesApp, database: TestDataba
 }
 
 /** Waits until the outcomes of this many attempts are counted. */
-export const counted = ({ module }: DeliveriesApp, database: TestDatabase, attempts: number): Promise<unknown> =>
+export const counted = (
+  { module }: { module: Pick<DeliveriesApp['module'], 'get'> },
+  database: TestDatabase,
+  attempts: number,
+): Promise<unknown> =>
   until(`${attempts} attempts are counted`, async () => {
     await module.get(ReceiverReports).flush();
     const [row] = await database.query<{ sum: number }>(

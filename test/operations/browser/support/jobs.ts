@@ -1,4 +1,4 @@
-import { ReceiverReports } from '../../../../libs/monitoring/src/receiver-reports';
+import { counted } from '../../partners';
 import type { Locator, Page } from 'playwright-core';
 import { until } from '../../../support/until';
 import type { TestDatabase } from '../../../support/test-database';
@@ -97,11 +97,16 @@ export class Stage {
       'all were tried',
       async () => (await this.count('last_error IS NOT NULL AND claim_token IS NULL')) === count,
     );
-    await this.app.nest.get(ReceiverReports).flush();
+    await this.reported(count);
     await this.database.query(
       `UPDATE deliveries.delivery_receivers SET failing_since = failing_since - interval '55 minutes'`,
     );
     return ids;
+  }
+
+  /** A worker reports an attempt only after it has stored the outcome. */
+  reported(attempts: number): Promise<unknown> {
+    return counted({ module: this.app.nest }, this.database, attempts);
   }
 
   async count(where: string): Promise<number> {
@@ -163,7 +168,7 @@ export const jobs: Readonly<Record<string, Job>> = {
     const drafts = Array.from({ length: 9 }, () => ({ destination: 'Initech', lane: 'initech' }));
     await stage.app.record('partners', drafts);
     await holds('all have failed', async () => (await stage.count(`status = 'failed'`)) === 9);
-    await stage.app.nest.get(ReceiverReports).flush();
+    await stage.reported(9);
     // Four of them failed in an outage five hours ago, the others three hours before it.
     await stage.database.query(`UPDATE deliveries.deliveries SET settled_at = now() - interval '8 hours'`);
     await stage.database.query(`UPDATE deliveries.deliveries SET settled_at = now() - interval '5 hours'
