@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { Injectable, Logger } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
+import { ChannelList } from '../../../operations/src';
 import {
   formToken,
   headerOf,
@@ -33,6 +34,7 @@ export class DashboardResponder {
   constructor(
     private readonly host: HttpAdapterHost,
     private readonly operators: Operators,
+    private readonly channels: ChannelList,
   ) {}
 
   /** @param depth number of path segments of the page below the root of the dashboard */
@@ -55,6 +57,7 @@ export class DashboardResponder {
       canAct: false,
       canSeePayload: false,
       canSignOut: hasSignedIn(request),
+      hasOnlyHandlers: await this.channels.hasOnlyHandlers(),
       notice,
     };
     const answer = await this.answerOf(request, view, async () => {

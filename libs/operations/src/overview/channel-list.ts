@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { choiceIn, pasted } from '../../../options/src';
-import { ChannelRegistry, OwnDatabase, preparedOf, Queue } from '../../../queue/src';
+import { ChannelRegistry, hasHandlers, OwnDatabase, preparedOf, Queue, within } from '../../../queue/src';
 import { Cached } from '../cached';
 import { allChannelsSql } from '../find/pairs.sql';
 import { read } from '../find/read';
@@ -33,6 +33,8 @@ export interface ChannelState {
 
 /** In ms. A new channel is rare. */
 const [namesFresh, namesUsable] = [60_000, 600_000];
+/** How long a page waits for the names only to choose its words, in ms. */
+const namesPatience = 1_000;
 
 /** Lists the channels of this application and all others that have deliveries. */
 @Injectable()
@@ -54,6 +56,13 @@ export class ChannelList {
       (await this.database.rows<{ channel: string }>(this.namesText, [[]])).map(({ channel }) => preparedOf(channel)),
     );
     return [...new Set([...this.registry.names(), ...found])].toSorted();
+  }
+
+  /** Whether no application has a channel besides those of handlers. If the database doesn't tell, this application decides. */
+  async hasOnlyHandlers(): Promise<boolean> {
+    if (!this.registry.names().every(hasHandlers)) return false;
+    const names = await within(namesPatience, this.names()).catch(() => undefined);
+    return names?.every(hasHandlers) ?? true;
   }
 
   /** Corrects the case of `channel`, and removes what was pasted with it. An unknown channel stays: another application may have it. */

@@ -23,12 +23,14 @@ export interface View {
   readonly canSeePayload: boolean;
   /** Whether the user came through the sign-in page. */
   readonly canSignOut: boolean;
+  /** Whether all deliveries are for handlers. Pages then don't speak of channels, lanes and receivers. */
+  readonly hasOnlyHandlers?: boolean;
   readonly notice: Notice | undefined;
 }
 
 export interface PageContent {
   readonly title: string;
-  readonly nav?: 'now' | 'messages' | 'failures' | 'receivers' | 'processes' | 'log';
+  readonly nav?: 'now' | 'handlers' | 'messages' | 'failures' | 'receivers' | 'processes' | 'log';
   /** Whether to leave out the navigation, for users who are not signed in. */
   readonly isBare?: boolean;
   /** The text of the search box. */
