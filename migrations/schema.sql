@@ -60,6 +60,14 @@ CREATE TABLE deliveries (
   ages_from_turn boolean,
   -- True: it waits behind a delivery that has failed or is retried much later, and scans skip it. False: its end wakes the next one of its ordering key
   asleep boolean,
+  -- Handlers only: when the last run with a stored outcome began
+  run_started_at timestamp with time zone,
+  -- How long that run took
+  run_ms real,
+  -- The number of its attempt. If attempts is greater, a later attempt is running or has stored no run
+  run_attempt integer,
+  -- The host name and process id of its worker
+  run_process text,
   CONSTRAINT deliveries_pkey PRIMARY KEY (id)
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=10000, autovacuum_analyze_scale_factor=0.02);
 -- For operators: when the messages of a failing receiver expire
@@ -1786,6 +1794,10 @@ REVOKE ALL ON FUNCTION webhook_take_ordinals() FROM PUBLIC;
 -- Generated from a statement of the workers: worker_renew_61da5802;
 
 -- Generated from a statement of the workers: worker_settle_a21e6d99;
+
+-- Generated from a statement of the workers: worker_settle_detailed_2914c63e;
+
+-- Generated from a statement of the workers: worker_settle_runs_f1a81144;
 
 -- Generated from a statement of the workers: worker_settle_successes_8ff004fc;
 

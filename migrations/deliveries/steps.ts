@@ -28,6 +28,8 @@ import { shutdownHooksStep } from './0027-shutdown-hooks';
 import { commitOrderStep } from './0028-commit-order';
 import { workerFunctionsStep29 } from './0029-worker-functions';
 import { backlogsStep } from './0030-backlogs';
+import { runsStep } from './0031-runs';
+import { workerFunctionsStep32 } from './0032-worker-functions';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -62,6 +64,8 @@ export const migrationSteps: readonly MigrationStep[] = [
   commitOrderStep,
   workerFunctionsStep29,
   backlogsStep,
+  runsStep,
+  workerFunctionsStep32,
 ];
 
 /** The schema version that this release requires. */

@@ -112,6 +112,8 @@ export { nameHandlerInSpan } from './process/tracing';
 export { LoggedError } from './send/logged-error';
 export { causesOf, propertyOf } from './process/thrown';
 export type { AroundHandler } from './transaction/around-handler';
+export { runningSince } from './delivery/claim-token';
+export { lastRun } from './delivery/last-run';
 export { byId, unfinished, unleased } from './delivery/row';
 export {
   headSql,

@@ -134,7 +134,7 @@ export function describeCosts(size: number): void {
     }
     expect(all.map(({ name }) => name).filter((name) => /claim|heads|settle|pace|ready/.test(name))).toEqual([
       'deliveries_claim_recorded_lane_known',
-      'deliveries_settle_successes',
+      'deliveries_settle_runs',
     ]);
   });
 }

@@ -12,7 +12,7 @@ import { checkBacklogSql } from '../../../libs/queue/src/incoming/backlog.sql';
 import { waitingHandlersSql } from '../../../libs/queue/src/incoming/prepare.sql';
 import { endHoldSql, holdLaneSql } from '../../../libs/queue/src/pause/lane-holds.sql';
 import { reserveSql } from '../../../libs/queue/src/pause/pacer';
-import { settleSql, settleSuccessesSql } from '../../../libs/queue/src/settle/settle.sql';
+import { settleRunsSql, settleSql, settleSuccessesSql } from '../../../libs/queue/src/settle/settle.sql';
 import { statusSql } from '../../../libs/queue/src/transaction/commit-watch';
 import { notifySql } from '../../../libs/queue/src/wake-up/wake-ups';
 import { currentSql } from '../../../libs/webhooks/src/endpoint/endpoint-health';
@@ -41,8 +41,9 @@ export function frequentStatements(schema: string): [name: string, text: string]
     ['deliveries_renew', renewSql(schema)],
     ['deliveries_give_back', giveBackSql(schema)],
     ['deliveries_settle', settleSql(schema)],
-    ['deliveries_settle_thrown', settleSql(schema, '_thrown')],
+    ['deliveries_settle_detailed', settleSql(schema, '_detailed')],
     ['deliveries_settle_successes', settleSuccessesSql(schema)],
+    ['deliveries_settle_runs', settleRunsSql(schema)],
     ['deliveries_hold_lane', holdLaneSql(schema)],
     ['deliveries_end_hold', endHoldSql(schema)],
     ['deliveries_pace', reserveSql(`${schema}.webhook_paces`)],

@@ -1,10 +1,10 @@
-import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readWithClaim, tuning } from '../channel/tuning';
 import type { Channel } from '../channel/channel-registry';
 import { BatchLoader } from '../database/batch-loader';
 import { textsFor } from '../database/texts-for';
 import type { WorkerDatabase } from '../database/worker-database';
+import { newClaimToken } from '../delivery/claim-token';
 import {
   arrayOf,
   type Claim,
@@ -146,7 +146,7 @@ export class Claimer {
     { slots, groups, anyGroup }: QuickLimits,
     closed: readonly string[],
   ): Promise<RecordedClaims> {
-    const [askedAt, token] = [performance.now(), randomUUID()];
+    const [askedAt, token] = [performance.now(), newClaimToken()];
     type Row = (ClaimRow | { id: null }) & { extra?: unknown; found: number; has_left: boolean | null };
     const rows: Row[] = await this.run(recordedStatement(path, instance[tuning]?.reads), {
       channel,
@@ -289,7 +289,7 @@ export class Claimer {
   ): Promise<{ claims: Claim[]; scan: object | undefined }> {
     // Measured before the statement is sent, so that a slow reply can't make the lease look longer than it is.
     const askedAt = performance.now();
-    const token = randomUUID();
+    const token = newClaimToken();
     const rows = await this.ask<ClaimRow | { id: null }, string>(statement, { ...values, token });
     const claims: Claim[] = [];
     for (const row of rows) if (row.id !== null) claims.push(claimOf(row, place ?? row, token, askedAt));

@@ -29,6 +29,8 @@ export interface Claim {
   readonly wasDueAt: number;
   /** Set if its handler has given it a tenant: its group and member in scans and shares. See `ScanLayout`. */
   readonly sharesAs?: { readonly group: string; readonly member: string } | undefined;
+  /** Set when the channel is called, by `performance.now()`. */
+  calledAt?: number;
   /** Set when the send has written its success in its own transaction. */
   isSettled?: boolean;
   /** Set when the send has thrown. `method` names the handler's or channel's method. */

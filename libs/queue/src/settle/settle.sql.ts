@@ -1,3 +1,4 @@
+import { storeRun } from '../delivery/last-run';
 import { byId, claimedColumns, noColumns, stillPending, unfinished } from '../delivery/row';
 import { startAge } from '../order/subject-keys';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
@@ -45,14 +46,15 @@ const thrownValues = [`>>'class'`, `>>'place'`, `>'details'`]
  * null if an attempt needs no row · $7 start times of the attempts · $8 lease for the chain in ms, null for no chain ·
  * $9 whether the channel of an ordered delivery has not returned · $10 token for the deliveries that the chain claims
  *
- * @param thrown adds $11, a JSON list with a `ThrownError` or null for each outcome. Batches without one don't pay for it
+ * @param detailed adds $11, a JSON list with a `ThrownError` or null for each outcome, $12, the durations of handlers' runs in ms, and $13,
+ *   this process. Batches with neither errors nor runs don't pay for it
  * @param isUncounted the condition under which an attempt counts neither for `maxAttempts` nor for the backoff
  */
-export const settleSql = (schema: string, thrown?: string, isUncounted = isExtra): string => `
+export const settleSql = (schema: string, detailed?: string, isUncounted = isExtra): string => `
 WITH outcome AS (
   SELECT * FROM unnest($1::uuid[], $2::uuid[], $3::text[], $4::float8[], $5::text[], $6::text[], $7::timestamptz[],
-                       $8::float8[], $9::boolean[]) WITH ORDINALITY
-             AS o (id, token, status, due_in, attempt_outcome, error, started_at, chain_lease, still_sending, n)
+                       $8::float8[], $9::boolean[]${detailed ? ', $12::float8[]' : ''}) WITH ORDINALITY
+             AS o (id, token, status, due_in, attempt_outcome, error, started_at, chain_lease, still_sending${detailed ? ', took' : ''}, n)
 ), locked AS MATERIALIZED (
   SELECT d.ctid, o.*
     FROM ${schema}.deliveries d JOIN outcome o ON ${byId('d', 'o.id')} AND o.token = d.claim_token
@@ -68,14 +70,14 @@ WITH outcome AS (
          settled_at = CASE WHEN l.due_in IS NULL THEN clock_timestamp() END,
          last_error = l.error,
          claim_token = NULL, parked = false, lease_expires_at = CASE WHEN l.still_sending THEN d.lease_expires_at END,
-         blocks_key = l.still_sending AND l.status = 'cancelled'
+         blocks_key = l.still_sending AND l.status = 'cancelled'${detailed ? `,${storeRun('l.started_at', 'l.took', '$13::text')}` : ''}
     FROM locked l
    WHERE d.ctid = l.ctid
   RETURNING d.id, d.attempts, d.channel, d.ordering_key, d.ordinal, d.status, l.n, l.attempt_outcome, l.error,
             l.started_at, l.chain_lease
 ), attempt AS (
-  INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error${thrown ? ', error_class, place, details' : ''})
-  SELECT id, attempts, started_at, clock_timestamp(), attempt_outcome, error${thrown ? thrownValues : ''} FROM settled WHERE attempt_outcome IS NOT NULL
+  INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error${detailed ? ', error_class, place, details' : ''})
+  SELECT id, attempts, started_at, clock_timestamp(), attempt_outcome, error${detailed ? thrownValues : ''} FROM settled WHERE attempt_outcome IS NOT NULL
 ), candidate AS MATERIALIZED (
   SELECT n.ctid, s.n AS after, s.chain_lease
     FROM settled s CROSS JOIN LATERAL (
@@ -113,11 +115,17 @@ SELECT CASE (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d
  WHERE n NOT IN (SELECT n FROM settled)`;
 
 /**
- * {@link settleSql} with $11, and with $12: for each outcome, whether its attempt doesn't count. It runs only during a shutdown, so it needs
+ * {@link settleSql} with its details, and with $14: for each outcome, whether its attempt doesn't count. It runs only during a shutdown, so it needs
  * no function for poolers.
  */
 export const settleUncountedSql = (schema: string): string =>
-  settleSql(schema, '_thrown', `${isExtra} OR ($12::boolean[])[l.n]`);
+  settleSql(schema, '_detailed', `${isExtra} OR ($14::boolean[])[l.n]`);
+
+/** The assignments of a plain success. */
+export const succeeded = `status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false`;
+
+const lockClaimed = (schema: string): string => `CROSS JOIN LATERAL (
+      SELECT d.ctid FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token FOR UPDATE SKIP LOCKED) d`;
 
 /**
  * A cheaper statement for batches of plain successes, the most common case: they need no attempt rows and no chain. Returns
@@ -133,12 +141,30 @@ export const settleSuccessesSql = (schema: string): string => `
 WITH locked AS MATERIALIZED (
   SELECT d.ctid
     FROM (SELECT * FROM unnest($1::uuid[], $2::uuid[]) AS o (id, token) ORDER BY id) o
-   CROSS JOIN LATERAL (
-      SELECT d.ctid FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token FOR UPDATE SKIP LOCKED) d
+   ${lockClaimed(schema)}
 ), settled AS (
   UPDATE ${schema}.deliveries d
-     SET status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false
+     SET ${succeeded}
    WHERE d.ctid = ANY (ARRAY (SELECT ctid FROM locked))
+  RETURNING d.id
+)
+SELECT coalesce(json_agg(id), '[]') AS ids FROM settled`;
+
+/**
+ * {@link settleSuccessesSql} for a batch with runs of handlers.
+ *
+ * $3 their starts in ms since 1970 · $4 their durations in ms, null for other channels · $5 this process
+ */
+export const settleRunsSql = (schema: string): string => `
+WITH locked AS MATERIALIZED (
+  SELECT d.ctid, o.started, o.took
+    FROM unnest($1::uuid[], $2::uuid[], $3::float8[], $4::float8[]) AS o (id, token, started, took)
+   ${lockClaimed(schema)}
+), settled AS (
+  UPDATE ${schema}.deliveries d
+     SET ${succeeded},${storeRun('to_timestamp(l.started / 1000)', 'l.took', '$5::text')}
+    FROM locked l
+   WHERE d.ctid = l.ctid
   RETURNING d.id
 )
 SELECT coalesce(json_agg(id), '[]') AS ids FROM settled`;

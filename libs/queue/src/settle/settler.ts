@@ -1,12 +1,13 @@
-import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { newClaimToken } from '../delivery/claim-token';
+import { thisProcess } from '../delivery/last-run';
 import { arrayOf, type Claim, claimOf, type ClaimRow, type ThrownError } from '../delivery/row';
 import type { Settlement } from './decide-settlement';
 import { textsFor } from '../database/texts-for';
 import { codeOf, isOutage } from '../database/connection-errors';
 import type { WorkerDatabase } from '../database/worker-database';
 import { DeliveriesLogger } from '../process/deliveries-logger';
-import { settleSql, settleSuccessesSql, settleUncountedSql, wroteBeforeSql } from './settle.sql';
+import { settleRunsSql, settleSql, settleSuccessesSql, settleUncountedSql, wroteBeforeSql } from './settle.sql';
 import { openTransaction, type TransactionHandle } from '../transaction/open-transaction';
 import { textColumns } from '../transaction/reshaped-results';
 import { inOwnContext } from '../process/own-context';
@@ -23,6 +24,8 @@ export interface OutcomeToWrite {
   readonly thrown?: ThrownError | undefined;
   /** When the attempt started, by the database's clock, in ms since 1970. */
   readonly startedAt: number;
+  /** Set if a handler has run: for how long, in ms. */
+  readonly took?: number | undefined;
   /** `performance.now()` after which a failed write is not retried: shortly before the lease expires. */
   readonly giveUpAt: number;
   /** If set, the next delivery of the same ordering key is claimed in the same commit, with this lease in ms. */
@@ -188,12 +191,15 @@ export class Settler {
     const open = new Map(batch.map((entry) => [entry.outcome.id, entry]));
     // The batch has two outcomes of one delivery, which was claimed again while the first one was waiting.
     if (open.size < batch.length) return batch;
-    const values = [[...open.keys()], batch.map(({ outcome }) => outcome.token)].map(arrayOf);
-    const [row] = await this.database.query<{ ids: string[] }>(
-      'deliveries_settle_successes',
-      this.text(settleSuccessesSql),
-      values,
-    );
+    const outcomes = batch.map(({ outcome }) => outcome);
+    const values = [[...open.keys()], outcomes.map(({ token }) => token)].map(arrayOf);
+    const [row] = await (outcomes.some(isRun)
+      ? this.database.query<{ ids: string[] }>('deliveries_settle_runs', this.text(settleRunsSql), [
+          ...values,
+          arrayOf(outcomes.map(({ startedAt }) => startedAt)),
+          ...runParameters(outcomes),
+        ])
+      : this.database.query<{ ids: string[] }>('deliveries_settle_successes', this.text(settleSuccessesSql), values));
     this.retryDelay = 0;
     for (const id of row!.ids) {
       this.done(open.get(id)!, 'settled');
@@ -204,7 +210,7 @@ export class Settler {
 
   private async write(batch: readonly OutcomeToWrite[]): Promise<SettleAnswer[]> {
     const askedAt = performance.now();
-    const chainToken = randomUUID();
+    const chainToken = newClaimToken();
     const values = settleParameters(batch, chainToken);
     const variant = variantFor(batch);
     const name = `deliveries_settle${variant ?? ''}`;
@@ -304,6 +310,13 @@ export class Settler {
 const isPlainSuccess = ({ outcome: { settlement, chainLease, stillSending } }: Entry): boolean =>
   settlement.status === 'succeeded' && !settlement.attempt && chainLease === undefined && !stillSending;
 
+const isRun = ({ took }: OutcomeToWrite): boolean => took !== undefined;
+
+const runParameters = (batch: readonly OutcomeToWrite[]): string[] => [
+  arrayOf(batch.map(({ took }) => took ?? 'NULL')),
+  thisProcess,
+];
+
 // SQLSTATE classes 22 (data exception) and 23 (constraint violation) mean that the outcome itself is invalid. Other errors
 // are temporary: a lock, a standby that is not writable yet, a changed password, a table that is being altered.
 const isRefusal = (error: unknown): boolean => /^(22|23)[0-9A-Z]{3}$/.test(codeOf(error));
@@ -327,18 +340,18 @@ function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string):
     batch.map(({ settlement }) => (settlement.status === 'pending' ? settlement.dueIn : null)),
     batch.map((entry) => entry.settlement.attempt?.outcome ?? null),
     batch.map((entry) => entry.settlement.attempt?.error ?? null),
-    batch.map((entry) => (entry.settlement.attempt ? new Date(entry.startedAt) : null)),
+    batch.map((entry) => (entry.settlement.attempt || isRun(entry) ? new Date(entry.startedAt) : null)),
     batch.map((entry) => entry.chainLease ?? null),
     batch.map((entry) => entry.stillSending ?? false),
     chainToken,
-    ...(variant ? [JSON.stringify(batch.map(({ thrown }) => thrown))] : []),
+    ...(variant ? [JSON.stringify(batch.map(({ thrown }) => thrown)), ...runParameters(batch)] : []),
     ...(variant === '_uncounted' ? [batch.map(({ isUncounted }) => isUncounted === true)] : []),
   ];
 }
 
-function variantFor(batch: readonly OutcomeToWrite[]): '_uncounted' | '_thrown' | undefined {
+function variantFor(batch: readonly OutcomeToWrite[]): '_uncounted' | '_detailed' | undefined {
   if (batch.some(({ isUncounted }) => isUncounted)) return '_uncounted';
-  return batch.some(({ thrown }) => thrown) ? '_thrown' : undefined;
+  return batch.some((outcome) => outcome.thrown ?? isRun(outcome)) ? '_detailed' : undefined;
 }
 
 const hookTries = 3;
@@ -361,7 +374,7 @@ export class HookedWrite {
   write(text: string, outcome: OutcomeToWrite): Promise<SettleAnswer> {
     return this.open(async (tx: TransactionHandle) => {
       // Clients encode lists and times differently, so all parameters are text.
-      const values = settleParameters([outcome], randomUUID()).map(textOf);
+      const values = settleParameters([outcome], newClaimToken()).map(textOf);
       const rows = await openTransaction(tx).query(text.replaceAll(/\$\d+/g, '$&::text'), values);
       const [answer] = textColumns(rows, ['answer']) as [SettleAnswer['answer']];
       if (answer === 'settled' && this.tries < hookTries) await this.callHook(tx, outcome);

@@ -5,11 +5,13 @@ import type { PreparedStatement } from '../database/host-connection';
 import type { TransactionHandle } from './open-transaction';
 import { WorkerDatabase } from '../database/worker-database';
 import type { Attempt } from '../delivery/delivery';
+import { storeRun, thisProcess } from '../delivery/last-run';
 import { claimLostKind, failed, type Outcome, retry, writableKind } from '../delivery/outcome';
 import { byId, stillPending } from '../delivery/row';
 import { within } from '../process/within';
 import { Queue } from '../queue';
 import { claimOfAttempt, leaseOfAttempt } from '../send/send';
+import { succeeded } from '../settle/settle.sql';
 import type { Isolation } from './application-transactions';
 import { queryAs } from './own-role';
 import { textColumns } from './reshaped-results';
@@ -18,21 +20,25 @@ import type { Statements } from './statements';
 import { SurroundingTransaction } from './surrounding-transaction';
 import { beginGuard, endPatience, serverMargin, TransactionGuard } from './transaction-guard';
 
-/** Ends a delivery if its claim still holds. The row stays locked until the commit, so no other claim can take over. $2 id · $3 token · $4 id of the transaction */
+/**
+ * Ends a delivery if its claim still holds. The row stays locked until the commit, so no other claim can take over.
+ *
+ * $2 id · $3 token · $4 id of the transaction · $5 how long the handler has run, in ms · $6 this process
+ */
 const succeed = (schema: string): string => `settled AS (
   UPDATE ${schema}.deliveries d
-     SET status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false
+     SET ${succeeded},${storeRun('clock_timestamp()', '$5::text::float8', '$6::text')}
    WHERE ${byId('d', '$2::text::uuid')} AND d.claim_token = $3::text::uuid AND ${stillPending('d')}
      AND d.lease_expires_at > clock_timestamp() AND ${isOpen()} AND pg_current_xact_id() = $4::text::xid8
-  RETURNING d.id, d.attempts
+  RETURNING d.id, d.attempts, d.run_started_at
 )`;
 
-/** $5 why it was skipped · $6 when the attempt started, in ms since 1970 */
+/** $7 why it was skipped */
 const skip = (
   schema: string,
-): string => `${succeed(schema).replace('last_error = NULL', 'last_error = $5::text')}, attempt AS (
+): string => `${succeed(schema).replace('last_error = NULL', 'last_error = $7::text')}, attempt AS (
   INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
-  SELECT id, attempts, to_timestamp($6::text::float8 / 1000), clock_timestamp(), 'skipped', $5::text FROM settled
+  SELECT id, attempts, run_started_at, clock_timestamp(), 'skipped', $7::text FROM settled
 )`;
 
 /** Makes the database client roll back. */
@@ -185,10 +191,10 @@ export class TransactionalSends {
     { xid, role }: TransactionGuard,
     outcome: Outcome,
   ): Promise<boolean> {
-    const { delivery, token, claimedAt } = claimOfAttempt(attempt);
-    const values = [delivery.id, token, xid!];
+    const { delivery, token, calledAt } = claimOfAttempt(attempt);
+    const values = [delivery.id, token, xid!, String(performance.now() - calledAt!), thisProcess];
     const rows = await (outcome.type === 'skipped'
-      ? queryAs(role, client, tx, this.skip, [...values, writableKind(outcome.reason), String(claimedAt)])
+      ? queryAs(role, client, tx, this.skip, [...values, writableKind(outcome.reason)])
       : queryAs(role, client, tx, this.succeed, values));
     return rows.length > 0;
   }

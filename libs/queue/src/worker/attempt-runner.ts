@@ -3,7 +3,7 @@ import type { Claimer } from '../claim/claimer';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Claim } from '../delivery/row';
 import type { Delivery } from '../delivery/delivery';
-import { handlerNameOf, hasHandlers, hasLatestOnlyKey, replacedError } from '../delivery/handler-rows';
+import { handlerChannels, handlerNameOf, hasHandlers, hasLatestOnlyKey, replacedError } from '../delivery/handler-rows';
 import { kindOfThrown, retry, skipped } from '../delivery/outcome';
 import type { BacklogCheck, BacklogWait } from '../incoming/backlog-check';
 import { hasShutdownHooks, shutdownHooksAdvice } from '../process/shutdown-hooks';
@@ -213,6 +213,7 @@ export class AttemptRunner {
       if (claim.crashes > 0) this.nameMissingHooks(delivery);
       const untilDeadline = delivery.deadline === null ? Infinity : delivery.deadline.getTime() - startedAt;
       const timeout = Math.min(lease.timeout(), Math.max(1, untilDeadline));
+      claim.calledAt = performance.now();
       const { outcome, returning } = await send(
         channel.instance,
         lease,
@@ -309,6 +310,7 @@ export class AttemptRunner {
         settlement,
         thrown: describeThrown(claim.thrown, this.parts.errorDetails),
         startedAt: sent.startedAt,
+        took: handlerChannels.includes(channel.name) ? sent.times?.took : undefined,
         giveUpAt: lease.endsAt - Math.min(1_000, channel.lease / 10),
         chainLease: afterwards === 'chain' ? channel.lease : undefined,
         stillSending: isOrdered(claim) && sent.returning !== undefined && lease.left() > 0,
