@@ -129,6 +129,7 @@ CREATE TABLE delivery_attempts (
   CONSTRAINT delivery_attempts_outcome_check CHECK (outcome = ANY (ARRAY['retried'::text, 'failed'::text, 'skipped'::text, 'crashed'::text, 'cancelled'::text]))
 );
 CREATE TRIGGER drop_older_details AFTER INSERT ON delivery_attempts FOR EACH ROW WHEN (new.details IS NOT NULL AND new.number > 3) EXECUTE FUNCTION drop_older_details();
+CREATE TRIGGER pass_on_failures AFTER INSERT ON delivery_attempts FOR EACH ROW WHEN (new.outcome = 'skipped'::text AND starts_with(new.error, 'replaced_by:'::text)) EXECUTE FUNCTION pass_on_failures();
 
 -- For an event that a handler has recorded: the delivery of that handler. Only functions and triggers write it
 CREATE TABLE delivery_causes (
@@ -451,6 +452,20 @@ CREATE TABLE delivery_retentions (
   CONSTRAINT delivery_retentions_pkey PRIMARY KEY (process_id)
 ) WITH (fillfactor=50);
 
+-- The failed attempts of the deliveries that this one has replaced, since the last success of their latestOnly key. Only its owner needs rights
+CREATE TABLE delivery_streaks (
+  delivery_id uuid NOT NULL,
+  channel text COLLATE "C" NOT NULL,
+  -- waiting_since of the first delivery that failed
+  since timestamp with time zone NOT NULL,
+  failures integer NOT NULL,
+  has_given_up boolean NOT NULL,
+  error text NOT NULL,
+  place text,
+  CONSTRAINT delivery_streaks_pkey PRIMARY KEY (delivery_id)
+);
+CREATE INDEX delivery_streaks_channel_idx ON delivery_streaks USING btree (channel);
+
 -- The names by which operators find events and deliveries. Only functions and triggers write it
 CREATE TABLE delivery_subjects (
   event_id uuid NOT NULL,
@@ -701,6 +716,25 @@ BEGIN
   RETURN NEW;
 END $function$;
 
+-- For clean-up: deletes the streaks of deliveries that have succeeded, or were cancelled or deleted
+CREATE OR REPLACE FUNCTION deliveries.drop_ended_streaks(most integer)
+ RETURNS integer
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE dropped integer;
+BEGIN
+  DELETE FROM "deliveries".delivery_streaks WHERE delivery_id = ANY (ARRAY (
+    SELECT s.delivery_id FROM "deliveries".delivery_streaks s WHERE ((SELECT d.status FROM "deliveries".deliveries d WHERE d.id = s.delivery_id) IN ('pending', 'failed')) IS NOT TRUE
+     LIMIT most FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS dropped = ROW_COUNT;
+  RETURN dropped;
+END $function$;
+
 -- Keeps messages and stacks only for the last three attempts of a delivery
 CREATE OR REPLACE FUNCTION deliveries.drop_older_details()
  RETURNS trigger
@@ -787,6 +821,21 @@ BEGIN
   RETURN NULL;
 END $function$;
 REVOKE ALL ON FUNCTION drop_unused_subjects() FROM PUBLIC;
+
+-- The streaks of pending deliveries, for roles that may read deliveries
+CREATE OR REPLACE FUNCTION deliveries.failure_streaks(of_channel text, most integer)
+ RETURNS SETOF delivery_streaks
+ LANGUAGE plpgsql
+ STABLE SECURITY DEFINER ROWS 10
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'SELECT') THEN RETURN; END IF;
+  RETURN QUERY SELECT s.* FROM "deliveries".delivery_streaks s WHERE s.channel = of_channel AND (SELECT d.status FROM "deliveries".deliveries d WHERE d.id = s.delivery_id) = 'pending' LIMIT most;
+END $function$;
 
 -- Gives each subscribed handler an incoming delivery. It runs at the commit, so that ordinals follow the order of commits
 CREATE OR REPLACE FUNCTION deliveries.fan_out()
@@ -999,6 +1048,35 @@ BEGIN
   END IF;
   RETURN QUERY SELECT m.recipient, m.purged_at FROM "deliveries".delivery_purges m WHERE m.channel = of_channel AND m.purged_at >= since;
 END $function$;
+
+-- Moves the streak of a replaced delivery to the newer one, and adds its failed attempts
+CREATE OR REPLACE FUNCTION deliveries.pass_on_failures()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  IF NEW.number = 1 AND NOT EXISTS (SELECT FROM "deliveries".delivery_streaks s WHERE s.delivery_id = NEW.delivery_id) THEN RETURN NULL; END IF;
+  WITH inherited AS (
+    DELETE FROM "deliveries".delivery_streaks s WHERE s.delivery_id = NEW.delivery_id RETURNING s.*
+  ), failure AS (
+    SELECT 0 AS number, channel, since, failures, has_given_up, error, place FROM inherited
+     UNION ALL
+    SELECT a.number, d.channel, d.waiting_since, 1, a.outcome = 'failed', a.error, a.place
+      FROM "deliveries".deliveries d JOIN "deliveries".delivery_attempts a ON a.delivery_id = d.id
+     WHERE d.id = NEW.delivery_id AND a.outcome IN ('retried', 'failed', 'crashed') AND a.error <> 'shutdown'
+  )
+  INSERT INTO "deliveries".delivery_streaks (delivery_id, channel, since, failures, has_given_up, error, place)
+  SELECT right(NEW.error, 36)::uuid, channel, min(since) OVER (), sum(failures) OVER (), bool_or(has_given_up) OVER (), error, place
+    FROM failure WHERE NEW.error ~ ':[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' ORDER BY number DESC LIMIT 1
+  ON CONFLICT DO NOTHING;
+  RETURN NULL;
+END $function$;
+REVOKE ALL ON FUNCTION pass_on_failures() FROM PUBLIC;
 
 -- Adds the triggers and the distributed table that make commits atomic on Citus. Call it again if Citus or its first worker came after the migration
 CREATE OR REPLACE FUNCTION deliveries.prepare_for_citus()

@@ -30,6 +30,7 @@ import { workerFunctionsStep29 } from './0029-worker-functions';
 import { backlogsStep } from './0030-backlogs';
 import { runsStep } from './0031-runs';
 import { workerFunctionsStep32 } from './0032-worker-functions';
+import { failureStreaksStep } from './0033-failure-streaks';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -66,6 +67,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   backlogsStep,
   runsStep,
   workerFunctionsStep32,
+  failureStreaksStep,
 ];
 
 /** The schema version that this release requires. */

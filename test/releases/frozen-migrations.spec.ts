@@ -41,6 +41,7 @@ const frozen: string[] = [
   '30 DeliveriesTrackBacklogs1767225600000 ffe7ec6f95e91aad232fba11bc85a5be',
   '31 DeliveriesStoreRuns1767312000000 3a0d3a5a86925bc2ee01318f8b9533f2',
   '32 DeliveriesAddWorkerFunctions1767398400000 d80b50f2c6a1a8498f892af8dd1eed50',
+  '33 DeliveriesKeepFailureStreaks1767484800000 1ba44138f1292276f145ea446e5e9c2d',
 ];
 
 it('no migration has changed, and each is frozen', () => {

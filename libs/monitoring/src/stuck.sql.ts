@@ -1,6 +1,7 @@
 import { besideLatestOnly, isPaused, shutdownKind, unfinished } from '../../queue/src';
 import { hasKeyOf, mostCounted, mostHeads } from './due.sql';
 import { isFaultOf } from './error-cause';
+import { fromFailingKeys, ownFailures, stuckFrom } from './streaks.sql';
 
 /** The deliveries of a receiver that keep failing with the same error. */
 export interface StuckRow {
@@ -42,9 +43,11 @@ const sampleSize = 20;
 const isRejected = isFaultOf('message', 'd.last_error');
 /** A shutdown is no failure of a handler. */
 const wasOnlyInterrupted = `(d.is_pending AND d.failures <= 0 AND d.last_error = '${shutdownKind}')`;
-/** A crash leaves `last_error` as it was, so it doesn't count as a failure with that error. */
 const columns = `d.id, d.lane, d.status = 'pending' AS is_pending, d.ordering_key, d.ordinal, d.last_error, d.waiting_since, d.due_at, d.attempts_at_retry,
-       d.attempts - d.attempts_at_retry - d.crashes - (d.claim_token IS NOT NULL)::integer AS failures`;
+       ${ownFailures} AS failures`;
+/** The same for a failing `latestOnly` key. Its first attempt is that of a replaced delivery, so none is looked up. */
+const columnsOfKey = `d.id, d.lane, true AS is_pending, d.ordering_key, d.ordinal, coalesce(d.last_error, s.error) AS last_error, s.since, d.due_at,
+       NULL::integer AS attempts_at_retry, ${stuckFrom} AS failures`;
 
 /**
  * Defines `stuck`, the stuck deliveries of the channel `c` with the number that each blocks. `queues` has the troubled keys with several
@@ -59,8 +62,12 @@ function findStuck(schema: string): string {
       FROM (${deliveries('d.ordering_key, d.ordinal, d.status', `${unfinished('d')} AND ${range}`)} ORDER BY d.ordering_key LIMIT ${mostCounted}) d
      GROUP BY d.ordering_key
     HAVING count(*) > 1 AND (bool_or(d.status = 'failed') OR ${hasKeyOf('SELECT ordering_key FROM erred WHERE ordering_key IS NOT NULL')})`;
-  return `erred AS MATERIALIZED (
-  (${deliveries(columns, `d.status = 'pending' AND d.last_error IS NOT NULL`)} LIMIT ${mostHeads})
+  return `failing_keys AS MATERIALIZED (
+  SELECT ${columnsOfKey} ${fromFailingKeys(schema, 'c.channel')}
+), erred AS MATERIALIZED (
+  (${deliveries(columns, `d.status = 'pending' AND d.last_error IS NOT NULL`)} AND d.id NOT IN (SELECT id FROM failing_keys) LIMIT ${mostHeads})
+   UNION ALL
+  SELECT * FROM failing_keys
    UNION ALL
   (${deliveries(columns, `d.status = 'failed' AND d.last_error >= '400' AND d.last_error < '500'`)}
       AND coalesce(d.settled_at, d.created_at) > now() - interval '1 day' AND ${isRejected} LIMIT ${mostHeads})
@@ -72,7 +79,7 @@ function findStuck(schema: string): string {
      UNION ALL
     SELECT head.*, k.pending, true FROM (SELECT * FROM queues WHERE has_failed LIMIT ${mostHeads}) k CROSS JOIN LATERAL (
       ${deliveries(columns, `${unfinished('d')} AND d.ordering_key = k.ordering_key AND d.ordinal = k.head`)} LIMIT 1) head) d
-   WHERE d.is_head AND d.waiting_since < now() - interval '1 minute' AND (d.blocked > 0 OR d.is_pending AND d.failures >= 3 OR ${isRejected})
+   WHERE d.is_head AND d.waiting_since < now() - interval '1 minute' AND (d.blocked > 0 OR d.is_pending AND d.failures >= ${stuckFrom} OR ${isRejected})
      AND ${wasOnlyInterrupted} IS NOT TRUE
 )`;
 }
@@ -96,7 +103,8 @@ const slice = (schema: string): string => `receiver AS MATERIALIZED (
 
 /**
  * The one rule for trouble, as rows of {@link StuckRow}. A delivery is stuck if it has waited for a minute, its last attempt failed, and it
- * has failed three times, was rejected for its content, or blocks others. What else succeeds at its receiver doesn't matter.
+ * has failed three times, was rejected for its content, or blocks others. What else succeeds at its receiver doesn't matter. With
+ * `latestOnly`, the failures of the deliveries that it replaced count as its own.
  *
  * `isLeftover` and `overtaken` need attempts, so among many deliveries they are estimated from one of each slice.
  *
@@ -108,7 +116,7 @@ export function stuckSql(schema: string): string {
   return `
 SELECT s.*, ${isPaused(schema, 's')} AS "isPaused" FROM unnest($1::text[]) AS c (channel) CROSS JOIN LATERAL (
 WITH ${findStuck(schema)}, ${slice(schema)}, examined AS MATERIALIZED (
-  SELECT d.*, CASE WHEN d.is_older THEN ${attempt('ASC')} END AS first_tried_at FROM slices d
+  SELECT d.*, CASE WHEN d.is_older THEN coalesce(${attempt('ASC')}, CASE WHEN d.attempts_at_retry IS NULL THEN d.since END) END AS first_tried_at FROM slices d
 )
 SELECT c.channel, d.lane, d.last_error AS error,
        NOT d.is_blocking AND d.first_tried_at IS NOT NULL AND (

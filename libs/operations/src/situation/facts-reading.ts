@@ -265,8 +265,9 @@ export class FactsReading {
     if (counted && !counted.rows) return void facts.omitted.push(stuckCheck);
     facts.stuck = [...(counted?.rows ?? [])];
     const others = facts.channels.filter(
-      ({ channel, pending, failed, waiting, failedLately }) =>
-        (waiting + failedLately > 0 || (pending > 0 && failed > 0)) && !counted?.channels.includes(channel),
+      ({ channel, pending, failed, waiting, failedLately, hasStreaks }) =>
+        (hasStreaks || waiting + failedLately > 0 || (pending > 0 && failed > 0)) &&
+        !counted?.channels.includes(channel),
     );
     if (others.length > 0)
       facts.stuck = facts.stuck.concat(await readInBulk<StuckRow>(run, stuckSql(schema), [namesOf(others)]));
@@ -292,7 +293,7 @@ interface Overview {
 
 interface ChannelRow extends Pick<
   ChannelFacts,
-  'channel' | 'pending' | 'waiting' | 'oldest' | 'failed' | 'failedLately' | 'isEmpty'
+  'channel' | 'pending' | 'waiting' | 'oldest' | 'failed' | 'failedLately' | 'isEmpty' | 'hasStreaks'
 > {
   due: number;
   readonly dueSince: Date | null;

@@ -12,6 +12,7 @@ import { allChannelsSql, tenantOfLaneSql } from '../find/pairs.sql';
 const channelsSql = (schema: string): string => `
 WITH RECURSIVE ${allChannelsSql(schema)}
 SELECT channel.name AS channel, p.pending, p.waiting, p.oldest, p.due, p.due_since AS "dueSince", p.has_ordered AS "hasOrdered", failed.*,
+       p.pending > 0 AND EXISTS (SELECT FROM ${schema}.failure_streaks(channel.name, 1)) AS "hasStreaks",
        p.pending = 0 AND channel.name NOT IN (SELECT channel FROM ended WHERE channel IS NOT NULL) AS "isEmpty"
   FROM channel
  CROSS JOIN LATERAL (

@@ -26,6 +26,8 @@ export interface ChannelFacts {
     | undefined;
   /** Whether it has no deliveries at all. */
   readonly isEmpty: boolean;
+  /** Whether a pending delivery has replaced one that failed. */
+  readonly hasStreaks: boolean;
   readonly pending: number;
   /** Pending deliveries without those that are scheduled for later. */
   readonly waiting: number;

@@ -15,7 +15,8 @@ export function withoutOutages(
     const { waiting, blocking, failed, acceptsOthers } = each;
     if (waiting + blocking === 0) return acceptsOthers && failed >= leastRejected;
     const outage = failing.find((down) => isSame(down, each));
-    if (acceptsOthers || !outage) return true;
+    // An outage has no line if its only deliveries are scheduled.
+    if (acceptsOthers || !outage || (waiting > 0 && outage.waiting === 0)) return true;
     // Behind failed deliveries, nothing is tried, so only an operator can help. A customer's dead endpoint needs no help.
     return waiting === 0 && (isOwn(each) || now.getTime() - outage.since.getTime() < day);
   });

@@ -1,4 +1,4 @@
-import { mostCounted } from '../../../monitoring/src';
+import { fromFailingKeys, mostCounted } from '../../../monitoring/src';
 import { handlerNameSql, inEachIndex, inTenantsOfHandler, isInFlight, isWaiting, waits } from '../../../queue/src';
 
 /** What tells the handlers of a channel apart. A channel without handlers owns only what it sends without a lane. */
@@ -28,21 +28,22 @@ SELECT c.channel, w.*, e.*
 const isOwnIndex = (by: Grouping, index: object): boolean =>
   by !== 'none' || index === waits.plain || index === waits.ordered;
 
-/** What waits for each handler, as the JSON text `counts`. $1 channels */
+/** What waits for each handler, as the JSON text `counts`. A failing `latestOnly` key has waited since its first failure. $1 channels */
 export function waitingCountsSql(schema: string, by: Grouping): string {
   const counted = inEachIndex(
     (index) =>
       `SELECT ${index === waits.plain && by !== 'destination' ? `''` : keyOf(by)} AS key, d.waiting_since,
-              ${index === waits.ordered ? 'd.ordering_key' : 'NULL::text'} AS ordering_key
+              ${index === waits.ordered ? 'd.ordering_key' : 'NULL::text'} AS ordering_key, true AS counts
          FROM ${schema}.deliveries d WHERE ${isOwnIndex(by, index)} AND ${index.where} AND d.channel = c.channel AND ${isWaiting}
         LIMIT ${by === 'destination' ? mostByDestination : mostCounted}`,
   );
+  const keys = `SELECT ${keyOf(by)}, s.since, d.ordering_key, false ${fromFailingKeys(schema, 'c.channel')}`;
   return `
 SELECT jsonb_agg(w)::text AS counts
   FROM unnest($1::text[]) AS c (channel)
  CROSS JOIN LATERAL (
-   SELECT c.channel, key, count(*)::integer AS waiting, min(waiting_since) AS since, min(ordering_key) AS first_key
-     FROM (${counted}) d ${by === 'none' ? `WHERE key = ''` : ''} GROUP BY key) w`;
+   SELECT c.channel, key, (count(*) FILTER (WHERE counts))::integer AS waiting, min(waiting_since) AS since, min(ordering_key) AS first_key
+     FROM (${counted} UNION ALL ${keys}) d ${by === 'none' ? `WHERE key = ''` : ''} GROUP BY key) w`;
 }
 
 /**

@@ -28,7 +28,9 @@ export function readWaitingWork(
   channels: readonly ChannelFacts[],
   now: Date,
 ): Promise<WaitingWork[]> {
-  const withOld = channels.filter(({ oldest }) => oldest !== null && now.getTime() - oldest.getTime() > minute / 2);
+  const withOld = channels.filter(
+    ({ oldest, hasStreaks }) => hasStreaks || now.getTime() - (oldest ?? now).getTime() > minute / 2,
+  );
   return readWork(withOld, async (by, names) => {
     const [row] = await count<{ counts: string | null }>(waitingCountsSql(schema, by), [names]);
     return row?.counts ? run<WaitingWork>(waitingWorkSql(schema, by), [row.counts]) : [];

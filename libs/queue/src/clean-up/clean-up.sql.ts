@@ -268,8 +268,8 @@ WITH deleted AS (
 SELECT count(*)::integer AS count FROM deleted`;
 
 /**
- * Deletes what operators no longer see: counts of lanes after 2 days, of channels after 7 days, outages after 30 days, and receivers that
- * have been idle for 30 days. $1 maximum number of counts · $2 ms for which operations are kept
+ * Deletes what operators no longer see: counts of lanes after 2 days, of channels after 7 days, outages after 30 days, receivers that
+ * have been idle for 30 days, and ended streaks of failures. $1 maximum number of counts and of streaks · $2 ms for which operations are kept
  */
 export const deleteHistorySql = (schema: string): string => `
 WITH counts AS (
@@ -277,7 +277,7 @@ WITH counts AS (
    WHERE (c.channel, c.lane, c.at) IN (
      SELECT channel, lane, at FROM ${schema}.delivery_counts
       WHERE at < now() - CASE lane WHEN '' THEN interval '7 days' ELSE interval '2 days' END AND at < now() - interval '2 days'
-      ORDER BY at LIMIT $1)
+      ORDER BY at LIMIT $1::integer)
   RETURNING 1
 ), outages AS (
   DELETE FROM ${schema}.delivery_outages o WHERE o.until < now() - interval '30 days' RETURNING 1
@@ -287,4 +287,5 @@ WITH counts AS (
 ), operations AS (
   DELETE FROM ${schema}.delivery_operations o WHERE o.started_at < now() - $2::float8 * interval '1 ms'
 )
-SELECT (SELECT count(*) FROM counts)::integer AS count, (SELECT count(*) FROM outages) + (SELECT count(*) FROM receivers) AS others`;
+SELECT greatest((SELECT count(*) FROM counts), ${schema}.drop_ended_streaks($1::integer))::integer AS count,
+       (SELECT count(*) FROM outages) + (SELECT count(*) FROM receivers) AS others`;
