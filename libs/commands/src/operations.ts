@@ -207,6 +207,8 @@ abstract class BulkCommand extends ManyCommand {
     conditions: DeliveryConditions,
     options: Record<string, unknown>,
   ): Promise<void> {
+    if (this.operation === 'retry' && conditions.state)
+      throw new InvalidRequestError('state', 'selects pending deliveries, which need no retry. Use send-now --all');
     if (options.spreadOver !== undefined && !options.dryRun) {
       if (options.waiting) throw new InvalidRequestError('waiting', 'needs --over instead of --spread-over');
       return retrySpreadOver(operations, conditions, actorOf(options), options);

@@ -99,7 +99,13 @@ export type {
   Story,
   StoryEntry,
 } from '../../operations/src';
-export { attemptOutcomes, deliveryStatuses, type AttemptOutcome, type DeliveryStatus } from '../../queue/src';
+export {
+  attemptOutcomes,
+  deliveryStatuses,
+  type AttemptOutcome,
+  type DeliveryStatus,
+  type PendingState,
+} from '../../queue/src';
 
 // Retrying, cancelling and pausing
 export type {

@@ -117,7 +117,7 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /**
    * Lists deliveries, newest first: by the time they ended, and pending ones by their creation. If the list includes more
-   * than 5,000 pending deliveries, it is ordered by id only.
+   * than 5,000 pending deliveries, it is ordered by id only. With `state: 'scheduled'`, the soonest come first.
    * @throws InvalidRequestError
    */
   async list(filter: DeliveryFilter = {}): Promise<Required<DeliveryPage>> {

@@ -14,10 +14,19 @@ interface Values {
 }
 
 /** The kind of each field, or its choices. */
-export type FieldKinds = Readonly<Record<string, keyof Values | readonly string[]>>;
+export type FieldKinds = Readonly<Record<string, keyof Values | readonly string[] | SomeOf>>;
+
+/** One of these choices, or several. */
+interface SomeOf {
+  readonly someOf: readonly string[];
+}
 
 export type Fields<K extends FieldKinds> = {
-  readonly [Name in keyof K]?: K[Name] extends keyof Values ? Values[K[Name]] : K[Name][number];
+  readonly [Name in keyof K]?: K[Name] extends keyof Values
+    ? Values[K[Name]]
+    : K[Name] extends readonly string[]
+      ? K[Name][number]
+      : string | string[];
 };
 
 export interface FieldOptions {
@@ -133,6 +142,13 @@ export class InputReader {
     return this.refuse(name, `must be one of ${listed}${didYouMean(value, known)}`);
   }
 
+  /** One choice, or several as a list or separated by commas. Several are returned in the order of `known`. */
+  someOf<T extends string>(value: unknown, name: string, known: readonly T[]): T | T[] {
+    const given: unknown[] = typeof value === 'string' ? pasted(value).split(',') : [value].flat();
+    const chosen = new Set(given.map((each) => this.choice(each, name, known)));
+    return chosen.size > 1 ? known.filter((each) => chosen.has(each)) : this.choice(given[0], name, known);
+  }
+
   /**
    * Reads a query, a form or a JSON body. Empty values are left out, because forms send empty fields. Unknown names are refused: if a
    * misspelled filter were ignored, an action would affect too much.
@@ -148,9 +164,11 @@ export class InputReader {
       }
       const kind = kinds[name]!;
       const isEmpty = kind === 'text' ? value === '' : typeof value === 'string' && value.trim() === '';
+      const isSome = typeof kind === 'object' && 'someOf' in kind;
       if (kind === 'any') fields[name] = value;
-      else if (Array.isArray(value) && kind !== 'ids') this.refuse(name, 'must be given once');
+      else if (Array.isArray(value) && kind !== 'ids' && !isSome) this.refuse(name, 'must be given once');
       else if (isEmpty && !keepEmpty) continue;
+      else if (isSome) fields[name] = this.someOf(value, name, kind.someOf);
       else if (typeof kind !== 'string') fields[name] = this.choice(value, name, kind);
       else fields[name] = kind === 'time' ? this.time(value, name, zone) : this[kind](value, name);
     }

@@ -64,7 +64,7 @@ export { type CurrentObstacle, obstacleInWords, type Obstacle, Obstacles } from 
 export { openTransaction, type OpenTransaction, type TransactionHandle } from './transaction/open-transaction';
 export { citusObstacle, warnOfCitus } from './database/citus-check';
 export { OwnDatabase } from './database/own-database';
-export { dueLatestOnlySql } from './claim/scan.sql';
+export { awaitsItsTime, dueLatestOnlySql, readyInKey } from './claim/scan.sql';
 export { copyObstacles } from './claim/copy-check';
 export { readByPg } from './database/connection-url';
 export { isBeingRestored, isCopy, isSubscribed, readSystemIdentifier } from './database/copies.sql';
@@ -118,13 +118,17 @@ export { byId, unfinished, unleased } from './delivery/row';
 export {
   headSql,
   inEachIndex,
+  inState,
   isBehind,
   isBlocked,
   isInFlight,
   isScheduled,
   isWaiting,
   lastFailureSql,
+  type PendingState,
+  pendingStates,
   placeOf,
+  stateSql,
   waits,
 } from './delivery/states.sql';
 export {
@@ -175,10 +179,12 @@ export {
   inboxSenderOf,
   incomingOf,
   incomingOfSql,
+  inKeysOfHandler,
   inTenantsOf,
   inTenantsOfHandler,
   isIncoming,
   isLatestOnly,
+  isOfHandler,
   isTenantOfHandler,
   ofHandlers,
   plainKey,

@@ -1,5 +1,12 @@
 import type { Duration } from '../../../options/src';
-import { type AttemptOutcome, attemptOutcomes, type DeliveryStatus, deliveryStatuses } from '../../../queue/src';
+import {
+  type AttemptOutcome,
+  attemptOutcomes,
+  type DeliveryStatus,
+  deliveryStatuses,
+  type PendingState,
+  pendingStates,
+} from '../../../queue/src';
 import {
   type AttemptView,
   type AuditEvent,
@@ -65,6 +72,7 @@ export class DeliverySummaryModel implements DeliverySummary {
   @ApiProperty(textOrNull) lane: string | null;
   @ApiProperty(textOrNull) orderingKey: string | null;
   @ApiProperty({ enum: deliveryStatuses }) status: DeliveryStatus;
+  @ApiProperty({ enum: pendingStates, nullable: true }) state?: PendingState | null;
   @ApiProperty({ type: Boolean }) inFlight: boolean;
   @ApiProperty({ type: Number }) attempts: number;
   @ApiProperty({ ...textOrNull, description: 'A status code or error code, never text from a receiver' })

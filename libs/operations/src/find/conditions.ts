@@ -1,6 +1,12 @@
 import { closest } from 'fastest-levenshtein';
 import { type Duration, type FieldKinds, type FieldOptions } from '../../../options/src';
-import { type DeliveryStatus, deliveryStatuses, InvalidRequestError } from '../../../queue/src';
+import {
+  type DeliveryStatus,
+  deliveryStatuses,
+  InvalidRequestError,
+  type PendingState,
+  pendingStates,
+} from '../../../queue/src';
 import { read } from './read';
 
 const uuid = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
@@ -113,6 +119,10 @@ export const noPlace = 'none';
 /** Selects deliveries. They must match all conditions. */
 export interface DeliveryConditions {
   readonly status?: DeliveryStatus;
+  /** Only pending deliveries in this state, or in one of these. */
+  readonly state?: PendingState | readonly PendingState[];
+  /** Name of a handler of any application, also of an email handler or a handler of the inbox. */
+  readonly handler?: string;
   /** Name of the channel. */
   readonly channel?: string;
   readonly lane?: string;
@@ -154,7 +164,14 @@ export interface ConditionText {
 const instant = { value: 'instant', example: '2026-03-01T08:30:00Z' } as const;
 
 export const conditionTexts: Readonly<Record<keyof DeliveryConditions, ConditionText>> = {
-  status: { label: 'Status', description: 'in this state', value: 'status', choices: deliveryStatuses },
+  status: { label: 'Status', description: 'with this status', value: 'status', choices: deliveryStatuses },
+  state: {
+    label: 'State',
+    description: 'that are pending in one of these states, separated by commas',
+    value: 'states',
+    choices: pendingStates,
+  },
+  handler: { label: 'Handler', description: 'of this handler', value: 'name' },
   channel: { label: 'Channel', description: 'of this channel', value: 'name' },
   lane: { label: 'Lane', description: 'of this lane', value: 'lane' },
   orderingKey: { label: 'Ordering key', description: 'with this ordering key', value: 'key' },
@@ -177,8 +194,10 @@ export const conditionTexts: Readonly<Record<keyof DeliveryConditions, Condition
 
 export const conditionNames = Object.keys(conditionTexts) as (keyof DeliveryConditions)[];
 
-const kindOf = ({ value, choices }: ConditionText): FieldKinds[string] =>
-  choices ?? (value === 'instant' ? 'time' : value === 'ids' ? 'ids' : 'text');
+const kindOf = ({ value, choices }: ConditionText): FieldKinds[string] => {
+  if (choices) return value === 'states' ? { someOf: choices } : choices;
+  return value === 'instant' ? 'time' : value === 'ids' ? 'ids' : 'text';
+};
 
 /** For `read.fields`. Durations stay as they were written, so that pages can show them. */
 export const conditionKinds: FieldKinds = Object.fromEntries(
@@ -192,6 +211,10 @@ export const isInstant = (name: string): boolean => conditionKinds[name] === 'ti
 export const readConditions = (given: unknown, options?: FieldOptions): DeliveryConditions =>
   read.fields(given, conditionKinds, options) as DeliveryConditions;
 
+/** The condition `state` as a list. @throws InvalidRequestError */
+export const statesOf = ({ state }: DeliveryConditions): PendingState[] | undefined =>
+  state === undefined ? undefined : [read.someOf(state, 'state', pendingStates)].flat();
+
 /** @throws InvalidRequestError */
 export function checkConditions(conditions: DeliveryConditions): void {
   refuseUnknownKeys(conditions, conditionNames);
@@ -199,10 +222,25 @@ export function checkConditions(conditions: DeliveryConditions): void {
   if (status !== undefined && !deliveryStatuses.includes(status)) {
     throw new InvalidRequestError('status', `must be one of ${deliveryStatuses.join(', ')}`);
   }
+  if (statesOf(conditions) && status !== undefined && status !== 'pending') {
+    throw new InvalidRequestError(
+      'state',
+      `must be left out with the status ${status}: only pending deliveries have a state`,
+    );
+  }
   if (ids !== undefined && !(Array.isArray(ids) && ids.length <= 1_000 && ids.every(isUuid))) {
     throw new InvalidRequestError('ids', 'must be a list of at most 1000 ids of deliveries');
   }
-  for (const name of ['channel', 'lane', 'orderingKey', 'destination', 'error', 'place', 'customer'] as const) {
+  for (const name of [
+    'handler',
+    'channel',
+    'lane',
+    'orderingKey',
+    'destination',
+    'error',
+    'place',
+    'customer',
+  ] as const) {
     optionalText(conditions[name], name);
   }
   for (const name of ['from', 'until', 'createdAfter', 'createdBefore'] as const)
@@ -227,6 +265,19 @@ export function requireConditions(conditions: DeliveryConditions, kind: keyof ty
   const states: readonly unknown[] = possible[kind];
   if (conditions.status !== undefined && !states.includes(conditions.status)) {
     throw new InvalidRequestError('status', `must be ${states.join(' or ')}: only those can be ${pastOf[kind]}`);
+  }
+  const pending = statesOf(conditions);
+  if (pending && kind === 'retry') {
+    throw new InvalidRequestError(
+      'state',
+      'must be left out, because pending deliveries cannot be retried. Send them now instead',
+    );
+  }
+  if (pending?.includes('scheduled') && kind === 'send') {
+    throw new InvalidRequestError(
+      'state',
+      'must not be scheduled: those keep their time, unless you send one by its id',
+    );
   }
   if (Object.values(conditions).some((value) => value !== undefined)) return;
   throw new InvalidRequestError('conditions', `must select deliveries by at least one of ${conditionNames.join(', ')}`);

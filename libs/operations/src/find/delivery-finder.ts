@@ -80,7 +80,7 @@ export class DeliveryFinder {
       };
       let found = await page(from);
       if (walked && found.rows.length === 0 && found.next) {
-        if (conditions.status === 'pending') {
+        if (select().statuses.join() === 'pending') {
           const { us, id } = found.next;
           const [skip] = await run<{ id: string }>(skipSql(this.queue.schema), [conditions.channel ?? null, us, id]);
           if (!skip) return { deliveries: [], next: undefined, searchedTo: null, asOf: found.asOf };
@@ -137,7 +137,11 @@ export class DeliveryFinder {
   }
 
   /** Many pending deliveries are searched by id; a few are read and sorted. Everything else has an index. */
-  private async isCrowd(run: WorkerStatement, { readsAllPending, channel }: Selection): Promise<boolean> {
+  private async isCrowd(run: WorkerStatement, selection: Selection): Promise<boolean> {
+    const { readsAllPending, channel, states, looksAhead } = selection;
+    // Running deliveries are few, and the oldest of a backlog.
+    if (looksAhead || states?.join() === 'running') return false;
+    if (states) return (await countOnce(run, selection, gathered + 1)).capped;
     if (!readsAllPending) return false;
     const [row] = await run<{ crowd: boolean }>(crowdSql(this.queue.schema), [channel, gathered]);
     return row!.crowd;

@@ -28,18 +28,20 @@ SELECT count(*) > $2::bigint AS crowd
 
 /**
  * A page of deliveries, newest first: by the time they ended, and pending ones by when they were recorded. It is merged from one page of
- * each pair.
+ * each pair. A list of only scheduled deliveries is ordered soonest first.
  *
  * Conditions that no index covers are checked row by row, for at most `look` rows of a pair. If the search of a pair stops there, the
  * row is returned as well, with `last` set, and rows beyond that point are left out for all pairs, so that no page has gaps. `edge` is
  * then the start of the next page. At least one row is returned; its `id` is null if the page is empty.
  */
 export function listSql(selection: Selection, after: ListPosition | undefined, limit: number, look: number): string {
+  const [direction, beyond, first] = selection.looksAhead ? ['ASC', '>', '-infinity'] : ['DESC', '<', 'infinity'];
+  // As a float, a time in the far future would lose its last digits.
   const start = after
-    ? `(timestamptz 'epoch' + ${selection.add(after.us, 'float8')} * interval '1 us', ${selection.add(after.id, 'uuid')})`
-    : `('infinity'::timestamptz, '${lastId}'::uuid)`;
+    ? `(timestamptz 'epoch' + ${selection.add(`${after.us} microseconds`, 'interval')}, ${selection.add(after.id, 'uuid')})`
+    : `('${first}'::timestamptz, '${lastId}'::uuid)`;
   const most = selection.add(limit, 'bigint');
-  const order = 'ORDER BY at DESC, id DESC';
+  const order = `ORDER BY at ${direction}, id ${direction}`;
   const ended = selection.ended(`d.*, ${selection.timeOf('ended')} AS at`);
   // A search across several pairs checks a share of the rows of each.
   const share = `greatest(200, ${selection.isExact || !ended ? most : selection.add(look, 'bigint')} / count(*) OVER ())`;
@@ -60,14 +62,14 @@ export function listSql(selection: Selection, after: ListPosition | undefined, l
       .pending(`${selection.timeOf('pending')} AS at, d.id`)
       .map(
         (rows) =>
-          `SELECT at, id, true AS fits, false AS last FROM (${rows}) d WHERE (d.at, d.id) < ${start} ${order} LIMIT ${most}`,
+          `SELECT at, id, true AS fits, false AS last FROM (${rows}) d WHERE (d.at, d.id) ${beyond} ${start} ${order} LIMIT ${most}`,
       ),
   ];
   const found = `WITH RECURSIVE ${selection.chosen}, found AS MATERIALIZED (
   SELECT m.* FROM (SELECT *, ${share} AS most FROM chosen) chosen CROSS JOIN LATERAL (
     (${parts.join(`)\n    UNION ALL (`)})) m
 )`;
-  return pageSql(selection, found, '(at, id)', most);
+  return pageSql(selection, found, '(at, id)', most, direction);
 }
 
 /**
@@ -96,7 +98,7 @@ export function walkSql(selection: Selection, after: ListPosition | undefined, l
 /** Rounded up, because a Date has only ms. */
 const asOf = `date_trunc('milliseconds', statement_timestamp()) + interval '1 ms' AS as_of`;
 
-function pageSql({ schema }: Selection, found: string, key: string, most: string): string {
+function pageSql({ schema }: Selection, found: string, key: string, most: string, direction = 'DESC'): string {
   const of = (alias: string): string => key.replaceAll(/\b(at|id)\b/g, `${alias}.$1`);
   return `${found}, edge AS MATERIALIZED (
   SELECT at, id FROM found WHERE last ORDER BY ${of('found')} DESC LIMIT 1
@@ -104,7 +106,7 @@ function pageSql({ schema }: Selection, found: string, key: string, most: string
   SELECT f.at, f.id
     FROM found f
    WHERE f.fits AND NOT EXISTS (SELECT FROM edge WHERE ${of('f')} < ${of('edge')})
-   ORDER BY ${of('f')} DESC
+   ORDER BY ${of('f')} ${direction}
    LIMIT ${most}
 )
 SELECT ${summaryColumns},
@@ -113,7 +115,7 @@ SELECT ${summaryColumns},
   FROM (SELECT 1) always
   LEFT JOIN (page JOIN ${schema}.deliveries d ON ${byId('d', 'page.id')}) ON true
   LEFT JOIN edge ON true
- ORDER BY ${of('page')} DESC`;
+ ORDER BY ${of('page')} ${direction}`;
 }
 
 /**

@@ -1,17 +1,22 @@
 import {
   type DeliveryStatus,
   deliveryStatuses,
+  handlerChannels,
+  handlersChannel,
+  inState,
+  isOfHandler,
   isWaiting,
+  type PendingState,
   placeOf,
   retryRefusal,
   unfinished,
-  waits,
 } from '../../../queue/src';
-import { type DeliveryConditions, noPlace, ofTenant, optionalDuration } from './conditions';
+import { type DeliveryConditions, noPlace, ofTenant, optionalDuration, statesOf } from './conditions';
 import { idsBetween } from './id-range';
 import { storedChannels } from './incoming.sql';
 import { endedPairsSql, waitingChannelsSql } from './pairs.sql';
 import { ofHandlerTenantSql } from './named.sql';
+import { type PendingRange, pendingRanges, withError } from './pending.sql';
 
 /** What an operation can change, and already could at a given instant. */
 export interface Purpose {
@@ -41,7 +46,7 @@ export class Parameters {
 }
 
 /** The condition that selects an index; `none` for the index on all ended rows. */
-type Narrowing = 'none' | 'error' | 'destination' | 'lane' | 'orderingKey' | 'ids' | 'customer';
+type Narrowing = 'none' | 'error' | 'destination' | 'handler' | 'lane' | 'orderingKey' | 'ids' | 'customer';
 
 /**
  * SQL that selects deliveries, built from the conditions that are given. All parts share the parameters in `values`.
@@ -51,6 +56,9 @@ type Narrowing = 'none' | 'error' | 'destination' | 'lane' | 'orderingKey' | 'id
  */
 export class Selection extends Parameters {
   readonly statuses: readonly DeliveryStatus[];
+  readonly states: readonly PendingState[] | undefined;
+  /** The parameter with the handler, if the conditions select a single one. */
+  private handler: string | undefined;
   private readonly narrowing: Narrowing;
   /** The condition that the index covers, and the others. */
   private readonly covered: string;
@@ -68,15 +76,16 @@ export class Selection extends Parameters {
     purpose?: Purpose,
   ) {
     super();
-    const { status, channel, from, until, place } = conditions;
+    const { channel, handler, from, until, place } = conditions;
+    this.states = statesOf(conditions);
+    const status = this.states ? 'pending' : conditions.status;
     this.statuses = status === undefined ? (purpose ? possible(purpose.kind, conditions) : deliveryStatuses) : [status];
     this.narrowing = narrowingOf(conditions, this.statuses);
-    this.ofChannel =
-      channel === undefined
-        ? undefined
-        : storedChannels(channel)
-            .map((each) => this.add(each, 'text'))
-            .join();
+    const channels = channel === undefined ? (handler === undefined ? undefined : handlerChannels) : [channel];
+    this.ofChannel = channels
+      ?.flatMap(storedChannels)
+      .map((each) => this.add(each, 'text'))
+      .join();
     this.from = from && this.add(from, 'timestamptz');
     this.until = until && this.add(until, 'timestamptz');
     const fits = this.fitting(people);
@@ -87,23 +96,29 @@ export class Selection extends Parameters {
       ...[...fits].filter(([name]) => name !== this.narrowing).map(([, sql]) => sql),
       ...(place === undefined ? [] : [`coalesce(${placeOf(schema)}, '${noPlace}') = ${this.add(place, 'text')}`]),
       ...this.ages(),
-      ...(purpose ? [this.changeable(purpose)] : []),
+      ...(purpose ? this.changeable(purpose) : []),
     ];
   }
 
-  /** The time by which lists are ordered: when a delivery ended, or was recorded. Written as in the index that is used. */
+  /** Whether it selects only scheduled deliveries, which are listed soonest first. */
+  get looksAhead(): boolean {
+    return this.states?.join() === 'scheduled';
+  }
+
+  /** The time by which lists are ordered: when a delivery ended, was recorded, or is planned. Written as in the index that is used. */
   timeOf(status: 'ended' | 'pending'): string {
+    if (this.looksAhead) return 'd.due_at';
     if (this.narrowing === 'error') return 'coalesce(d.settled_at, d.created_at)';
     return status === 'ended' ? 'd.settled_at' : 'd.created_at';
   }
 
   /** Whether it reads all pending deliveries of a channel. */
   get readsAllPending(): boolean {
-    const { lane } = this.conditions;
+    const { lane, handler } = this.conditions;
     return (
       this.statuses.includes('pending') &&
       ['none', 'destination', 'lane'].includes(this.narrowing) &&
-      lane === undefined
+      (lane ?? handler) === undefined
     );
   }
 
@@ -118,12 +133,12 @@ export class Selection extends Parameters {
 
   /** Whether matching rows can be counted without reading others. */
   get isCountable(): boolean {
-    const { lane, from, until } = this.conditions;
+    const { lane, handler, from, until } = this.conditions;
     // When a pending delivery was last attempted is in another table.
     if (this.statuses.includes('pending') && (from || until)) return false;
-    // The indexes on pending deliveries have the lane as well.
+    // The indexes on pending deliveries have the lane and the handler as well.
     const isInLane =
-      lane !== undefined && this.narrowing === 'none' && this.statuses.every((each) => each === 'pending');
+      (lane ?? handler) !== undefined && this.narrowing === 'none' && this.statuses.every((each) => each === 'pending');
     return this.others.length === (isInLane ? 1 : 0);
   }
 
@@ -163,6 +178,7 @@ export class Selection extends Parameters {
       none: `d.status <> 'pending'`,
       error: `d.status <> 'pending' AND d.last_error IS NOT NULL`,
       destination: `d.status = 'failed'`,
+      handler: `d.status = 'failed'`,
       lane: `d.status = 'failed'`,
       orderingKey: `${unfinished('d')} AND d.status = 'failed'`,
       ids: `d.status <> 'pending'`,
@@ -175,13 +191,13 @@ export class Selection extends Parameters {
   /** Matching pending rows of a pair: one SELECT for each index. */
   pending(columns: string): string[] {
     if (!this.statuses.includes('pending')) return [];
-    const select = (index: string): string =>
-      `SELECT ${columns} FROM ${this.schema}.deliveries d
-             WHERE ${index} AND ${this.ofPair}${this.isPicked ? '' : ` AND chosen.status = 'pending'`}
-               AND ${this.covered} AND ${this.filter} AND ${this.triedBetween}`;
-    if (this.narrowing === 'error') return [select(`d.status = 'pending' AND d.last_error IS NOT NULL`)];
-    if (this.narrowing === 'orderingKey') return [select(`${unfinished('d')} AND d.status = 'pending'`)];
-    return this.isPicked ? [select(`d.status = 'pending'`)] : Object.values(waits).map(({ where }) => select(where));
+    const ofPair = this.isPicked ? this.ofPair : `d.channel = chosen.channel AND chosen.status = 'pending'`;
+    return this.ranges.map(({ where, bounds }) => {
+      const rows = `SELECT ${columns} FROM ${this.schema}.deliveries d
+             WHERE ${where} AND ${ofPair} AND ${this.inStates} AND ${this.covered} AND ${this.filter} AND ${this.triedBetween}`;
+      // OFFSET keeps the planner from joining the bounds with all rows.
+      return bounds ? `SELECT d.* FROM (${bounds}) bound CROSS JOIN LATERAL (${rows} OFFSET 0) d` : rows;
+    });
   }
 
   /** All conditions, for a search by id. */
@@ -189,7 +205,20 @@ export class Selection extends Parameters {
     const list = this.statuses.map((status) => `'${status}'`).join();
     const time = `CASE d.status WHEN 'pending' THEN ${this.triedBetween} ELSE ${this.between('d.settled_at')} END`;
     return `(d.status IN (${list}) AND ${this.ofChannel ? `d.channel IN (${this.ofChannel})` : 'true'} AND ${time}
-             AND ${this.covered} AND ${this.filter})`;
+             AND ${this.inStates} AND ${this.covered} AND ${this.filter})`;
+  }
+
+  private get ranges(): PendingRange[] {
+    if (this.narrowing === 'error') return [withError];
+    if (this.narrowing === 'orderingKey') return [{ where: `${unfinished('d')} AND d.status = 'pending'` }];
+    if (this.isPicked) return [{ where: `d.status = 'pending'` }];
+    return pendingRanges(this.schema, { states: this.states, channel: 'chosen.channel', handler: this.handler });
+  }
+
+  private get inStates(): string {
+    return this.states
+      ? `(d.status || '' = 'pending' AND (${this.states.map((state) => inState[state]).join(' OR ')}))`
+      : 'true';
   }
 
   /** Whether the rows are found by id or recipient, in any status and channel. */
@@ -219,12 +248,20 @@ export class Selection extends Parameters {
 
   /** The conditions that an index may cover. */
   private fitting(people: readonly string[]): Map<Narrowing, string> {
-    const { lane, orderingKey, destination, error, ids, customer } = this.conditions;
+    const { channel, handler, lane, orderingKey, destination, error, ids, customer } = this.conditions;
     const fits = new Map<Narrowing, string>();
     const equal = (name: Narrowing, column: string, value: string | undefined): void => {
       if (value !== undefined) fits.set(name, `d.${column} = ${this.add(value, 'text')}`);
     };
-    equal('lane', 'lane', lane);
+    if (lane !== undefined) {
+      const name = this.add(lane, 'text');
+      fits.set('lane', `d.lane = ${name}`);
+      if (channel === handlersChannel && this.states) this.handler = name;
+    }
+    if (handler !== undefined) {
+      this.handler = this.add(handler, 'text');
+      fits.set('handler', isOfHandler(this.handler));
+    }
     equal('orderingKey', 'ordering_key', orderingKey);
     equal('destination', 'destination', destination);
     equal('error', 'last_error', error);
@@ -249,10 +286,15 @@ export class Selection extends Parameters {
     ];
   }
 
-  private changeable({ kind, asOf, revivable, ordered }: Purpose): string {
+  private changeable({ kind, asOf, revivable, ordered }: Purpose): string[] {
     const at = this.add(asOf, 'timestamptz');
-    if (kind === 'retry') return retryable(at, this.add(revivable, 'text[]'));
-    return (kind === 'send' ? sendable(at) : cancellable(at)) + (ordered ? ' AND d.ordering_key IS NOT NULL' : '');
+    if (kind === 'retry') return [retryable(at, this.add(revivable, 'text[]'))];
+    return [
+      kind === 'send' ? sendable(at) : cancellable(at),
+      ...(ordered ? ['d.ordering_key IS NOT NULL'] : []),
+      // These were still scheduled, or failed, when the operator looked.
+      ...(this.states?.includes('scheduled') === false ? [`NOT (d.waiting_since > ${at} AND ${isWaiting})`] : []),
+    ];
   }
 }
 
@@ -275,5 +317,6 @@ function narrowingOf(conditions: DeliveryConditions, statuses: readonly Delivery
   if (conditions.orderingKey !== undefined && only('pending', 'failed')) return 'orderingKey';
   if (conditions.destination !== undefined && only('failed')) return 'destination';
   if (conditions.lane !== undefined && only('failed')) return 'lane';
+  if (conditions.handler !== undefined && only('failed')) return 'handler';
   return conditions.error === undefined ? 'none' : 'error';
 }

@@ -1,4 +1,4 @@
-import type { AttemptOutcome, DeliveryStatus } from '../../../queue/src';
+import { type AttemptOutcome, type DeliveryStatus, type PendingState, stateSql } from '../../../queue/src';
 import type { MessageView } from '../describe/messages';
 import { isIncomingSql, shownChannelSql, shownLaneSql } from './incoming.sql';
 
@@ -11,6 +11,8 @@ export interface DeliverySummary {
   readonly lane: string | null;
   readonly orderingKey: string | null;
   readonly status: DeliveryStatus;
+  /** Null unless it is pending. */
+  readonly state?: PendingState | null;
   /** Whether it is being sent. Also true if its worker crashed, until another worker claims it. */
   readonly inFlight: boolean;
   readonly attempts: number;
@@ -32,7 +34,8 @@ export interface DeliverySummary {
 
 /**
  * A page of deliveries, newest first: by the time they ended, and pending ones by their creation. If the list includes more
- * than 5,000 pending deliveries, it is ordered by id only, which starts with the creation time in ms.
+ * than 5,000 pending deliveries, it is ordered by id only, which starts with the creation time in ms. With `state: 'scheduled'`, the
+ * soonest come first.
  */
 export interface DeliveryPage {
   readonly deliveries: readonly DeliverySummary[];
@@ -108,7 +111,7 @@ export interface BlockerView {
 /** SQL for the stored fields of a {@link DeliverySummary} of `d`. */
 export const summaryColumns = `d.id, d.event_id AS "eventId", ${shownChannelSql('d.channel')} AS channel, d.destination, nullif(${shownLaneSql}, '') AS lane,
        CASE WHEN NOT ${isIncomingSql('d.channel')} THEN d.ordering_key END AS "orderingKey",
-       d.status, d.claim_token IS NOT NULL AS "inFlight", d.attempts, d.last_error AS "lastError",
+       d.status, ${stateSql} AS state, d.claim_token IS NOT NULL AS "inFlight", d.attempts, d.last_error AS "lastError",
        d.created_at AS "createdAt", d.due_at AS "dueAt", d.retried_at AS "retriedAt", d.settled_at AS "settledAt", d.deadline`;
 
 /** SQL for an {@link EventView} of `e`. */

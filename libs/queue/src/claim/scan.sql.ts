@@ -19,11 +19,14 @@ export const readyInLane = `d.ordering_key IS NULL AND d.lane <> '' AND NOT d.pa
 /** SQL for an ordered delivery `d` that is ready and awake, or cancelled and still blocking its key. It need not be the head. */
 export const readyInKey = `d.ordering_key IS NOT NULL AND (${isReady} AND d.asleep IS NOT TRUE OR d.blocks_key)`;
 
+/** SQL for a delivery `d` with a lane or an ordering key that is neither ready nor parked. */
+export const awaitsItsTime = `d.due_at > ${readyAt} AND ${stillPending('d')} AND NOT d.parked
+     AND (d.lane <> '' OR d.ordering_key IS NOT NULL)`;
+
 /** A query for the scheduled deliveries of a channel that have become due. */
 const becameDue = (schema: string, channel = '$channel', and = ''): string => `
   SELECT d.id FROM ${schema}.deliveries d
-   WHERE d.channel = ${channel} AND d.due_at > ${readyAt} AND ${stillPending('d')} AND NOT d.parked
-     AND (d.lane <> '' OR d.ordering_key IS NOT NULL) AND d.due_at <= now()${and}
+   WHERE d.channel = ${channel} AND ${awaitsItsTime} AND d.due_at <= now()${and}
    ORDER BY d.due_at`;
 
 /** SQL condition: {@link makeReadySql} has work. With EXISTS, a bitmap scan might collect all of it first. */

@@ -70,6 +70,11 @@ export const handlerNameOf = (destination: string): string => destination.split(
 /** SQL for {@link handlerNameOf}. */
 export const handlerNameSql = (destination: string): string => `split_part(${destination}, ' ', 1)`;
 
+/** SQL: the delivery `d` is for this handler, prepared or not. It is one range in the index of failures by destination. */
+export const isOfHandler = (handler: string): string =>
+  `(d.channel || '' IN ('${handlerChannels.flatMap((each) => [each, incomingOf(each)]).join("', '")}')
+    AND d.destination ~>=~ ${handler} AND d.destination ~<~ (${handler} || '!'))`;
+
 /** The sender in an {@link inboxDestination}. */
 export const inboxSenderOf = (destination: string): string | undefined => /\(from (.*)\)$/s.exec(destination)?.[1];
 

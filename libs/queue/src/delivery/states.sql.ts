@@ -15,6 +15,26 @@ export const isWaiting = 'd.waiting_since <= now()';
 /** If its worker was killed, a delivery has a token without a running lease. */
 export const isInFlight = '(d.claim_token IS NOT NULL AND d.lease_expires_at > now())';
 
+/** Each pending delivery is in exactly one of these states. */
+export const pendingStates = ['running', 'due', 'retrying', 'scheduled'] as const;
+
+/** What a pending delivery is doing. `due` includes those that are blocked, held or paused before their first error. */
+export type PendingState = (typeof pendingStates)[number];
+
+/** An operator who starts a scheduled delivery early only moves its `due_at`. */
+const isForLater = `(${isScheduled} AND d.due_at > now())`;
+
+/** The condition for each state, given that `d` is pending. Lists, counts and changes must all use these, so that their numbers agree. */
+export const inState: Readonly<Record<PendingState, string>> = {
+  running: isInFlight,
+  due: `(NOT ${isInFlight} AND NOT ${isForLater} AND d.last_error IS NULL)`,
+  retrying: `(NOT ${isInFlight} AND NOT ${isForLater} AND d.last_error IS NOT NULL)`,
+  scheduled: `(NOT ${isInFlight} AND ${isForLater})`,
+};
+
+/** The {@link PendingState} of `d`, or null if it has ended. */
+export const stateSql = `CASE WHEN d.status <> 'pending' THEN NULL ${pendingStates.map((state) => `WHEN ${inState[state]} THEN '${state}'`).join(' ')} END`;
+
 /** A query for the head of the key of `d`. It has no row if `d` has no key, is the head, or replaces it. @param columns of `h` */
 export const headSql = (schema: string, columns: string): string => `
   SELECT ${columns} FROM ${schema}.deliveries h

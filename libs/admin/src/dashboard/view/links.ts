@@ -17,6 +17,9 @@ export const withQuery = (path: string, query: Readonly<Record<string, string>>)
 export const messagesHref = (conditions: DeliveryConditions, more: Readonly<Record<string, string>> = {}): string =>
   withQuery('messages', { ...queryOf(conditions), ...more });
 
+/** The deliveries that count as waiting: all pending ones but the scheduled. */
+export const waitingOnes = { state: ['running', 'due', 'retrying'] } as const;
+
 export const messageHref = (id: string): string => `messages/${encodeURIComponent(id)}`;
 
 export const receiverHref = ({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): string =>
