@@ -70,8 +70,9 @@ export function useApplications() {
       closing.push(() => own.onApplicationShutdown());
       await new TestClock(own, 'deliveries').advance(by);
     },
+    /** In the order of their events. The ids of subscribed deliveries are random within a millisecond. */
     rows: (where = 'true') =>
-      stage.database.query<any>(`SELECT * FROM deliveries.deliveries WHERE ${where} ORDER BY id`),
+      stage.database.query<any>(`SELECT * FROM deliveries.deliveries WHERE ${where} ORDER BY event_id, id`),
     reach: (count: number, status = 'succeeded') =>
       until(
         `${count} deliveries have ${status}`,
