@@ -2,9 +2,10 @@ import { parseArgs } from 'node:util';
 import type { Run } from './part';
 import { everydayRates } from './parts/everyday';
 import { parts, publishedParts } from './parts/parts';
+import { type SetUp, setUps } from './parts/set-ups';
 import { peerNames } from './parts/shops';
 
-export interface Arguments extends Pick<Run, 'kinds' | 'rates' | 'peers' | 'against'> {
+export interface Arguments extends Pick<Run, 'kinds' | 'rates' | 'setUps' | 'peers' | 'against'> {
   /** Names of the parts to run. */
   readonly names: readonly string[];
   readonly quick: boolean;
@@ -27,6 +28,7 @@ export function readArguments(args: readonly string[]): Arguments {
       rounds: { type: 'string' },
       kinds: { type: 'string' },
       rates: { type: 'string' },
+      'set-ups': { type: 'string' },
       peers: { type: 'string' },
       against: { type: 'string' },
       json: { type: 'boolean', default: false },
@@ -35,7 +37,7 @@ export function readArguments(args: readonly string[]): Arguments {
       help: { type: 'boolean', default: false },
     },
   });
-  const { only, rounds, kinds, rates, peers, against, from, ...others } = values;
+  const { only, rounds, kinds, rates, 'set-ups': ways, peers, against, from, ...others } = values;
   const known = (only === undefined && values.docs ? publishedParts : parts).map(({ name }) => name);
   if (rounds !== undefined && !/^[1-9]\d{0,2}$/.test(rounds)) {
     throw new Error(`--rounds must be a whole number from 1 to 999; got ${JSON.stringify(rounds)}. Choose one.`);
@@ -45,6 +47,7 @@ export function readArguments(args: readonly string[]): Arguments {
     names: chosen('only', only, known),
     kinds: chosen('kinds', kinds, ['webhooks', 'handlers'] as const),
     rates: chosen('rates', rates, everydayRates),
+    setUps: chosen('set-ups', ways, Object.keys(setUps) as SetUp[]),
     peers: peers === 'none' ? [] : chosen('peers', peers, peerNames),
     rounds: rounds === undefined ? undefined : Number(rounds),
     against,
@@ -69,7 +72,7 @@ function chosen<T extends string | number>(
 
 export const usage = (): string => `Usage: npm run bench -- [options]
 
-Measures webhooks and the queue, on a new PostgreSQL server or the one in BENCH_DATABASE_URL, where it creates and drops databases
+Measures handlers, webhooks and the queue, on a new PostgreSQL server or the one in BENCH_DATABASE_URL, where it creates and drops databases
 named bench_…. Lists the ratios with their goals. The exit code is 1 only if a part could not run.
 
   --quick          fewer deliveries and rounds
@@ -79,9 +82,10 @@ named bench_…. Lists the ratios with their goals. The exit code is 1 only if a
   --docs           write docs/performance.md; without --only, run the parts that it shows
   --from a,b       show the results of earlier runs in .data/bench-results instead of running
 
-For everyday, whole-way, pooler, disk and idle:
+For everyday, set-ups, whole-way, slots, pooler, disk and idle:
   --kinds a,b      webhooks, handlers
   --rates a,b      ${everydayRates.join(', ')}
+  --set-ups a,b    ${Object.keys(setUps).join(', ')}
   --peers a,b      ${peerNames.join(', ')}; or none
   --against dir    also measure the libraries of another build, as "before": the .data/bench of a checkout, or a copy of it.
                    The part webhooks takes it too

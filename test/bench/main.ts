@@ -20,7 +20,7 @@ async function main(): Promise<void> {
   process.stdout.write(given.json ? `${JSON.stringify(result, null, 2)}\n` : textReport(result));
 }
 
-async function measure({ names, quick, rounds, kinds, rates, peers, ...given }: Arguments): Promise<Result> {
+async function measure({ names, quick, rounds, kinds, rates, setUps, peers, ...given }: Arguments): Promise<Result> {
   const began = performance.now();
   const measured: Result['measured'][number][] = [];
   const failed: string[] = [];
@@ -29,7 +29,7 @@ async function measure({ names, quick, rounds, kinds, rates, peers, ...given }: 
   const stage = await Stage.open(join(folder, 'contenders.log'));
   try {
     const roundsOf = (few: number, many: number): number => rounds ?? (quick ? few : many);
-    const run = { quick, rounds: roundsOf, kinds, rates, peers, against, stage, progress };
+    const run = { quick, rounds: roundsOf, kinds, rates, setUps, peers, against, stage, progress };
     for (const part of parts.filter(({ name }) => names.includes(name))) {
       progress(`${part.name}: ${part.about}`);
       const report = await part.run(run).catch((error: unknown): Report => {

@@ -1,4 +1,5 @@
 import type { GoalName } from './goals';
+import type { SetUp } from './parts/set-ups';
 import type { Work } from './queue/contender';
 import type { Stage } from './queue/stage';
 
@@ -18,6 +19,7 @@ export interface Run {
   /** What `everyday`, `whole-way` and `idle` measure. */
   readonly kinds: readonly Work['kind'][];
   readonly rates: readonly number[];
+  readonly setUps: readonly SetUp[];
   readonly peers: readonly string[];
   /** The folder of a build to compare with. */
   readonly against: string | undefined;

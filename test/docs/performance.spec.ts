@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { flatOut } from '../bench/parts/whole-way';
 import { page } from '../bench/report/page';
 import type { Result } from '../bench/report/result';
+import { textReport } from '../bench/report/text-report';
 
 const read = (name: string): string => readFileSync(resolve(__dirname, '../../docs', name), 'utf8');
 const result = JSON.parse(read('performance/result.json')) as Result;
@@ -31,11 +32,11 @@ test('the page marks the best figure of a row, also if another queue has it', ()
   expect(text).toContain('20 per second: not measured in this run.');
 });
 
-test('the page lists what falls short of its aim, and marks what misses its limit', () => {
-  const ratios = { webhook_200_cpu: 0.8, pooled_200_cpu: 1.3, handler_20_cpu: 0.7, drain_vs_pgboss: 2 };
-  const text = page({ ...result, ratios });
-  expect(text).toContain('at 200 per second: graphile-worker / ours | **0.8** | ≥ 0.9 | ≥ 1.2 |');
-  expect(text).toContain('behind PgBouncer / direct | 1.3 | ≤ 1.5 | ≤ 1.1 |');
-  expect(text).toContain('at 20 per second: graphile-worker / ours | 0.7 | – | ≥ 1.2 |');
-  expect(text).not.toContain('Sent per second: ours / pg-boss');
+test('the report of the bench marks what misses its limit or its aim', () => {
+  const ratios = { webhook_200_cpu: 0.8, pooled_200_cpu: 1.3, prisma_cpu: 0.7, drain_vs_pgboss: 2 };
+  const text = words(textReport({ ...result, ratios }));
+  expect(text).toContain('webhook_200_cpu 0.80 0.9 1.2 MISSED');
+  expect(text).toContain('pooled_200_cpu 1.30 1.5 1.1 must reached');
+  expect(text).toContain('prisma_cpu 0.70 – 1 below the aim');
+  expect(text).toContain('drain_vs_pgboss 2.00 1.2 1.6 aim reached');
 });

@@ -1,6 +1,6 @@
 import { OTHERS, type Measurement, type Part } from '../part';
 import type { Work } from '../queue/contender';
-import { notified, shopsOf } from './shops';
+import { bull, notified, shopsOf } from './shops';
 
 export const onDisk = (work: Work['kind']): string => `${work}, on disk`;
 
@@ -9,7 +9,7 @@ export const diskPart: Part = {
   about: 'Bytes per handled event and sent webhook, by table',
   async run(run) {
     const measured: Measurement[] = [];
-    const peers = run.peers.filter((name) => name !== notified);
+    const peers = run.peers.filter((name) => name !== notified && name !== bull);
     for (const work of run.kinds) {
       const shops = shopsOf({ ...run, peers }, { kind: 'disk', work, thousands: run.quick ? 4 : 20 });
       // Sizes don't depend on the load, so the contenders don't take turns.

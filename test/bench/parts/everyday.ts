@@ -1,6 +1,7 @@
-import { mediansIn, ratiosIn, type Measurement, type Part } from '../part';
+import { mediansIn, ratiosIn, type Measurement, type Part, type Run } from '../part';
 import type { Work } from '../queue/contender';
-import { cpuUnits, graphile, measureOrders, total } from './shops';
+import type { Turn } from '../queue/scenarios/orders';
+import { cpuUnits, graphile, type LineOfTurns, measureOrders, total, warmUpOrders } from './shops';
 
 export const everydayRates = [20, 200] as const;
 export const atRate = (work: Work['kind'], rate: number): string => `${work}, ${rate} per second`;
@@ -10,23 +11,29 @@ export const emptyQueues = 4;
 
 const units = { p50: 'ms', p90: 'ms', ...cpuUnits, statements: 'each' };
 
+/** A busy process takes other paths through the code, so the warm-up ends at a rate. */
+export const warmUpAtRate = ({ quick }: Run): Turn[] => [
+  { count: warmUpOrders },
+  { count: quick ? 600 : 3_000, rate: 100 },
+];
+
+/** Many short turns, because a delay differs by a third between rounds. */
+export const lineAt = (run: Run, what: string, rate: number): LineOfTurns => ({
+  what,
+  units,
+  turn: { count: rate * 2, rate },
+  rounds: run.rounds(9, 25),
+});
+
 export const everydayPart: Part = {
   name: 'everyday',
   about: 'Webhooks and handlers at 20 and 200 per second',
   async run(run) {
     const measured: Measurement[] = [];
-    // A busy process takes other paths through the code, so the warm-up ends at a rate. For the same reason, the highest rate is first.
-    const warmUp = [{ count: run.quick ? 2_000 : 6_000 }, { count: run.quick ? 600 : 3_000, rate: 100 }];
+    const warmUp = warmUpAtRate(run);
     for (const work of run.kinds) {
-      const lines = run.rates
-        .toSorted((a, b) => b - a)
-        .map((rate) => ({
-          what: atRate(work, rate),
-          units,
-          turn: { count: Math.max(60, rate * (run.quick ? 2 : 5)), rate },
-          // A delay differs by a third between rounds.
-          rounds: run.rounds(7, 11),
-        }));
+      // The highest rate follows the warm-up.
+      const lines = run.rates.toSorted((a, b) => b - a).map((rate) => lineAt(run, atRate(work, rate), rate));
       measured.push(...(await measureOrders(run, { work, tenants: 200, clients: 8, emptyQueues, warmUp }, lines)));
     }
     const ratio = (work: Work['kind'], rate: number, figure: string): number =>

@@ -15,6 +15,8 @@ import { pagesPart } from './pages';
 import { poolerPart } from './pooler';
 import { rabbitMqPart } from './rabbitmq';
 import { recordPart } from './record';
+import { setUpsPart } from './set-ups';
+import { slotsPart } from './slots';
 import { snapshotPart } from './snapshot';
 import { subscribedPart } from './subscribed';
 import { webhooksPart } from './webhooks';
@@ -23,7 +25,9 @@ import { wholeWayPart } from './whole-way';
 /** The parts that docs/performance.md shows. */
 export const publishedParts: readonly Part[] = [
   everydayPart,
+  setUpsPart,
   wholeWayPart,
+  slotsPart,
   poolerPart,
   diskPart,
   idlePart,

@@ -2,7 +2,7 @@ import { findProgram } from '../../support/find-program';
 import { ratiosIn, type Part } from '../part';
 import type { Scenario } from '../queue/scenarios/scenario';
 import type { Order } from '../queue/stage';
-import { cpuUnits, graphile, measureOrders, polling, shopsOf } from './shops';
+import { bull, cpuUnits, graphile, measureOrders, polling, shopsOf } from './shops';
 
 export const pooledAtRate = 'handlers behind PgBouncer, 200 per second';
 export const pooledFlatOut = 'handlers behind PgBouncer, as many as possible';
@@ -22,8 +22,10 @@ export const poolerPart: Part = {
       ...order,
       network: { delay: networkDelay, isPooled },
     });
+    // BullMQ sets `search_path` when it connects, and listens at the same address.
+    const peers = run.peers.filter((name) => name !== bull);
     const contenders = (scenario: Scenario): Record<string, Order> => {
-      const shops = shopsOf(run, scenario);
+      const shops = shopsOf({ ...run, peers }, scenario);
       const pooled = Object.entries(shops).map(([name, order]) => [name, remote(order, true)] as const);
       return { [direct]: remote(shops.ours!, false), ...Object.fromEntries(pooled) };
     };

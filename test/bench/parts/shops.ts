@@ -6,12 +6,16 @@ import type { Order } from '../queue/stage';
 export const graphile = 'graphile-worker';
 export const polling = 'pg-boss';
 export const notified = 'pg-boss with NOTIFY';
-export const peerNames = [graphile, polling, notified] as const;
+export const bull = 'BullMQ';
+export const peerNames = [graphile, polling, notified, bull] as const;
 /** The build that `--against` names. */
 export const before = 'before';
 
 export const total = 'CPU of both';
 export const cpuUnits = { 'CPU of Node': 'µs each', 'CPU of PostgreSQL': 'µs each', [total]: 'µs each' };
+
+/** Node needs about this many orders, one by one, to optimize the code on their way. */
+export const warmUpOrders = 9_000;
 
 /** The same scenario for our application and for those on the other queues, by their names in the tables. */
 export function shopsOf({ peers, against }: Run, scenario: Scenario): Record<string, Order> {

@@ -1,6 +1,6 @@
 import { ratiosIn, type Measurement, type Part } from '../part';
 import type { Work } from '../queue/contender';
-import { before, cpuUnits, graphile, measureOrders, polling, total } from './shops';
+import { before, cpuUnits, graphile, measureOrders, polling, total, warmUpOrders } from './shops';
 
 export const flatOut = (work: Work['kind']): string => `${work}, as many as possible`;
 
@@ -10,9 +10,9 @@ export const wholeWayPart: Part = {
   async run(run) {
     const measured: Measurement[] = [];
     for (const work of run.kinds) {
-      const warmUp = [{ count: run.quick ? 1_500 : 6_000 }];
-      const units = { rate: '/s', ...cpuUnits, statements: 'each' };
-      const line = { what: flatOut(work), units, turn: { count: 1_500 }, rounds: run.rounds(3, 7) };
+      const warmUp = [{ count: warmUpOrders }];
+      const units = { rate: '/s', p50: 'ms', ...cpuUnits, statements: 'each' };
+      const line = { what: flatOut(work), units, turn: { count: 1_500 }, rounds: run.rounds(5, 11) };
       measured.push(
         ...(await measureOrders(run, { work, tenants: 1_000, clients: 16, emptyQueues: 0, warmUp }, [line])),
       );
@@ -23,6 +23,8 @@ export const wholeWayPart: Part = {
       ratios: {
         whole_way_vs_pgboss: ratio(flatOut('webhooks'), total, polling, 'ours'),
         whole_way_vs_graphile: ratio(flatOut('webhooks'), total, graphile, 'ours'),
+        handler_flat_out_cpu: ratio(flatOut('handlers'), total, graphile, 'ours'),
+        handler_flat_out_delay: ratio(flatOut('handlers'), 'p50', graphile, 'ours'),
         webhook_rate_vs_before: ratio(flatOut('webhooks'), 'rate', 'ours', before),
         handler_rate_vs_before: ratio(flatOut('handlers'), 'rate', 'ours', before),
       },

@@ -1,4 +1,5 @@
 import { Client } from 'pg';
+import { bullMq } from './bullmq';
 import type { Contender, Query, WorkOptions } from './contender';
 import { graphile } from './graphile';
 import { emptyHandler, subscribedHandler, transactionalHandler } from './ours/handlers';
@@ -33,6 +34,7 @@ const contenders: Record<string, () => Contender> = {
   'pg-boss': () => pgboss(peers()),
   'pg-boss with NOTIFY': () => pgboss(peers(), { notify: true }),
   'graphile-worker': () => graphile(peers()),
+  BullMQ: () => bullMq(peers()),
 };
 
 async function main(): Promise<void> {

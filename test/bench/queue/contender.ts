@@ -1,4 +1,4 @@
-import type { PoolClient } from 'pg';
+import type { Transaction } from './clients';
 import type { Receiver } from './webhooks/receiver';
 
 /** How the bench drives a queue, with the settings that the queue's documentation recommends. */
@@ -26,13 +26,22 @@ export interface Contender {
 /** What follows from an order: a webhook to the one endpoint of its tenant, or a call of a handler. */
 export type Work =
   | { readonly kind: 'webhooks'; readonly receiver: Receiver; readonly tenants: readonly string[] }
-  | { readonly kind: 'handlers'; readonly handle: Handle; readonly hasSubjects?: boolean };
+  | {
+      readonly kind: 'handlers';
+      readonly handle: Handle;
+      readonly hasSubjects?: boolean;
+      /** Handlers or jobs for each order. Default 1. */
+      readonly handlers?: number;
+      readonly onlyRecords?: boolean;
+    };
 
 export const emptyNames = (count: number): string[] => Array.from({ length: count }, (_, n) => `empty_${n}`);
 
 export interface Shop extends Worker {
-  /** @param client in the transaction of the order */
-  publish(client: PoolClient, tenant: string, n: number): Promise<unknown>;
+  /** Records in the transaction of the order. Undefined for a queue that can't. */
+  publish?(tx: Transaction, tenant: string, n: number): Promise<unknown>;
+  /** Records on a connection of the queue. */
+  emit?(tenant: string, n: number): Promise<unknown>;
   /** Cleans up as if the retention of the finished deliveries were over. */
   deleteFinished?(query: Query): Promise<void>;
 }

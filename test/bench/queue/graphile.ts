@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { Pool, type PoolClient } from 'pg';
+import { Pool } from 'pg';
+import type { Transaction } from './clients';
 import type { Peers } from './peers';
 import { emptyNames, payload, type Contender, type Worker } from './contender';
 import { senderByHand, type WebhookJob } from './webhooks/by-hand';
@@ -15,8 +16,15 @@ interface Graphile {
   Logger: new (factory: () => (level: string, message: string) => void) => object;
 }
 
-const addJob = (client: PoolClient, job: object): Promise<unknown> =>
-  client.query(`SELECT FROM graphile_worker.add_job('${task}', $1::json)`, [JSON.stringify(job)]);
+/** One statement, also for several jobs. */
+function addJobsSql(count: number): string {
+  if (count === 1) return `SELECT FROM graphile_worker.add_job('${task}', $1::text::json)`;
+  const spec = `('${task}', $1::text::json, NULL, NULL, NULL, NULL, NULL, NULL)::graphile_worker.job_spec`;
+  return `SELECT FROM graphile_worker.add_jobs(ARRAY[${Array.from({ length: count }, () => spec).join(', ')}])`;
+}
+
+/** Otherwise PostgreSQL plans the statements of `add_jobs` again for each call. A function's setting also works behind a pooler. */
+const genericPlans = 'ALTER FUNCTION graphile_worker.add_jobs SET plan_cache_mode = force_generic_plan';
 
 /** graphile-worker has no option for the connection that listens, and would only poll behind a pooler. This pool gives it a direct one. */
 function behindPooler(url: string, listenUrl: string, max: number): { pgPool: Pool; end: () => Promise<unknown> } {
@@ -84,6 +92,9 @@ export function graphile({ load }: Peers): Contender {
     async setUp(url) {
       const { runMigrations, logger } = await lib();
       await runMigrations({ connectionString: url, logger });
+      const pool = openPool(url, 1);
+      await pool.query(genericPlans);
+      await pool.end();
     },
 
     async lists(url) {
@@ -99,19 +110,22 @@ export function graphile({ load }: Peers): Contender {
       };
     },
 
-    work: (url, _options, handle) => start(url, 24, 26, async ({ seq }: { seq: number }) => handle(seq)),
+    work: (url, { concurrency = 24 }, handle) =>
+      start(url, concurrency, 26, async ({ seq }: { seq: number }) => handle(seq)),
 
     async shop(url, work, emptyQueues, listenUrl) {
+      const text = addJobsSql(work.kind === 'handlers' ? (work.handlers ?? 1) : 1);
+      const name = listenUrl === undefined ? 'add_job' : undefined;
+      const addJob = (tx: Transaction, job: object): Promise<unknown> => tx.query(text, [JSON.stringify(job)], name);
       if (work.kind === 'handlers') {
-        const worker = await start(
-          url,
-          100,
-          8,
-          async ({ seq }: { seq: number }) => work.handle(seq),
-          emptyQueues,
-          listenUrl,
-        );
-        return { ...worker, publish: (client, _tenant, n) => addJob(client, payload(n)) };
+        const run = async ({ seq }: { seq: number }): Promise<void> => work.handle(seq);
+        const worker = work.onlyRecords ? undefined : await start(url, 100, 8, run, emptyQueues, listenUrl);
+        const pool = openPool(url, 8);
+        return {
+          publish: (tx, _tenant, n) => addJob(tx, payload(n)),
+          emit: (_tenant, n) => pool.query({ text, name, values: [JSON.stringify(payload(n))] }),
+          stop: async () => void (await Promise.all([worker?.stop(), pool.end()])),
+        };
       }
       const sender = await senderByHand(url, work.receiver, work.tenants);
       const send = async ({ id, tenant, body }: WebhookJob & { id: string }): Promise<void> => {

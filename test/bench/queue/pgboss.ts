@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { PoolClient } from 'pg';
+import type { Transaction } from './clients';
 import type { Peers } from './peers';
 import {
   accounts,
@@ -155,7 +155,7 @@ export function pgboss({ load }: Peers, { transactional = false, notify = false 
         await boss.createQueue(name, { notify });
         await boss.work(name, {}, () => Promise.resolve());
       }
-      const send = (client: PoolClient, job: object): Promise<unknown> =>
+      const send = (client: Transaction, job: object): Promise<unknown> =>
         boss.send(queue, job, { db: { executeSql: (text: string, values: unknown[]) => client.query(text, values) } });
       if (work.kind === 'handlers')
         return { ...(await inBatches(boss, work.handle)), publish: (client, _tenant, n) => send(client, payload(n)) };

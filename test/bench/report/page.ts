@@ -13,7 +13,7 @@ import { graphile, notified, polling, total } from '../parts/shops';
 import { duringBackup } from '../parts/snapshot';
 import { besideDead, drained, mixed, plain, tenants, troubled } from '../parts/webhooks';
 import { flatOut } from '../parts/whole-way';
-import { judge, othersOf, type Result } from './result';
+import { othersOf, type Result } from './result';
 import { code, comparison, pairs, type Row, table } from './tables';
 
 const queues = {
@@ -220,12 +220,7 @@ ${pairs(
   ],
 )}
 
-## Limits and aims
-
-Most comparisons have a limit that the package should keep, and an aim. These are the ones in which this run fell short of either. A result that
-misses its limit is bold.
-
-${shortfalls(result)}
+<a id="limits-and-aims"></a>
 
 ## How it was measured
 
@@ -235,22 +230,10 @@ ${shortfalls(result)}
 - CPU time leaves out vacuum and the later deletion of old rows. This package and pg-boss keep finished rows; graphile-worker deletes them.
 - pg-boss fetches batches of 1,000 with two workers, and its maintenance is off. graphile-worker has a local queue of 500 and batched completion.
 - Absolute figures vary between runs, and more between machines. Compare within a row, and measure your own machine with \`npm run bench\` in a
-  clone of the repository. \`--help\` lists further parts, such as RabbitMQ and the dashboard.
+  clone of the repository. \`--help\` lists further parts, such as RabbitMQ and the dashboard. [The bench's README](../test/bench/README.md) has its limits and aims.
 
 ${environment(result)}
 `;
-}
-
-function shortfalls({ ratios }: Result): string {
-  const rows = judge(ratios)
-    .filter(({ verdict }) => verdict !== 'aim reached')
-    .map(({ about, is, must, aim, isCount, verdict }) => {
-      const bound = (value: number | undefined): string =>
-        value === undefined ? '–' : `${isCount ? '≤' : '≥'} ${value}`;
-      const figure = rounded(Number(is));
-      return [about, verdict === 'MISSED' ? `**${figure}**` : figure, bound(must), bound(aim)];
-    });
-  return table(['Comparison', 'Result', 'Limit', 'Aim'], rows);
 }
 
 function environment({ at, command, seconds, machine, server, contenders, measured }: Result): string {

@@ -12,7 +12,9 @@ export function textReport({ measured, ratios, seconds }: Result): string {
     ...blocks,
     '',
     ratioLine(['ratio', 'is', 'must', 'aim', '']),
-    ...judge(ratios).map(({ name, is, must, aim, verdict }) => ratioLine([name, is, must ?? '–', aim, verdict])),
+    ...judge(ratios).map(({ name, is, must, aim, verdict, about }) =>
+      ratioLine([name, is, must ?? '–', aim, `${verdict.padEnd(15)}${about}`]),
+    ),
     '',
     `Took ${Math.floor(seconds / 60)} min ${seconds % 60} s.`,
     `Other processes kept ${rounded(others.median)} cores busy (median of all runs), and ${rounded(others.most)} at most.`,

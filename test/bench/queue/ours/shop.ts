@@ -3,6 +3,7 @@ import { NestFactory } from '@nestjs/core';
 import { ScheduleModule } from '@nestjs/schedule';
 import {
   DeliveriesModule,
+  type DeliveriesOptions,
   DeliveryChannel,
   DeliveryCleaner,
   deliveryEvent,
@@ -12,7 +13,7 @@ import {
   succeeded,
 } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
-import { atOnce, type Contender, emptyNames, payload } from '../contender';
+import { atOnce, type Contender, emptyNames, type Handle, payload } from '../contender';
 import { type eventTypes, messageOf, webhooksModule } from '../webhooks/application';
 import { urlOf } from '../webhooks/receiver';
 
@@ -25,10 +26,9 @@ class ShopModule {}
 function start(
   url: string,
   { imports = [], providers = [] }: ModuleMetadata,
-  listenUrl?: string,
+  options: DeliveriesOptions = {},
 ): Promise<INestApplicationContext> {
-  const listen = listenUrl !== undefined && { listen: { connection: listenUrl } };
-  const queue = [ScheduleModule.forRoot(), DeliveriesModule.forRoot({ connection: url, ...listen })];
+  const queue = [ScheduleModule.forRoot(), DeliveriesModule.forRoot({ connection: url, ...options })];
   return NestFactory.createApplicationContext(
     { module: ShopModule, imports: [...queue, ...imports], providers },
     { logger: ['fatal', 'error', 'warn', 'log'] },
@@ -49,38 +49,56 @@ function emptyChannel(name: string): Type {
   return Empty;
 }
 
+function handlerOf(handle: Handle, n = 0): Type {
+  class Handler {
+    @DeliveryHandler(updated, { name: `bench-${n}` })
+    run({ seq }: PayloadOf<typeof updated>) {
+      return handle(seq);
+    }
+  }
+  return Handler;
+}
+
 /** An application that publishes a webhook or records an event with each order. */
 export const ourShop: Contender = {
   async setUp(url) {
     await (await start(url, {})).close();
   },
 
+  async lists(url) {
+    const app = await start(url, { providers: [handlerOf(() => undefined)] }, { workers: 0 });
+    const recorder = app.get(DeliveryRecorder);
+    return { record: (kinds) => recorder.emit(kinds.map(({ n }) => updated(payload(n)))), close: () => app.close() };
+  },
+
+  async work(url, { concurrency }, handle) {
+    const app = await start(url, { providers: [handlerOf(handle)] }, concurrency ? { handlers: { concurrency } } : {});
+    return { stop: () => app.close() };
+  },
+
   async shop(url, work, emptyQueues, listenUrl) {
+    const listen = listenUrl === undefined ? {} : { listen: { connection: listenUrl } };
     const providers = emptyNames(emptyQueues).map(emptyChannel);
     if (work.kind === 'webhooks') {
       const { receiver, tenants } = work;
-      const app = await start(url, { imports: [webhooksModule(receiver)], providers }, listenUrl);
+      const app = await start(url, { imports: [webhooksModule(receiver)], providers }, listen);
       const webhooks = app.get<Webhooks<typeof eventTypes>>(Webhooks);
       await atOnce(2, tenants.length, (n) =>
         webhooks.of(tenants[n]!).create({ url: urlOf(receiver, 'ok', tenants[n]!) }),
       );
       return {
-        publish: (client, tenant, n) => webhooks.publish(client, messageOf(tenant, n)),
+        publish: ({ own }, tenant, n) => webhooks.publish(own, messageOf(tenant, n)),
         stop: () => app.close(),
       };
     }
-    const { handle, hasSubjects } = work;
-    class Handler {
-      @DeliveryHandler(updated, { name: 'bench' })
-      run({ seq }: PayloadOf<typeof updated>) {
-        return handle(seq);
-      }
-    }
-    const app = await start(url, { providers: [...providers, Handler] }, listenUrl);
+    const { handle, hasSubjects, handlers = 1, onlyRecords } = work;
+    providers.push(...Array.from({ length: handlers }, (_, n) => handlerOf(handle, n)));
+    const app = await start(url, { providers }, { ...listen, ...(onlyRecords && { workers: 0 }) });
     const recorder = app.get(DeliveryRecorder);
     return {
-      publish: (client, _tenant, n) =>
-        recorder.record(client, updated(payload(n), hasSubjects ? { subject: `ord_${1e9 + n}` } : {})),
+      emit: (_tenant, n) => recorder.emit(updated(payload(n))),
+      publish: ({ own }, _tenant, n) =>
+        recorder.record(own, updated(payload(n), hasSubjects ? { subject: `ord_${1e9 + n}` } : {})),
       async deleteFinished(query) {
         await query(`UPDATE deliveries.deliveries SET settled_at = settled_at - interval '8 days'`);
         while (!(await app.get(DeliveryCleaner).runOnce()).complete);

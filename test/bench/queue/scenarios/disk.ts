@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Pool } from 'pg';
 import type { Figures } from '../../part';
+import { openClient } from '../clients';
 import { atOnce, type Query, type Work } from '../contender';
 import { newReceiver, startReceiver } from '../webhooks/receiver';
 import type { Setting } from './scenario';
@@ -23,7 +23,7 @@ export async function disk({ contender, url, query }: Setting, { work: kind, tho
     ? { kind: 'webhooks', receiver: address, tenants }
     : { kind: 'handlers', handle: () => undefined, hasSubjects: true };
   const shop = await contender.shop!(url, work, 0);
-  const pool = new Pool({ connectionString: url, max: clients });
+  const client = await openClient('pg', url, clients);
   const empty = await tablesOf(query);
   const count = thousands * 1_000;
   const grown = async (prefix: string): Promise<Figures> => {
@@ -37,20 +37,16 @@ export async function disk({ contender, url, query }: Setting, { work: kind, tho
   };
 
   for (let first = 0; first < count; first += 1_000) {
-    await atOnce(clients, 1_000, async (n) => {
-      const client = await pool.connect();
-      await client.query('BEGIN');
-      await shop.publish(client, tenants[n % tenants.length]!, first + n);
-      await client.query('COMMIT');
-      client.release();
-    });
+    await atOnce(clients, 1_000, (n) =>
+      client.transaction((tx) => shop.publish!(tx, tenants[n % tenants.length]!, first + n)),
+    );
     do await sleep(300);
     while (!(await contender.isDrained(query)));
     await query('VACUUM');
   }
   const figures = await grown('');
   const later = await shop.deleteFinished?.(query).then(() => grown('later: '));
-  await Promise.all([shop.stop(), pool.end()]);
+  await Promise.all([shop.stop(), client.close()]);
   await receiver?.stop();
   return { ...figures, ...later };
 }

@@ -1,12 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Pool } from 'pg';
 import type { Figures } from '../../part';
+import { type ClientName, openClient } from '../clients';
 import { atOnce, monotonic, percentile, type Query, type Work } from '../contender';
 import { cpuMeter } from '../cpu';
 import { Delays } from '../delays';
 import { countStatements } from '../statements';
 import { waitForTurn } from '../turn';
 import { newReceiver, startReceiver } from '../webhooks/receiver';
+import { workerProcess } from '../worker-process';
 import type { Setting } from './scenario';
 
 /** One process stores orders, each with a webhook or a handler call, and sends them meanwhile. The contenders run side by side. */
@@ -16,6 +17,14 @@ export interface Orders {
   readonly tenants: number;
   /** Connections of the application. */
   readonly clients: number;
+  /** Default `pg`. */
+  readonly client?: ClientName;
+  /** Records the event alone, without an order. */
+  readonly withoutTransaction?: boolean;
+  /** Handlers for each event. The delay ends when the last one starts. Default 1. */
+  readonly handlers?: number;
+  /** Another process runs the handlers. Its CPU time counts too. */
+  readonly hasSeparateWorker?: boolean;
   /** Further channels or queues, which stay empty. */
   readonly emptyQueues: number;
   /** Not measured. They compile the code and plan the statements. */
@@ -38,32 +47,43 @@ const leadOf = ({ rate }: Turn): Turn => (rate ? { count: 20 + rate / 5, rate: 1
 const analyze = `DO $$ DECLARE t regclass; BEGIN FOR t IN SELECT relid FROM pg_stat_user_tables LOOP EXECUTE 'ANALYZE ' || t; END LOOP; END $$`;
 
 /** @returns the figures of each turn, named `<index of the turn> <figure>` */
-export async function orders({ contender, url, listenUrl, query }: Setting, scenario: Orders): Promise<Figures> {
-  const { clients, emptyQueues, warmUp, turns } = scenario;
+export async function orders(setting: Setting, scenario: Orders): Promise<Figures> {
+  const { contender, url, listenUrl, query } = setting;
+  const { clients, emptyQueues, warmUp, turns, handlers = 1, hasSeparateWorker = false } = scenario;
   const tenants = Array.from({ length: scenario.tenants }, (_, n) => `tenant-${n}`);
   let delays = new Delays();
   let lastArrival = 0;
   let next = 0;
+  const calls: number[] = [];
   const handle = (n: number, at = monotonic()): void => {
+    calls[n] = (calls[n] ?? 0) + 1;
+    if (calls[n] < handlers) return;
     delays.onHandled([[n, at]]);
     lastArrival = at;
   };
   const address = scenario.work === 'webhooks' ? await newReceiver() : undefined;
   const receiver = address && (await startReceiver({ ...address, reportEvery: tail }, handle));
-  const work: Work = address ? { kind: 'webhooks', receiver: address, tenants } : { kind: 'handlers', handle };
+  const work: Work = address
+    ? { kind: 'webhooks', receiver: address, tenants }
+    : { kind: 'handlers', handle, handlers, onlyRecords: hasSeparateWorker };
   const statements = await countStatements();
   const shop = await contender.shop!(url, work, emptyQueues, listenUrl);
-  const pool = new Pool({ connectionString: url, max: clients, idleTimeoutMillis: 0 });
-  pool.on('connect', statements.ignore);
+  const worker = hasSeparateWorker
+    ? await workerProcess(setting.name, url, {}, (handled) => handled.forEach(([n, at]) => handle(n, at)))
+    : undefined;
+  const client = await openClient(scenario.client ?? 'pg', url, clients);
 
   const order = async (n: number): Promise<void> => {
-    const client = await pool.connect();
-    await client.query('BEGIN');
-    await client.query('INSERT INTO business (note) VALUES ($1)', [`note ${n}`]);
-    delays.onRecorded(n, 1, monotonic());
-    await shop.publish(client, tenants[(n * 7_919) % tenants.length]!, n);
-    await client.query('COMMIT');
-    client.release();
+    const tenant = tenants[(n * 7_919) % tenants.length]!;
+    if (scenario.withoutTransaction) delays.onRecorded(n, 1, monotonic());
+    else {
+      await client.transaction(async (tx) => {
+        await tx.query('INSERT INTO business (note) VALUES ($1)', [`note ${n}`]);
+        delays.onRecorded(n, 1, monotonic());
+        await shop.publish?.(tx, tenant, n);
+      });
+    }
+    if (scenario.withoutTransaction || !shop.publish) await shop.emit!(tenant, n);
   };
 
   /** Ends when everything has arrived and its outcome is stored. @returns when it began */
@@ -89,7 +109,7 @@ export async function orders({ contender, url, listenUrl, query }: Setting, scen
   for (const [index, turn] of turns.entries()) {
     waitForTurn();
     await run(leadOf(turn));
-    const cpu = await cpuMeter(query);
+    const cpu = await cpuMeter(query, worker?.pid);
     const before = statements.count();
     cpu.start();
     const began = await run(turn, index + 2);
@@ -109,7 +129,7 @@ export async function orders({ contender, url, listenUrl, query }: Setting, scen
   }
   // Stopping takes CPU time, so it waits until the others have had their last turn.
   waitForTurn();
-  await Promise.all([shop.stop(), pool.end()]);
+  await Promise.all([shop.stop(), worker?.stop(), client.close()]);
   await receiver?.stop();
   return figures;
 }
