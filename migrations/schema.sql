@@ -452,6 +452,25 @@ CREATE TABLE delivery_retentions (
   CONSTRAINT delivery_retentions_pkey PRIMARY KEY (process_id)
 ) WITH (fillfactor=50);
 
+-- The last and the next tick of each scheduled handler. Only its owner needs rights
+CREATE TABLE delivery_schedules (
+  channel text COLLATE "C" NOT NULL,
+  name text COLLATE "C" NOT NULL,
+  -- Rises with each change, so that only one process records a tick
+  version bigint NOT NULL,
+  expression text NOT NULL,
+  time_zone text NOT NULL,
+  -- The application that changed the row last
+  application text NOT NULL,
+  -- The start of the process that stored this expression
+  declared_at timestamp with time zone NOT NULL,
+  last_at timestamp with time zone,
+  next_at timestamp with time zone NOT NULL,
+  -- How far the clock of the testing kit has moved these times into the past
+  clock_ahead interval DEFAULT '00:00:00'::interval NOT NULL,
+  CONSTRAINT delivery_schedules_pkey PRIMARY KEY (channel, name)
+) WITH (fillfactor=50);
+
 -- The failed attempts of the deliveries that this one has replaced, since the last success of their latestOnly key. Only its owner needs rights
 CREATE TABLE delivery_streaks (
   delivery_id uuid NOT NULL,
@@ -1383,6 +1402,31 @@ BEGIN
   RETURN has_hooks;
 END $function$;
 
+-- Stores and returns the rows that are new, or whose version follows the stored one. Does nothing for a role that may not send
+CREATE OR REPLACE FUNCTION deliveries.save_schedules(cursors jsonb, of_application text)
+ RETURNS SETOF delivery_schedules
+ LANGUAGE plpgsql
+ SECURITY DEFINER ROWS 20
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'UPDATE') THEN RETURN; END IF;
+  RETURN QUERY
+  INSERT INTO "deliveries".delivery_schedules AS s (channel, name, version, expression, time_zone, application, declared_at, last_at, next_at)
+  SELECT n.channel, n.name, n.version, n.expression, n."timeZone", left(of_application, 200),
+         to_timestamp(n."declaredAt" / 1000), to_timestamp(n."lastAt" / 1000), to_timestamp(n."nextAt" / 1000)
+    FROM jsonb_to_recordset(cursors)
+      AS n (channel text, name text, version bigint, expression text, "timeZone" text, "declaredAt" float8, "lastAt" float8, "nextAt" float8)
+   -- All processes lock rows in the same order.
+   ORDER BY n.channel, n.name
+  ON CONFLICT (channel, name) DO UPDATE
+     SET (version, expression, time_zone, application, declared_at, last_at, next_at) =
+         (EXCLUDED.version, EXCLUDED.expression, EXCLUDED.time_zone, EXCLUDED.application, EXCLUDED.declared_at, EXCLUDED.last_at, EXCLUDED.next_at)
+   WHERE s.version = EXCLUDED.version - 1
+  RETURNING s.*;
+END $function$;
+
 -- Keeps database_identity.written_by equal to the xmin of its row
 CREATE OR REPLACE FUNCTION deliveries.stamp_identity()
  RETURNS trigger
@@ -1409,6 +1453,18 @@ BEGIN
        WHERE p.live_until > now() AND p.may_send AND n.runs)
     SELECT coalesce(jsonb_agg(to_jsonb(h) || jsonb_build_object('isRun', (h.channel, h.destination) IN (SELECT * FROM run))), '[]')
       FROM "deliveries".delivery_handlers h);
+END $function$;
+
+-- The rows of delivery_schedules
+CREATE OR REPLACE FUNCTION deliveries.stored_schedules()
+ RETURNS SETOF delivery_schedules
+ LANGUAGE plpgsql
+ STABLE SECURITY DEFINER ROWS 20
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  RETURN QUERY SELECT * FROM "deliveries".delivery_schedules;
 END $function$;
 
 -- Takes the lock under which the incoming deliveries of a handler are prepared, if it is free

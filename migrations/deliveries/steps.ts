@@ -31,6 +31,7 @@ import { backlogsStep } from './0030-backlogs';
 import { runsStep } from './0031-runs';
 import { workerFunctionsStep32 } from './0032-worker-functions';
 import { failureStreaksStep } from './0033-failure-streaks';
+import { schedulesStep } from './0034-schedules';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -68,6 +69,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   runsStep,
   workerFunctionsStep32,
   failureStreaksStep,
+  schedulesStep,
 ];
 
 /** The schema version that this release requires. */

@@ -42,6 +42,7 @@ const frozen: string[] = [
   '31 DeliveriesStoreRuns1767312000000 3a0d3a5a86925bc2ee01318f8b9533f2',
   '32 DeliveriesAddWorkerFunctions1767398400000 d80b50f2c6a1a8498f892af8dd1eed50',
   '33 DeliveriesKeepFailureStreaks1767484800000 1ba44138f1292276f145ea446e5e9c2d',
+  '34 DeliveriesAddSchedules1767571200000 3c9c93fabc57301fb9d24c938c56c902',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -27,6 +27,7 @@ export {
   deliveryEvent,
   DeliveryHandler,
   HandlerDefinitionError,
+  scheduled,
   type DeliveryHandlerOptions,
   type Handled,
   type HandlerDecorator,
@@ -128,6 +129,9 @@ export type {
   SendNowTarget,
   SentNow,
 } from '../../operations/src';
+
+// Schedules
+export type { ExtraRun, ScheduleView } from '../../operations/src';
 
 // Replays and subscriptions
 export type {

@@ -40,9 +40,10 @@ const localHandler = (channel: string, handler: Handler): LocalHandler => ({
   transactional: handler.transactional,
   latestOnly: handler.latestOnly !== undefined,
   timing: timingOf(handler),
+  schedule: handler.schedule,
   sources: handler.sources.map((source) => ({
     destination: source.destination,
-    type: source.type ?? null,
+    type: handler.schedule ? null : (source.type ?? null),
     draftOf: (payload, occurredAt) => draftsOf([[handler, source]], { type: source.type!, payload }, occurredAt)[0]!,
     notBeforeOf: (payload) => askFor.notBefore(handler, () => payload),
   })),

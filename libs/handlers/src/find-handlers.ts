@@ -8,6 +8,9 @@ import {
   type Isolation,
   laneSettingNames,
   moduleNameToken,
+  type Schedule,
+  scheduleDestination,
+  tickType,
 } from '../../queue/src';
 import type { InboxSelection } from './delivery-event';
 import { HandlerDefinitionError } from './errors';
@@ -19,6 +22,7 @@ import {
   handlersOf,
   type Handling,
 } from './handler.decorator';
+import { readSchedule, Scheduled } from './scheduled';
 
 /** An event, or messages of the inbox, that a handler listens to. */
 export interface Source {
@@ -34,6 +38,8 @@ export interface Handler {
   /** `Class.method`, for errors. */
   readonly place: string;
   readonly sources: readonly Source[];
+  /** If it has one, its only source is its own ticks. */
+  readonly schedule: Schedule | undefined;
   readonly lane: DeclaredLane;
   readonly transactional: boolean;
   readonly isolation: Isolation | undefined;
@@ -121,6 +127,7 @@ function checked(
   const at = new OptionPath(subject, HandlerDefinitionError);
   const read = at.read(handlerOptions, options ?? {}, undefined, laneSettingNames);
   const sources = sourcesOf(event, read.name, subject);
+  const schedule = event instanceof Scheduled ? readSchedule(event, options!, refuserOf(subject)) : undefined;
   if (sources[0]!.messages && read.recipient) {
     throw new HandlerDefinitionError(
       `${subject}: recipient is only for recorded events, not for received(…). Remove it.`,
@@ -140,8 +147,10 @@ function checked(
   }
   return {
     ...read,
+    ...(schedule && !read.orderingKey && { latestOnly: () => read.name }),
     place,
     sources,
+    schedule,
     hasLane: handlerHasLane(channel, read),
     lane: {
       name: read.name,
@@ -157,11 +166,19 @@ function checked(
   };
 }
 
-function sourcesOf(given: unknown, name: string, subject: string): Source[] {
-  const refuse = (problem: string): never => {
+const refuserOf =
+  (subject: string) =>
+  (problem: string): never => {
     throw new HandlerDefinitionError(`${subject}: ${problem}.`);
   };
+
+function sourcesOf(given: unknown, name: string, subject: string): Source[] {
+  if (given instanceof Scheduled)
+    return [{ type: tickType, messages: undefined, destination: scheduleDestination(name) }];
+  const refuse = refuserOf(subject);
   const sources = (Array.isArray(given) ? given : [given]).map((event: unknown): Source => {
+    if (event instanceof Scheduled)
+      refuse('scheduled(…) cannot be in a list. Add a second decorator with another name to the method');
     const { type, sender } = Object(event) as { type?: unknown; sender?: unknown };
     if (typeof event === 'function' && typeof type === 'string')
       return { type, messages: undefined, destination: eventDestination(name, type) };

@@ -78,7 +78,7 @@ export class HandlersChannel implements ChannelHandler {
     this.limit = new TransactionLimit(transactions, all.filter(({ transactional }) => transactional).length);
     for (const handler of all) {
       for (const source of handler.sources) {
-        if (source.type !== undefined)
+        if (source.type !== undefined && !handler.schedule)
           this.byType.set(source.type, [...(this.byType.get(source.type) ?? []), [handler, source]]);
       }
     }

@@ -22,3 +22,4 @@ export {
 } from './handler.decorator';
 export type { HandlerRunner } from './handler-runner';
 export { askFor, type Placement } from './placement';
+export { scheduled } from './scheduled';

@@ -37,6 +37,8 @@ import type { ProcessView } from './processes/process';
 import { Processes } from './processes/processes';
 import type { Replay, ReplayOptions, ReplayPreview, ReplayRequest } from './replay/replay';
 import { Replays } from './replay/replays';
+import type { ExtraRun, ScheduleView } from './schedule/schedule';
+import { Schedules } from './schedule/schedules';
 import { Stories } from './story/stories';
 import type { Story } from './story/story';
 import { SendNow } from './change/send-now';
@@ -82,6 +84,7 @@ export class DeliveryOperations extends DeprecatedOperations {
     private readonly descriptions: Descriptions,
     private readonly replayer: Replays,
     private readonly processList: Processes,
+    private readonly scheduleList: Schedules,
   ) {
     super();
     const { schema } = queue;
@@ -234,6 +237,20 @@ export class DeliveryOperations extends DeprecatedOperations {
    */
   unsubscribe(handler: string, options: { readonly actor: string }): Promise<Unsubscribed> {
     return this.noticed(this.processList.unsubscribe(handler, options));
+  }
+
+  /** The scheduled handlers of all applications, by name, with their last and next tick. Removed handlers are left out. */
+  schedules(): Promise<ScheduleView[]> {
+    return this.scheduleList.list();
+  }
+
+  /**
+   * Records an extra tick for a scheduled handler, with the current time as `at`. It doesn't wait for the run, and the schedule stays as it is.
+   * @param options.channel only needed if a `@DeliveryHandler` and an `@EmailHandler` share the name
+   * @throws InvalidRequestError if no such handler has a schedule
+   */
+  runNow(handler: string, options: { readonly actor: string; readonly channel?: string }): Promise<ExtraRun> {
+    return this.noticed(this.scheduleList.runNow(handler, options));
   }
 
   /**

@@ -95,3 +95,4 @@ export type {
 export { DeliveryDrainer, type DrainerOptions, type DrainerReport } from './delivery-drainer';
 
 keepNames(module.exports as object);
+export type { ExtraRun, ScheduleView } from './schedule/schedule';

@@ -22,6 +22,7 @@ import { Processes } from './processes/processes';
 import { ReplayPlanner } from './replay/replay-planner';
 import { ReplayTurns } from './replay/replay-turns';
 import { Replays } from './replay/replays';
+import { Schedules } from './schedule/schedules';
 import { QueueWatch } from './situation/queue-watch';
 import { ReceiverList } from './overview/receiver-list';
 import { Search } from './find/search';
@@ -60,6 +61,7 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     ReplayPlanner,
     ReplayTurns,
     Replays,
+    Schedules,
     Pauses,
     QueueState,
     ReceiverNames,

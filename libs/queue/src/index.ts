@@ -27,6 +27,9 @@ export {
   type StoredHandler,
 } from './channel/known-handlers';
 export { eraseSql, notePurge } from './clean-up/purge.sql';
+export { Schedule } from './calendar/schedule';
+export { hasSchedule, isSchedulePaused, recordTicksSql, tickType } from './schedule/schedule.sql';
+export { TimeZone } from './calendar/time-zone';
 export { unsubscribe, type Unsubscribed } from './incoming/unsubscribe';
 export { LaneControl } from './change/lane-control';
 export { hurrySql } from './change/send-now.sql';
@@ -193,6 +196,8 @@ export {
   storedKey,
   storedTenant,
   storedTenantSql,
+  scheduleDestination,
+  scheduleDestinationSql,
 } from './delivery/handler-rows';
 export { shutdownHooksAdvice } from './process/shutdown-hooks';
 export { isOutdated, replacedBySql } from './order/latest-only.sql';

@@ -17,6 +17,7 @@ import { CommitWatch } from './transaction/commit-watch';
 import { DeliveryInserter } from './record/delivery-inserter';
 import { DeliveryRecorder } from './record/delivery-recorder';
 import { QueryInserter } from './record/query-inserter';
+import { Ticker } from './schedule/ticker';
 import { QueueSeam } from './seam/queue-seam';
 import { RuntimeChannels } from './seam/runtime-channels';
 import { TransactionalSends } from './transaction/transactional-sends';
@@ -44,6 +45,7 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     KnownHandlers,
     ProcessReports,
     Preparer,
+    Ticker,
     UnwantedEvents,
     CallerTransactions,
     SurroundingTransaction,

@@ -108,7 +108,7 @@ type TestedOf<C extends AnyChannel> = TestedDelivery<DraftOf<C>['payload'], NonN
 export interface DrainOptions {
   /**
    * When to stop. Default: when nothing is due now. A duration moves the clock from one due time to the next, until that much
-   * time has passed. `'settled'` continues until no delivery is waiting.
+   * time has passed. `'settled'` continues until no delivery is waiting, and records no further ticks of schedules on the way.
    */
   readonly until?: Duration | 'settled';
   /** The channel whose deliveries are sent. Default: all channels. */
@@ -162,13 +162,18 @@ export class DeliveriesTester extends DeprecatedTester {
   async drain({ until, channel, atMost = 5_000 }: DrainOptions = {}): Promise<PlayedAttempt[]> {
     const played: PlayedAttempt[] = [];
     let left = until === undefined ? 0 : until === 'settled' ? Infinity : positive('until', until);
+    // Schedules never run out, so only a drain for a duration goes on to later ticks.
+    const followsTicks = !channel && until !== 'settled';
+    let tickAt = channel ? Infinity : await this.recordTicks();
     await this.sendAllDue(channel, played, atMost);
     while (left > 0) {
-      const next = await this.clock.untilNext();
-      const isInReach = next !== undefined && next <= left;
+      const untilDue = (await this.clock.untilNext()) ?? Infinity;
+      const next = Math.min(untilDue, followsTicks ? Math.max(1, Math.ceil(tickAt - performance.now())) : Infinity);
+      const isInReach = Number.isFinite(next) && next <= left;
       if (isInReach) {
         await this.clock.advance(next);
         left -= next;
+        if (followsTicks) tickAt = await this.recordTicks();
       }
       // Also without a next time, because that leaves out what has become due since the last claim.
       const before = played.length;
@@ -227,13 +232,20 @@ export class DeliveriesTester extends DeprecatedTester {
    * Deletes all deliveries, events, pauses, webhook endpoints and messages, sent or received. After `app.init()`, webhook namespaces stay,
    * with their whole quota. Call it before `app.init()` to delete those too, and to keep workers from sending what the last run left.
    */
-  reset(): Promise<void> {
-    return emptyTables(this.seam, this.isStarted());
+  async reset(): Promise<void> {
+    await emptyTables(this.seam, this.isStarted());
+    // Schedules begin anew, before the test moves the clock.
+    if (this.isStarted()) await this.workers.recordTicks();
   }
 
   /** Returns the application's instance of a channel class. */
   handlerOf<C extends AnyChannel>(channel: Type<C>): C {
     return this.moduleRef.get(channel, { strict: false });
+  }
+
+  /** @returns when the next tick is due, by `performance.now()` */
+  private async recordTicks(): Promise<number> {
+    return (await this.workers.recordTicks()) + performance.now();
   }
 
   private async sendAllDue(

@@ -51,6 +51,9 @@ export class TestClock {
       const moved = columns.map(
         (name) => `"${name}" = "${name}" - $1::float8 * interval '1 ms'${unique.includes(name) ? ` - ${farAway}` : ''}`,
       );
+      // An expression names times of the calendar, which can't be moved. So a schedule remembers how far its clock is ahead.
+      if (table === 'delivery_schedules')
+        moved.push(`clock_ahead = clock_ahead + $1::float8 * interval '1 ms'`, 'version = version + 1');
       await run(`${update} ${moved.join(', ')}`, [ms]);
       // Rows that were inserted meanwhile have not taken it.
       for (const name of unique) {

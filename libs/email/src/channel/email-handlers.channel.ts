@@ -46,7 +46,7 @@ export class EmailHandlersChannel implements ChannelHandler {
   }
 
   deliveries(event: DeliveryEvent): DeliveryDraft[] {
-    const listening = this.sources.filter(([, { type }]) => type === event.type);
+    const listening = this.sources.filter(([{ schedule }, { type }]) => type === event.type && !schedule);
     return draftsOf(listening, event);
   }
 

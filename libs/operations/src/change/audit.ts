@@ -82,7 +82,7 @@ export interface AuditFilter {
   readonly actor?: string;
   /**
    * `delivery_retried`, `delivery_cancelled`, `delivery_sent_now`, `deliveries_abandoned`, `channel_paused`, `channel_resumed`,
-   * `channel_deleted`, `events_replayed`, `replay_stopped` or `handler_unsubscribed`.
+   * `channel_deleted`, `events_replayed`, `replay_stopped`, `handler_run_now` or `handler_unsubscribed`.
    */
   readonly type?: string;
   /** Page size, 1 to 1,000. Default: 100. */

@@ -48,7 +48,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   /** For the reports that no poll takes along: after recording, during a long operation, and with a role that can't poll. */
   private readonly loop = new Loop(() => this.catchUp());
   readonly application = thisApplication();
-  private readonly id = randomUUID();
+  readonly id = randomUUID();
   private readonly interval: number;
   /** Times are by `performance.now()`. */
   private readonly startedAt = performance.now();
@@ -73,6 +73,11 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     private readonly queue: Queue,
   ) {
     this.interval = Math.max(reportEvery, queue.options.pollInterval);
+  }
+
+  /** Time since the start of this process, in ms. */
+  get age(): number {
+    return performance.now() - this.startedAt;
   }
 
   onApplicationBootstrap(): void {

@@ -5,12 +5,13 @@ import type { DueWork } from '../delivery/due-work';
 import { handlerChannels, handlerNameOf, incomingOf } from '../delivery/handler-rows';
 import { shared } from '../process/shared';
 import { Queue } from '../queue';
+import type { Schedule } from '../calendar/schedule';
 import { type Channel, ChannelRegistry } from './channel-registry';
 
 /** An event type, or a sender of the inbox, that a handler of this process listens to. */
 export interface LocalSource {
   readonly destination: string;
-  /** Null for messages of the inbox. */
+  /** Null for messages of the inbox and for ticks, which can't be subscribed to or replayed. */
   readonly type: string | null;
   /** Calls the handler's functions, such as `orderingKey`, and throws what they throw. */
   readonly draftOf: (payload: unknown, occurredAt: Date) => DeliveryDraft;
@@ -35,6 +36,7 @@ export interface LocalHandler {
   /** Undefined if it has none of those options, or if a process of 1.1.0 has reported it. */
   readonly timing?: HandlerTiming | undefined;
   readonly sources: readonly LocalSource[];
+  readonly schedule?: Schedule | undefined;
 }
 
 /** A row of `delivery_handlers`. */

@@ -64,6 +64,11 @@ export const eventDestination = (handler: string, type: string): string => `${ha
 
 export const inboxDestination = (handler: string, sender: string): string => `${handler} (from ${sender})`;
 
+export const scheduleDestination = (handler: string): string => `${handler} (on schedule)`;
+
+/** SQL for {@link scheduleDestination}. */
+export const scheduleDestinationSql = (handler: string): string => `${handler} || '${scheduleDestination('')}'`;
+
 /** The handler of a destination. A handler's name is returned as it is. */
 export const handlerNameOf = (destination: string): string => destination.split(' ', 1)[0]!;
 

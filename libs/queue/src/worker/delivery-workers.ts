@@ -13,6 +13,7 @@ import { WorkerDatabase } from '../database/worker-database';
 import { Queue } from '../queue';
 import { AttemptObserver, type AttemptTally } from './attempt-observer';
 import { inOwnContext } from '../process/own-context';
+import { Ticker } from '../schedule/ticker';
 import { Settler } from '../settle/settler';
 import { WakeUps } from '../wake-up/wake-ups';
 import type { DeliveredByHand } from './attempt-runner';
@@ -64,6 +65,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     holds: LaneHolds,
     handlers: KnownHandlers,
     private readonly preparer: Preparer,
+    private readonly ticker: Ticker,
   ) {
     const { options, schema } = queue;
     const claimer = new Claimer(
@@ -96,9 +98,10 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     const { run } = this.queue.options;
     const declared = this.channels.all().filter(({ name, opened }) => !opened && (!run || run.includes(name)));
     for (const channel of declared) this.toStart.add(channel);
-    this.queue.start.afterwards(() => {
+    this.queue.start.afterwards(async () => {
       this.started = true;
-      return this.startChannels();
+      await this.startChannels();
+      await (this.manual ? this.recordTicks() : inOwnContext(() => this.ticker.declare()));
     });
   }
 
@@ -126,6 +129,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       if (channel.workers > 0 && !this.manual && !this.stopping) inOwnContext(() => this.startWorkers(channel));
     }
     this.toStart.clear();
+    await this.ticker.start(this.workers.channels);
   }
 
   private startWorkers(channel: Channel): void {
@@ -137,6 +141,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   private async poll(channel: string): Promise<void> {
     void this.workers.idlest(channel)?.poll();
+    this.ticker.lookIfStale();
     if (!this.preparer.serves(channel) || this.polling.has(channel)) return;
     this.polling.add(channel);
     // Shares the statement of the worker's poll. The claimer reports its errors.
@@ -178,6 +183,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       // Some may be for the handlers of other applications.
       return false;
     }
+    this.ticker.lookIfStale();
     this.workers.idlest(work.channel)?.wakeFor(work, isOfOthers);
     return this.workers.of(work.channel).reduce((room, each) => room + each.freeSlots, 0) >= work.count;
   }
@@ -211,6 +217,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Disables the check for copied databases. For tests, whose databases are often copies of a template. */
   inTests(): void {
     this.parts.claimer.copyCheck.skip();
+    this.ticker.inTests = true;
   }
 
   /**
@@ -228,6 +235,20 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       if (delivered) return delivered;
     }
     return undefined;
+  }
+
+  /**
+   * Records the due ticks of scheduled handlers, for callers without permanent workers.
+   * @returns the ms until the next tick; Infinity without one
+   * @internal
+   */
+  recordTicks(channels: readonly Channel[] = this.channels.all()): Promise<number> {
+    return inOwnContext(async () => {
+      const names = channels.map(({ name }) => name);
+      if (!this.ticker.serves(names)) return Infinity;
+      await this.parts.claimer.copyCheck.run();
+      return await this.ticker.recordDue(names);
+    });
   }
 
   /** Runs outside the caller's async context, so that channels find the same context as when a worker sends. */
@@ -254,6 +275,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     limits: DrainLimits,
   ): Promise<{ tally: AttemptTally; isComplete: boolean }> {
     if (!this.manual && !this.stopping) await this.parts.claimer.copyCheck.run();
+    if (!this.stopping && !limits.signal.aborted) await this.recordTicks(channels);
     const drain = new Drain(channels, this.parts, this.preparer);
     if (this.stopping) return { tally: drain.tally, isComplete: false };
     this.drains.add(drain);
@@ -306,6 +328,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     this.polls.close();
     const { shutdownGrace } = this.queue.options;
     const stopped = [
+      this.ticker.stop(),
       this.preparer.stop(),
       this.workers.stop(shutdownGrace),
       ...[...this.drains].map((drain) => drain.interrupt(shutdownGrace)),

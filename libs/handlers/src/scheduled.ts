@@ -1,0 +1,107 @@
+import { isObject, shown } from '../../options/src';
+import { Schedule, TimeZone } from '../../queue/src';
+import type { Handled } from './delivery-event';
+
+/** The arguments of {@link scheduled}. They are checked at startup, when an error can name the handler. */
+export class Scheduled {
+  constructor(
+    readonly expression: unknown,
+    readonly options: unknown,
+  ) {}
+}
+
+/**
+ * Runs a handler at the times of a cron expression, once among all processes. Pass it to `@DeliveryHandler` or `@EmailHandler` instead of
+ * an event. The handler gets the planned time as `at`, in ISO form.
+ * @example
+ * scheduled('0 6 * * *', { timeZone: 'Europe/Berlin' })
+ * @param expression as for `@Cron()`: five fields, or six with the seconds first
+ * @param options.timeZone default: UTC
+ */
+export function scheduled(
+  expression: string,
+  options: { readonly timeZone?: string | undefined } = {},
+): Handled<{ at: string }> {
+  return new Scheduled(expression, options) as Handled<{ at: string }>;
+}
+
+type Refuse = (problem: string) => never;
+
+const example = "Write, for example, '0 6 * * *' for 06:00 each day";
+
+/** Advice for the syntax of other schedulers. The first match counts. */
+const dialects: readonly (readonly [RegExp, string])[] = [
+  [/^(CRON_)?TZ=/i, "Pass the time zone as an option: { timeZone: 'Europe/Berlin' }"],
+  [/^["'`].*["'`]$/, 'Remove the quotes inside the text'],
+  [/^(@?every\b|rate\(|\d+ ?[a-z]+$)/i, "Write an interval as a step, such as '*/5 * * * *' for every five minutes"],
+  [/^@/, 'Use @yearly, @monthly, @weekly, @weekdays, @weekends, @daily, @hourly, @minutely or @secondly'],
+  [
+    /\b\d*(L|W|LW)\b|\w#\d/i,
+    'L, W and # are not supported. Run on all days that may fit, and check `at` in the handler',
+  ],
+  [
+    /\?|^cron\(/i,
+    'For Quartz, Spring or AWS, write * instead of ?, leave out the year, and name weekdays, as in MON-FRI',
+  ],
+  [/\bH\b/, "Write a number instead of Jenkins's H"],
+  [/day\b/i, 'Write weekdays with three letters, as in MON-FRI'],
+  [/-sun\b/i, 'At the end of a range, write Sunday as 7'],
+  [/^(\S+\s+){3,4}0\S*\s+\S+$/, 'Months count from 1 to 12'],
+];
+
+const fields = `The fields are minute, hour, day, month and weekday, with optional seconds first. ${example}`;
+
+/** Options of handlers that a schedule excludes, with the reason and what to do. */
+const excluded = {
+  delay: 'the expression says when it runs. Change the expression instead',
+  notBefore: 'the expression says when it runs. Change the expression instead',
+  latestOnly: 'a tick already replaces one that waits. Remove it',
+  tenant: 'a tick belongs to no tenant. Let the handler record an event for each tenant',
+  recipient: 'a tick is about no person. Let the handler record an event for each recipient',
+};
+
+/** Checks the arguments of `scheduled`, and the handler's options that depend on it. */
+export function readSchedule({ expression, options }: Scheduled, ofHandler: object, refuse: Refuse): Schedule {
+  for (const [option, reason] of Object.entries(excluded)) {
+    const value: unknown = Reflect.get(ofHandler, option);
+    if (value === undefined || value === null) continue;
+    const given = typeof value === 'function' ? option : `${option}: ${shown(value)}`;
+    refuse(`${given} cannot be combined with scheduled(…), because ${reason}`);
+  }
+  if (typeof expression !== 'string') {
+    const advice =
+      expression === undefined
+        ? 'Decorators run before ConfigModule reads .env, so check that the value is set by then'
+        : example;
+    return refuse(`scheduled(…) needs a cron expression; got ${shown(expression)}. ${advice}`);
+  }
+  const zone = readZone(options, refuse);
+  const text = expression.trim().replaceAll(/\s+/g, ' ');
+  try {
+    return new Schedule(text, zone);
+  } catch (error) {
+    const { message, code } = error as NodeJS.ErrnoException;
+    // The package could not be loaded.
+    if (code !== undefined) throw error;
+    const lead = `the cron expression ${shown(expression)}`;
+    if (message.includes('No execution date')) return refuse(`${lead} never matches. Check its day and its month`);
+    const advice = dialects.find(([pattern]) => pattern.test(text))?.[1];
+    return refuse(advice ? `${lead} is invalid. ${advice}` : `${lead} is invalid: ${message}. ${fields}`);
+  }
+}
+
+function readZone(options: unknown, refuse: Refuse): TimeZone {
+  const advice = "Write, for example, { timeZone: 'Europe/Berlin' }";
+  if (!isObject(options)) refuse(`the options of scheduled(…) must be an object; got ${shown(options)}. ${advice}`);
+  const { timeZone = 'UTC', ...others } = options as Record<string, unknown>;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined) refuse(`scheduled(…) has no option ${shown(unknown)}, only timeZone. ${advice}`);
+  const name = String(timeZone).trim();
+  // Node reads BST as Bangladesh, and EST as a zone without summer time.
+  if (/^[a-z]ST$/i.test(name)) refuse(`the time zone ${shown(timeZone)} is ambiguous. ${advice}`);
+  try {
+    return new TimeZone(name);
+  } catch {
+    return refuse(`the time zone ${shown(timeZone)} is unknown. ${advice}`);
+  }
+}

@@ -1,0 +1,21 @@
+/** The schedule of a handler. */
+export interface ScheduleView {
+  readonly channel: string;
+  readonly handler: string;
+  readonly expression: string;
+  readonly timeZone: string;
+  /** The planned time of the last recorded tick; null before the first. `runNow` doesn't change it. */
+  readonly lastAt: Date | null;
+  /** In the past while the handler is paused, or no worker runs it. */
+  readonly nextAt: Date;
+  readonly paused: boolean;
+}
+
+/** Result of `runNow`. */
+export interface ExtraRun {
+  readonly channel: string;
+  readonly handler: string;
+  readonly deliveryId: string;
+  /** Why the delivery has to wait: the handler is paused, or no worker runs it. */
+  readonly warning?: string;
+}

@@ -1,0 +1,61 @@
+import { Injectable } from '@nestjs/common';
+import { v7 as uuidv7 } from 'uuid';
+import { choiceIn, didYouMean } from '../../../options/src';
+import { incomingOf, OwnDatabase, Queue, WakeUps } from '../../../queue/src';
+import { actorOf, refuseUnknownKeys } from '../find/conditions';
+import { read } from '../find/read';
+import type { ExtraRun, ScheduleView } from './schedule';
+import { runNowSql, schedulesSql } from './schedules.sql';
+
+/** Timeout of a statement, in ms. */
+const timeout = 10_000;
+/** Names that an error lists. */
+const mostListed = 30;
+
+/** Lists the schedules of all applications on this database, and runs their handlers on request. */
+@Injectable()
+export class Schedules {
+  constructor(
+    private readonly database: OwnDatabase,
+    private readonly wakeUps: WakeUps,
+    private readonly queue: Queue,
+  ) {}
+
+  list(): Promise<ScheduleView[]> {
+    return this.database.rows<ScheduleView>(schedulesSql(this.queue.schema));
+  }
+
+  async runNow(name: string, options: { readonly actor: string; readonly channel?: string }): Promise<ExtraRun> {
+    const actor = actorOf(options);
+    refuseUnknownKeys(options, ['actor', 'channel']);
+    const { channel, handler, paused } = await this.named(name, options.channel);
+    const [eventId, deliveryId] = [uuidv7(), uuidv7()];
+    const values = [channel, handler, actor, eventId, deliveryId, uuidv7()];
+    const [row] = await this.database.transaction(
+      (run) => run<{ isRun: boolean }>(runNowSql(this.queue.schema), values),
+      timeout,
+    );
+    this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: 1 }]);
+    const queued = { channel, handler, deliveryId };
+    if (paused) return { ...queued, warning: 'The handler is paused, so the run waits until it is resumed.' };
+    return row!.isRun ? queued : { ...queued, warning: 'No worker runs the handler, so the run waits for one.' };
+  }
+
+  private async named(given: unknown, channel: string | undefined): Promise<ScheduleView> {
+    const all = await this.list();
+    const names = [...new Set(all.map(({ handler }) => handler))];
+    const name = choiceIn(given, names);
+    if (name === undefined) {
+      const listed = names.slice(0, mostListed).join(', ') + (names.length > mostListed ? ', …' : '');
+      const known = names.length > 0 ? `: one of ${listed}${didYouMean(given, names)}` : ', and none has one yet';
+      return read.refuse(
+        'handler',
+        `must have a schedule${known}. A schedule is known once its application has started`,
+      );
+    }
+    const named = all.filter(({ handler }) => handler === name);
+    const channels = named.map((each) => each.channel);
+    const chosen = read.choice(channel ?? (named.length === 1 ? channels[0] : ''), 'channel', channels);
+    return named[channels.indexOf(chosen)]!;
+  }
+}

@@ -1,0 +1,66 @@
+import { Schedule } from '../calendar/schedule';
+import { TimeZone } from '../calendar/time-zone';
+import type { Clock, Cursor, StoredCursor } from './schedule.sql';
+
+/** A running process that is late by up to this many ms records every tick. After a longer stall, the ticks count as missed. */
+const catchesUpFor = 60_000;
+
+/** A scheduled handler of this process. */
+export interface OwnSchedule {
+  readonly channel: string;
+  readonly name: string;
+  readonly schedule: Schedule;
+  /** In ms. */
+  readonly maxAge: number;
+}
+
+/** A new position of a cursor, and the ticks to record with it. */
+export interface Move {
+  readonly cursor: Cursor;
+  readonly ticks: readonly number[];
+  /** The newest missed tick, if it is older than `maxAge`. */
+  readonly expired?: number;
+}
+
+/** Begins a new or changed schedule with its next tick. */
+export function begin({ channel, name, schedule }: OwnSchedule, clock: Clock, stored?: StoredCursor): Move {
+  const { version = 0, lastAt = null, clockAhead = 0 } = stored ?? {};
+  // The database's clock may have been set back since the last tick.
+  const nextAt = schedule.after(Math.max(clock.now, lastAt ?? 0) + clockAhead) - clockAhead;
+  const declared = { expression: schedule.expression, timeZone: schedule.zone.name, declaredAt: clock.startedAt };
+  return { cursor: { channel, name, version: version + 1, ...declared, lastAt, nextAt }, ticks: [] };
+}
+
+/**
+ * @param watchedAt when the workers of this process last looked at the cursor
+ * @returns undefined if the cursor stays
+ */
+export function decideMove(
+  own: OwnSchedule,
+  stored: StoredCursor | undefined,
+  clock: Clock,
+  watchedAt: number,
+): Move | undefined {
+  if (!stored || stored.isOutdated) return begin(own, clock, stored);
+  if (stored.nextAt > clock.now || stored.isPaused) return undefined;
+  const schedule = scheduleOf(stored, own.schedule);
+  if (!schedule) return undefined;
+  const { clockAhead } = stored;
+  const [first, now] = [stored.nextAt + clockAhead, clock.now + clockAhead];
+  const wasWatching = stored.nextAt > Math.max(watchedAt, clock.now - catchesUpFor);
+  const ticks = wasWatching ? schedule.all(first, now) : [schedule.newest(first, now)];
+  const newest = ticks.at(-1)!;
+  const cursor = { ...stored, version: stored.version + 1, nextAt: schedule.after(newest) - clockAhead };
+  if (now - newest > own.maxAge) return { cursor, ticks: [], expired: newest };
+  return { cursor: { ...cursor, lastAt: newest - clockAhead }, ticks };
+}
+
+/** An older process follows the expression of a newer one. Undefined if it can't, as with a time zone that its Node doesn't know yet. */
+function scheduleOf({ expression, timeZone }: Cursor, own: Schedule): Schedule | undefined {
+  if (expression === own.expression && timeZone === own.zone.name) return own;
+  try {
+    return new Schedule(expression, new TimeZone(timeZone));
+  } catch {
+    return undefined;
+  }
+}

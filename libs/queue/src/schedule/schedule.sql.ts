@@ -1,0 +1,98 @@
+import { incomingOfSql, scheduleDestinationSql } from '../delivery/handler-rows';
+import { channelPaused, lanePaused } from '../pause/channel-pauses';
+
+/** The type of the events that schedules record. */
+export const tickType = 'delivery_tick';
+
+/** An older process restores its own expression once all newer ones have been gone for this long, as after an aborted deployment. */
+const abandonedAfter = `interval '5 minutes'`;
+
+const ms = (time: string): string => `floor(extract(epoch FROM ${time}) * 1000)::float8`;
+
+/** SQL condition: the process `p` has the handler of the schedule `s`. @param more continues the pairs that it must have reported */
+export const hasSchedule = (more = ''): string =>
+  `p.handlers @> jsonb_build_array(jsonb_build_object('channel', s.channel, 'destination', ${scheduleDestinationSql('s.name')}${more}))`;
+
+/** SQL condition on the schedule `s`. */
+export const isSchedulePaused = (schema: string): string =>
+  `(${channelPaused(schema, 's.channel')} OR ${lanePaused(schema, 's.channel', 's.name')})`;
+
+/** A row of `delivery_schedules`, as `save_schedules` takes it. Times are in ms since 1970. */
+export interface Cursor {
+  readonly channel: string;
+  readonly name: string;
+  readonly version: number;
+  readonly expression: string;
+  readonly timeZone: string;
+  readonly declaredAt: number;
+  readonly lastAt: number | null;
+  readonly nextAt: number;
+}
+
+export interface StoredCursor extends Cursor {
+  /** In ms. */
+  readonly clockAhead: number;
+  readonly isPaused: boolean;
+  /** This process has another expression or time zone, and its own counts. */
+  readonly isOutdated: boolean;
+}
+
+/** By the database's clock, in ms since 1970. */
+export interface Clock {
+  readonly now: number;
+  /** Of this process. */
+  readonly startedAt: number;
+}
+
+/** A {@link Clock} that needs no rights. $1 age of the process in ms */
+export const clockSql = `SELECT ${ms('now()')} AS now, ${ms('now()')} - $1::float8 AS "startedAt"`;
+
+/** A {@link Clock} with `cursors`. $1 age of the process in ms · $2 its id · $3 its schedules */
+export const cursorsSql = (schema: string): string => `
+SELECT ${ms('now()')} AS now, ${ms('own.started_at')} AS "startedAt", (SELECT coalesce(json_agg(c), '[]') FROM (
+  SELECT s.channel, s.name, s.version, s.expression, s.time_zone AS "timeZone", ${ms('s.declared_at')} AS "declaredAt",
+         ${ms('s.last_at')} AS "lastAt", ${ms('s.next_at')} AS "nextAt", ${ms('s.clock_ahead')} AS "clockAhead",
+         s.next_at <= now() AND ${isSchedulePaused(schema)} AS "isPaused",
+         (s.expression, s.time_zone) <> (n.expression, n.zone)
+           AND s.declared_at < greatest(own.started_at, now() - ${abandonedAfter})
+           AND NOT EXISTS (
+             SELECT FROM ${schema}.delivery_processes p
+              WHERE p.started_at > own.started_at AND p.live_until > now() - ${abandonedAfter} AND ${hasSchedule(`, 'runs', true`)}) AS "isOutdated"
+    FROM ${schema}.stored_schedules() s
+    JOIN json_to_recordset($3::text::json) AS n (channel text, name text, expression text, zone text) USING (channel, name)) c) AS cursors
+  FROM (SELECT coalesce(min(p.started_at), now() - $1::float8 * interval '1 ms') AS started_at
+          FROM ${schema}.delivery_processes p WHERE p.id = $2::uuid) own`;
+
+/** Stores first cursors, which needs no rights on other tables. $1 cursors · $2 application */
+export const declareSql = (schema: string): string =>
+  `SELECT count(*) FROM ${schema}.save_schedules($1::text::jsonb, $2)`;
+
+/**
+ * Continues a `WITH` that defines `tick (channel, name, at, actor, event, delivery)`, and records an event for each row. Its delivery is an
+ * incoming one, so that no code of the handler is needed.
+ */
+export const recordTicksSql = (schema: string): string => `numbered AS MATERIALIZED (
+  SELECT t.*, ${schema}.next_incoming_ordinal() AS ordinal,
+         jsonb_build_object('at', to_char(t.at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')) AS payload
+    FROM (SELECT * FROM tick ORDER BY at) t
+), event AS (
+  INSERT INTO ${schema}.events (id, type, payload, actor, delivery_ids, occurred_at)
+  SELECT event, '${tickType}', payload, actor, ARRAY[delivery], now() FROM numbered
+), delivery AS (
+  INSERT INTO ${schema}.deliveries (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal, payload, due_at, waiting_since, created_at)
+  SELECT delivery, event, ${incomingOfSql('channel')}, ${scheduleDestinationSql('name')}, name, name, name, ordinal, payload, now(), now(), now()
+    FROM numbered
+)`;
+
+/**
+ * Moves the cursors that no other process has moved, records their ticks, and returns them. It is one statement, so a process that dies
+ * can't separate the two. $1 cursors · $2 application · $3 ticks
+ */
+export const advanceSql = (schema: string): string => `
+WITH saved AS MATERIALIZED (
+  SELECT channel, name FROM ${schema}.save_schedules($1::text::jsonb, $2)
+), tick AS (
+  SELECT * FROM json_to_recordset($3::text::json) AS t (channel text, name text, at timestamptz, actor text, event uuid, delivery uuid)
+    JOIN saved USING (channel, name)
+), ${recordTicksSql(schema)}
+SELECT channel, name FROM saved`;
