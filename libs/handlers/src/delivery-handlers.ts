@@ -40,6 +40,8 @@ const localHandler = (channel: string, handler: Handler): LocalHandler => ({
   transactional: handler.transactional,
   latestOnly: handler.latestOnly !== undefined,
   timing: timingOf(handler),
+  perSecond: handler.perSecond,
+  lateAfter: handler.lateAfter,
   schedule: handler.schedule,
   sources: handler.sources.map((source) => ({
     destination: source.destination,

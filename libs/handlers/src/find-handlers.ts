@@ -50,6 +50,8 @@ export interface Handler {
   readonly notBefore: ((payload: unknown) => unknown) | undefined;
   readonly tenant: ((payload: unknown) => unknown) | undefined;
   readonly perSecond: number | undefined;
+  /** In ms. */
+  readonly lateAfter: number | undefined;
   /** Whether its deliveries are stored in its lane. Those of an email handler are only if `tenant` or `perSecond` needs that. */
   readonly hasLane: boolean;
   readonly recipient: ((payload: unknown) => unknown) | undefined;

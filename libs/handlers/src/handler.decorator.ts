@@ -58,6 +58,11 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
   readonly tenant?: (payload: Payload) => string | number | null | undefined;
   /** Maximum number of attempts that begin per second, over all processes and tenants. Waiting uses up no attempt. */
   readonly perSecond?: number;
+  /**
+   * A delivery that is not done this long after its event or scheduled time is late, which raises a warning and an alert. It still runs.
+   * Default: 30 minutes, not counting an attempt that is running.
+   */
+  readonly lateAfter?: Duration;
   /** Who an event is about, such as `{ accountId }`, so that `purge` finds its delivery. Not for received webhooks. */
   readonly recipient?: (payload: Payload) => unknown;
   /** Time limit for one attempt. Default: that in the module's option `handlers`, like the next three. */
@@ -97,6 +102,7 @@ export const handlerOptions = {
     'must be a number from 0.0001 to 10000',
     'Write, for example, 5, or 10 / 60 for ten a minute',
   ),
+  lateAfter: duration('1s', '3650d'),
   recipient: ofPayload('recipient: ({ accountId }) => ({ accountId })'),
   module: text(/./, 'must be the name of a DeliveriesModule', 'Leave it out for the one without a name'),
 };

@@ -30,6 +30,8 @@ it.each<[object, string]>([
   [{ notBefore, orderingKey: latestOnly }, 'notBefore cannot be combined with orderingKey'],
   [{ delay: -1 }, 'delay must be a duration'],
   [{ latestOnly: true }, 'latestOnly must be a function'],
+  [{ lateAfter: 'soon' }, 'lateAfter must be a duration'],
+  [{ lateAfter: 0 }, 'lateAfter must be a duration'],
   [{ perSecond: 0 }, 'perSecond must be a number'],
 ])('does not start with %j: %s', async (options, message) => {
   const start = stage.start([handlerOf(edited, { name: 'index', ...options })]);

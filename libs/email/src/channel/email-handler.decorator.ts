@@ -11,7 +11,16 @@ export const emailHandlerKind: HandlerKind = {
 
 type Options<Payload> = Pick<
   DeliveryHandlerOptions<Payload>,
-  'name' | 'orderingKey' | 'latestOnly' | 'delay' | 'notBefore' | 'tenant' | 'perSecond' | 'recipient' | 'module'
+  | 'name'
+  | 'orderingKey'
+  | 'latestOnly'
+  | 'delay'
+  | 'notBefore'
+  | 'tenant'
+  | 'perSecond'
+  | 'lateAfter'
+  | 'recipient'
+  | 'module'
 >;
 
 /** Accepts only methods whose parameters and result fit. */

@@ -216,9 +216,10 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     const { options } = this.queue;
     const now = performance.now();
     const channels = this.sentChannels();
-    const handlers = this.handlers.local.flatMap(({ channel, name, transactional, latestOnly, timing, sources }) => {
+    const handlers = this.handlers.local.flatMap(({ channel, name, sources, ...handler }) => {
+      const { transactional, latestOnly, timing, perSecond, lateAfter } = handler;
       const ofChannel = this.channels.get(channel)!;
-      const { retention, maxAge } = ofChannel.lanes?.get(name) ?? ofChannel;
+      const { retention, maxAge, sendTimeout } = ofChannel.lanes?.get(name) ?? ofChannel;
       return sources.map(({ destination, type }) => ({
         channel,
         destination,
@@ -226,7 +227,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
         type,
         subscribed: type !== null && options.handlers?.subscribe === true,
         runs: channels.includes(channel),
-        settings: { retention, maxAge, transactional, latestOnly, timing },
+        settings: { retention, maxAge, sendTimeout, transactional, latestOnly, timing, perSecond, lateAfter },
       }));
     });
     return {

@@ -35,6 +35,9 @@ export interface LocalHandler {
   readonly latestOnly: boolean;
   /** Undefined if it has none of those options, or if a process of 1.1.0 has reported it. */
   readonly timing?: HandlerTiming | undefined;
+  readonly perSecond?: number | undefined;
+  /** In ms. */
+  readonly lateAfter?: number | undefined;
   readonly sources: readonly LocalSource[];
   readonly schedule?: Schedule | undefined;
 }
@@ -48,7 +51,8 @@ export interface StoredHandler {
   readonly subscribed: boolean;
   readonly application: string;
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
-    Pick<LocalHandler, 'transactional' | 'latestOnly' | 'timing'>;
+    Partial<Pick<Channel, 'sendTimeout'>> &
+    Pick<LocalHandler, 'transactional' | 'latestOnly' | 'timing' | 'perSecond' | 'lateAfter'>;
   /** Whether a live process runs it. */
   readonly isRun: boolean;
 }
