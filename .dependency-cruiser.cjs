@@ -84,7 +84,9 @@ module.exports = {
     folders('transaction', ['send', 'wake-up', 'database', 'delivery']),
     folders('story', ['database', 'delivery']),
     folders('applications', ['pause', 'channel', 'database', 'delivery']),
+    folders('reactions', ['record', 'story', 'wake-up', 'channel', 'database', 'delivery']),
     folders('incoming', [
+      'reactions',
       'record',
       'story',
       'send',
@@ -99,10 +101,11 @@ module.exports = {
     folders('record', ['applications', 'story', 'transaction', 'order', 'wake-up', 'database', 'channel', 'delivery']),
     folders('claim', ['order', 'pause', 'channel', 'database', 'delivery']),
     folders('send', ['channel', 'delivery']),
-    folders('settle', ['transaction', 'order', 'pause', 'database', 'delivery']),
+    folders('settle', ['reactions', 'transaction', 'order', 'pause', 'database', 'delivery']),
     folders('change', ['order', 'pause', 'wake-up', 'database', 'delivery']),
     folders('clean-up', ['applications', 'change', 'order', 'pause', 'database', 'channel', 'delivery']),
     folders('worker', [
+      'reactions',
       'schedule',
       'incoming',
       'claim',

@@ -26,6 +26,7 @@ export {
 export {
   deliveryEvent,
   DeliveryHandler,
+  gaveUp,
   HandlerDefinitionError,
   scheduled,
   type DeliveryHandlerOptions,

@@ -20,6 +20,7 @@ import {
 } from '../../queue/src';
 import { HandlerDefinitionError } from './errors';
 import { findHandlers, type Handler, sendersOf } from './find-handlers';
+import { checkReactions } from './gave-up';
 import { deliveryHandlerKind, type HandlerKind, handlerKinds } from './handler.decorator';
 import { draftsOf } from './handler-draft';
 import { HandlerMetric } from './handler-metric';
@@ -43,9 +44,11 @@ const localHandler = (channel: string, handler: Handler): LocalHandler => ({
   perSecond: handler.perSecond,
   lateAfter: handler.lateAfter,
   schedule: handler.schedule,
+  recipient: handler.recipient,
   sources: handler.sources.map((source) => ({
     destination: source.destination,
     type: handler.schedule ? null : (source.type ?? null),
+    reactsTo: source.reactsTo,
     draftOf: (payload, occurredAt) => draftsOf([[handler, source]], { type: source.type!, payload }, occurredAt)[0]!,
     notBeforeOf: (payload) => askFor.notBefore(handler, () => payload),
   })),
@@ -102,6 +105,7 @@ export class DeliveryHandlers implements OnModuleInit {
   /** @throws HandlerDefinitionError */
   onModuleInit(): void {
     this.requireModules();
+    checkReactions(this.known.local);
     const handlers = this.all();
     if (handlers.length === 0) return;
     this.requireInbox();

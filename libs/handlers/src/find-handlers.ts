@@ -3,6 +3,7 @@ import { OptionPath, shown } from '../../options/src';
 import {
   type DeclaredLane,
   eventDestination,
+  gaveUpType,
   handlerHasLane,
   inboxDestination,
   type Isolation,
@@ -14,6 +15,7 @@ import {
 } from '../../queue/src';
 import type { InboxSelection } from './delivery-event';
 import { HandlerDefinitionError } from './errors';
+import { GaveUp, readGaveUp } from './gave-up';
 import {
   type Declared,
   deliveryHandlerKind,
@@ -30,6 +32,8 @@ export interface Source {
   readonly messages: InboxSelection | undefined;
   /** Of its deliveries. It names what the handler listens to, so a payload can't reach a handler that now expects another one. */
   readonly destination: string;
+  /** For `gaveUp`: the destination whose failures it gets. */
+  readonly reactsTo?: string;
 }
 
 /** A checked handler. All of its sources have either a `type` or `messages`. */
@@ -181,6 +185,11 @@ function sourcesOf(given: unknown, name: string, subject: string): Source[] {
   const sources = (Array.isArray(given) ? given : [given]).map((event: unknown): Source => {
     if (event instanceof Scheduled)
       refuse('scheduled(…) cannot be in a list. Add a second decorator with another name to the method');
+    if (event instanceof GaveUp) {
+      const reactsTo = readGaveUp(event, (...failed) => sourcesOf(...failed, `${subject}, in gaveUp`), refuse);
+      const type = gaveUpType(reactsTo);
+      return { type, messages: undefined, destination: eventDestination(name, type), reactsTo };
+    }
     const { type, sender } = Object(event) as { type?: unknown; sender?: unknown };
     if (typeof event === 'function' && typeof type === 'string')
       return { type, messages: undefined, destination: eventDestination(name, type) };

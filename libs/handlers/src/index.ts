@@ -11,6 +11,7 @@ export {
 export { DeliveryHandlers } from './delivery-handlers';
 export { HandlerDefinitionError } from './errors';
 export { type Handler, ratesOf, sendersOf, type Source } from './find-handlers';
+export { gaveUp } from './gave-up';
 export { draftsOf, handlerDraft, handlerNames } from './handler-draft';
 export {
   declareHandler,

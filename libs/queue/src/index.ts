@@ -169,6 +169,7 @@ export {
   besideLatestOnly,
   emailHandlersChannel,
   eventDestination,
+  gaveUpType,
   handlerChannels,
   handlerHasLane,
   handlerNameOf,

@@ -13,6 +13,7 @@ import { Preparer } from './incoming/preparer';
 import { ChannelPauses } from './pause/channel-pauses';
 import { LaneHolds } from './pause/lane-holds';
 import { Queue } from './queue';
+import { Reactions } from './reactions/reactions';
 import { CommitWatch } from './transaction/commit-watch';
 import { DeliveryInserter } from './record/delivery-inserter';
 import { DeliveryRecorder } from './record/delivery-recorder';
@@ -46,6 +47,7 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     ProcessReports,
     Preparer,
     Ticker,
+    Reactions,
     UnwantedEvents,
     CallerTransactions,
     SurroundingTransaction,

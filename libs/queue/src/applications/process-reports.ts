@@ -227,7 +227,17 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
         type,
         subscribed: type !== null && options.handlers?.subscribe === true,
         runs: channels.includes(channel),
-        settings: { retention, maxAge, sendTimeout, transactional, latestOnly, timing, perSecond, lateAfter },
+        settings: {
+          retention,
+          maxAge,
+          sendTimeout,
+          transactional,
+          latestOnly,
+          timing,
+          perSecond,
+          lateAfter,
+          reactions: this.handlers.localReactionsTo(destination),
+        },
       }));
     });
     return {

@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { WorkerDatabase } from '../database/worker-database';
 import type { Delivery, DeliveryDraft } from '../delivery/delivery';
 import type { DueWork } from '../delivery/due-work';
-import { handlerChannels, handlerNameOf, incomingOf } from '../delivery/handler-rows';
+import { gaveUpType, handlerChannels, handlerNameOf, incomingOf } from '../delivery/handler-rows';
 import { shared } from '../process/shared';
 import { Queue } from '../queue';
 import type { Schedule } from '../calendar/schedule';
@@ -13,6 +13,8 @@ export interface LocalSource {
   readonly destination: string;
   /** Null for messages of the inbox and for ticks, which can't be subscribed to or replayed. */
   readonly type: string | null;
+  /** For `gaveUp`: the destination whose failures it gets. */
+  readonly reactsTo?: string | undefined;
   /** Calls the handler's functions, such as `orderingKey`, and throws what they throw. */
   readonly draftOf: (payload: unknown, occurredAt: Date) => DeliveryDraft;
   /** What the handler's `notBefore` returns. Unlike the draft, it includes past times. */
@@ -40,7 +42,11 @@ export interface LocalHandler {
   readonly lateAfter?: number | undefined;
   readonly sources: readonly LocalSource[];
   readonly schedule?: Schedule | undefined;
+  readonly recipient?: ((payload: unknown) => unknown) | undefined;
 }
+
+/** A handler of `gaveUp`. */
+export type Reaction = Pick<LocalHandler, 'channel' | 'name'>;
 
 /** A row of `delivery_handlers`. */
 export interface StoredHandler {
@@ -52,7 +58,9 @@ export interface StoredHandler {
   readonly application: string;
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
     Partial<Pick<Channel, 'sendTimeout'>> &
-    Pick<LocalHandler, 'transactional' | 'latestOnly' | 'timing' | 'perSecond' | 'lateAfter'>;
+    Pick<LocalHandler, 'transactional' | 'latestOnly' | 'timing' | 'perSecond' | 'lateAfter'> & {
+      readonly reactions?: readonly Reaction[];
+    };
   /** Whether a live process runs it. */
   readonly isRun: boolean;
 }
@@ -61,6 +69,7 @@ export interface StoredHandler {
 @Injectable()
 export class KnownHandlers {
   private own: readonly LocalHandler[] = [];
+  private stored: readonly StoredHandler[] = [];
   private subscribed: readonly StoredHandler[] = [];
   /** By event type. */
   private readonly incoming = new Map<string, DueWork[]>();
@@ -110,6 +119,7 @@ export class KnownHandlers {
 
   learn(stored: readonly StoredHandler[]): void {
     for (const each of [this.incoming, this.ages, this.work]) each.clear();
+    this.stored = stored;
     this.subscribed = stored.filter((each) => each.subscribed);
     for (const { channel, name, type, subscribed, settings } of stored) {
       if (subscribed) {
@@ -131,6 +141,23 @@ export class KnownHandlers {
   /** The deliveries that subscriptions add when an event of this type commits. */
   incomingFor(type: string): readonly DueWork[] {
     return this.incoming.get(type) ?? [];
+  }
+
+  /** The reactions of this process to the failures of a destination. Undefined if it has none. */
+  localReactionsTo(destination: string): Reaction[] | undefined {
+    const reacting = this.local.filter(({ sources }) => sources.some(({ reactsTo }) => reactsTo === destination));
+    return reacting.length > 0 ? reacting.map(({ channel, name }) => ({ channel, name })) : undefined;
+  }
+
+  /** The reactions of the application that has the destination, and subscribed ones, which outlast a rollback. */
+  reactionsTo(channel: string, destination: string): Reaction[] {
+    const isIt = (each: LocalSource | StoredHandler): boolean => each.destination === destination;
+    const declared = this.find(channel, handlerNameOf(destination))?.sources.some(isIt)
+      ? this.localReactionsTo(destination)
+      : this.stored.find((each) => each.channel === channel && isIt(each))?.settings.reactions;
+    const type = gaveUpType(destination);
+    const all = [...(declared ?? []), ...this.subscribed.filter((each) => each.type === type)];
+    return [...new Map(all.map((each) => [`${each.channel} ${each.name}`, each])).values()];
   }
 
   /** `Channel.knownWork`, with the `maxAge` of other applications' handlers. */

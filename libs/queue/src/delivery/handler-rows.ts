@@ -83,6 +83,13 @@ export const isOfHandler = (handler: string): string =>
 /** The sender in an {@link inboxDestination}. */
 export const inboxSenderOf = (destination: string): string | undefined => /\(from (.*)\)$/s.exec(destination)?.[1];
 
+/** The type of the event that is recorded when a delivery with this {@link eventDestination} fails, such as `gave_up:crm/order_paid`. */
+export function gaveUpType(destination: string): string {
+  const handler = handlerNameOf(destination);
+  const [prefix, type] = [`gave_up:${handler}/`, destination.slice(handler.length + 2, -1)];
+  return prefix + (prefix.length + type.length > 200 ? digestOf(type) : type);
+}
+
 // Ordering keys
 
 /** Begins the ordering keys of which only the newest delivery runs. */

@@ -3,6 +3,7 @@ import type { LocalHandler, StoredHandler } from '../channel/known-handlers';
 import type { WorkerStatement } from '../database/worker-database';
 import { hasLatestOnlyKey } from '../delivery/handler-rows';
 import { takeOrdinals } from '../order/ordinals.sql';
+import type { FinalFailure, Reactions } from '../reactions/reactions';
 import { giveOrdinals, type NewDelivery } from '../record/delivery-inserter';
 import { namedDraft, newDelivery } from '../record/fan-out';
 import { classOf } from '../send/describe-thrown';
@@ -26,7 +27,9 @@ const batchSize = 100;
 /** The result of one transaction. */
 export interface Prepared {
   readonly deliveries: readonly NewDelivery[];
-  readonly failures: readonly { readonly id: string; readonly error: unknown }[];
+  readonly failures: readonly { readonly id: string; readonly destination: string; readonly error: unknown }[];
+  /** The failures for which reactions were recorded. */
+  readonly reacted: readonly FinalFailure[];
   readonly isFull: boolean;
 }
 
@@ -39,6 +42,7 @@ export class Batch {
     private readonly schema: string,
     private readonly channel: Channel,
     private readonly handler: LocalHandler,
+    private readonly reactions: Reactions,
   ) {}
 
   /** @returns undefined if another process, or a purge, has the handler's lock */
@@ -52,12 +56,16 @@ export class Batch {
     if (doubles.length > 0) await run(deleteDoublesSql(schema), [idsOf(doubles)]);
     const { deliveries, failures } = this.draft(rows.filter((row) => !row.is_double));
     if (failures.length > 0) await run(failSql(schema), [idsOf(failures), failures.map(({ error }) => classOf(error))]);
+    const reacted = failures.flatMap((each) => this.reactions.to({ ...each, channel: handler.channel }) ?? []);
+    await this.reactions.record(run, reacted);
     if (deliveries.length > 0) await this.move(deliveries);
     // Before the purges, because a purged delivery that is still pending replaces the others of its key.
     if (deliveries.some(({ draft }) => hasLatestOnlyKey(draft))) await this.endOutdated(rows);
-    if (deliveries.some(({ draft }) => draft.recipient !== null))
-      await run(applyPurgesSql(schema), [handler.channel, idsOf(deliveries)]);
-    return { deliveries, failures, isFull: rows.length === batchSize };
+    if (deliveries.some(({ draft }) => draft.recipient !== null)) {
+      const reacting = handler.sources.filter(({ reactsTo }) => reactsTo).map(({ destination }) => destination);
+      await run(applyPurgesSql(schema), [handler.channel, idsOf(deliveries), reacting]);
+    }
+    return { deliveries, failures, reacted, isFull: rows.length === batchSize };
   }
 
   /**
@@ -81,21 +89,25 @@ export class Batch {
     }
   }
 
-  private draft(rows: readonly IncomingRow[]): Omit<Prepared, 'isFull'> {
+  private draft(rows: readonly IncomingRow[]): Pick<Prepared, 'deliveries' | 'failures'> {
     const { channel, handler } = this;
     const deliveries: NewDelivery[] = [];
     const failures: Prepared['failures'][number][] = [];
     for (const { id, event_id, destination, payload, occurred_at } of rows) {
       try {
-        const draft = handler.sources
-          .find((source) => source.destination === destination)!
-          .draftOf(payload, occurred_at);
+        const source = handler.sources.find((each) => each.destination === destination)!;
+        const draft = {
+          recipient: this.reactions.recipientFor(source, payload),
+          ...source.draftOf(payload, occurred_at),
+          // The row keeps its payload. That of a reaction may be slightly above the limit for drafts.
+          payload: null,
+        };
         deliveries.push({
           ...newDelivery(event_id, namedDraft(channel.name, channel.instance, draft, `Handler "${handler.name}"`)),
           id,
         });
       } catch (error) {
-        failures.push({ id, error });
+        failures.push({ id, destination, error });
       }
     }
     return { deliveries, failures };

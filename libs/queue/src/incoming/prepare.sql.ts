@@ -2,6 +2,7 @@ import { eraseSql } from '../clean-up/purge.sql';
 import { incomingOfSql, isLatestOnly, replacedError } from '../delivery/handler-rows';
 import { byId } from '../delivery/row';
 import { inBacklog, waits } from '../delivery/states.sql';
+import { purgedSinceSql } from '../reactions/reactions.sql';
 import { microseconds } from './backlog.sql';
 
 /** The `last_error` of a delivery for which a function of its handler, such as `orderingKey`, has thrown. */
@@ -102,11 +103,14 @@ export const deleteDoublesSql = (schema: string): string =>
 
 /**
  * Deletes prepared deliveries whose recipients were purged after their events. It can't replace an older delivery that a worker has just
- * claimed, so it leaves `purged_ordinal` for that worker's `BacklogCheck`. $1 channel · $2 ids
+ * claimed, so it leaves `purged_ordinal` for that worker's `BacklogCheck`.
+ *
+ * $1 channel · $2 ids · $3 the handler's destinations that are reactions
  */
 export const applyPurgesSql = (schema: string): string => `
 WITH prepared AS MATERIALIZED (
-  SELECT d.id, d.recipient, least(d.created_at, (SELECT e.occurred_at FROM ${schema}.events e WHERE e.id = d.event_id)) AS occurred_at
+  SELECT d.id, d.recipient, least(d.created_at, (SELECT e.occurred_at FROM ${schema}.events e WHERE e.id = d.event_id),
+                                  ${purgedSinceSql(schema, '$3::text[]')}) AS occurred_at
     FROM ${schema}.deliveries d WHERE d.id = ANY ($2::uuid[])
 ), purges AS MATERIALIZED (
   SELECT * FROM ${schema}.noted_purges($1, (SELECT min(occurred_at) FROM prepared))

@@ -9,6 +9,7 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
 import { within } from '../process/within';
 import { Queue } from '../queue';
+import { Reactions } from '../reactions/reactions';
 import { LoggedError } from '../send/logged-error';
 import { WakeUps } from '../wake-up/wake-ups';
 import { Batch, type Prepared } from './batch';
@@ -25,7 +26,7 @@ const stopPatience = 1_000;
 export interface Round {
   /** Number of deliveries that were prepared or have failed. */
   count: number;
-  /** A batch was full. */
+  /** A batch was full, or has recorded reactions. */
   hasMore: boolean;
   /** A lock was taken. */
   isBusy: boolean;
@@ -52,6 +53,7 @@ export class Preparer {
     private readonly handlers: KnownHandlers,
     private readonly wakeUps: WakeUps,
     private readonly queue: Queue,
+    readonly reactions: Reactions,
   ) {}
 
   /** Whether this process has handlers in the channel. */
@@ -117,7 +119,7 @@ export class Preparer {
     try {
       const prepared = await this.database.transaction(
         (run) =>
-          new Batch(run, this.queue.schema, this.channels.get(handler.channel)!, handler)
+          new Batch(run, this.queue.schema, this.channels.get(handler.channel)!, handler, this.reactions)
             .prepare(hasRetries)
             .catch(giveWay),
         { deadline, signal: this.cutOff.signal },
@@ -126,8 +128,9 @@ export class Preparer {
       round.isBusy ||= !prepared;
       if (!prepared) return;
       round.count += prepared.deliveries.length + prepared.failures.length;
-      round.hasMore ||= prepared.isFull;
+      round.hasMore ||= prepared.isFull || prepared.reacted.length > 0;
       this.announce(handler, prepared);
+      this.reactions.announce(prepared.reacted);
     } catch (error) {
       if (isOutage(error) || this.loop.isStopped) return;
       obstacles.report(key, {

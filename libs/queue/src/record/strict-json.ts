@@ -1,7 +1,7 @@
 /**
  * Maximum nesting depth: far above any real payload, and far below what overflows the stack here or in PostgreSQL's parser.
  */
-const maxDepth = 200;
+export const maxDepth = 200;
 
 type Refuse = (at: string, rule: string) => never;
 

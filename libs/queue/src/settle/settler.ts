@@ -12,6 +12,7 @@ import { openTransaction, type TransactionHandle } from '../transaction/open-tra
 import { textColumns } from '../transaction/reshaped-results';
 import { inOwnContext } from '../process/own-context';
 import type { Queue } from '../queue';
+import type { FinalFailure, Reactions } from '../reactions/reactions';
 import { within } from '../process/within';
 
 /** An outcome to be written. */
@@ -38,6 +39,8 @@ export interface OutcomeToWrite {
   readonly mayWait?: number;
   /** Set if the channel's `onFailed` has to run in the same transaction. */
   readonly withHook?: HookedWrite;
+  /** Set if handlers react to this failure. */
+  readonly gaveUp?: FinalFailure | undefined;
 }
 
 /** The statement's answer for one outcome. */
@@ -110,6 +113,8 @@ export class Settler {
     schema: string,
     /** Called when another claim has taken over a delivery, or an operator has cancelled it. */
     private readonly onLost: (outcome: OutcomeToWrite) => void = () => undefined,
+    /** Needed for outcomes with `gaveUp`. */
+    private readonly reactions?: Reactions,
   ) {
     this.text = textsFor(schema);
   }
@@ -215,7 +220,9 @@ export class Settler {
     const variant = variantFor(batch);
     const name = `deliveries_settle${variant ?? ''}`;
     const text = variant === '_uncounted' ? this.text(settleUncountedSql) : this.text(settleSql, variant);
-    const rows = await this.database.query<SettleRow>(name, text, values);
+    const rows = await (batch.some(({ gaveUp }) => gaveUp)
+      ? this.reactions!.along<SettleRow>(text, values, (written) => storedFailures(batch, written))
+      : this.database.query<SettleRow>(name, text, values));
     const answers: SettleAnswer[] = [];
     for (const row of rows) answers[row.after - 1] = answerOf(row, chainToken, askedAt);
     return answers;
@@ -316,6 +323,9 @@ const runParameters = (batch: readonly OutcomeToWrite[]): string[] => [
   arrayOf(batch.map(({ took }) => took ?? 'NULL')),
   thisProcess,
 ];
+
+const storedFailures = (batch: readonly OutcomeToWrite[], rows: readonly SettleRow[]): FinalFailure[] =>
+  rows.filter(({ answer }) => answer === 'settled').flatMap(({ after }) => batch[after - 1]!.gaveUp ?? []);
 
 // SQLSTATE classes 22 (data exception) and 23 (constraint violation) mean that the outcome itself is invalid. Other errors
 // are temporary: a lock, a standby that is not writable yet, a changed password, a table that is being altered.

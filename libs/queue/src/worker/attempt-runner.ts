@@ -13,6 +13,7 @@ import type { KnownHandlers } from '../channel/known-handlers';
 import { tuning } from '../channel/tuning';
 import type { LaneHolds } from '../pause/lane-holds';
 import type { Queue } from '../queue';
+import type { Reactions } from '../reactions/reactions';
 import { describeThrown } from '../send/describe-thrown';
 import { refusalToSend, send, type Sent, type Shutdown } from '../send/send';
 import { decideSettlement, longestHold, type Settlement } from '../settle/decide-settlement';
@@ -68,6 +69,7 @@ export interface RunnerParts {
   readonly holds: LaneHolds;
   readonly handlers: KnownHandlers;
   readonly backlog: BacklogCheck;
+  readonly reactions: Reactions;
   readonly rates: HandlerRates;
   readonly observer: Pick<AttemptObserver, 'ended'> & { heldBriefly?(): void };
   readonly openTransaction: Queue['transaction'];
@@ -318,6 +320,7 @@ export class AttemptRunner {
         isUncounted: sent.outcome.type === 'interrupted' && hasHandlers(channel.name),
         mayWait: settlement.status === 'succeeded' && afterwards === 'refill' ? this.successMayWait(lease) : 0,
         withHook: this.hookedWrite(channel, claim, settlement),
+        gaveUp: settlement.status === 'failed' ? this.parts.reactions.to(delivery) : undefined,
       };
       this.parts.settler.settle(outcome, onWritten);
     });

@@ -75,7 +75,13 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       (name) => handlers.knownWorkOf(name),
       (name) => channels.get(name)?.instance[tuning]?.handlers !== undefined,
     );
-    const settler = new Settler(database, schema, ({ id, attempt }) => void claimer.uncountCrash(id, attempt));
+    const { reactions } = preparer;
+    const settler = new Settler(
+      database,
+      schema,
+      ({ id, attempt }) => void claimer.uncountCrash(id, attempt),
+      reactions,
+    );
     const gate = new SoloGate(() => this.wake());
     this.parts = {
       claimer,
@@ -83,6 +89,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       holds,
       handlers,
       backlog: new BacklogCheck(database, schema, handlers, preparer, (channel) => this.prepare(channel)),
+      reactions,
       rates: new HandlerRates(database, schema),
       gate,
       observer,

@@ -1,0 +1,64 @@
+import { incomingOfSql } from '../delivery/handler-rows';
+import { byId } from '../delivery/row';
+import { payloadLimit } from '../record/check-draft';
+import { maxDepth } from '../record/strict-json';
+import { wholeEvent } from '../story/story.sql';
+
+/** A frozen process must not keep the rows of its outcomes locked. Without bitmap scans, the settle is planned as usual. */
+export const beginSql = `
+SELECT set_config('idle_in_transaction_session_timeout', '10s', true), set_config('enable_bitmapscan', 'off', true)`;
+
+/** An upper bound of what the event adds to the payload of the failed delivery, in bytes. */
+const envelope = 200;
+
+/** The tables take twice `payloadLimit`, so only extreme numbers or nesting leave no room. That must not stop the failure from being stored. */
+const fits = `octet_length(d.payload::text) <= ${2 * payloadLimit - envelope} AND NOT jsonb_path_exists(d.payload, '$.**{${maxDepth}}')`;
+
+/** One element of the list $1 in the statements below. */
+export interface FailureRow {
+  /** Of the failed delivery. */
+  readonly id: string;
+  readonly event_id: string;
+  readonly type: string;
+  readonly reactions: readonly Record<'id' | 'channel' | 'name' | 'destination', string>[];
+}
+
+const failures = (schema: string): string =>
+  `json_to_recordset($1::json) AS n (id uuid, event_id uuid, type text, reactions json) JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}`;
+
+/** Records an event for each failure, with an incoming delivery for each reaction. Roles from the guide of 1.0.0 can't read subjects. */
+export const recordSql = (schema: string): string => `
+WITH failure AS MATERIALIZED (
+  SELECT n.event_id, n.type, n.reactions, d.traceparent,
+         jsonb_build_object('payload', CASE WHEN ${fits} THEN d.payload END, 'error', d.last_error, 'deliveryId', d.id) AS payload
+    FROM ${failures(schema)}
+), event AS (
+  INSERT INTO ${schema}.events (id, type, payload, delivery_ids, occurred_at)
+  SELECT event_id, type, payload, ARRAY (SELECT r.id FROM json_to_recordset(reactions) AS r (id uuid)), now() FROM failure
+), incoming AS (
+  INSERT INTO ${schema}.deliveries (id, event_id, channel, destination, lane, payload, ordering_key, ordinal, traceparent,
+                                    due_at, waiting_since, created_at, ready_at)
+  SELECT r.id, f.event_id, ${incomingOfSql('r.channel')}, r.destination, r.name, f.payload, r.name, ${schema}.next_incoming_ordinal(), f.traceparent,
+         now(), now(), now(), now()
+    FROM failure f, json_to_recordset(f.reactions) AS r (id uuid, channel text, name text, destination text)
+)
+SELECT has_table_privilege('${schema}.delivery_subjects', 'SELECT') AS reads_subjects`;
+
+/** Stores the failed delivery as the cause of each event, and copies its subject. `record_story` must see the events, so it runs afterwards. */
+export function linkSql(schema: string, readsSubjects: boolean): string {
+  const subject = `(
+    SELECT json_build_array(json_build_object('event_id', n.event_id, 'delivery_id', s.delivery_id, 'kind', s.kind, 'name', s.name))::text
+      FROM ${schema}.delivery_subjects s WHERE s.event_id = d.event_id AND s.delivery_id = '${wholeEvent}' AND s.kind = 'subject')`;
+  return `
+SELECT ${schema}.record_story('', ${readsSubjects ? subject : 'NULL'}, ARRAY[n.event_id]::text, d.event_id::text, d.id::text)
+  FROM ${failures(schema)}`;
+}
+
+/**
+ * SQL for the time from which purges apply to the delivery `d`, or null if that of its event is right. A purge stores its time before it
+ * locks any row, so a delivery can fail, and cause a reaction, between that time and its own deletion.
+ * @param destinations SQL for those of `d`'s handler that are reactions
+ */
+export const purgedSinceSql = (schema: string, destinations: string): string => `
+CASE WHEN d.destination <> ALL (${destinations}) THEN NULL
+     WHEN (SELECT f.id FROM ${schema}.deliveries f WHERE f.id = (d.payload->>'deliveryId')::uuid) IS NULL THEN d.created_at - interval '1 hour' END`;
