@@ -174,7 +174,7 @@ it('pauses only the emails while the mailer’s relay refuses them, and loses no
     [mailerAt(relay.port), EmailModule.forRoot({ probeInterval: 300 })],
     [Letters, Other],
   );
-  await send('a', 'b', 'c', 'd');
+  await send(...'0123456789'.split(''));
   const paused = await until('it is paused', async () => {
     const found = await mail.database().query('SELECT channel, reason FROM deliveries.delivery_pauses');
     return found.length > 0 && found;
@@ -183,7 +183,7 @@ it('pauses only the emails while the mailer’s relay refuses them, and loses no
   await app.recorder.transaction((tx) => app.recorder.record(tx, wantedAgain('e')));
   await until('the other handler has run', () => handled.length === 1);
   answer = undefined;
-  await until('all have arrived', () => relay.mailboxes.size === 5);
+  await until('all have arrived', () => relay.mailboxes.size === 11);
   expect(relay.received('ada@e.example')).toEqual([expect.stringContaining('Subject: wanted_again')]);
 });
 

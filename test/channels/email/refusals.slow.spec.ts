@@ -1,4 +1,4 @@
-import { ChannelPauses, failed, retry } from 'nest-deliveries';
+import { ChannelPauses, failed, Obstacles, retry } from 'nest-deliveries';
 import { emailAddress, EmailHealthIndicator, outcomeOfSmtpError } from 'nest-deliveries/email';
 import { createTestCa } from '../../support/certificates';
 import { until } from '../../support/until';
@@ -133,6 +133,50 @@ describe('with a relay', () => {
     expect(statuses(rows)).toEqual({ failed: 15, succeeded: 1 });
     expect(rows.filter(({ status, error }) => status === 'failed' && error !== '550')).toEqual([]);
     expect(await mail.pauses()).toEqual([]);
+  });
+
+  describe('and a wording that is unknown', () => {
+    async function start() {
+      const relay = await mail.own(
+        startRelay({ onRecipient: (to) => (to.startsWith('bad') ? unroutable : undefined) }),
+      );
+      const { app, send } = await mail.start(relay.port, { email: { probeInterval: '10m' } });
+      const deliver = async (to: string): Promise<void> => {
+        await send(to);
+        await until('it is sent', async () =>
+          (await mail.rows()).some((row) => row.to === to && row.status === 'succeeded'),
+        );
+      };
+      const notes = () =>
+        app.module.get(Obstacles).current.filter(({ problem }) => problem.includes('several recipients'));
+      return { app, send, deliver, notes };
+    }
+
+    it('sends the next email after five mistyped domains, without a pause or an alarm', async () => {
+      const { app, send, deliver, notes } = await start();
+      await send(...people(5, 'bad'));
+      expect(await until('it is reported', () => notes()[0])).toMatchObject({ isNote: true });
+      expect((await app.operations.situation()).severity).not.toBe('critical');
+      await deliver('ada@example.com');
+      await until('the bad ones have failed', async () => {
+        await mail
+          .database()
+          .query(`UPDATE deliveries.deliveries SET due_at = now() WHERE status = 'pending' AND claim_token IS NULL`);
+        return statuses(await mail.rows())['failed'] === 5;
+      });
+      expect([pausesLogged(), notes()]).toEqual([[], []]);
+    });
+
+    it('pauses once a domain that worked is refused too, and still tries the next email within seconds', async () => {
+      const { send, deliver, notes } = await start();
+      await deliver('ada@example.com');
+      await send(...people(3, 'bad'));
+      await until('it is reported', () => notes()[0]);
+      await send('bad@example.com');
+      expect(await mail.paused()).toBe('relay_refuses');
+      await deliver('bob@example.org');
+      expect([await mail.pauses(), notes()]).toEqual([[], []]);
+    });
   });
 
   it.each<[string, string[], (to: string) => string]>([

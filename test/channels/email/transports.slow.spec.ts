@@ -89,12 +89,17 @@ it.each([
 });
 
 it('fails emails to mistyped domains without a pause', async () => {
-  const replies = ['550 Unrouteable address', '550 5.4.4 Unable to route', '550 No MX record for this domain'];
+  const replies = [
+    '550 Unrouteable address',
+    '550 5.4.4 Unable to route',
+    '550 No MX record for this domain',
+    '550 invalid DNS MX or A/AAAA resource record',
+  ];
   const relay = await mail.own(startRelay({ onRecipient: (to) => replies[parseInt(to)] }));
   const { send, all } = await start({ transport: smtp(relay) });
   await send(...replies.flatMap((_, index) => ['a', 'b', 'c'].map((domain) => `${index}@${domain}.example`)));
   await until('it is decided', async () => (await mail.pauses())[0] ?? !statuses(await all(Boolean))['pending']);
-  expect([await mail.pauses(), statuses(await all(Boolean))]).toEqual([[], { failed: 9 }]);
+  expect([await mail.pauses(), statuses(await all(Boolean))]).toEqual([[], { failed: 12 }]);
 });
 
 it('keeps the emails while the sender’s mailbox at Microsoft 365 is full', async () => {

@@ -41,7 +41,7 @@ const unknownMailbox =
 
 /** Replies that say that a domain has no mail server, as after a typo. */
 const unknownDomain =
-  /^\d+ \d\.4\.4 |unroute?able|\bno (?:valid )?mx\b|\bnull ?mx\b|nxdomain|(?:host|domain)(?: name)? (?:not found|unknown)|unresolvable|non-?existent (?:domain|host)/;
+  /^\d+ \d\.4\.4 |unroute?able|\bno (?:valid )?mx\b|\binvalid (?:dns )?mx\b|\bnull ?mx\b|nxdomain|(?:host|domain)(?: name)? (?:not found|unknown)|unresolvable|non-?existent (?:domain|host)/;
 
 /** Microsoft 365 can't save the message in the sender's mailbox. The rest of that reply reads like a full mailbox of the recipient. */
 const fullOutbox = /storedrv\.submission\.exception: ?\S*quotaexceeded/;

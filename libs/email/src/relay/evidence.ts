@@ -1,14 +1,16 @@
 import { EventEmitter, once } from 'node:events';
 import { within } from '../../../queue/src';
 import { domainOf } from '../compose/address';
-import { markOf } from './refusal-marks';
+import { markOf, type RefusalMark } from './refusal-marks';
 import type { TransportResult } from './transport';
 
-/** The same refusal for this many domains, with no success in between, concerns the account. */
+/** The same refusal for this many domains, with no success in between, may concern the account. */
 const severalDomains = 3;
+/** This many such refusals are unlikely to be typos, even if none of their domains is known to work. */
+const manyMessages = 10;
 /** How long a refusal waits for the results of other messages, in ms. */
 const longestWait = 1_000;
-/** Deliveries to remember. */
+/** Deliveries or domains to remember. */
 const mostKept = 10_000;
 
 /** A message that is about to be sent. */
@@ -22,10 +24,18 @@ export interface Letter {
 
 /**
  * - `own`: the result concerns this message
- * - `account`: the refusal has repeated
+ * - `suspected`: the refusal has repeated, which mistyped domains would cause too
+ * - `account`: after that, it has also hit a domain that worked before, or many messages
  * - `again`: it has repeated, but another message has succeeded since
  */
-export type Verdict = 'own' | 'account' | 'again';
+export type Verdict = 'own' | 'suspected' | 'account' | 'again';
+
+/** What got the same refusal since the last success. */
+interface Streak {
+  readonly domains: Set<string>;
+  readonly ids: Set<string>;
+  isConfirmed: boolean;
+}
 
 /**
  * Tells refusals of the account from those of a recipient by what happens to other messages, in this process.
@@ -38,8 +48,9 @@ export class Evidence {
   lastSuccess: number | undefined;
   /** Deliveries that have failed since then, and certainly not because of the account. */
   readonly atFault = new Set<string>();
-  /** By signature: the domains that were refused since the last success. */
-  private readonly streaks = new Map<string, Set<string>>();
+  /** By signature. */
+  private readonly streaks = new Map<string, Streak>();
+  private readonly acceptedDomains = new Set<string>();
   private readonly held = new Set<string>();
   private readonly onLastAttempt = new Set<string>();
   /** Were held until the account was repaired. */
@@ -72,23 +83,36 @@ export class Evidence {
     const before = { successes: this.successes, repairs: this.repairs };
     const [isDuringPause, isLast] = [this.held.size > 0, this.onLastAttempt.has(letter.id)];
     const result = await this.observe(letter.id, send);
+    if (result.outcome.type === 'succeeded') remember(this.acceptedDomains, domainOf(letter.to));
     const mark = markOf(result.outcome);
     if (result.refused || result.outcome.type !== 'failed') return [result, 'own'];
     if (!mark) remember(this.atFault, letter.id);
     if (!mark || (isLast && this.onLastAttempt.delete(letter.id))) return [result, 'own'];
 
-    const domains = this.streaks.get(mark.signature) ?? new Set();
-    if (domains.size < severalDomains) this.streaks.set(mark.signature, domains.add(domainOf(letter.to)));
-    const hasRepeated = (): boolean => isDuringPause || mark.isCorroborated === true || domains.size >= severalDomains;
+    const streak = this.extendStreak(mark, letter);
+    const hasRepeated = (): boolean =>
+      isDuringPause || mark.isCorroborated === true || streak.domains.size >= severalDomains;
     const successes = isDuringPause ? before.successes : this.successes;
     // The messages of a burst are refused together. Waiting for them keeps the first ones from failing.
     const wait = Math.min(longestWait, letter.remaining() / 2, isDuringPause ? this.interval / 10 : Infinity);
     await this.waitWhile(wait, () => this.successes === successes && (this.sending > 0 || hasRepeated()));
     if (!hasRepeated()) return [result, 'own'];
-    const verdict = this.successes === successes ? 'account' : 'again';
-    if (verdict === 'account') remember(this.held, letter.id);
-    else if (this.repairs === before.repairs) remember(this.onLastAttempt, letter.id);
-    return [result, verdict];
+    if (this.successes === successes) {
+      remember(this.held, letter.id);
+      return [result, streak.isConfirmed || mark.isCorroborated ? 'account' : 'suspected'];
+    }
+    if (this.repairs === before.repairs) remember(this.onLastAttempt, letter.id);
+    return [result, 'again'];
+  }
+
+  private extendStreak({ signature }: RefusalMark, { id, to }: Letter): Streak {
+    const streak: Streak = this.streaks.get(signature) ?? { domains: new Set(), ids: new Set(), isConfirmed: false };
+    this.streaks.set(signature, streak);
+    const isFurther = streak.domains.size >= severalDomains && !streak.ids.has(id);
+    remember(streak.domains, domainOf(to));
+    remember(streak.ids, id);
+    streak.isConfirmed ||= streak.ids.size >= manyMessages || (isFurther && this.acceptedDomains.has(domainOf(to)));
+    return streak;
   }
 
   private async observe(id: string, send: () => Promise<TransportResult>): Promise<TransportResult> {

@@ -2,6 +2,7 @@ import { type Obstacle, type Obstacles, type Outcome, postponed, retry } from 'n
 import { ProbedPause, type Trouble, within } from '../../../queue/src';
 import type { EarlyFailures } from './early-failures';
 import { Evidence, type Letter } from './evidence';
+import { markOf } from './refusal-marks';
 import { type Relay, type RelayAnswer, tlsRequired } from './relay';
 import type { TransportName, TransportResult } from './transport';
 import type { TransportPause } from './transport-pause';
@@ -11,6 +12,9 @@ export const noAnswer = 'no_answer';
 
 /** Time between the returns of two postponed emails, and the most that this adds to a delay, in ms. */
 const [spacing, longestSpread] = [20, 600_000];
+
+/** The longest pause that mistyped addresses can cause, in ms. */
+const briefPause = 2_000;
 
 type Refusal = Extract<RelayAnswer, { reached: false }>;
 
@@ -37,6 +41,8 @@ interface WatchSettings {
  */
 export class RelayWatch {
   private readonly pause: ProbedPause<RelayTrouble>;
+  /** Reports a repeated refusal until further emails decide. It has no channels, so it stops no email. */
+  private readonly suspicion: ProbedPause<RelayTrouble>;
   private readonly evidence: Evidence;
   /** The trial in flight. */
   private trial: Promise<unknown> | undefined;
@@ -57,11 +63,22 @@ export class RelayWatch {
   ) {
     const key = stored.isOnlyTransport() ? 'email:relay' : `email:relay:${settings.name}`;
     this.pause = new ProbedPause(stored, obstacles, { key, ...settings, check: () => this.probe() });
+    this.suspicion = new ProbedPause<RelayTrouble>(stored, obstacles, {
+      ...settings,
+      key: `${key}:suspected`,
+      channels: [],
+      check: async () => {
+        // Again, for failures that had not been written yet.
+        await this.suspicion.trouble?.retryEarlier?.();
+        return 'unsure';
+      },
+    });
     this.evidence = new Evidence(settings.interval);
   }
 
   get refusal(): Refusal | undefined {
-    return this.pause.trouble?.refusal ?? (this.unanswered > 0 ? { reached: false, reason: noAnswer } : undefined);
+    const trouble = this.pause.trouble ?? this.suspicion.trouble;
+    return trouble?.refusal ?? (this.unanswered > 0 ? { reached: false, reason: noAnswer } : undefined);
   }
 
   get isStopped(): boolean {
@@ -121,6 +138,7 @@ export class RelayWatch {
   /** Only the first refusal counts as an attempt. The other messages are due as soon as the pause ends. */
   async judge({ outcome, refused }: TransportResult): Promise<Outcome> {
     if (outcome.type === 'succeeded' && this.pause.trouble?.retryEarlier) await this.pause.resume();
+    if (outcome.type === 'succeeded' && this.suspicion.trouble) await this.suspicion.resume();
     if (outcome.type === 'succeeded') await this.stored.passTrial(this.settings.channels);
     if (!refused) return outcome;
     if (this.stated) return this.pause.written.then(() => this.afterPause());
@@ -131,6 +149,7 @@ export class RelayWatch {
 
   stop(): void {
     this.pause.stop();
+    this.suspicion.stop();
   }
 
   /** The trouble, if the reply itself says that it concerns the login or the account. */
@@ -142,22 +161,52 @@ export class RelayWatch {
     const [result, verdict] = await this.evidence.weigh(letter, send);
     if (result.outcome.type === 'failed') this.earlier.note(letter.id, this.settings.name);
     if (verdict === 'own' || !('kind' in result.outcome)) return result;
-    return { outcome: verdict === 'again' ? postponed(0) : await this.judgeRepeated(result.outcome.kind) };
+    if (verdict === 'again') return { outcome: postponed(0) };
+    const { kind } = result.outcome;
+    if (this.pause.isStopped) return { outcome: retry(kind) };
+    if (verdict === 'suspected') return { outcome: await this.judgeSuspected(kind) };
+    const longest = markOf(result.outcome)?.isCorroborated ? Infinity : briefPause;
+    return { outcome: await this.judgeRepeated(kind, Math.min(this.settings.interval, longest)) };
   }
 
-  private async judgeRepeated(reason: string): Promise<Outcome> {
-    if (this.pause.isStopped) return retry(reason);
+  private async judgeSuspected(reason: string): Promise<Outcome> {
+    const known = this.suspicion.trouble;
+    const retryEarlier = this.retrierOf(reason);
+    const obstacle: Obstacle = {
+      problem: `${this.title} has refused several recipients in the same way (${reason}). Those emails wait, and others are still sent.`,
+      action: 'If the addresses are correct, check the quota and the state of your account.',
+      solved: 'The note about refused recipients no longer applies.',
+      isNote: true,
+    };
+    await this.suspicion.pause(
+      known ?? { ...this.troubleOf({ reached: false, refused: 'account', reason }, retryEarlier), obstacle },
+    );
+    if (known) return postponed(this.evidence.delay);
+    await within(1_000, retryEarlier());
+    return retry(reason);
+  }
+
+  /** @param length of the pause, in ms */
+  private async judgeRepeated(reason: string, length: number): Promise<Outcome> {
     const known = this.pause.trouble?.retryEarlier && this.pause.trouble;
-    const { lastSuccess, atFault } = this.evidence;
-    const retryEarlier = (): Promise<void> => this.earlier.retry(this.settings.name, reason, lastSuccess, atFault);
+    const retryEarlier = this.retrierOf(reason);
     const mustPause = !known || this.isLifted;
     this.isLifted = false;
     if (mustPause) {
-      await this.pause.pause(known ?? this.troubleOf({ reached: false, refused: 'account', reason }, retryEarlier));
+      await this.pause.pause(
+        known ?? this.troubleOf({ reached: false, refused: 'account', reason }, retryEarlier),
+        length,
+      );
+      await this.suspicion.resume();
     }
     if (known) return this.pause.written.then(() => postponed(this.evidence.delay));
     await within(1_000, retryEarlier());
     return retry(reason);
+  }
+
+  private retrierOf(reason: string): () => Promise<void> {
+    const { lastSuccess, atFault } = this.evidence;
+    return () => this.earlier.retry(this.settings.name, reason, lastSuccess, atFault);
   }
 
   private async judgeTrial({ outcome, refused }: TransportResult): Promise<Outcome> {

@@ -40,8 +40,11 @@ export class ProbedPause<T extends Trouble = Trouble> {
     private readonly probe: Probe<T>,
   ) {}
 
-  /** Begins or extends the pause. Never rejects: database errors are logged elsewhere, and the next probe writes again. */
-  async pause(trouble: T): Promise<void> {
+  /**
+   * Begins or extends the pause. Never rejects: database errors are logged elsewhere, and the next probe writes again.
+   * @param untilProbe in ms
+   */
+  async pause(trouble: T, untilProbe: number = this.probe.interval): Promise<void> {
     const round = this.nextRound();
     this.trouble = trouble;
     const others = [...this.reasons.add(trouble.reason)].filter((reason) => reason !== trouble.reason);
@@ -50,7 +53,7 @@ export class ProbedPause<T extends Trouble = Trouble> {
       this.pauses.pause(channel, reason, this.length, trouble.obstacle),
     );
     if (others.length > 0 && (await this.lift(others))) for (const reason of others) this.reasons.delete(reason);
-    this.after(this.probe.interval, round, () => this.check());
+    this.after(untilProbe, round, () => this.check());
   }
 
   /** Ends the pause, because a delivery has succeeded. */
