@@ -1,6 +1,7 @@
 import { hasFirstLayout } from './0004-first-layout';
 import { distributeTablesAgain, keepTablesLocal, refuseDistributedSchema } from './citus';
 import { isWaiting, lastNote, type Wait, waitForMigrations } from './locks.sql';
+import { explainDuplicate } from './lost-versions';
 import { actionsOf, appliedVersions, createVersionTable, hasVersionTable, quoteSchema } from './plan';
 import { isInTransaction, limitWaits, restoreWaits, watchClient } from './settings.sql';
 import type { Execute, MigrationStep } from './step';
@@ -51,7 +52,7 @@ export async function applySteps(execute: Execute, schema: string, run: Run): Pr
     for (const step of steps) {
       const later = (run.commitsAfter ? steps : missing).filter(({ version }) => version > step.version);
       for (const action of actionsOf(quoted, step, later)) {
-        if (typeof action === 'string') await execute(action);
+        if (typeof action === 'string') await applyStatement(execute, action, schema);
         else if (keepsLocks && (await holds(execute, action.onlyIf ?? 'true'))) await wait(execute, action.wait, run);
       }
     }
@@ -59,6 +60,14 @@ export async function applySteps(execute: Execute, schema: string, run: Run): Pr
   }
   if (keepsLocks) await execute(restoreWaits);
   return steps;
+}
+
+async function applyStatement(execute: Execute, statement: string, schema: string): Promise<void> {
+  try {
+    await execute(statement);
+  } catch (error) {
+    throw explainDuplicate(error, schema);
+  }
 }
 
 export async function wait(execute: Execute, [begin, turn]: Wait, { onWait }: Pick<Run, 'onWait'> = {}): Promise<void> {

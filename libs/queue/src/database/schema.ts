@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { appliedVersion, currentVersion, type MigrationStep, needsFirstUpgrade } from 'nest-deliveries/migrations';
-import { applySteps } from '../../../../migrations/deliveries/apply';
+import { applySteps, holds } from '../../../../migrations/deliveries/apply';
+import { hasFirstTables, lostVersionsText } from '../../../../migrations/deliveries/lost-versions';
 import { describeStalls } from '../../../../migrations/deliveries/stalls';
 import { SchemaBehindError } from '../errors';
 import { DeliveriesLogger } from '../process/deliveries-logger';
@@ -91,6 +92,9 @@ export class QueueSchema {
   async requireCurrent(): Promise<void> {
     const { applied, needed } = await this.status();
     if ((applied ?? 0) >= needed) return;
+    if (!applied && (await this.database.read((run) => holds(run, hasFirstTables(this.name))))) {
+      throw new SchemaBehindError(`Schema "${this.name}" has its tables, but ${lostVersionsText(this.name)}`);
+    }
     const found = applied === undefined ? 'has no tables of nest-deliveries' : `is at version ${applied} of ${needed}`;
     const isOld = await this.database.read((run) => needsFirstUpgrade(run, this.name));
     const reason = isOld ? ', and has the tables of release 0.1.0. Stop all processes of that release first' : '';
