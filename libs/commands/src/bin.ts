@@ -11,11 +11,11 @@ import { reportFailure } from './output';
 import { runCommands } from './run-commands';
 
 async function main(): Promise<void> {
-  loadEnvFile('.env', process.env);
+  const fromFile = loadEnvFile('.env', process.env);
   // The module needs these before commander parses the arguments.
   const options = { schema: { type: 'string' }, url: { type: 'string' } } as const;
   const { schema, url } = parseArgs({ options, strict: false }).values;
-  const connection = await findDatabase(url?.toString(), process.env);
+  const connection = await findDatabase(url?.toString(), process.env, fromFile);
 
   @Module({
     imports: [

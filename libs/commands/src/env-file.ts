@@ -17,25 +17,51 @@ function variablesIn(text: string): Map<string, string> {
   return variables;
 }
 
+type Lookup = (name: string) => string | undefined;
+
+/** Expands `${NAME}` and forms such as `${NAME:-default}`, from the inside out. Any other `$` may be part of a password, so it stays. */
+function expanded(text: string, valueOf: Lookup): string {
+  const open = [''];
+  for (const part of text.split(/(\$\{|\})/)) {
+    if (part === '${') open.push(part);
+    else {
+      const next = part === '}' && open.length > 1 ? substituted(open.pop()! + part, valueOf) : part;
+      open.push(open.pop()! + next);
+    }
+  }
+  return open.join('');
+}
+
+/** As in a shell, except that a reference without a value stays as it is. */
+function substituted(reference: string, valueOf: Lookup): string {
+  const [, name, colon, operator, word = ''] = /^\$\{(\w+)(?:(:?)([-=+?])(.*))?\}$/s.exec(reference) ?? [];
+  if (name === undefined) return reference;
+  const value = colon ? valueOf(name) || undefined : valueOf(name);
+  if (operator === '+') return value === undefined ? '' : word;
+  return value ?? (operator === '-' || operator === '=' ? word : reference);
+}
+
+/** By byte order mark. Windows PowerShell writes UTF-16. */
+const encodings: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' };
+
 /**
- * Adds the variables of a `.env` file, if it exists, as tools such as Prisma do. Variables that are already set win. Only `${NAME}` is
- * expanded, and only if NAME is set, so that a `$` in a password stays.
+ * Adds the variables of a `.env` file, if it exists, as tools such as Prisma do. Variables that are already set win.
+ * @returns the names that it has added
  */
-export function loadEnvFile(path: string, env: NodeJS.ProcessEnv): void {
+export function loadEnvFile(path: string, env: NodeJS.ProcessEnv): Set<string> {
   // Python's virtual environments are often a folder of this name.
-  if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return;
+  if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return new Set();
   const bytes = readFileSync(path);
-  // Windows PowerShell writes UTF-16. The decoder removes a byte order mark.
-  const text = new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8').decode(bytes);
+  // The decoder removes a byte order mark.
+  const text = new TextDecoder(encodings[bytes.toString('hex', 0, 2)] ?? 'utf-8').decode(bytes);
   // Without quotes, a `#` in the password of a URL would begin a comment.
   const quoted = text.replaceAll(/^([^#=\n]+=[ \t]*)([\w+]+:\/\/[^\s@']*#[^\s']*@[^\s']+)(?=\s|$)/gm, "$1'$2'");
   const inFile = variablesIn(quoted);
   const set = new Map(Object.entries(env));
-  const valueOf = (name: string, within: readonly string[]): string | undefined =>
-    set.get(name) ??
-    (within.includes(name) ? undefined : inFile.get(name))?.replaceAll(
-      /\$\{(\w+)\}/g,
-      (whole, other: string) => valueOf(other, [...within, name]) ?? whole,
-    );
+  const valueOf = (name: string, within: readonly string[]): string | undefined => {
+    const written = within.includes(name) ? undefined : inFile.get(name);
+    return set.get(name) ?? (written && expanded(written, (other) => valueOf(other, [...within, name])));
+  };
   for (const name of inFile.keys()) env[name] = valueOf(name, []);
+  return new Set([...inFile.keys()].filter((name) => set.get(name) === undefined));
 }

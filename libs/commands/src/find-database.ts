@@ -3,19 +3,39 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import type { PoolConfig } from 'pg';
 import { read } from '../../operations/src';
+import { databaseUrlIn } from '../../queue/src';
+import { choiceNote, selectingVariables, variableNote, withOrigin } from './database-notes';
+import { printNote } from './output';
 
 /**
  * The database of `npx nest-deliveries`: that of `--url`, of `DATABASE_URL`, or of the variables of psql. Without any, only connecting
  * fails, because some commands need no database.
+ *
+ * @param fromFile the variables that came from `.env`
  */
-export async function findDatabase(url: string | undefined, env: NodeJS.ProcessEnv): Promise<string | PoolConfig> {
+export async function findDatabase(
+  url: string | undefined,
+  env: NodeJS.ProcessEnv,
+  fromFile: ReadonlySet<string>,
+): Promise<string | PoolConfig> {
   if (url !== undefined) {
     // A script's missing variable must not lead to another database.
-    return url.includes('://') ? url : read.refuse('--url', 'must be a URL, such as postgres://user@host/database');
+    if (!url.includes('://')) read.refuse('--url', 'must be a URL, such as postgres://user@host/database');
+    return checkedUrl(url, '--url');
   }
-  if (env.DATABASE_URL) return env.DATABASE_URL;
-  // `pg` reads the other variables and ~/.pgpass itself.
-  if (env.PGHOST || env.PGPORT || env.PGDATABASE || env.PGUSER) return { ssl: await tlsOf(env) };
+  if (env.DATABASE_URL) {
+    const found = checkedUrl(env.DATABASE_URL, withOrigin('DATABASE_URL', fromFile));
+    for (const note of [choiceNote(found, env, fromFile), variableNote(found, env, fromFile)])
+      if (note) printNote(note);
+    return found;
+  }
+  if (Object.keys(selectingVariables).some((name) => env[name])) {
+    const ssl = await tlsOf(env);
+    const note = choiceNote(undefined, env, fromFile);
+    if (note) printNote(note);
+    // `pg` reads the other variables and ~/.pgpass itself.
+    return { ssl };
+  }
   return {
     stream: (): never => {
       throw new Error(
@@ -24,6 +44,20 @@ export async function findDatabase(url: string | undefined, env: NodeJS.ProcessE
       );
     },
   };
+}
+
+/** The module checks it too, but would blame its option `connection`, which the user hasn't written. */
+const checkedUrl = (url: string, source: string): string =>
+  databaseUrlIn(url, {
+    refuseUnseen(problem, advice): never {
+      throw new Error(`${source} ${problem}. ${advice}.`);
+    },
+  });
+
+function portOf({ PGPORT }: NodeJS.ProcessEnv): number {
+  const port = Number(PGPORT || 5432);
+  if (Number.isInteger(port) && port >= 0 && port < 65_536) return port;
+  throw new Error('PGPORT must be a port number, such as 5432.');
 }
 
 /** Those of libpq, and `no-verify` of `pg`. */
@@ -35,7 +69,7 @@ async function tlsOf(env: NodeJS.ProcessEnv): Promise<PoolConfig['ssl']> {
   const mode = read.choice(env.PGSSLMODE || (trustsSystem ? 'verify-full' : 'prefer'), 'PGSSLMODE', tlsModes);
   const host = env.PGHOST || 'localhost';
   if (mode === 'disable' || host.startsWith('/')) return false;
-  if (['allow', 'prefer'].includes(mode) && (await lacksTls(host, Number(env.PGPORT || 5432)))) return false;
+  if (['allow', 'prefer'].includes(mode) && (await lacksTls(host, portOf(env)))) return false;
   const paths = [trustsSystem ? undefined : env.PGSSLROOTCERT, env.PGSSLCERT, env.PGSSLKEY];
   const [ca, cert, key] = paths.map((path) => (path ? readFileSync(path, 'utf8') : undefined));
   // Anyone can get a certificate from the system's authorities, so with them the name must match.

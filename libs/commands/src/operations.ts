@@ -20,6 +20,7 @@ import {
   DeliveryOperations,
   type Operation,
   type OperationKind,
+  optionalDelay,
   type PauseTarget,
   read,
 } from '../../operations/src';
@@ -132,6 +133,7 @@ export abstract class ManyCommand extends OperationsCommand {
     options: Record<string, unknown>,
     given: Partial<BeginOptions>,
   ): Promise<void> {
+    checkDryRun(options);
     const operations = await this.operations();
     const results: (Operation | CappedCount)[] = [];
     for (const kind of kinds) {
@@ -235,6 +237,14 @@ abstract class BulkCommand extends ManyCommand {
 function printDryRun(operation: string, counted: CappedCount, { json }: Record<string, unknown>): void {
   if (json) printJson(counted);
   else print(`It would ${operation} ${deliveriesInWords(countText(counted))}. Nothing was changed.\n`);
+}
+
+/** A preview takes no durations, but must not approve a command that would then be refused. @throws InvalidRequestError */
+export function checkDryRun({ dryRun, over, startIn, spreadOver }: Record<string, unknown>): void {
+  if (!dryRun) return;
+  optionalDelay(over, 'over');
+  optionalDelay(startIn, 'startIn');
+  if (spreadOver !== undefined) read.duration(spreadOver, 'spreadOver');
 }
 
 export const dryRunOption = ['--dry-run', 'only count them'] as const;

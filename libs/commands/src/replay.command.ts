@@ -10,7 +10,7 @@ import {
 } from '../../operations/src';
 import { handlerChannels } from '../../queue/src';
 import { actorOf, actorOption } from './command-options';
-import { dryRunOption, OperationsCommand, overOf, overOption } from './operations';
+import { checkDryRun, dryRunOption, OperationsCommand, overOf, overOption } from './operations';
 import { countText, exitCodes, printJson, printLines, printNote, printTable } from './output';
 
 /** Timeout for counting the events, in ms. */
@@ -40,6 +40,7 @@ export class ReplayCommand extends OperationsCommand {
     const { handler, channel, subject, again, from, until } = options;
     const period = read.fields({ from, until }, { from: 'time', until: 'time' }, { keepEmpty: true });
     const request = { handler, channel, subject, again, ...period } as ReplayRequest;
+    checkDryRun(options);
     const operations = await this.operations();
     if (options.dryRun) {
       const preview = await this.answer(operations.previewReplay(request), countPatience);

@@ -21,6 +21,7 @@ export { type MessageField, searchLimit } from './find/message-search';
 export { Doctor } from './doctor/doctor';
 export type { Finding } from './doctor/finding';
 export type { FailureFilter, FailureGroup } from './failures/failures';
+export { optionalDelay } from './background/delay';
 export { hasSucceeded, resultsText } from './background/results';
 export { triedReceivers } from './overview/receivers';
 export { withoutPayload } from './find/hide-payload';

@@ -73,6 +73,7 @@ export class InputReader {
 
   /** Returns the text unchanged: tenants, keys and subjects are compared exactly. */
   text(value: unknown, name: string): string {
+    if (typeof value === 'number') return this.refuse(name, 'must be text, not a number');
     if (typeof value !== 'string') return this.refuse(name, 'must be text');
     // PostgreSQL rejects both, which would abort the transaction.
     const isStorable = !value.includes('\0') && !/\p{Surrogate}/u.test(value);

@@ -79,6 +79,7 @@ export {
   refusedSettings,
   type Server,
 } from './database/server-check';
+export { passwordProblemOf } from './database/missing-password';
 export { tlsProblemOf } from './database/tls-errors';
 export { QueueSchema } from './database/schema';
 export { WorkerDatabase, type WorkerStatement } from './database/worker-database';
@@ -153,6 +154,7 @@ export {
 } from './errors';
 export type { ChannelSettings, LaneSettings, RetentionSettings, RetrySettings } from './options/channel-settings';
 export { markCommandProcess } from './options/command-process';
+export { databaseUrlIn } from './options/connection-rule';
 export { adminPathToken, deliveriesToken, moduleNameToken } from './options/module-name';
 export {
   checkEarlyOptions,

@@ -40,6 +40,18 @@ it('says when a reminder runs and what replaced it, and counts neither as waitin
   }
 });
 
+it('finds a tenant and a subject that JavaScript gives as numbers', async () => {
+  const app = await stage.start([handlerOf(edited, { name: 'index', tenant: () => 42 })], noWorkers);
+  const { operations } = app;
+  const [customer, subject] = [42, 7] as [never, never];
+  await record(app, { ...edit(1), subject }, edit(2));
+  expect(await operations.count({ customer })).toMatchObject({ count: 2 });
+  expect(await operations.preview('cancel', { customer })).toMatchObject({ count: 2 });
+  expect(await operations.search(subject, { customer })).toMatchObject([{ kind: 'message' }]);
+  expect((await operations.story(subject)).entries).toHaveLength(1);
+  await expect(operations.count({ error: 503 as never })).rejects.toThrow('error must be text, not a number');
+});
+
 it('finds and counts the deliveries of each tenant, and those of all for their handler', async () => {
   const app = await stage.start(
     [handlerOf(edited, { name: 'index', tenant }), handlerOf(edited, { name: 'index-2' })],

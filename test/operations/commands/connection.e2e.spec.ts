@@ -49,6 +49,15 @@ it('reads a .env with a line of spaces', async () => {
   expect(await run(['list'])).toMatchObject(connected);
 });
 
+it('says that it pauses the database of .env, and not that of PGDATABASE', async () => {
+  writeFileSync(join(folder, '.env'), `DATABASE_URL=${database.url}\n`);
+  expect(await run(['pause', '--all'], { ...variables(), PGDATABASE: 'live' })).toMatchObject({
+    code: 0,
+    stdout: 'Paused until it is resumed.\n',
+    stderr: expect.stringMatching(`^deliveries: Using database "${database.name}" .* in .env. Ignored: PGDATABASE\\.`),
+  });
+});
+
 it('names all ways to give a database if none is given', async () => {
   expect((await run(['list'])).stderr).toMatch(/^deliveries: DATABASE_URL is not set\..*--url.*PGHOST.*\n$/);
 });

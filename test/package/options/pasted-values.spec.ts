@@ -83,6 +83,13 @@ describe('the URL of the database', () => {
     ['""', 'is empty'],
     ['prisma+postgres://proxy.example/?api_key=secret', 'direct URL'],
     ['postgres://ada:secret@db.example:port/shop', 'invalid host or port'],
+    ['jdbc:postgresql://db.example/shop?password=secret', 'is a JDBC URL'],
+    ['postgresql+asyncpg://ada:secret@db.example/shop', 'names a driver'],
+    ['host=db.example dbname=shop password=secret', 'is a list of settings'],
+    ['Host=db.example;Database=shop;Password=secret', 'is a list of settings'],
+    ['postgres://ada:secret@db.example:${PORT}/shop', 'variable that was not expanded'],
+    ['postgres://ada:secret@$HOST:$PORT/shop', 'variable that was not expanded'],
+    ['${{Postgres.DATABASE_URL}}', 'variable that was not expanded'],
   ])('names what is wrong with %j', (connection, cause) => {
     expect(() => read({ connection })).toThrow(cause);
     expect(() => read({ connection })).not.toThrow('secret');
@@ -139,6 +146,11 @@ describe('.env', () => {
     ['a colon', 'URL: a', 'a'],
     ['a value of several lines', 'URL="a\\nb" # c\nKEY=`x\nURL=y\n`', 'a\nb'],
     ['other dollar signs', 'URL=$SET$$${UNSET}${URL}', '$SET$$${UNSET}${URL}'],
+    ['defaults', 'EMPTY=\nURL=${PORT:-5432},${SET:-a},${EMPTY:-b},${EMPTY-c},${PORT-d},${PORT:-}', '5432,shell,b,,d,'],
+    ['nested defaults', 'URL=${URL:-postgres://${HOST:-${SET}}:${PORT:=5432}/db}', 'postgres://shell:5432/db'],
+    ['required and alternative values', 'URL=${SET:?set it}${SET:+,a}${PORT:+,b},${PORT:?}', 'shell,a,${PORT:?}'],
+    ['braces that belong to no variable', 'URL=}{${SET}}${PORT:-${SET}', '}{shell}${PORT:-shell'],
+    ['UTF-16 in the other byte order', Buffer.from('\uFEFFURL=a\r\n', 'utf16le').swap16(), 'a'],
     ['# in a password', 'URL=postgres://a:b#c@host/db # comment', 'postgres://a:b#c@host/db'],
   ])('is read with %s', (_, content, expected) => {
     writeFileSync(join(folder, '.env'), content);

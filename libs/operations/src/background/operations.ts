@@ -6,7 +6,6 @@ import {
   checkLimit,
   type DeliveryConditions,
   isUuid,
-  optionalDuration,
   optionalFlag,
   optionalInstant,
   refuseUnknownKeys,
@@ -25,13 +24,13 @@ import type {
   OperationPreview,
   OperationResults,
 } from './operation';
+import { optionalDelay } from './delay';
 import { OperationRunner } from './operation-runner';
 import { beginSql, type NewOperation, operationsSql, restoreSql, stopSql } from './operation.sql';
 import { resultsSql } from './results';
 
 /** How long a `cancel` waits, so that it can be undone, in ms. */
 const undoFor = 10_000;
-const longest = 86_400_000;
 /** Timeout for storing the ids of an operation, in ms. A million takes some seconds. */
 const beginTimeout = 60_000;
 
@@ -101,10 +100,8 @@ export class Operations {
   }
 
   private newOperation(kind: OperationKind, conditions: DeliveryConditions, options: BeginOptions): NewOperation {
-    const over = optionalDuration(options.over, 'over') ?? 0;
-    if (over > longest) throw new InvalidRequestError('over', 'must be 24 hours at most');
-    const startsIn = optionalDuration(options.startIn, 'startIn') ?? (kind === 'cancel' ? undoFor : 0);
-    if (startsIn > longest) throw new InvalidRequestError('startIn', 'must be 24 hours at most');
+    const over = optionalDelay(options.over, 'over') ?? 0;
+    const startsIn = optionalDelay(options.startIn, 'startIn') ?? (kind === 'cancel' ? undoFor : 0);
     // The recipient's data would outlive a purge.
     const { customer: _, ...stored } = conditions;
     return {

@@ -1,4 +1,4 @@
-import { codeOf, DatabaseUnreachableError, type Obstacle, tlsProblemOf } from '../../../queue/src';
+import { codeOf, DatabaseUnreachableError, type Obstacle, passwordProblemOf, tlsProblemOf } from '../../../queue/src';
 
 /** The message of an error. That of a host with several addresses is empty. */
 export const messageOf = (error: unknown): string => (error as Error | undefined)?.message || codeOf(error);
@@ -20,8 +20,8 @@ const actions: readonly (readonly [code: RegExp, problem: string, action: string
 
 /** Explains why the first connection failed. The messages of the driver name hosts and roles, but no passwords. */
 export function connectionProblem(error: unknown): Obstacle {
-  const tls = tlsProblemOf(error);
-  if (tls) return tls;
+  const known = tlsProblemOf(error) ?? passwordProblemOf(error);
+  if (known) return known;
   const [, problem, action] = actions.find(([code]) => code.test(codeOf(error))) ?? [];
   const reason = error instanceof DatabaseUnreachableError ? 'no response' : messageOf(error).replace(/\.$/, '');
   return {

@@ -17,6 +17,7 @@ import {
 import { countSql, crowdSql, listSql, skipSql, walkSql } from './list.sql';
 import { RecipientShapes } from './recipient-shapes';
 import { type Purpose, Selection } from './selection';
+import { numberAsText } from './read';
 
 /** Filter and page of `list`. */
 export interface DeliveryFilter extends DeliveryConditions {
@@ -54,7 +55,8 @@ export class DeliveryFinder {
    * @returns a function that makes the SQL for one statement
    * @throws InvalidRequestError
    */
-  async selector(conditions: DeliveryConditions, purpose?: Omit<Purpose, 'revivable'>): Promise<() => Selection> {
+  async selector(given: DeliveryConditions, purpose?: Omit<Purpose, 'revivable'>): Promise<() => Selection> {
+    const conditions = given?.customer === undefined ? given : { ...given, customer: numberAsText(given.customer) };
     checkConditions(conditions);
     const { customer } = conditions;
     const people = customer === undefined ? [] : await this.shapes.of(customer);

@@ -12,6 +12,7 @@ import { type DeliveryConditions, isUuid, optionalFlag, optionalText, refuseUnkn
 import { DeliveryFinder } from './delivery-finder';
 import { searchText } from './search-text';
 import { matchedField, type MessageField, MessageSearch } from './message-search';
+import { numberAsText } from './read';
 
 /** One meaning of a searched text. */
 export type SearchHit = (
@@ -113,12 +114,12 @@ export class Search {
     if (options.after !== undefined && !isUuid(options.after)) {
       throw new InvalidRequestError('after', 'must be the `next` of another search');
     }
-    optionalText(options.customer, 'customer');
+    const customer = optionalText(numberAsText(options.customer), 'customer') ?? undefined;
     optionalFlag(options.recipients, 'recipients');
     // Subjects and keys are compared exactly, and may begin with a space or a quote.
     const cleaned = pasted(text);
     for (const spelling of new Set([text, cleaned || text])) {
-      const found = await this.findExactly(spelling, options);
+      const found = await this.findExactly(spelling, { ...options, customer });
       if (found.length > 0) return found;
     }
     return options.customer === undefined && options.after === undefined ? this.byHost(cleaned) : [];

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { KnownHandlers, OwnDatabase, Queue, RequestTimeoutError } from '../../../queue/src';
 import { optionalFlag, optionalInstant, optionalText, refuseUnknownKeys } from '../find/conditions';
-import { read } from '../find/read';
+import { numberAsText, read } from '../find/read';
 import { idsBetween } from '../find/id-range';
 import { type ListedHandler, HandlerList } from '../processes/handler-list';
 import { addSkips, judgeEvents, mostRead, nextEvents, type Walk } from './event-walk';
@@ -58,7 +58,8 @@ export class ReplayPlanner {
   private async walkOf({ channel, destinations }: ListedHandler, request: ReplayRequest): Promise<Walk> {
     const [from, end] = [optionalInstant(request.from, 'from'), optionalInstant(request.until, 'until')];
     read.span(request.from, request.until);
-    const [subject, again] = [optionalText(request.subject, 'subject'), optionalFlag(request.again, 'again')];
+    const subject = optionalText(numberAsText(request.subject), 'subject');
+    const again = optionalFlag(request.again, 'again');
     const { now } = (await this.database.rows<{ now: Date }>(nowSql))[0]!;
     const until = end && end < now ? end : now;
     const ids = idsBetween(from?.getTime() ?? 0, until.getTime());

@@ -1,15 +1,15 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { OwnDatabase, Queue } from '../../../queue/src';
+import { optionalDelay } from '../background/delay';
 import { OperationRunner } from '../background/operation-runner';
-import { actorOf, checkLimit, isUuid, optionalDuration, optionalText, refuseUnknownKeys } from '../find/conditions';
+import { actorOf, checkLimit, isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { read } from '../find/read';
 import { noSkips, type Replay, type ReplayOptions, type ReplayPreview, type ReplayRequest } from './replay';
 import { ReplayPlanner } from './replay-planner';
 import { ReplayTurns } from './replay-turns';
 import { beginSql, replaysSql, stopSql } from './replay.sql';
 
-const longestSpread = 86_400_000;
 /** Timeout of a change, in ms. */
 const changeTimeout = 10_000;
 
@@ -31,8 +31,7 @@ export class Replays {
   async begin(request: ReplayRequest, options: ReplayOptions): Promise<Replay & Pick<ReplayPreview, 'warnings'>> {
     const actor = actorOf(options);
     refuseUnknownKeys(options, ['actor', 'over']);
-    const over = optionalDuration(options.over, 'over') ?? 0;
-    if (over > longestSpread) read.refuse('over', 'must be 24 hours at most');
+    const over = optionalDelay(options.over, 'over') ?? 0;
     const { handler, walk, preview } = await this.planner.plan(request);
     const { count, capped, warnings } = preview;
     if (capped && over > 0)

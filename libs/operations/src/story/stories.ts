@@ -16,6 +16,7 @@ import type { DeliverySummary } from '../find/views';
 import type { Story, StoryEntry } from './story';
 import { type StoryNodes, StoryPlaces } from './story-places';
 import { type EventRow, eventsSql } from './story.sql';
+import { numberAsText } from '../find/read';
 
 /** The deliveries that a page lists of one event, and of all together. Each event gets at least ten. */
 const [mostOfEvent, mostOfPage] = [100, 1_000];
@@ -39,7 +40,7 @@ export class Stories {
 
   async find(given: string, options: { readonly after?: string }): Promise<Story> {
     refuseUnknownKeys(options, ['after']);
-    const text = optionalText(given, 'text');
+    const text = optionalText(numberAsText(given), 'text');
     if (!text?.trim()) throw new InvalidRequestError('text', 'must not be empty');
     const { after } = options;
     if (after !== undefined && !isUuid(after)) throw new InvalidRequestError('after', 'must be the `next` of a story');

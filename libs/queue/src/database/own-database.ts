@@ -2,6 +2,7 @@ import type { OnApplicationShutdown } from '@nestjs/common';
 import type { PoolClient, PoolConfig, QueryConfig } from 'pg';
 import { DatabaseUnreachableError, RequestTimeoutError } from '../errors';
 import { isError, propertyOf } from '../process/thrown';
+import { passwordProblemOf } from './missing-password';
 import { obstacleInWords } from './obstacles';
 import { localSettings, type Settings } from './session-settings';
 import { tlsProblemOf } from './tls-errors';
@@ -95,6 +96,8 @@ export class OwnDatabase implements OnApplicationShutdown {
     const select = (client: PoolClient): string =>
       `${localSettings({ ...settings, statement_timeout: String(timeout) })}, ${stayConnected(client)}`;
     const client = await this.pool.begin({ select, timeout: limit }).catch((error: unknown) => {
+      const password = passwordProblemOf(error);
+      if (password) throw new Error(obstacleInWords(password), { cause: error });
       const tls = tlsProblemOf(error);
       // The driver's message names no setting. The error keeps its class and its code.
       if (tls && isError(error)) error.message = `${error.message}. ${obstacleInWords(tls)}`;

@@ -22,16 +22,40 @@ export const connection: Rule<string | PoolConfig, PoolConfig> = {
   },
 };
 
-function urlIn(given: string, at: OptionPath): string {
+type Place = Pick<OptionPath, 'refuseUnseen'>;
+
+const example = 'Write postgres://user:password@host:5432/database';
+
+/** Why a text is no URL for `pg`. The first match counts. */
+const mistakes: readonly (readonly [pattern: RegExp, problem: string, advice: string])[] = [
+  [/^$/, 'is empty', 'Set its variable, such as DATABASE_URL, to the URL of your database'],
+  [
+    /^prisma(\+postgres)?:/,
+    "is a URL of Prisma's proxy, which only Prisma can use",
+    "Use the database's direct URL, which begins with postgres://",
+  ],
+  [/^jdbc:/i, 'is a JDBC URL, which is for Java', example],
+  [/^postgres(ql)?\+\w+:/i, 'names a driver after the +', example],
+  [/(^|[\s;])(host|server|dbname|database)\s*=/i, 'is a list of settings, not a URL', example],
+  [
+    /\$[{(A-Z][^@]*$/,
+    'has a variable that was not expanded',
+    'Set that variable and refer to it as ${NAME} in a file that is expanded, or write its value',
+  ],
+  [scheme, 'has an invalid host or port', example],
+];
+
+function urlIn(given: string, at: Place): string {
   // The consoles of hosts offer the URL as a command, or as a line for `.env`.
   const url = serverUrlIn(cleaned(given).replace(/^(psql\s+|[A-Z_]+=)/, ''));
-  if (url === '')
-    return at.refuseUnseen('is empty', 'Set its variable, such as DATABASE_URL, to the URL of your database');
-  if (/^prisma(\+postgres)?:/.test(url)) {
-    const advice = "Use the database's direct URL, which begins with postgres://";
-    return at.refuseUnseen("is a URL of Prisma's proxy, which only Prisma can use", advice);
-  }
   // `pg` accepts a user without a host, for sockets.
-  if (!scheme.test(url) || URL.canParse(url.replace('@/', '@host/'))) return url;
-  return at.refuseUnseen('has an invalid host or port', 'Write postgres://user:password@host:5432/database');
+  if (scheme.test(url) && URL.canParse(url.replace('@/', '@host/'))) return url;
+  const mistake = mistakes.find(([pattern]) => pattern.test(url));
+  return mistake ? at.refuseUnseen(mistake[1], mistake[2]) : url;
+}
+
+/** Like {@link connection}, where only a URL is possible. */
+export function databaseUrlIn(given: string, at: Place): string {
+  const url = urlIn(given, at);
+  return scheme.test(url) ? url : at.refuseUnseen('is not a PostgreSQL URL', example);
 }
