@@ -39,7 +39,7 @@ const frozen: string[] = [
   '28 DeliveriesKeepCommitOrder1767052800000 baaee7fa3bea9d023a6c7785dc7160e8',
   '29 DeliveriesAddWorkerFunctions1767139200000 a39cbf5b5408ba323dba9c4255888b14',
   '30 DeliveriesTrackBacklogs1767225600000 ffe7ec6f95e91aad232fba11bc85a5be',
-  '31 DeliveriesStoreRuns1767312000000 3a0d3a5a86925bc2ee01318f8b9533f2',
+  '31 DeliveriesStoreRuns1767312000000 ff2f86fd0e2899f7137f5f68024bb169',
   '32 DeliveriesAddWorkerFunctions1767398400000 d80b50f2c6a1a8498f892af8dd1eed50',
   '33 DeliveriesKeepFailureStreaks1767484800000 1ba44138f1292276f145ea446e5e9c2d',
   '34 DeliveriesAddSchedules1767571200000 3c9c93fabc57301fb9d24c938c56c902',

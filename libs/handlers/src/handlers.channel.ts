@@ -74,7 +74,7 @@ export class HandlersChannel implements ChannelHandler {
       namesOf: (draft) => ({ ...handlerNames(handlersChannel, draft), message_id: this.messageIdOf(draft) }),
     });
     const all = [...handlers.values()];
-    this[tuning] = { handlers: { rates: ratesOf(all), holdsLanes: true } };
+    this[tuning] = { successesWait: 20, handlers: { rates: ratesOf(all), holdsLanes: true } };
     this.limit = new TransactionLimit(transactions, all.filter(({ transactional }) => transactional).length);
     for (const handler of all) {
       for (const source of handler.sources) {

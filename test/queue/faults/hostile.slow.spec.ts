@@ -195,6 +195,29 @@ describe('a row inserted with SQL', () => {
     await insert({});
   });
 
+  test('cannot be given an impossible state through any single column', async () => {
+    const claimed = { claim_token: 'gen_random_uuid()', lease_expires_at: 'now()' };
+    const ended = { status: `'failed'`, lease_expires_at: 'now()' };
+    const changes: (readonly [row: Record<string, string>, change: string])[] = [
+      ...impossible.map(([column, value]) => [{}, `${column} = ${value}`] as const),
+      ...['attempts', 'attempts_at_retry', 'crashes'].map((column) => [{}, `${column} = -1`] as const),
+      [{}, 'attempts_at_retry = 1'],
+      [{}, `status = 'done'`],
+      [{}, `last_error = 'a whole sentence'`],
+      [{}, 'claim_token = gen_random_uuid()'],
+      [claimed, 'lease_expires_at = NULL'],
+      [claimed, `status = 'failed'`],
+      [{ parked: 'true' }, `status = 'failed'`],
+      [ended, 'parked = true'],
+      [ended, 'claim_token = gen_random_uuid()'],
+    ];
+    for (const [row, change] of changes) {
+      const [inserted] = await insert(row);
+      const changed = database.query(`UPDATE deliveries.deliveries SET ${change} WHERE id = $1`, [inserted!.id]);
+      await expect(changed).rejects.toMatchObject({ code: '23514' });
+    }
+  });
+
   test('can only be moved to a lane together with its tenant', async () => {
     await insert({});
     const move = (columns: string) => database.query(`UPDATE deliveries.deliveries SET ${columns}`);

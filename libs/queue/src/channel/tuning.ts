@@ -15,7 +15,7 @@ export interface Tuning {
   readonly reads?: { readonly name: string; sql(schema: string): string };
   /** Its `deliveries` would resolve to no drafts, so `record` needn't wait for it. */
   readonly ignoresEvents?: boolean;
-  /** Its receivers ignore repeats, so the success of a first attempt may wait this long for others before it is written, in ms. */
+  /** How long the success of a first attempt may wait for others before it is written, in ms. `docs/guarantees.md` promises the limits. */
   readonly successesWait?: number;
   /** Its lanes are handlers; see `handler-rows.ts`. */
   readonly handlers?: {
