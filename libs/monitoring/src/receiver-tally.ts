@@ -43,6 +43,8 @@ export interface AttemptCount {
 export interface ChannelCount extends AttemptCount {
   /** A histogram of the time from when a delivery was due until it had succeeded, by {@link delayBounds}. */
   readonly delays: number[];
+  /** By name. Handlers are few, so their counts are written as often as those of their channel. */
+  readonly handlers: Map<string, AttemptCount>;
 }
 
 /** A receiver with what happened since it was last written. */
@@ -56,9 +58,10 @@ export class ReceiverTally {
   private readonly receivers = new Map<string, Map<string, ReceiverEntry>>();
   private channels = new Map<string, ChannelCount>();
 
-  add({ channel, lane, deliveryId, outcome, error, times }: EndedSend): void {
-    const { report, count } = this.entryOf(channel, lane ?? '', deliveryId);
+  add({ channel, lane, handler, deliveryId, outcome, error, times }: EndedSend): void {
+    const { report, count: ofLane } = this.entryOf(channel, lane ?? '', deliveryId);
     const total = this.countOf(channel);
+    const count = handler === undefined ? ofLane : countOfHandler(total, handler);
     report.deliveryId = deliveryId;
     count[outcome] += 1;
     count.took += times.took;
@@ -111,13 +114,19 @@ export class ReceiverTally {
     let count = this.channels.get(channel);
     if (!count) {
       const delays = new Array<number>(delayBounds.length + 1).fill(0);
-      this.channels.set(channel, (count = { ...noAttempts, delays }));
+      this.channels.set(channel, (count = { ...noAttempts, delays, handlers: new Map() }));
     }
     return count;
   }
 }
 
 const noAttempts: AttemptCount = { succeeded: 0, retried: 0, failed: 0, took: 0 };
+
+function countOfHandler({ handlers }: ChannelCount, name: string): AttemptCount {
+  let count = handlers.get(name);
+  if (!count) handlers.set(name, (count = { ...noAttempts }));
+  return count;
+}
 
 const emptyReport = (channel: string, lane: string, deliveryId: string): ReceiverReport => ({
   channel,

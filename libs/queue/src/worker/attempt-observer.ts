@@ -4,6 +4,7 @@ import { Injectable, type LogLevel } from '@nestjs/common';
 import { ChannelRegistry } from '../channel/channel-registry';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Delivery } from '../delivery/delivery';
+import { handlerChannels, handlerNameOf } from '../delivery/handler-rows';
 import { shutdownKind } from '../delivery/outcome';
 import { within } from '../process/within';
 import { Queue } from '../queue';
@@ -110,6 +111,8 @@ export interface SendTimes {
 export interface EndedSend {
   readonly channel: string;
   readonly lane: string | null;
+  /** The name of its handler, which for an email may have no lane. */
+  readonly handler?: string | undefined;
   readonly deliveryId: string;
   readonly outcome: Exclude<CountedOutcome, 'lease_lost'>;
   /** Undefined for a success. */
@@ -242,8 +245,9 @@ export class AttemptObserver {
   private report(delivery: Delivery, outcome: CountedOutcome, kind: string | undefined, times: SendTimes): void {
     const isSkipped = outcome === 'succeeded' && kind !== undefined;
     if (outcome === 'lease_lost' || isSkipped || kind === shutdownKind) return;
-    const { channel, lane, id } = delivery;
-    const ended = { channel, lane, deliveryId: id, outcome, error: kind, times };
+    const { channel, lane, destination, id } = delivery;
+    const handler = handlerChannels.includes(channel) ? (lane ?? handlerNameOf(destination)) : undefined;
+    const ended = { channel, lane, handler, deliveryId: id, outcome, error: kind, times };
     for (const subscriber of this.subscribers) subscriber.add(ended);
   }
 
