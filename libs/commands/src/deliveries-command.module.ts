@@ -23,6 +23,7 @@ import { ListCommand, ShowCommand, StatsCommand } from './list-and-show';
 import { DoctorCommand } from './doctor.command';
 import { DrainCommand } from './drain.command';
 import { MigrateCommand } from './migrate.command';
+import { HandlersCommand } from './handlers.command';
 import { ProcessesCommand, UnsubscribeCommand } from './processes.command';
 import { ReplayCommand, ReplaysCommand } from './replay.command';
 
@@ -33,6 +34,7 @@ export const commands: readonly Type<DeliveriesCommand>[] = [
   SituationCommand,
   StatsCommand,
   ReceiversCommand,
+  HandlersCommand,
   ProcessesCommand,
   FailuresCommand,
   ActivityCommand,

@@ -45,6 +45,12 @@ const localHandler = (channel: string, handler: Handler): LocalHandler => ({
   lateAfter: handler.lateAfter,
   schedule: handler.schedule,
   recipient: handler.recipient,
+  shown: {
+    method: handler.place,
+    isolation: handler.isolation,
+    tenant: handler.tenant && true,
+    concurrency: handler.lane.settings.concurrency,
+  },
   sources: handler.sources.map((source) => ({
     destination: source.destination,
     type: handler.schedule ? null : (source.type ?? null),

@@ -218,7 +218,9 @@ function countsOf({ receivers, channels, at }: Batch): unknown[] {
   const lanes = receivers.filter(({ report }) => report.lane !== '' && !hasHandlers(report.channel));
   const rows: (readonly [channel: string, lane: string, count: AttemptCount, delays: string | null])[] = [
     ...[...channels].map(([channel, count]) => [channel, '', count, `{${count.delays.join()}}`] as const),
-    ...[...channels].flatMap(([channel, { handlers }]) => [...handlers].map(([name, count]) => [channel, name, count, null] as const)),
+    ...[...channels].flatMap(([channel, { handlers }]) =>
+      [...handlers].map(([name, count]) => [channel, name, count, null] as const),
+    ),
     ...lanes.map(({ report: { channel, lane }, count }) => [channel, lane, count, null] as const),
   ];
   return [

@@ -26,6 +26,8 @@ import { type CancelledDelivery, OneDelivery, purge, type RetriedDelivery } from
 import { Descriptions } from './describe/descriptions';
 import { DeprecatedOperations } from './deprecated/deprecated-operations';
 import { type FailureFilter, type FailureGroup, Failures } from './failures/failures';
+import type { HandlerFilter, HandlerView } from './handlers/handler';
+import { HandlerTable } from './handlers/handler-table';
 import { Operations } from './background/operations';
 import type { BeginOptions, Operation, OperationFilter, OperationKind, OperationPreview } from './background/operation';
 import { ChannelList, type ChannelState } from './overview/channel-list';
@@ -85,6 +87,7 @@ export class DeliveryOperations extends DeprecatedOperations {
     private readonly replayer: Replays,
     private readonly processList: Processes,
     private readonly scheduleList: Schedules,
+    private readonly handlerTable: HandlerTable,
   ) {
     super();
     const { schema } = queue;
@@ -223,6 +226,14 @@ export class DeliveryOperations extends DeprecatedOperations {
   /** Stops a replay. The deliveries that it has queued still run. @throws InvalidRequestError */
   stopReplay(id: string, options: { readonly actor: string }): Promise<Replay> {
     return this.replayer.stop(idOf(id), options);
+  }
+
+  /**
+   * The handlers of all applications with their settings, deliveries and recent runs. Those in trouble come first.
+   * @throws InvalidRequestError
+   */
+  handlers(filter: HandlerFilter = {}): Promise<HandlerView[]> {
+    return this.handlerTable.list(filter);
   }
 
   /** The processes that have reported in the last day, live ones first, at most 1,000. */

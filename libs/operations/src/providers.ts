@@ -17,6 +17,7 @@ import { DeliveryFinder } from './find/delivery-finder';
 import { RecipientShapes } from './find/recipient-shapes';
 import { OneDelivery } from './change/one-delivery';
 import { Pauses } from './change/pauses';
+import { HandlerTable } from './handlers/handler-table';
 import { HandlerList } from './processes/handler-list';
 import { Processes } from './processes/processes';
 import { ReplayPlanner } from './replay/replay-planner';
@@ -57,6 +58,7 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     Operations,
     OperationRunner,
     HandlerList,
+    HandlerTable,
     Processes,
     ReplayPlanner,
     ReplayTurns,

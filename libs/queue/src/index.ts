@@ -195,6 +195,7 @@ export {
   ofHandlers,
   plainKey,
   preparedOf,
+  reactedTo,
   replacedByPrefix,
   storedKey,
   storedTenant,

@@ -105,8 +105,8 @@ it('lists processes, with their names as text', async () => {
   const page = await ServedPage.open(`${(await dashboard()).url}processes`);
   expect(page.html).not.toContain('<i>');
   expect(page.rows('Earlier processes')).toEqual([expect.stringMatching(/^<i>.* Silent /)]);
-  expect(page.rows('Handlers')).toEqual([
-    expect.stringMatching(/^index .*No live process product_changed Any application/),
+  expect((await page.follow(/^Handlers$/)).rows('Handlers')).toEqual([
+    expect.stringMatching(/^index No worker product_changed /),
   ]);
 });
 

@@ -148,6 +148,7 @@ const routes = (id: string): [method: string, path: string, body?: object][] => 
   ['POST', 'pause', { channel: 'mail' }],
   ['POST', 'resume', { channel: 'mail' }],
   ['GET', 'audit'],
+  ['GET', 'handlers'],
   ['GET', 'processes'],
   ['POST', 'unsubscribe', { handler: 'crm' }],
   ['GET', 'replays'],

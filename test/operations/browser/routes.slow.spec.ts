@@ -11,6 +11,8 @@ const unknown = '0193abcd-0000-7000-8000-000000000001';
 const routes = [
   ['GET', ''],
   ['GET', 'now'],
+  ['GET', 'handlers'],
+  ['GET', 'handler?name=crm'],
   ['GET', 'messages?status=failed'],
   ['GET', 'messages/{id}'],
   ['GET', 'receiver?channel=letters'],
@@ -30,6 +32,7 @@ const actions = [
   'begin',
   'retry-group',
   'selected',
+  'run-now',
   'stop',
   'restore',
   'begin-replay',

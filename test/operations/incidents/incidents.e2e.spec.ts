@@ -91,7 +91,7 @@ it('names a handler that throws for every third order, and links to it', async (
   await stage.quarterOfAnHour();
   await expectEverywhere({ severity: 'Warning', lines: [crmIsStuck], alerts: ['DeliveriesStuck'] });
   const [headline] = /<h1.*?<\/h1>/s.exec(await stage.get('admin/deliveries/now'))!;
-  expect(headline).toContain('receiver?channel=handlers&amp;lane=crm');
+  expect(headline).toContain('handler?name=crm');
 });
 
 it('names an ordered handler that one event blocks', async () => {

@@ -13,6 +13,7 @@ import { Operators, requireOwnRights } from '../operators';
 import * as model from './api-model';
 import { conditionQueries, documented, pageQueries } from './documented';
 import * as handlers from './handler-model';
+import { HandlerModel } from './handler-table-model';
 import { readBody, readOperation, readQuery } from './read-request';
 
 /** The JSON API for operators. The logic is in `DeliveryOperations`. `admin-parts.ts` adds the guards. */
@@ -190,6 +191,15 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   ): Promise<handlers.ReplayModel> {
     known(readBody(body), []);
     return this.operations.stopReplay(id, { actor: await this.operators.actorOf(request) });
+  }
+
+  @Get('handlers')
+  @documented('Lists all handlers with their settings, deliveries and recent runs', {
+    type: [HandlerModel],
+    queries: [{ name: 'event', description: 'Only those that run on this event type' }],
+  })
+  handlers(@Query() query: unknown): Promise<HandlerModel[]> {
+    return this.operations.handlers(readQuery(query));
   }
 
   @Get('processes')

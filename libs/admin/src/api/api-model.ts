@@ -388,6 +388,7 @@ export class GivenUpModel extends ReceiverNameModel implements GivenUp {
 }
 
 export class FailureGroupModel implements FailureGroup {
+  @ApiProperty(textOrNull) handler?: string | null;
   @ApiProperty({ type: ReceiverNameModel }) receiver: ReceiverNameModel;
   @ApiProperty({ type: String }) error: string;
   @ApiProperty(textOrNull) place: string | null;

@@ -82,6 +82,14 @@ export class DashboardActions {
       }
       return begun === 0 ? { tone: 'bad', text: ['Nothing was done: these deliveries have ended.'] } : undefined;
     },
+    'run-now': async (form, actor) => {
+      const channel = onlyOne(form, 'channel') || undefined;
+      const { warning } = await this.operations.runNow(onlyOne(form, 'handler'), { actor, channel });
+      return {
+        tone: warning ? 'warn' : 'good',
+        text: [`Queued an extra run. ${warning ?? 'The schedule stays as it is.'}`],
+      };
+    },
     stop: async (form, actor) => {
       await this.operations.stop(onlyOne(form, 'operation'), { actor });
       return undefined;

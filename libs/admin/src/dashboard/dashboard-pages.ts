@@ -45,13 +45,14 @@ export class DashboardPages {
     const { window = '1h' } = read.fields(query, { window: nowWindows });
     // Asked at the same moment, all three come from one reading, so the numbers agree with the first line.
     const numbers = Promise.all([this.operations.channelStates(), this.channels.lastHour()]);
-    const [situation] = await Promise.all([this.operations.situation(), numbers.catch(() => undefined)]);
+    const slow = new SlowParts();
+    const table = slow.unlessSlow('the handlers', this.operations.handlers(), undefined);
+    const [situation] = await Promise.all([this.operations.situation(), Promise.allSettled([numbers, table])]);
     if (situation.kind === 'database_down') {
-      const nothing = { operations: [], chart: undefined, outages: [], channels: [] };
+      const nothing = { operations: [], chart: undefined, outages: [], channels: [], handlers: [] };
       return { page: nowPage(view, { situation, window, ...nothing }), status: 503 };
     }
-    const [channels, lastHour] = await numbers;
-    const slow = new SlowParts();
+    const [[channels, lastHour], handlers] = await Promise.all([numbers, table]);
     const [chart, day, operations] = await Promise.all([
       window === '1h' ? lastHour : slow.unlessSlow('the chart', this.operations.chart({ window }), undefined),
       slow.unlessSlow('past outages', this.operations.chart({ window: '1d' }), undefined),
@@ -59,7 +60,7 @@ export class DashboardPages {
     ]);
     const all = (window === '1h' ? day : chart)?.outages ?? [];
     const outages = all.filter(({ until, failed }) => until !== null && failed > 0).slice(0, 3);
-    return { page: slow.notedOn(nowPage(view, { situation, window, chart, outages, channels, operations })) };
+    return { page: slow.notedOn(nowPage(view, { situation, window, chart, outages, channels, handlers, operations })) };
   }
 
   async messages(view: View, query: URLSearchParams): Promise<Answer> {

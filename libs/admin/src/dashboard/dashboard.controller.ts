@@ -44,6 +44,16 @@ abstract class DashboardRoutes extends DeprecatedPages {
     return this.responder.page(request, response, 1, (view, query) => this.pages.now(view, query));
   }
 
+  @Get('handlers')
+  handlers(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
+    return this.responder.page(request, response, 1, (view, query) => this.handlerPages.all(view, query));
+  }
+
+  @Get('handler')
+  handler(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
+    return this.responder.page(request, response, 1, (view, query) => this.handlerPages.one(view, query));
+  }
+
   @Get('messages')
   messages(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
     return this.responder.page(request, response, 1, (view, query) => this.pages.messages(view, query));

@@ -1,9 +1,26 @@
 import { Injectable } from '@nestjs/common';
-import { DeliveryOperations, HandlerList, read, type ReplayRequest } from '../../../operations/src';
-import { InvalidRequestError } from '../../../queue/src';
+import { choiceIn } from '../../../options/src';
+import {
+  DeliveryFinder,
+  DeliveryOperations,
+  eventsOf,
+  type FailureGroup,
+  HandlerList,
+  HandlerTable,
+  type HandlerView,
+  read,
+  type ReplayRequest,
+} from '../../../operations/src';
+import { codeOf, handlerChannels, handlersChannel, hasLanePerHandler, InvalidRequestError } from '../../../queue/src';
 import type { Answer } from './answer';
+import { isRecent, recentOperations, SlowParts } from './page-data';
+import type { Window } from './pages/chart-view';
+import { handlerPage, handlerWindows } from './pages/handler-page';
+import { deliveriesOf } from './pages/handler-table';
+import { handlersPage } from './pages/handlers-page';
 import { processesPage } from './pages/processes-page';
 import { replayPage } from './pages/replay-page';
+import { handlerHref } from './view/links';
 import type { View } from './view/view';
 
 const replayFields = {
@@ -21,18 +38,99 @@ export function replayRequestOf(form: URLSearchParams, { clock }: View, button: 
   return { handler: '', ...read.fields(fields, replayFields, { zone: clock.zone ?? 'UTC' }) };
 }
 
-/** Collects the data of the pages about processes and replays. */
+/** Deliveries, and groups of failures, on the page of a handler. */
+const mostRows = 10;
+
+/** 42501, insufficient_privilege: a role without rights on replays or processes still gets the rest of the page. */
+function withoutRight(error: unknown): undefined {
+  if (codeOf(error) !== '42501') throw error;
+}
+
+/** Collects the data of the pages about handlers, processes and replays. */
 @Injectable()
 export class HandlerPages {
   constructor(
     private readonly operations: DeliveryOperations,
     private readonly handlers: HandlerList,
+    private readonly table: HandlerTable,
+    private readonly finder: DeliveryFinder,
   ) {}
+
+  async all(view: View, query: URLSearchParams): Promise<Answer> {
+    const { event } = read.fields(query, { event: 'text' });
+    const [all, handlers, situation] = await Promise.all([
+      this.table.list(),
+      this.table.list({ event }),
+      this.operations.situation(),
+    ]);
+    return { page: new SlowParts().notedOn(handlersPage(view, { handlers, event, events: eventsOf(all) }), situation) };
+  }
+
+  async one(view: View, query: URLSearchParams): Promise<Answer> {
+    const given = read.fields(query, { name: 'text', channel: handlerChannels, window: handlerWindows });
+    if (given.name === undefined) return { goTo: 'handlers' };
+    const all = await this.table.list();
+    const name = choiceIn(given.name, [...new Set(all.map((each) => each.name))]) ?? given.name;
+    const named = all.filter((each) => each.name === name);
+    const channel = given.channel ?? (named.length === 1 ? named[0]!.channel : handlersChannel);
+    return this.pageOf(view, { channel, name }, given.window);
+  }
+
+  async pageOf(view: View, key: Pick<HandlerView, 'channel' | 'name'>, window: Window = '1h'): Promise<Answer> {
+    const { channel, name } = key;
+    const { operations } = this;
+    const [handler, situation, listed] = await Promise.all([
+      this.table.one(key),
+      operations.situation(),
+      this.handlers.all(),
+    ]);
+    const slow = new SlowParts();
+    const [chart, page, recent, failures, replays = [], processes] = await Promise.all([
+      slow.unlessSlow('the charts', operations.chart({ window, channel, lane: name }), undefined),
+      slow.unlessSlow(
+        'the latest deliveries',
+        operations.list({ ...deliveriesOf(handler), limit: mostRows }),
+        undefined,
+      ),
+      slow.unlessSlow('running operations', recentOperations(operations, view), []),
+      slow.unlessSlow('the failures', this.failuresOf(view, handler), []),
+      slow.unlessSlow('replays', operations.replays({ handler: name, limit: 5 }).catch(withoutRight), []),
+      slow.unlessSlow('the processes', operations.processes().catch(withoutRight), undefined),
+    ]);
+    // The page also has the address of a receiver, which offers other periods.
+    const here = `${handlerHref(key)}${window === '1h' ? '' : `&window=${window}`}`;
+    const content = handlerPage(
+      { ...view, here },
+      {
+        handler,
+        situation,
+        chart,
+        window,
+        failures,
+        processes,
+        listed: listed.find((each) => each.channel === channel && each.name === name),
+        latest: page?.deliveries,
+        blocked: await this.finder.blockedOf(page?.deliveries ?? []),
+        operations: recent.filter(
+          ({ conditions }) =>
+            (conditions.channel ?? channel) === channel && (conditions.handler ?? conditions.lane) === name,
+        ),
+        replays: replays.filter((each) => each.channel === channel && isRecent(each, view)),
+      },
+    );
+    return { page: slow.notedOn(content, situation) };
+  }
+
+  /** Emails may have no lane. A group that several email handlers share is only on the page of all failures. */
+  private async failuresOf(view: View, { channel, name }: HandlerView): Promise<FailureGroup[]> {
+    const lane = hasLanePerHandler(channel) ? name : undefined;
+    const groups = await this.operations.failures({ channel, lane, details: view.canSeePayload });
+    return groups.filter(({ handler }) => handler === name).slice(0, mostRows);
+  }
 
   async processes(view: View, query: URLSearchParams): Promise<Answer> {
     read.fields(query, {});
-    const [processes, handlers] = await Promise.all([this.operations.processes(), this.handlers.all()]);
-    return { page: processesPage(view, processes, handlers) };
+    return { page: processesPage(view, await this.operations.processes()) };
   }
 
   async replay(view: View, query: URLSearchParams): Promise<Answer> {

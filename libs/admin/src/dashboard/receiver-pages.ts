@@ -1,11 +1,19 @@
 import { Injectable } from '@nestjs/common';
-import { DeliveryFinder, DeliveryOperations, HandlerList, read, type ReceiverHealth } from '../../../operations/src';
-import { codeOf, handlerChannels } from '../../../queue/src';
+import {
+  ChannelList,
+  DeliveryFinder,
+  DeliveryOperations,
+  Failures,
+  read,
+  type ReceiverHealth,
+} from '../../../operations/src';
+import { handlerChannels } from '../../../queue/src';
 import type { Answer } from './answer';
+import { HandlerPages } from './handler-pages';
 import { failuresPage } from './pages/failure-view';
-import { conditionsOf, type ReceiverFacts, receiverPage, receiversRead, receiverWindows } from './pages/receiver-page';
+import { conditionsOf, receiverPage, receiversRead, receiverWindows } from './pages/receiver-page';
 import { mostReceivers, receiversPage } from './pages/receivers-page';
-import { isRecent, recentOperations, SlowParts } from './page-data';
+import { recentOperations, SlowParts } from './page-data';
 import type { View } from './view/view';
 
 /** Groups of failures on their own page, and on that of a receiver. */
@@ -17,13 +25,17 @@ export class ReceiverPages {
   constructor(
     private readonly operations: DeliveryOperations,
     private readonly finder: DeliveryFinder,
-    private readonly handlers: HandlerList,
+    private readonly groups: Failures,
+    private readonly channels: ChannelList,
+    private readonly handlerPages: HandlerPages,
   ) {}
 
   async all(view: View, query: URLSearchParams): Promise<Answer> {
     const given = read.fields(query, { channel: 'text', failing: 'flag', limit: 'number' });
     const { channel, failing = false } = given;
     const limit = read.whole(given.limit ?? 100, 'limit', 1, mostReceivers);
+    if (channel === undefined ? view.hasOnlyHandlers : handlerChannels.includes(channel))
+      return this.handlerPages.all(view, new URLSearchParams());
     const [receivers, situation] = await Promise.all([
       this.operations.receivers({ channel, failing, limit }),
       this.operations.situation(),
@@ -33,9 +45,9 @@ export class ReceiverPages {
   }
 
   async failures(view: View, query: URLSearchParams): Promise<Answer> {
-    const given = read.fields(query, { channel: 'text', lane: 'text' });
+    const given = await this.channels.spelled(read.fields(query, { channel: 'text', lane: 'text' }));
     const [all, operations] = await Promise.all([
-      this.operations.failures({ ...given, limit: mostGroups + 1, details: view.canSeePayload }),
+      this.groups.groups({ ...given, limit: mostGroups + 1, details: view.canSeePayload }, true),
       recentOperations(this.operations, view),
     ]);
     return {
@@ -50,9 +62,12 @@ export class ReceiverPages {
       lane === undefined
         ? await this.channel(channel)
         : { receiver: await this.operations.receiver({ channel, lane }), others: [] };
+    const isOfHandlers = handlerChannels.includes(receiver.channel);
+    if (isOfHandlers && receiver.lane !== null)
+      return this.handlerPages.pageOf(view, { channel: receiver.channel, name: receiver.lane }, given.window);
     const own = conditionsOf(receiver);
     const slow = new SlowParts();
-    const [chart, situation, page, recent, failures, ofHandler] = await Promise.all([
+    const [chart, situation, page, recent, failures, all] = await Promise.all([
       slow.unlessSlow('the charts', this.operations.chart({ window, ...own }), undefined),
       this.operations.situation(),
       slow.unlessSlow('the latest deliveries', this.operations.list({ ...own, limit: 10 }), undefined),
@@ -62,37 +77,16 @@ export class ReceiverPages {
         this.operations.failures({ ...own, limit: mostOfReceiver, details: view.canSeePayload }),
         [],
       ),
-      slow.unlessSlow('replays', this.ofHandler(view, receiver), { replays: [] }),
+      isOfHandlers ? slow.unlessSlow('the handlers', this.operations.handlers(), []) : [],
     ]);
     const operations = recent.filter(
       ({ conditions }) => conditions.channel === own.channel && conditions.lane === own.lane,
     );
     const latest = page?.deliveries ?? [];
     const blocked = await this.finder.blockedOf(latest);
-    const facts = { receiver, others, chart, window, situation, latest, blocked, operations, failures, ...ofHandler };
+    const handlers = all.filter((each) => each.channel === receiver.channel);
+    const facts = { receiver, others, chart, window, situation, latest, blocked, operations, failures, handlers };
     return { page: slow.notedOn(receiverPage(view, facts), situation) };
-  }
-
-  private async ofHandler(
-    view: View,
-    { channel, lane }: ReceiverHealth,
-  ): Promise<Pick<ReceiverFacts, 'handler' | 'replays'>> {
-    if (!handlerChannels.includes(channel)) return { replays: [] };
-    try {
-      const [all, replays] = await Promise.all([
-        this.handlers.all(),
-        this.operations.replays({ handler: lane ?? undefined, limit: 5 }),
-      ]);
-      const own = all.filter((each) => each.channel === channel && (lane === null || each.name === lane));
-      return {
-        handler: own.length === 1 ? own[0] : undefined,
-        replays: replays.filter((each) => each.channel === channel && isRecent(each, view)),
-      };
-    } catch (error) {
-      // 42501, insufficient_privilege: a role without rights on replays still gets the rest of the page.
-      if (codeOf(error) === '42501') return { replays: [] };
-      throw error;
-    }
   }
 
   /** A channel with lanes has the counts of all of them. */

@@ -1,4 +1,4 @@
-import { inEachIndex, lastFailureSql } from '../../../queue/src';
+import { handlerNameSql, inEachIndex, lastFailureSql, ofHandlers } from '../../../queue/src';
 import { incomingChannelSql, shownChannelSql, shownLaneSql } from '../find/incoming.sql';
 
 /** Deliveries that are read of each state. */
@@ -6,7 +6,8 @@ export const mostRead = 2_000;
 /** Combinations of state, channel and error that are read, and deliveries that are read of each at least. */
 const [mostKinds, leastRead] = [100, 200];
 
-const columns = `d.id, d.status, ${shownChannelSql('d.channel')} AS channel, ${shownLaneSql} AS lane, d.last_error`;
+const columns = `d.id, d.status, ${shownChannelSql('d.channel')} AS channel, ${shownLaneSql} AS lane, d.destination, d.last_error`;
+const handler = handlerNameSql('d.destination');
 /** The order of `deliveries_erred_idx`. */
 const newestFirst = 'coalesce(d.settled_at, d.created_at) DESC';
 
@@ -56,21 +57,24 @@ function ofLane(schema: string): string {
  * Failed deliveries and those being retried, by channel, error and place, the largest group first. Details are read only for the newest
  * attempt of each.
  *
- * $1 channel, null for all · $2 lane, or null · $3 maximum number of groups · $4 whether to read message and stack
+ * $1 channel, null for all · $2 lane, or null · $3 maximum number of groups · $4 whether to read message and stack · $5 whether the
+ * application's own failures come first: those of handlers, of channels without lanes, and all that its code has thrown
  */
 export const failuresSql = (schema: string, hasLane: boolean): string => `
 WITH RECURSIVE ${hasLane ? ofLane(schema) : ofChannels(schema)}, grouped AS (
   SELECT d.channel, d.last_error AS error, a.place, bool_or(d.capped) AS capped, max(a.ended_at) AS "lastAt",
          coalesce($2::text, CASE WHEN min(d.lane) = max(d.lane) THEN nullif(min(d.lane), '') END) AS lane,
+         CASE WHEN ${ofHandlers('d.channel')} AND min(${handler}) = max(${handler}) THEN min(${handler}) END AS handler,
+         $5::boolean AND (${ofHandlers('d.channel')} OR a.place IS NOT NULL OR max(d.lane) = '') AS is_first,
          count(*) FILTER (WHERE d.status = 'pending')::integer AS retrying, count(*) FILTER (WHERE d.status = 'failed')::integer AS failed,
          (array_agg(d.id ORDER BY a.ended_at DESC NULLS LAST))[1] AS id
     FROM seen d LEFT JOIN LATERAL (${lastFailureSql(schema, 'a.place, a.ended_at')}) a ON true
    GROUP BY d.channel, d.last_error, a.place
-   ORDER BY count(*) DESC, d.channel, d.last_error, a.place
+   ORDER BY is_first DESC, count(*) DESC, d.channel, d.last_error, a.place
    LIMIT $3
 )
-SELECT g.channel, g.lane, g.error, g.place, g.retrying, g.failed, g.capped, g."lastAt", g.id AS "deliveryId",
+SELECT g.channel, g.lane, g.handler, g.error, g.place, g.retrying, g.failed, g.capped, g."lastAt", g.id AS "deliveryId",
        a.error_class AS "errorClass", CASE WHEN $4 THEN a.details END AS details
   FROM grouped g CROSS JOIN LATERAL (SELECT g.id, g.error AS last_error) d
   LEFT JOIN LATERAL (${lastFailureSql(schema, 'a.error_class, a.details')}) a ON true
- ORDER BY g.retrying + g.failed DESC, g.channel, g.error, g.place`;
+ ORDER BY g.is_first DESC, g.retrying + g.failed DESC, g.channel, g.error, g.place`;

@@ -28,6 +28,8 @@ export interface FailureFilter {
 export interface FailureGroup {
   /** The channel, or the receiver if the group has only one. */
   readonly receiver: Receiver;
+  /** Set if all its deliveries are for one handler or email handler. */
+  readonly handler?: string | null;
   readonly error: string;
   /** Null if the error was not thrown, such as a status code. */
   readonly place: string | null;
@@ -62,13 +64,20 @@ export class Failures {
     private readonly queue: Queue,
   ) {}
 
-  async groups(filter: FailureFilter): Promise<FailureGroup[]> {
+  /** @param isOwnFirst puts the application's own failures before the larger groups of its customers' receivers */
+  async groups(filter: FailureFilter, isOwnFirst = false): Promise<FailureGroup[]> {
     refuseUnknownKeys(filter, ['channel', 'lane', 'limit', 'details']);
     const of = optionalText(filter.channel, 'channel');
     if (optionalText(filter.lane, 'lane') !== null && of === null)
       throw new InvalidRequestError('channel', 'must be given with a lane');
     const { lane: only } = await this.receivers.resolved(filter);
-    const values = [of, only ?? null, checkLimit(filter.limit, 50, 1_000), optionalFlag(filter.details, 'details')];
+    const values = [
+      of,
+      only ?? null,
+      checkLimit(filter.limit, 50, 1_000),
+      optionalFlag(filter.details, 'details'),
+      isOwnFirst,
+    ];
     const rows = await this.database.rows<Row>(failuresSql(this.queue.schema, only !== undefined), values);
     const names = await this.names.of(rows);
     return rows.map(({ channel, lane, details, ...group }) => ({

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { choiceIn, didYouMean } from '../../../options/src';
-import { type HandlerTiming, OwnDatabase, Queue } from '../../../queue/src';
+import { type HandlerTiming, OwnDatabase, Queue, type StoredHandler } from '../../../queue/src';
 import { read } from '../find/read';
 
 /** A handler that a process has reported, now or in the past. */
@@ -10,18 +10,23 @@ export interface ListedHandler {
   readonly application: string;
   /** By event type. Empty for a handler of the inbox. */
   readonly destinations: Readonly<Record<string, string>>;
+  /** Those of the inbox and of a schedule. */
+  readonly otherDestinations: readonly string[];
   /** The event types that it subscribes to. */
   readonly subscriptions: readonly string[];
   /** Whether a live process runs it. */
   readonly isRun: boolean;
   readonly latestOnly: boolean;
   readonly timing: HandlerTiming | null;
+  readonly settings: StoredHandler['settings'];
 }
 
 /** A subscription outlives the code for its event type. If the handler runs, its current types and settings decide. */
-const handlersSql = (schema: string): string => `
+export const handlersSql = (schema: string): string => `
 SELECT h.channel, h.name, min(h.application) AS application, bool_or(h."isRun") AS "isRun",
        coalesce(jsonb_object_agg(h.type, h.destination) FILTER (WHERE h.type IS NOT NULL AND h.is_current), '{}') AS destinations,
+       coalesce(jsonb_agg(h.destination ORDER BY h.destination) FILTER (WHERE h.type IS NULL AND h.is_current), '[]') AS "otherDestinations",
+       jsonb_agg(h.settings) FILTER (WHERE h.is_current) -> 0 AS settings,
        coalesce(jsonb_agg(h.type ORDER BY h.type) FILTER (WHERE h.subscribed), '[]') AS subscriptions,
        bool_or(h.is_current AND h.settings @> '{"latestOnly": true}') AS "latestOnly",
        jsonb_agg(h.settings->'timing') FILTER (WHERE h.is_current AND h.settings ? 'timing') -> 0 AS timing

@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, Obstacles, OwnDatabase, Queue } from '../../../queue/src';
 import { Cached } from '../cached';
+import type { HandlerFacts } from '../handlers/handler-health';
 import type { ReceiverHealth } from '../overview/receivers';
 import type { Facts } from './facts';
 import { type Counted, FactsReading } from './facts-reading';
@@ -16,8 +17,9 @@ const usable = 10_000;
 @Injectable()
 export class QueueState {
   private readonly facts = new Cached<Facts>(fresh, usable);
-  /** Lists of receivers, which cost as much and are dropped with the rest. */
+  /** Lists of receivers and handlers, which cost as much and are dropped with the rest. */
   readonly receivers = new Cached<ReceiverHealth[]>(fresh, usable);
+  readonly handlers = new Cached<HandlerFacts[]>(fresh, usable);
 
   constructor(
     private readonly database: OwnDatabase,
@@ -32,6 +34,7 @@ export class QueueState {
   forget(): void {
     this.facts.forget();
     this.receivers.forget();
+    this.handlers.forget();
   }
 
   read(): Promise<Facts> {

@@ -219,7 +219,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     const handlers = this.handlers.local.flatMap(({ channel, name, sources, ...handler }) => {
       const { transactional, latestOnly, timing, perSecond, lateAfter } = handler;
       const ofChannel = this.channels.get(channel)!;
-      const { retention, maxAge, sendTimeout } = ofChannel.lanes?.get(name) ?? ofChannel;
+      const { retention, maxAge, sendTimeout, maxAttempts, retry } = ofChannel.lanes?.get(name) ?? ofChannel;
       return sources.map(({ destination, type }) => ({
         channel,
         destination,
@@ -236,6 +236,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
           timing,
           perSecond,
           lateAfter,
+          shown: { ...handler.shown, maxAttempts, retry },
           reactions: this.handlers.localReactionsTo(destination),
         },
       }));

@@ -29,6 +29,13 @@ export interface HandlerTiming {
   readonly delay?: number;
 }
 
+/** What only operators need to know about a handler. */
+interface ShownSettings extends Partial<Pick<Channel, 'concurrency' | 'maxAttempts' | 'retry'>> {
+  readonly method: string;
+  readonly isolation: string | undefined;
+  readonly tenant: true | undefined;
+}
+
 /** A handler whose code this process has. */
 export interface LocalHandler {
   readonly channel: string;
@@ -40,6 +47,7 @@ export interface LocalHandler {
   readonly perSecond?: number | undefined;
   /** In ms. */
   readonly lateAfter?: number | undefined;
+  readonly shown: ShownSettings;
   readonly sources: readonly LocalSource[];
   readonly schedule?: Schedule | undefined;
   readonly recipient?: ((payload: unknown) => unknown) | undefined;
@@ -59,6 +67,7 @@ export interface StoredHandler {
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
     Partial<Pick<Channel, 'sendTimeout'>> &
     Pick<LocalHandler, 'transactional' | 'latestOnly' | 'timing' | 'perSecond' | 'lateAfter'> & {
+      readonly shown?: ShownSettings;
       readonly reactions?: readonly Reaction[];
     };
   /** Whether a live process runs it. */

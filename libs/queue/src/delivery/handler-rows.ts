@@ -90,6 +90,12 @@ export function gaveUpType(destination: string): string {
   return prefix + (prefix.length + type.length > 200 ? digestOf(type) : type);
 }
 
+/** The handler and the event type in a {@link gaveUpType}. Undefined for all other types. */
+export function reactedTo(eventType: string): { readonly handler: string; readonly type: string } | undefined {
+  const [, handler, type] = /^gave_up:([^/]+)\/(.+)$/s.exec(eventType) ?? [];
+  return handler === undefined ? undefined : { handler, type: type! };
+}
+
 // Ordering keys
 
 /** Begins the ordering keys of which only the newest delivery runs. */

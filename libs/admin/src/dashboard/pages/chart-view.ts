@@ -1,5 +1,6 @@
 import { html, type Html, type Point, tabs, timeChart } from '../../../../pages/src';
 import type { Chart, ChartBucket, DeliveryConditions, Outage } from '../../../../operations/src';
+import { hasHandlers } from '../../../../queue/src';
 import { messagesHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
 import { durationText, deliveriesText, numberText, percentText } from '../view/words';
@@ -73,12 +74,12 @@ export const rateChart = (view: View, chart: Chart): Html =>
     top: 100,
   });
 
-export const latencyChart = (view: View, chart: Chart): Html =>
+export const latencyChart = (view: View, chart: Chart, title = 'Latency'): Html =>
   timeChart({
-    title: 'Latency',
+    title,
     summary: totalsOf(chart).latency?.concat(' on average') ?? 'No attempts',
     kind: 'line',
-    series: [{ label: 'Average latency', tone: 'info' }],
+    series: [{ label: `Average ${title.toLowerCase()}`, tone: 'info' }],
     points: pointsOf(view, chart, ({ averageMs }) => ({ values: [averageMs ?? null] })),
     format: durationText,
   });
@@ -110,7 +111,10 @@ export const outagesView = (view: View, outages: readonly Outage[]): Html | fals
     <ul class="rows">
       ${outages.map(({ channel, lane, name, from, until, failed }) => {
         const conditions = { channel, ...(lane !== null && { lane }), from, ...(until && { until }) };
-        const text = until ? [`${name} was down from `, from, ' to ', until] : [`${name} has been down since `, from];
+        const down = hasHandlers(channel) ? 'failing' : 'down';
+        const text = until
+          ? [`${name} was ${down} from `, from, ' to ', until]
+          : [`${name} has been ${down} since `, from];
         return html`<li>
           ${link(view, messagesHref({ ...(failed > 0 && { status: 'failed' }), ...conditions }), view.clock.sentence(text))}
           <span class="dim">${failed > 0 ? `${deliveriesText(failed)} failed` : 'No delivery was given up'}</span>

@@ -7,7 +7,8 @@ import {
   type FailureGroup,
   type Operation,
 } from '../../../../operations/src';
-import { messageHref, messagesHref, queryOf, receiverHref } from '../view/links';
+import { hasHandlers } from '../../../../queue/src';
+import { handlerHref, messageHref, messagesHref, queryOf, receiverHref } from '../view/links';
 import { empty, form, link, live, type PageContent, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
 import { isActive, operationsView } from './operation-view';
@@ -56,8 +57,16 @@ export function errorCard(view: View, delivery: DeliveryDetail): Html | undefine
   );
 }
 
+function ownerLink(view: View, { receiver, handler }: FailureGroup): Html {
+  const { channel, name } = receiver;
+  if (handler) return link(view, handlerHref({ channel, name: handler }), handler);
+  return hasHandlers(channel)
+    ? link(view, 'handlers', 'Several handlers')
+    : link(view, receiverHref(receiver), isolated(name));
+}
+
 function groupView(view: View, group: FailureGroup): Html {
-  const { receiver, retrying, failed, capped, lastAt, deliveryId, conditions } = group;
+  const { retrying, failed, capped, lastAt, deliveryId, conditions } = group;
   const counts = (
     [
       [retrying, 'pending', 'being retried'],
@@ -69,7 +78,7 @@ function groupView(view: View, group: FailureGroup): Html {
       link(view, messagesHref({ ...conditions, status }), `${capped ? 'At least ' : ''}${numberText(count)} ${words}`),
     );
   const facts = [
-    link(view, receiverHref(receiver), isolated(receiver.name)),
+    ownerLink(view, group),
     ...counts,
     link(view, messageHref(deliveryId), lastAt ? view.clock.sentence(['Last at ', lastAt]) : 'Newest'),
   ];
@@ -101,9 +110,12 @@ export function failuresPage(view: View, { groups, hasMore, operations }: Failur
     refresh: operations.some(isActive) ? 1_000 : 5_000,
     main: html`${heading({
       title: 'Failures',
-      details: ['Deliveries that have failed or are being retried, by error and the place where it was thrown.'],
+      details: [
+        'Deliveries that have failed or are being retried, by error and the place where it was thrown.' +
+          (view.hasOnlyHandlers ? '' : " Your application's own failures come first."),
+      ],
     })}
     ${operationsView(view, operations)}
-    ${live('failures', card({ isFlush: true }, list, hasMore && html`<footer>Smaller groups are on the pages of their receivers.</footer>`))}`,
+    ${live('failures', card({ isFlush: true }, list, hasMore && html`<footer>Smaller groups are on the pages of their handlers${!view.hasOnlyHandlers && ' and receivers'}.</footer>`))}`,
   };
 }

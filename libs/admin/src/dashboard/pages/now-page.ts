@@ -3,16 +3,20 @@ import {
   type ChannelState,
   type Chart,
   explain,
+  type HandlerView,
   type Operation,
   type Outage,
   pendingText,
   type Situation,
 } from '../../../../operations/src';
+import { hasHandlers } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { messagesHref, receiverHref } from '../view/links';
+import { messagesHref, receiverHref, waitingOnes } from '../view/links';
 import { link, live, type PageContent, type View } from '../view/view';
 import { numberText } from '../view/words';
 import { attemptsChart, lastText, outagesView, totalsOf, type Window, windowTabs } from './chart-view';
+import { stateStats } from './handler-table';
+import { firstHandler, handlersCard } from './handlers-page';
 import { isActive, operationsView } from './operation-view';
 import { situationView } from './situation-view';
 
@@ -24,12 +28,16 @@ export interface NowFacts {
   readonly window: Window;
   readonly outages: readonly Outage[];
   readonly channels: readonly ChannelState[];
+  /** Missing if they took too long. */
+  readonly handlers: readonly HandlerView[] | undefined;
 }
 
 export const nowWindows = ['1h', '1d', '7d'] as const;
 
 export function nowPage(view: View, facts: NowFacts): PageContent {
-  const { situation, operations, outages, channels } = facts;
+  const { situation, operations, outages, handlers } = facts;
+  const channels = facts.channels.filter(({ channel }) => !hasHandlers(channel));
+  const firstSteps = [view.hasOnlyHandlers && handlers?.length === 0 && firstHandler, firstEvent];
   const page = {
     title: view.clock.plain(explain(situation).headline),
     nav: 'now',
@@ -43,24 +51,32 @@ export function nowPage(view: View, facts: NowFacts): PageContent {
     ...page,
     main: html`${situationView(view, situation)} ${operationsView(view, operations)}
     ${live('numbers', situation.kind === 'nothing_yet' ? firstSteps : numbers(view, facts))}
+    ${live('handlers', handlers && handlersCard(view, handlers))}
     ${live('chart', situation.kind !== 'nothing_yet' && chartCard(view, facts))} ${live('outages', outagesView(view, outages))}
     ${live('channels', channels.length > 0 && card({ title: 'Channels', isFlush: true }, channelTable(view, situation, channels)))}`,
   };
 }
 
-function numbers(view: View, { chart, window, channels }: NowFacts): Html | false {
+function numbers(view: View, { chart, window, channels, handlers }: NowFacts): Html | false {
   if (!chart || channels.length === 0) return false;
   const { succeeded, attempts, rate } = totalsOf(chart);
+  const successes = { label: 'Succeeded', value: numberText(succeeded), note: `in the ${lastText(window)}` };
+  if (handlers && channels.every(({ channel }) => hasHandlers(channel)))
+    return stats([...stateStats(view, handlers, {}), successes]);
   const sum = (of: 'waiting' | 'failed' | 'scheduled'): number => channels.reduce((total, each) => total + each[of], 0);
-  const href = (status: 'pending' | 'failed'): string => view.root + messagesHref({ status });
+  const href = (status: 'pending' | 'failed'): string =>
+    view.root + messagesHref(status === 'pending' ? waitingOnes : { status });
   return stats([
-    { label: 'Succeeded', value: numberText(succeeded), note: `in the ${lastText(window)}` },
+    successes,
     { label: 'Success rate', value: rate ?? '–', note: `of ${numberText(attempts)} attempts` },
     {
       label: 'Waiting',
       value: pendingText(sum('waiting')),
       href: href('pending'),
-      note: sum('scheduled') > 0 ? `and ${numberText(sum('scheduled'))} scheduled` : 'to be sent or retried',
+      note:
+        sum('scheduled') > 0
+          ? html`and ${link(view, messagesHref({ state: 'scheduled' }), `${numberText(sum('scheduled'))} scheduled`)}`
+          : 'to be sent or retried',
     },
     { label: 'Failed', value: numberText(sum('failed')), href: href('failed'), note: 'and given up' },
   ]);
@@ -73,7 +89,7 @@ function channelTable(view: View, situation: Situation, channels: readonly Chann
   const count = (channel: string, status: 'pending' | 'failed', value: number, text: string): Html =>
     value === 0
       ? html`<span class="dim">0</span>`
-      : html`<a href="${view.root}${messagesHref({ channel, status })}" aria-label="${text} ${status === 'pending' ? 'waiting' : 'failed'} in ${channel}">${text}</a>`;
+      : html`<a href="${view.root}${messagesHref({ channel, ...(status === 'pending' ? waitingOnes : { status }) })}" aria-label="${text} ${status === 'pending' ? 'waiting' : 'failed'} in ${channel}">${text}</a>`;
   return table(
     'Channels',
     [
@@ -121,12 +137,12 @@ function backlogText({ backlog, oldestWaitingSince, waiting }: ChannelState): Se
   return oldestWaitingSince ? ['Oldest from ', oldestWaitingSince] : [];
 }
 
-const firstSteps = card(
-  { title: 'Send the first delivery' },
-  html`<p>Add a class with <code>@DeliveryChannel</code> to a module, and record an event in the transaction that causes it:</p>
+const firstEvent = card(
+  { title: 'Record the first event' },
+  html`<p>Record an event in the transaction that causes it. Its deliveries begin after the commit.</p>
     <pre tabindex="0">
 await recorder.transaction(async (tx) => {
   await tx.save(order);
-  await recorder.record(tx, { type: 'order_placed', payload: { orderId: order.id } });
+  await recorder.record(tx, orderPaid({ orderId: order.id }));
 });</pre>`,
 );

@@ -1,18 +1,14 @@
 import { type ListedHandler, type ProcessView, whyNoReplay, workOf } from '../../../../operations/src';
 import { badge, card, heading, html, type Html, type HtmlValue, type Row, table } from '../../../../pages/src';
-import { handlerHref, replayHref } from '../view/links';
-import { empty, link, live, type PageContent, type View } from '../view/view';
+import { replayHref } from '../view/links';
+import { empty, live, type PageContent, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
 
 /** Ended processes that the page lists, and names that a cell shows at first. */
 const [mostEnded, mostNames] = [20, 6];
 
-/** Who uses this database, and which handlers it knows. */
-export function processesPage(
-  view: View,
-  processes: readonly ProcessView[],
-  handlers: readonly ListedHandler[],
-): PageContent {
+/** Who uses this database. */
+export function processesPage(view: View, processes: readonly ProcessView[]): PageContent {
   const running = processes.filter(({ status }) => status === 'live');
   const ended = processes.filter(({ status }) => status !== 'live');
   const title = `${running.length === 0 ? 'No' : numberText(running.length)} live ${running.length === 1 ? 'process' : 'processes'}`;
@@ -28,18 +24,6 @@ export function processesPage(
     refresh: 10_000,
     main: html`${heading({ title, details: ['Each process reports what it runs and records, about once a minute.'], isLive: true })}
     ${live('processes', card({ isFlush: true }, running.length > 0 ? list('Live processes', running) : empty('No process reports', 'Processes of nest-deliveries 1.0.0 and earlier are not listed.')))}
-    ${live(
-      'handlers',
-      handlers.length > 0 &&
-        card(
-          { title: 'Handlers', isFlush: true },
-          table(
-            'Handlers',
-            handlerColumns,
-            handlers.map((each) => handlerRow(view, each)),
-          ),
-        ),
-    )}
     ${live(
       'ended',
       ended.length > 0 &&
@@ -88,30 +72,7 @@ function names(all: readonly string[]): HtmlValue {
   return html`${first.join(', ')} <details><summary>${rest.length} more</summary>${rest.join(', ')}</details>`;
 }
 
-const handlerColumns = [
-  { label: 'Handler', kind: 'main' },
-  { label: 'State', kind: 'status' },
-  { label: 'Events', isLabelled: true },
-  { label: 'Recorded by', isLabelled: true },
-  { label: 'Stored events', kind: 'fit' },
-] as const;
-
-function handlerRow(view: View, handler: ListedHandler): Row {
-  const { name, application, destinations, subscriptions, isRun } = handler;
-  const types = [...new Set([...Object.keys(destinations), ...subscriptions])].toSorted();
-  const isSubscribed = subscriptions.length > 0;
-  return {
-    cells: [
-      html`${link(view, handlerHref(handler), name)} <small>${isolated(application)}</small>`,
-      isRun ? badge('good', 'Running') : badge(isSubscribed ? 'warn' : 'plain', 'No live process'),
-      types.length > 0 ? names(types) : 'Messages of the inbox',
-      isSubscribed ? 'Any application (subscribed)' : 'Applications with its code',
-      replayLink(view, handler, 'button slim'),
-    ],
-  };
-}
-
-export const replayLink = (view: View, handler: ListedHandler, look = 'button'): HtmlValue =>
+export const replayLink = (view: View, handler: ListedHandler): HtmlValue =>
   view.canAct &&
   whyNoReplay(handler) === undefined &&
-  html`<a class="${look}" href="${view.root}${replayHref(handler)}" aria-label="Replay events for ${handler.name}">Replay</a>`;
+  html`<a class="button" href="${view.root}${replayHref(handler)}" aria-label="Replay events for ${handler.name}">Replay</a>`;

@@ -7,18 +7,17 @@ import {
   errorInWords,
   explain,
   type FailureGroup,
-  type ListedHandler,
+  type HandlerView,
   type Operation,
   pendingText,
   type ReceiverHealth,
-  type Replay,
   type Situation,
 } from '../../../../operations/src';
-import { isHold } from '../../../../queue/src';
+import { hasHandlers, isHold } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { messagesHref, queryOf, withQuery } from '../view/links';
+import { messagesHref, queryOf, waitingOnes, withQuery } from '../view/links';
 import { form, link, live, menu, type PageContent, type View } from '../view/view';
-import { isolated, deliveriesText, numberText } from '../view/words';
+import { channelText, isolated, numberText } from '../view/words';
 import {
   attemptsChart,
   lastText,
@@ -30,13 +29,12 @@ import {
   windowTabs,
 } from './chart-view';
 import { groupList } from './failure-view';
+import { handlersCard } from './handlers-page';
 import { messageTable, rowOf } from './message-table';
 import type { Blocked } from './message-words';
 import { isActive, operationsView } from './operation-view';
-import { replayLink } from './processes-page';
-import { replaysView } from './replay-page';
 import { healthOf, problemsOf, receiverTable } from './receiver-table';
-import { pauseMenu, spreads } from './situation-view';
+import { oneFirstText, pauseMenu, pauseSentence, sendAllLabel, spreads } from './situation-view';
 
 export interface ReceiverFacts {
   readonly receiver: ReceiverHealth;
@@ -48,9 +46,8 @@ export interface ReceiverFacts {
   readonly blocked: Blocked;
   readonly operations: readonly Operation[];
   readonly failures: readonly FailureGroup[];
-  /** Set if the receiver is a handler, or a channel that has only one. */
-  readonly handler?: ListedHandler | undefined;
-  readonly replays: readonly Replay[];
+  /** Of a channel of handlers. */
+  readonly handlers: readonly HandlerView[];
   /** Of a channel: its first receivers, those that fail first. */
   readonly others: readonly ReceiverHealth[];
 }
@@ -67,32 +64,39 @@ const mostOutages = 5;
 /** A receiver, or a whole channel with its receivers. */
 export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
   const { receiver, situation, chart, window, latest, operations, others } = facts;
-  const { channel, lane, name } = receiver;
+  const { channel, lane } = receiver;
+  const isOfHandlers = hasHandlers(channel);
+  const name = isOfHandlers ? channelText(channel).replace(/^a/, 'A') : receiver.name;
+  const hasSeveral = isOfHandlers || others.length > 0;
   const own = conditionsOf(receiver);
   const rows = latest.map((each) => rowOf(each, facts.blocked));
   const { tone, label } = healthOf(receiver, situation);
   const all = (href: string, text: string): Html => html`<a class="button slim" href="${view.root}${href}">${text}</a>`;
   return {
     title: name,
-    nav: 'receivers',
+    nav: isOfHandlers ? 'handlers' : 'receivers',
     refresh: operations.some(isActive) ? 1_000 : 5_000,
     main: html`${heading({
-      above: html`${link(view, 'receivers', 'Receivers')}${lane !== null && html` / ${link(view, withQuery('receiver', { channel }), channel)}`}`,
+      above: isOfHandlers
+        ? link(view, 'handlers', 'Handlers')
+        : html`${link(view, 'receivers', 'Receivers')}${lane !== null && html` / ${link(view, withQuery('receiver', { channel }), channel)}`}`,
       title: isolated(name),
-      badge: (others.length === 0 || label === 'Paused') && badge(tone, label),
+      badge: (!hasSeveral || label === 'Paused') && badge(tone, label),
       details: detailsOf(facts).map((text) => view.clock.sentence(text)),
-      actions: [facts.handler && replayLink(view, facts.handler), ...buttons(view, receiver)],
+      actions: buttons(view, receiver),
       isLive: true,
     })}
-    ${operationsView(view, operations)} ${replaysView(view, facts.replays)} ${live('numbers', numbers(view, facts))}
+    ${operationsView(view, operations)} ${live('numbers', numbers(view, facts))}
     ${live('failures', facts.failures.length > 0 && card({ title: 'Failures', beside: all(withQuery('failures', queryOf(own)), 'All failures'), isFlush: true }, groupList(view, facts.failures)))}
     ${live(
       'receivers',
-      others.length > 0 &&
-        card(
-          { title: 'Receivers', beside: all(withQuery('receivers', { channel }), 'All receivers'), isFlush: true },
-          receiverTable(view, others.slice(0, 10), situation),
-        ),
+      isOfHandlers
+        ? handlersCard(view, facts.handlers)
+        : others.length > 0 &&
+            card(
+              { title: 'Receivers', beside: all(withQuery('receivers', { channel }), 'All receivers'), isFlush: true },
+              receiverTable(view, others.slice(0, 10), situation),
+            ),
     )}
     ${live(
       'chart',
@@ -106,7 +110,7 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
       latest.length > 0 &&
       card(
         { title: 'Latest deliveries', beside: all(messagesHref(own), 'All deliveries'), isFlush: true },
-        messageTable(view, rows, { isOfOneReceiver: others.length === 0 }),
+        messageTable(view, rows, { isOfOneReceiver: !hasSeveral }),
       )
     }`,
   };
@@ -118,7 +122,7 @@ export const conditionsOf = ({ channel, lane }: ReceiverHealth): DeliveryConditi
 function numbers(view: View, { receiver, chart, window }: ReceiverFacts): Html {
   const { waiting, failed, oldestWaitingSince } = receiver;
   const href = (status: 'pending' | 'failed'): string =>
-    view.root + messagesHref({ status, ...conditionsOf(receiver) });
+    view.root + messagesHref({ ...(status === 'pending' ? waitingOnes : { status }), ...conditionsOf(receiver) });
   const counts = [
     {
       label: 'Waiting',
@@ -150,15 +154,15 @@ function buttons(view: View, receiver: ReceiverHealth): HtmlValue[] {
       isKey: kind === 'send' && isBack,
       action: 'begin',
       fields: { ...queryOf({ ...conditionsOf(receiver), status: kind === 'send' ? 'pending' : 'failed' }), kind },
-      explanation: `${deliveriesText(count)}. One goes first; the others follow when it has arrived.`,
+      explanation: oneFirstText(count),
       name: 'over',
       choices: spreads,
     });
-  const paused = pause?.channel === channel ? (pause.lane === lane ? '' : ` all of ${channel}`) : ' all channels';
+  const paused = pause && (pause.channel !== channel || pause.lane !== lane) && ` ${channelText(pause.channel)}`;
   return [
     canSend &&
       form(view, 'send-now', { channel, lane }, html`<button class="${!isBack && 'key'}">Try one now</button>`),
-    canSend && waiting > 1 && begin('send', 'Send all', waiting),
+    canSend && waiting > 1 && begin('send', sendAllLabel(channel), waiting),
     failed > 0 && !stop && begin('retry', 'Retry failed', failed),
     pause
       ? form(
@@ -184,14 +188,12 @@ function detailsOf({ receiver, others, situation }: ReceiverFacts): Sentence[] {
   const isRetried = failingSince !== null && nextAttemptAt !== null && pauses.every(({ reason }) => isHold(reason));
   const health = others.length > 0 ? healthOfAll(others) : told.length > 0 ? [] : healthText(receiver);
   return [
-    [...health, ...(isRetried ? [' The next attempt is at ', nextAttemptAt, '.'] : [])],
+    [
+      ...(hasHandlers(receiver.channel) ? [] : health),
+      ...(isRetried ? [' The next attempt is at ', nextAttemptAt, '.'] : []),
+    ],
     ...told,
-    ...pauses.map(({ actor, reason, since, until }): Sentence => [
-      'Paused since ',
-      since,
-      ...(until ? [' until ', until] : []),
-      actor === null ? ` (${reason}).` : ` by ${actor}.`,
-    ]),
+    ...pauses.map(pauseSentence),
   ].filter((text) => text.length > 0);
 }
 

@@ -1,7 +1,7 @@
 import { html, type Html, table } from '../../../../pages/src';
 import { pendingText, type ReceiverHealth, type Situation } from '../../../../operations/src';
 import { isHold } from '../../../../queue/src';
-import { messagesHref, receiverHref } from '../view/links';
+import { messagesHref, receiverHref, waitingOnes } from '../view/links';
 import { link, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
 import { stateView } from './message-table';
@@ -46,7 +46,11 @@ export function receiverTable(view: View, receivers: readonly ReceiverHealth[], 
       ? html`<span class="dim">0</span>`
       : link(
           view,
-          messagesHref({ status, channel, ...(lane !== null && { lane }) }),
+          messagesHref({
+            ...(status === 'pending' ? waitingOnes : { status }),
+            channel,
+            ...(lane !== null && { lane }),
+          }),
           (status === 'pending' ? pendingText : numberText)(value),
         );
   return table(

@@ -1,7 +1,8 @@
 import { card, heading, html, tabs } from '../../../../pages/src';
 import type { ReceiverHealth, Situation } from '../../../../operations/src';
+import { hasHandlers } from '../../../../queue/src';
 import { withQuery } from '../view/links';
-import { empty, live, type PageContent, type View } from '../view/view';
+import { empty, link, live, type PageContent, type View } from '../view/view';
 import { numberText } from '../view/words';
 import { receiverTable } from './receiver-table';
 
@@ -19,9 +20,10 @@ export const mostReceivers = 1_000;
 /** All receivers, or those that fail. */
 export function receiversPage(
   view: View,
-  { channel, isFailing, limit, receivers, situation }: ReceiversFacts,
+  { channel, isFailing, limit, receivers: all, situation }: ReceiversFacts,
 ): PageContent {
-  const isCut = receivers.length >= limit;
+  const isCut = all.length >= limit;
+  const receivers = all.filter((each) => !hasHandlers(each.channel));
   const adjective = receivers.some(({ cause }) => cause === 'disabled') ? 'failing or disabled ' : 'failing ';
   const noun = `${isFailing ? adjective : ''}${receivers.length === 1 ? 'receiver' : 'receivers'}`;
   const count = receivers.length === 0 ? 'No' : `${isCut ? 'At least ' : ''}${numberText(receivers.length)}`;
@@ -59,6 +61,7 @@ export function receiversPage(
         isFailing
           ? 'The longest outage comes first.'
           : 'Those that fail come first, then those with the latest attempt.',
+        receivers.length < all.length && html`Handlers have ${link(view, 'handlers', 'their own page')}.`,
       ],
       isLive: true,
     })}

@@ -36,10 +36,10 @@ export function replayPage(view: View, facts: ReplayFacts): PageContent {
   const plain = { ...view, here: replayHref(handler) };
   return {
     title,
-    nav: 'processes',
+    nav: 'handlers',
     refresh: !planned && !error && replays.some(isRunning) ? 1_000 : undefined,
     main: html`${heading({
-      above: html`${link(view, 'processes', 'Processes')} / ${link(view, handlerHref(handler), handler.name)}`,
+      above: html`${link(view, 'handlers', 'Handlers')} / ${link(view, handlerHref(handler), handler.name)}`,
       title: isolated(title),
       details: ['Gives the handler stored events, oldest first. Leave the fields empty for all that it never got.'],
     })}

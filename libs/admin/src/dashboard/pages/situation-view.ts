@@ -1,9 +1,16 @@
 import { badge, heading, html, type Html, type Tone } from '../../../../pages/src';
-import { explain, type Severity, type Situation, type SituationAction } from '../../../../operations/src';
+import {
+  explain,
+  type PauseView,
+  type Severity,
+  type Situation,
+  type SituationAction,
+} from '../../../../operations/src';
+import { hasHandlers } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { failingReceiversHref, messagesHref, queryOf, receiverHref } from '../view/links';
+import { failingReceiversHref, handlerHref, messagesHref, queryOf, receiverHref } from '../view/links';
 import { form, link, live, menu, type View } from '../view/view';
-import { deliveriesText, numberText } from '../view/words';
+import { channelText, deliveriesText, numberText } from '../view/words';
 
 export const spreads = [
   { value: '10m', label: 'Over 10 minutes' },
@@ -35,7 +42,7 @@ const mostFurther = 4;
 export function situationView(view: View, situation: Situation): Html {
   const { headline, details } = explain(situation);
   const { further } = situation;
-  const href = situation.receiver ? hrefOf(situation) : undefined;
+  const href = (situation.receiver ?? situation.handler) ? hrefOf(situation) : undefined;
   const title = view.clock.sentence(headline);
   const lines = (some: readonly Situation[]): Html[] => some.map((each) => furtherLine(view, each));
   return html`<section class="card situation">
@@ -76,10 +83,11 @@ function furtherLine(view: View, situation: Situation): Html {
   </li>`;
 }
 
-function hrefOf({ kind, actions, receiver, messages, channel }: Situation): string | undefined {
+function hrefOf({ kind, actions, receiver, handler, messages, channel }: Situation): string | undefined {
   // The receiver works again. What is left to do is in the list.
   if (kind === 'recovered') return messagesHref(messages!);
   if (actions.includes('see_receivers')) return failingReceiversHref(channel);
+  if (handler && channel) return handlerHref({ channel, name: handler });
   if (receiver) return receiverHref(receiver);
   if (messages) return messagesHref(messages);
   return channel === null ? undefined : receiverHref({ channel, lane: null });
@@ -89,6 +97,7 @@ function situationButton(view: View, situation: Situation, action: SituationActi
   const { receiver, messages, kind, waiting, failed, at } = situation;
   const channel = receiver?.channel ?? situation.channel;
   const target = { channel, lane: receiver?.lane };
+  const noun = hasHandlers(channel ?? '') ? 'handler' : 'receiver';
   const key = isKey && ' key';
   const goTo = (href: string, label: string): Html =>
     html`<a class="button${key}" href="${view.root}${href}">${label}</a>`;
@@ -102,9 +111,9 @@ function situationButton(view: View, situation: Situation, action: SituationActi
       return goTo(messagesHref(situation.blocked && all.status === 'pending' ? all : messages), seeLabel(situation));
     }
     case 'see_receiver':
-      return receiver !== null && goTo(receiverHref(receiver), 'See the receiver');
+      return receiver !== null && goTo(receiverHref(receiver), `See the ${noun}`);
     case 'see_receivers':
-      return goTo(failingReceiversHref(situation.channel), 'See the receivers');
+      return goTo(failingReceiversHref(situation.channel), `See the ${noun}s`);
     case 'send_one':
       return form(
         view,
@@ -115,11 +124,11 @@ function situationButton(view: View, situation: Situation, action: SituationActi
     case 'send_all':
     case 'retry_all':
       return menu(view, {
-        label: action === 'send_all' ? 'Send all' : `Retry ${deliveriesText(failed)}`,
+        label: action === 'send_all' ? sendAllLabel(channel) : `Retry ${deliveriesText(failed)}`,
         isKey,
         action: 'begin',
         fields: { ...(messages && queryOf(messages)), asOf: at, kind: action === 'send_all' ? 'send' : 'retry' },
-        explanation: `${deliveriesText(action === 'send_all' ? waiting : failed)}. One goes first; the others follow when it has arrived.`,
+        explanation: oneFirstText(action === 'send_all' ? waiting : failed),
         name: 'over',
         choices: spreads,
       });
@@ -130,14 +139,29 @@ function situationButton(view: View, situation: Situation, action: SituationActi
   }
 }
 
+export const sendAllLabel = (channel: string | null): string => (hasHandlers(channel ?? '') ? 'Run all' : 'Send all');
+
+export const oneFirstText = (count: number): string =>
+  `${deliveriesText(count)}.${count > 1 ? ' One goes first; the others follow when it has succeeded.' : ''}`;
+
+export const pauseSentence = ({ actor, reason, since, until }: PauseView): Sentence => [
+  'Paused since ',
+  since,
+  ...(until ? [' until ', until] : []),
+  actor === null ? ` (${reason}).` : ` by ${actor}.`,
+];
+
+function stoppedText(channel: string, lane: string | null, name: string): string {
+  if (hasHandlers(channel)) return lane ?? channelText(channel);
+  return `sending ${lane === null ? channelText(channel) : `to ${name}`}`;
+}
+
 export const pauseMenu = (view: View, channel: string, lane: string | null, name: string): Html | false =>
   menu(view, {
-    label: 'Pause',
+    label: lane === null && hasHandlers(channel) ? `Pause ${channelText(channel)}` : 'Pause',
     action: 'pause',
     fields: { channel, lane },
-    explanation: view.clock.sentence([
-      `Stops sending ${lane === null ? 'all of' : 'to'} ${name}. Deliveries are kept and wait.`,
-    ]),
+    explanation: view.clock.sentence([`Stops ${stoppedText(channel, lane, name)}. Deliveries are kept and wait.`]),
     name: 'for',
     choices: pauseLengths,
   });

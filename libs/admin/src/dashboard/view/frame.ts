@@ -19,6 +19,7 @@ export const assetOf = (name: string): Asset | undefined => Object.values(files)
 
 const entries = [
   ['now', 'Now'],
+  ['handlers', 'Handlers'],
   ['messages', 'Deliveries'],
   ['failures', 'Failures'],
   ['receivers', 'Receivers'],
@@ -26,11 +27,13 @@ const entries = [
   ['log', 'Log'],
 ] as const;
 
-const navigation = ({ nav, search }: PageContent, { root }: View): Html =>
+const navigation = ({ nav, search }: PageContent, { root, hasOnlyHandlers }: View): Html =>
   html`<nav aria-label="Pages">
-      ${entries.map(
-        ([path, label]) => html`<a href="${root}${path}" ${nav === path && html`aria-current="page"`}>${label}</a>`,
-      )}
+      ${entries
+        .filter(([path]) => path !== 'receivers' || !hasOnlyHandlers)
+        .map(
+          ([path, label]) => html`<a href="${root}${path}" ${nav === path && html`aria-current="page"`}>${label}</a>`,
+        )}
     </nav>
     <form role="search" action="${root}search">
       ${lens}
@@ -38,7 +41,7 @@ const navigation = ({ nav, search }: PageContent, { root }: View): Html =>
         type="search"
         name="q"
         value="${search}"
-        aria-label="Search by subject, customer, event type, receiver or id"
+        aria-label="Search by subject, customer, event type, ${hasOnlyHandlers ? 'handler' : 'receiver'} or id"
         placeholder="Order, customer, event type or id"
         autocomplete="off"
         required

@@ -1,5 +1,5 @@
 import { conditionNames, type DeliveryConditions, isInstant, type Receiver } from '../../../../operations/src';
-import { hasLanePerHandler } from '../../../../queue/src';
+import { handlerChannels, handlersChannel } from '../../../../queue/src';
 
 /** The conditions as query parameters. Hidden fields of forms have the same names. */
 export function queryOf(conditions: DeliveryConditions): Record<string, string> {
@@ -22,14 +22,17 @@ export const waitingOnes = { state: ['running', 'due', 'retrying'] } as const;
 
 export const messageHref = (id: string): string => `messages/${encodeURIComponent(id)}`;
 
-export const receiverHref = ({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): string =>
-  withQuery('receiver', lane === null ? { channel } : { channel, lane });
+export function receiverHref({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): string {
+  if (lane === null) return withQuery('receiver', { channel });
+  return handlerChannels.includes(channel)
+    ? handlerHref({ channel, name: lane })
+    : withQuery('receiver', { channel, lane });
+}
 
 type Handler = Pick<Receiver, 'channel' | 'name'>;
 
-/** Not every email handler has a lane, so they share the page of their channel. */
 export const handlerHref = ({ channel, name }: Handler): string =>
-  receiverHref({ channel, lane: hasLanePerHandler(channel) ? name : null });
+  withQuery('handler', channel === handlersChannel ? { name } : { name, channel });
 
 export const replayHref = ({ channel, name }: Handler): string => withQuery('replay', { handler: name, channel });
 
@@ -38,4 +41,4 @@ export const failingReceiversHref = (channel: string | null): string =>
 
 /** The pages to which a form may return. Their addresses are encoded, as a header needs them. */
 export const isPage = (address: string): boolean =>
-  /^(now|messages|failures|receivers?|replay|log|search)([/?][!-~]*)?$/.test(address);
+  /^(now|handlers?|messages|failures|receivers?|replay|log|search)([/?][!-~]*)?$/.test(address);

@@ -70,6 +70,16 @@ main { padding-top: 1.75rem }
 .card > footer { display: flex; flex-wrap: wrap; align-items: center; justify-content: space-between; gap: .5rem 1rem; color: var(--dim) }
 .toolbar + .empty, .new + .empty, header + .empty { border-top: 1px solid var(--border) }
 
+.handlers .table :is(th, td):not(:first-child, :last-child) { padding-inline: .55rem }
+.handlers .table td.status { min-width: 0 }
+.handlers td.number > a { padding: .3rem .5rem; margin-inline: -.5rem; font-weight: 600 }
+.handlers td:empty::after { content: "–" / ""; color: var(--control) }
+.handlers:first-child thead th { border-top: 0 }
+.spark { width: 34px; height: 16px; margin-inline-end: .3rem; vertical-align: -1px }
+.spark path { fill: var(--tone) }
+.buttons > .by-event { display: flex; align-items: center; gap: .5rem; max-width: 100%; white-space: nowrap }
+.by-event select { min-width: 0; max-width: 18rem }
+
 .timeline { margin: 0; padding: 0; list-style: none }
 .timeline li { position: relative; display: flex; flex-wrap: wrap; align-items: baseline; justify-content: space-between; gap: 0 1rem; padding-block: 0 .9rem; padding-inline-start: 1.5rem; color: inherit; overflow-wrap: anywhere }
 .timeline li:last-child { padding-bottom: 0 }
@@ -125,10 +135,19 @@ main { padding-top: 1.75rem }
   .filter:not([open]) { margin-top: 0 }
   .filter[open] > summary { margin-bottom: .5rem }
 }
-@media (max-width: 64rem) { .clipped { max-width: 9rem } }
+@media (max-width: 64rem) {
+  .clipped { max-width: 9rem }
+  .handlers { overflow-x: auto }
+}
+@media (52rem < width <= 64rem) { .top, .top nav { column-gap: 1rem } }
 @media (max-width: 48rem) {
   .table tbody tr td.main { min-width: 0 }
   .table .status .detail { display: block; margin: 0 }
+  .handlers .table tbody tr td:not(:first-child, :last-child) { padding-inline: 0 }
+  .handlers .table td { line-height: 1.9 }
+  .handlers .table td:nth-child(3) { flex-basis: 100% }
+  .handlers .table td > small { display: inline }
+  .handlers:first-child .table tbody tr:first-child { border-top: 0 }
   .step .what { flex-direction: column }
   .story ul li { display: flex; flex-wrap: wrap; justify-content: space-between }
   .rows > li { flex-direction: column; align-items: start }

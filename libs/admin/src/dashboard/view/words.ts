@@ -1,4 +1,5 @@
 import { type Html, html } from '../../../../pages/src';
+import { emailHandlersChannel, everyChannel, handlersChannel } from '../../../../queue/src';
 
 const units = [
   [86_400_000, 'd'],
@@ -26,6 +27,15 @@ export const numberText = (value: number): string => value.toLocaleString('en-GB
 /** `1 delivery`, `2 deliveries`. */
 export const deliveriesText = (count: number, more = false): string =>
   `${more ? 'more than ' : ''}${numberText(count)} ${count === 1 && !more ? 'delivery' : 'deliveries'}`;
+
+const channelTexts = new Map([
+  [everyChannel, 'everything'],
+  [handlersChannel, 'all handlers'],
+  [emailHandlersChannel, 'all email handlers'],
+]);
+
+/** A whole channel in a sentence, such as `all of webhooks`. */
+export const channelText = (channel: string): string => channelTexts.get(channel) ?? `all of ${channel}`;
 
 /** Rounds down, so that only a rate without any failure is `100%`. @param percent 0 to 100 */
 export const percentText = (percent: number): string => `${Math.floor(percent * 10 + 1e-9) / 10}%`;

@@ -1,0 +1,48 @@
+import type { HandlerSettings, HandlerView, ScheduleView, Severity } from '../../../operations/src';
+import { ApiProperty } from '../../../pages/src';
+import { PauseModel } from './api-model';
+
+const instantOrNull = { type: String, format: 'date-time', nullable: true } as const;
+
+class ScheduleModel implements ScheduleView {
+  @ApiProperty({ type: String }) channel: string;
+  @ApiProperty({ type: String }) handler: string;
+  @ApiProperty({ type: String }) expression: string;
+  @ApiProperty({ type: String }) timeZone: string;
+  @ApiProperty(instantOrNull) lastAt: Date | null;
+  @ApiProperty({ type: String, format: 'date-time' }) nextAt: Date;
+  @ApiProperty({ type: Boolean }) paused: boolean;
+}
+
+class RunsModel {
+  @ApiProperty({ type: Number }) succeeded: number;
+  @ApiProperty({ type: Number }) failed: number;
+}
+
+export class HandlerModel implements HandlerView {
+  @ApiProperty({ type: String }) name: string;
+  @ApiProperty({ type: String }) channel: string;
+  @ApiProperty({ type: String, nullable: true }) application: string | null;
+  @ApiProperty({ type: [String] }) events: readonly string[];
+  @ApiProperty({ type: [String], description: 'Of the inbox' }) senders: readonly string[];
+  @ApiProperty({ type: ScheduleModel, nullable: true }) schedule: ScheduleModel | null;
+  @ApiProperty({ type: Boolean }) subscribed: boolean;
+  @ApiProperty({ type: Boolean }) hasWorker: boolean;
+  @ApiProperty({ type: Object, description: 'Its options, with durations in ms' }) settings: HandlerSettings;
+  @ApiProperty({ enum: ['critical', 'warning', 'note', 'ok'] }) severity: Severity;
+  @ApiProperty({ type: String, description: 'For people; the words may change' }) label: string;
+  @ApiProperty({ type: [PauseModel] }) pauses: readonly PauseModel[];
+  @ApiProperty({ type: Number }) running: number;
+  @ApiProperty({ type: Number }) due: number;
+  @ApiProperty({ type: Number }) retrying: number;
+  @ApiProperty({ type: Number }) scheduled: number;
+  @ApiProperty({ type: Number }) failed: number;
+  @ApiProperty({ type: Number, description: 'Those of `due` that wait behind a failure' }) blocked: number;
+  @ApiProperty({ type: Boolean, description: 'Whether the counts are estimates' }) capped: boolean;
+  @ApiProperty(instantOrNull) runningSince: Date | null;
+  @ApiProperty(instantOrNull) nextRetryAt: Date | null;
+  @ApiProperty(instantOrNull) nextScheduledAt: Date | null;
+  @ApiProperty({ type: [RunsModel], description: 'Attempts per ten minutes' }) lastHour: readonly RunsModel[];
+  @ApiProperty({ type: Number, nullable: true }) averageMs: number | null;
+  @ApiProperty(instantOrNull) lastRunAt: Date | null;
+}

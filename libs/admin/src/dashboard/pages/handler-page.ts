@@ -1,0 +1,141 @@
+import {
+  type Chart,
+  type DeliverySummary,
+  explain,
+  type FailureGroup,
+  type HandlerView,
+  type ListedHandler,
+  type Operation,
+  problemsOfHandler,
+  type ProcessView,
+  type Replay,
+  type Situation,
+  timingWords,
+} from '../../../../operations/src';
+import { card, heading, html, type Html, type HtmlValue, stats } from '../../../../pages/src';
+import type { Sentence } from '../view/clock';
+import { messagesHref } from '../view/links';
+import { empty, link, live, type PageContent, type View } from '../view/view';
+import { isolated, numberText } from '../view/words';
+import { attemptsChart, latencyChart, type Window, windowTabs } from './chart-view';
+import { groupList } from './failure-view';
+import { handlerButtons } from './handler-buttons';
+import { settingsCard } from './handler-settings';
+import { deliveriesOf, handlerBadge, soonText, sourcesView, stateStats } from './handler-table';
+import { messageTable, rowOf } from './message-table';
+import type { Blocked } from './message-words';
+import { isActive, operationsView } from './operation-view';
+import { replayLink } from './processes-page';
+import { replaysView } from './replay-page';
+import { pauseSentence } from './situation-view';
+
+export interface HandlerFacts {
+  readonly handler: HandlerView;
+  /** Missing if no process has reported it. */
+  readonly listed: ListedHandler | undefined;
+  readonly situation: Situation;
+  /** Missing if it took too long, like the next two. */
+  readonly chart: Chart | undefined;
+  readonly latest: readonly DeliverySummary[] | undefined;
+  readonly processes: readonly ProcessView[] | undefined;
+  readonly window: Window;
+  readonly blocked: Blocked;
+  readonly operations: readonly Operation[];
+  readonly failures: readonly FailureGroup[];
+  readonly replays: readonly Replay[];
+}
+
+/** Counts of handlers are kept for two days. */
+export const handlerWindows = ['1h', '6h', '1d', '2d'] as const;
+
+const mostProcesses = 10;
+
+/** One handler: its deliveries, settings and processes. */
+export function handlerPage(view: View, facts: HandlerFacts): PageContent {
+  const { handler, listed, operations, failures, processes } = facts;
+  return {
+    title: handler.name,
+    nav: 'handlers',
+    refresh: operations.some(isActive) ? 1_000 : 5_000,
+    main: html`${heading({
+      above: link(view, 'handlers', 'Handlers'),
+      title: isolated(handler.name),
+      badge: handlerBadge(handler),
+      details: [runsOn(view, handler), ...troubleOf(facts).map((text) => view.clock.sentence(text))],
+      actions: [...handlerButtons(view, handler), listed && replayLink(view, listed)],
+      isLive: true,
+    })}
+    ${operationsView(view, operations)} ${replaysView(view, facts.replays)}
+    ${live('numbers', stats(stateStats(view, [handler], deliveriesOf(handler))))}
+    ${live('failures', failures.length > 0 && card({ title: 'Failures', isFlush: true }, groupList(view, failures)))}
+    <div class="with-aside">
+      <div class="stack">${live('latest', latestCard(view, facts))} ${live('chart', charts(view, facts))}</div>
+      <div class="stack">
+        ${live('settings', settingsCard(handler))} ${live('processes', processes && processesCard(view, handler, processes))}
+      </div>
+    </div>`,
+  };
+}
+
+function runsOn(view: View, handler: HandlerView): HtmlValue {
+  const { application, schedule, events, senders } = handler;
+  if (application === null) return 'No process has reported a handler with this name.';
+  if (!schedule) {
+    const timing = timingWords(handler).map((words) => `, ${words}`);
+    return events.length + senders.length > 0 && html`Runs on ${sourcesView(view, handler)}${timing}.`;
+  }
+  const { lastAt, nextAt } = schedule;
+  const next: Sentence =
+    nextAt > view.clock.now ? ['is at ', nextAt, `, ${soonText(view, nextAt)}`] : ['has been due since ', nextAt];
+  return html`Schedule: ${sourcesView(view, handler)}. The next run ${view.clock.sentence(next)}.
+  ${lastAt && html`The last one was due at ${view.clock.time(lastAt)}.`}`;
+}
+
+const troubleOf = ({ handler, situation }: HandlerFacts): Sentence[] => [
+  ...problemsOfHandler(handler, situation)
+    .filter(({ kind }) => kind !== 'paused')
+    .map((each) => explain({ ...each, isOnly: false, further: [] }))
+    .map(({ headline, details }): Sentence => [...headline, '. ', ...details]),
+  ...handler.pauses.map(pauseSentence),
+];
+
+function latestCard(view: View, { handler, latest, blocked }: HandlerFacts): HtmlValue {
+  if (!latest) return false;
+  const rows = latest.map((each) => rowOf(each, blocked));
+  const beside = html`<a class="button slim" href="${view.root}${messagesHref(deliveriesOf(handler))}">All deliveries</a>`;
+  return card(
+    { title: 'Latest deliveries', beside, isFlush: true },
+    rows.length > 0
+      ? messageTable(view, rows, { isOfOneReceiver: true })
+      : empty('No recent deliveries', 'Each run of this handler is listed here as a delivery.'),
+  );
+}
+
+const charts = (view: View, { handler, chart, window }: HandlerFacts): HtmlValue =>
+  chart && [
+    card(
+      { title: 'Activity', beside: windowTabs(view, handlerWindows, window) },
+      attemptsChart(view, chart, deliveriesOf(handler)),
+    ),
+    chart.buckets.some(({ averageMs }) => averageMs !== undefined) && card({}, latencyChart(view, chart, 'Duration')),
+  ];
+
+function processesCard(view: View, { channel, name }: HandlerView, all: readonly ProcessView[]): Html {
+  const running = all.filter(
+    ({ status, handlers }) =>
+      status === 'live' && handlers.some((each) => each.runs && each.channel === channel && each.name === name),
+  );
+  const line = ({ application, version, host, pid, startedAt }: ProcessView): Html =>
+    html`<li><span>${host}:${pid}<br /><small class="dim">${isolated(application)} ${version}, since ${view.clock.time(startedAt)}</small></span></li>`;
+  return card(
+    {
+      title: 'Processes',
+      beside: html`<a class="button slim" href="${view.root}processes">All processes</a>`,
+      isFlush: true,
+    },
+    running.length > 0
+      ? html`<ul class="rows">${running.slice(0, mostProcesses).map(line)}</ul>`
+      : html`<p class="dim">No live process runs it.</p>`,
+    running.length > mostProcesses && html`<footer>And ${numberText(running.length - mostProcesses)} more.</footer>`,
+  );
+}

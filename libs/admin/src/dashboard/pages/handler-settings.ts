@@ -1,0 +1,49 @@
+import { type HandlerSettings, type HandlerView, rateText, settingText } from '../../../../operations/src';
+import { card, type Fact, facts, html, type Html, type HtmlValue } from '../../../../pages/src';
+import { isolated, numberText } from '../view/words';
+
+const retryText = (retry: NonNullable<HandlerSettings['retry']>): string =>
+  'first' in retry
+    ? `Within ${settingText(retry.first)}, doubling up to ${settingText(retry.max)}`
+    : retry.length > 0
+      ? `After ${retry.map(settingText).join(', ')}`
+      : 'Never';
+
+function attemptsText({ maxAttempts = Infinity, retry }: HandlerSettings): string {
+  const most = Math.min(maxAttempts, Array.isArray(retry) ? retry.length + 1 : Infinity);
+  return most === Infinity ? 'No limit' : numberText(most);
+}
+
+/** The options in force, by the names that they have in code. */
+export function settingsCard({ application, schedule, subscribed, settings }: HandlerView): Html {
+  const { method, delay, perSecond, concurrency, sendTimeout, retry, maxAge, lateAfter } = settings;
+  const isComplete = sendTimeout !== undefined;
+  const options: Readonly<Record<string, HtmlValue>> = {
+    scheduled: schedule && html`<code>${schedule.expression}</code> in ${schedule.timeZone}`,
+    transactional: application !== null && (settings.transactional ? 'Yes' : 'No'),
+    isolation: settings.isolation,
+    orderingKey: settings.orderingKey && 'Events of a key run in order',
+    latestOnly: settings.latestOnly && !schedule && 'Only the newest of a key runs',
+    delay: delay && settingText(delay),
+    notBefore: settings.notBefore && 'A time from the event',
+    tenant: settings.tenant && 'Tenants share its slots',
+    perSecond: perSecond && rateText(perSecond),
+    concurrency: concurrency ? `${numberText(concurrency)} per process` : isComplete && 'Shared with other handlers',
+    sendTimeout: sendTimeout && settingText(sendTimeout),
+    maxAttempts: isComplete && attemptsText(settings),
+    retry: retry && settings.maxAttempts !== 1 && retryText(retry),
+    maxAge: maxAge && settingText(maxAge),
+    lateAfter: lateAfter && settingText(lateAfter),
+    subscribe: subscribed && 'Gets the events of all applications',
+  };
+  return card(
+    { title: 'Settings' },
+    facts([
+      ['Method', method && html`<code>${method}</code>`],
+      ['Application', application && isolated(application)],
+      ...Object.entries(options).map(([name, value]): Fact => [html`<code>${name}</code>`, value]),
+    ]),
+    !isComplete &&
+      html`<p class="dim">All settings appear once a process of a release after 1.1.0 runs this handler.</p>`,
+  );
+}

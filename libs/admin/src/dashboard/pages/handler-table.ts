@@ -1,0 +1,143 @@
+import {
+  type DeliveryConditions,
+  eventText,
+  type HandlerView,
+  lastHourText,
+  otherSourcesOf,
+  timingWords,
+} from '../../../../operations/src';
+import { badge, type Column, html, type Html, type HtmlValue, type Stat, table } from '../../../../pages/src';
+import { emailHandlersChannel, pendingStates } from '../../../../queue/src';
+import { handlerHref, messagesHref, withQuery } from '../view/links';
+import { link, type View } from '../view/view';
+import { durationText, isolated, numberText } from '../view/words';
+
+const counted = [...pendingStates, 'failed'] as const;
+type Counted = (typeof counted)[number];
+
+const labels = { running: 'Running', due: 'Due', retrying: 'Retrying', scheduled: 'Scheduled', failed: 'Failed' };
+
+/** Selects the deliveries of a handler. An email handler may have the name of another handler. */
+export const deliveriesOf = ({ channel, name }: HandlerView): DeliveryConditions => ({ channel, handler: name });
+
+const listHref = (of: DeliveryConditions, state: Counted): string =>
+  messagesHref({ ...of, ...(state === 'failed' ? { status: state } : { state }) });
+
+const sumOf = (handlers: readonly HandlerView[], of: Counted | 'blocked'): number =>
+  handlers.reduce((sum, each) => sum + each[of], 0);
+
+const countText = (handlers: readonly HandlerView[], of: Counted | 'blocked'): string =>
+  `${handlers.some((each) => each.capped && each[of] > 0) ? 'about ' : ''}${numberText(sumOf(handlers, of))}`;
+
+/** Such as `in 9 h`, or `now` for a time that has come. */
+export function soonText({ clock }: View, at: Date): string {
+  const left = at.getTime() - clock.now.getTime();
+  return left < 1_000 ? 'now' : `in ${roughly(left)}`;
+}
+
+/** A duration in a single unit. */
+function roughly(ms: number): string {
+  const unit = [86_400_000, 3_600_000, 60_000].find((size) => ms >= size * 0.99);
+  return unit ? durationText(Math.round(ms / unit) * unit) : `${Math.max(1, Math.round(ms / 1_000))} s`;
+}
+
+/** The time that matters in a state, or why its deliveries wait. */
+function noteOf(view: View, handlers: readonly HandlerView[], state: Counted): string | undefined {
+  const first = (of: 'runningSince' | 'nextRetryAt' | 'nextScheduledAt'): Date | undefined =>
+    handlers.flatMap((each) => each[of] ?? []).toSorted((a, b) => a.getTime() - b.getTime())[0];
+  if (state === 'failed') return undefined;
+  if (state === 'due') return sumOf(handlers, 'blocked') > 0 ? `${countText(handlers, 'blocked')} blocked` : undefined;
+  if (state === 'running') {
+    const since = first('runningSince');
+    return since && `for ${roughly(view.clock.now.getTime() - since.getTime())}`;
+  }
+  const next = first(state === 'retrying' ? 'nextRetryAt' : 'nextScheduledAt');
+  return next && (soonText(view, next) === 'now' ? 'due now' : `next ${soonText(view, next)}`);
+}
+
+/** A key figure for each state. @param of selects the deliveries of exactly these handlers */
+export const stateStats = (view: View, handlers: readonly HandlerView[], of: DeliveryConditions): Stat[] =>
+  counted.map((state) => ({
+    label: labels[state],
+    value: countText(handlers, state),
+    href: view.root + listHref(of, state),
+    note: state === 'failed' ? 'and given up' : noteOf(view, handlers, state),
+  }));
+
+export function handlerBadge({ severity, label }: HandlerView): Html {
+  if (severity === 'critical') return badge('bad', label);
+  if (severity === 'warning' || label === 'Retrying') return badge('warn', label);
+  return badge(label === 'Healthy' ? 'good' : label === 'Running' ? 'info' : 'plain', label);
+}
+
+/** Each event leads to all handlers that run on it. */
+export function sourcesView(view: View, handler: HandlerView): HtmlValue {
+  const events = handler.events.map((event) =>
+    link(view, withQuery('handlers', { event }), isolated(eventText(event))),
+  );
+  const all = [...events, ...otherSourcesOf(handler)];
+  return all.length === 0 ? 'unknown' : all.map((source, nth) => html`${nth > 0 && ', '}${source}`);
+}
+
+const columns: readonly Column[] = [
+  { label: 'Handler', kind: 'main' },
+  { label: 'Status', kind: 'status' },
+  { label: 'Runs on', isLabelled: true },
+  ...counted.map((state): Column => ({ label: labels[state], kind: 'number' })),
+  { label: 'Last hour', kind: 'fit', isLabelled: true },
+  { label: 'Takes', kind: 'number' },
+];
+
+export function handlerTable(view: View, handlers: readonly HandlerView[]): Html {
+  const hasSeveral = new Set(handlers.flatMap(({ application }) => application ?? [])).size > 1;
+  const rows = handlers.map((handler) => {
+    const { name, channel, application, averageMs } = handler;
+    const about = [channel === emailHandlersChannel && 'email', hasSeveral && application].filter(Boolean).join(', ');
+    return {
+      cells: [
+        html`${link(view, handlerHref(handler), name)}${below(about)}`,
+        handlerBadge(handler),
+        html`${sourcesView(view, handler)}${below(whenText(view, handler))}`,
+        ...counted.map((state) => countCell(view, handler, state)),
+        lastHourCell(view, handler),
+        averageMs !== null && (averageMs < 1 ? '< 1 ms' : durationText(averageMs)),
+      ],
+    };
+  });
+  return html`<div class="handlers">${table('Handlers', columns, rows)}</div>`;
+}
+
+const below = (text: string | undefined): HtmlValue => text && html` <small>${isolated(text)}</small>`;
+
+function whenText(view: View, handler: HandlerView): string {
+  const { schedule } = handler;
+  if (!schedule) return timingWords(handler).join(', ');
+  if (schedule.paused) return 'paused';
+  if (schedule.nextAt < view.clock.now) return `due since ${view.clock.text(schedule.nextAt)}`;
+  return `next ${soonText(view, schedule.nextAt)}`;
+}
+
+function countCell(view: View, handler: HandlerView, state: Counted): HtmlValue {
+  if (handler[state] === 0) return false;
+  const [text, href] = [countText([handler], state), listHref(deliveriesOf(handler), state)];
+  return html`<a href="${view.root}${href}" aria-label="${text} ${state} of ${handler.name}">${text}</a>${below(noteOf(view, [handler], state))}`;
+}
+
+function lastHourCell({ clock }: View, handler: HandlerView): Html {
+  const text = lastHourText(handler);
+  if (text !== undefined) return html`${sparkline(handler)} ${text}`;
+  const { lastRunAt, running } = handler;
+  return html`<span class="dim">${running > 0 ? 'none finished' : 'no runs'}</span>${lastRunAt && html` <small>last at ${clock.time(lastRunAt)}</small>`}`;
+}
+
+function sparkline({ lastHour }: HandlerView): Html {
+  const top = Math.max(...lastHour.map(({ succeeded, failed }) => succeeded + failed));
+  const height = (count: number): number => count && Math.max(2, Math.round((count / top) * 14));
+  const bars = (tone: string, heightOf: (step: (typeof lastHour)[number]) => number): Html =>
+    html`<path class="${tone}" d="${lastHour.map((step, nth) => `M${nth * 6} 16v-${heightOf(step)}h4V16z`)}" />`;
+  return html`<svg class="spark" viewBox="0 0 34 16" aria-hidden="true">${[
+    bars('plain', () => 1),
+    bars('bad', ({ succeeded, failed }) => height(succeeded) + height(failed)),
+    bars('good', ({ succeeded }) => height(succeeded)),
+  ]}</svg>`;
+}

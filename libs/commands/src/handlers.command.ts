@@ -1,0 +1,51 @@
+import type { Command } from 'commander';
+import { eventText, type HandlerView, lastHourText, otherSourcesOf, timingWords } from '../../operations/src';
+import { emailHandlersChannel } from '../../queue/src';
+import { OperationsCommand } from './operations';
+import { printJson, printLines, printTable } from './output';
+
+const headings = [
+  'HANDLER',
+  'STATUS',
+  'RUNNING',
+  'DUE',
+  'RETRYING',
+  'SCHEDULED',
+  'FAILED',
+  'LAST HOUR',
+  'TAKES',
+  'RUNS ON',
+];
+
+/** `handlers`: prints the dashboard's table of handlers. */
+export class HandlersCommand extends OperationsCommand {
+  protected readonly usage = 'handlers';
+  protected readonly description = 'List all handlers with their deliveries and recent runs, those in trouble first';
+
+  override addTo(program: Command): void {
+    super.addTo(program);
+    this.command.option('--event <type>', 'only the handlers that run on this event type');
+  }
+
+  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+    const event = options.event as string | undefined;
+    const all = await this.answer((await this.operations()).handlers({ event }));
+    if (options.json) return printJson(all);
+    if (all.length > 0) return printTable(headings, all.map(rowOf), 100);
+    const none = event === undefined ? 'No handler is known' : `No handler runs on ${JSON.stringify(event)}`;
+    printLines(`${none}. A handler is listed once its application has started.`);
+  }
+}
+
+function rowOf(handler: HandlerView): unknown[] {
+  const { name, channel, label, running, due, retrying, scheduled, failed, capped, averageMs, schedule } = handler;
+  const when = schedule ? [`next at ${schedule.nextAt.toISOString()}`] : timingWords(handler);
+  return [
+    channel === emailHandlersChannel ? `${name} (email)` : name,
+    label,
+    ...[running, due, retrying, scheduled, failed].map((count) => (capped && count > 0 ? `about ${count}` : count)),
+    lastHourText(handler),
+    averageMs === null ? null : `${averageMs} ms`,
+    [...handler.events.map(eventText), ...otherSourcesOf(handler), ...when].join(', ') || null,
+  ];
+}

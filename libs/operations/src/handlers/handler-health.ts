@@ -1,0 +1,50 @@
+import { isHold } from '../../../queue/src';
+import type { Severity, Situation } from '../situation/situation';
+import type { HandlerView } from './handler';
+
+export type HandlerFacts = Omit<HandlerView, 'severity' | 'label'>;
+
+const worstFirst: readonly Severity[] = ['critical', 'warning', 'note', 'ok'];
+
+/** What the first line reports about a handler, and the critical problems of its whole channel. The worst comes first. */
+export const problemsOfHandler = ({ channel, name }: HandlerFacts, situation: Situation): Situation[] =>
+  [situation, ...situation.further].filter(
+    (each) =>
+      each.channel === channel &&
+      (each.handler ? each.handler === name : each.severity === 'critical' && each.kind !== 'sender_fails'),
+  );
+
+/** Follows the first line, so that the two can't disagree. What that doesn't report yet, such as a first retry, is a note. */
+export function withHealth(handler: HandlerFacts, situation: Situation): HandlerView {
+  const problems = problemsOfHandler(handler, situation);
+  const { failed, retrying, due, pauses } = handler;
+  const isNotable = failed + retrying + pauses.length > 0 || (due > 0 && lacksWorker(handler));
+  const severity = problems[0]?.severity ?? (isNotable ? 'note' : 'ok');
+  return { ...handler, severity, label: labelOf(handler, problems) };
+}
+
+const lacksWorker = ({ application, hasWorker, running }: HandlerFacts): boolean =>
+  application !== null && !hasWorker && running === 0;
+
+function labelOf(handler: HandlerFacts, problems: readonly Situation[]): string {
+  const { pauses, failed, retrying, running, due, lastHour } = handler;
+  const stopped = problems.find(({ kind }) => kind === 'not_sending');
+  const warning = problems.find(({ severity }) => severity !== 'note');
+  if (pauses.some(({ reason }) => !isHold(reason))) return 'Paused';
+  if (stopped?.error === 'crashed') return 'Crashes';
+  if (stopped ?? lacksWorker(handler)) return 'No worker';
+  if (failed > 0) return 'Gave up';
+  if (retrying > 0) return warning ? 'Failing' : 'Retrying';
+  if (warning) return warning.harm === 'late' ? 'Late' : warning.kind === 'behind' ? 'Behind' : 'Warning';
+  if (pauses.length > 0) return 'On hold';
+  if (running > 0) return 'Running';
+  if (due > 0) return 'Waiting';
+  return lastHour.some(({ succeeded }) => succeeded > 0) ? 'Healthy' : 'Idle';
+}
+
+/** The rest goes by name, so that rows stay in place. Handlers are remembered after their code is removed, so those come last. */
+export const troubleFirst = (a: HandlerView, b: HandlerView): number =>
+  rankOf(a) - rankOf(b) || a.name.localeCompare(b.name, 'en') || b.channel.localeCompare(a.channel, 'en');
+
+const rankOf = (handler: HandlerView): number =>
+  handler.severity === 'ok' && lacksWorker(handler) ? worstFirst.length : worstFirst.indexOf(handler.severity);

@@ -1,0 +1,114 @@
+import { mostCounted } from '../../../monitoring/src';
+import {
+  handlerChannels,
+  handlerNameSql,
+  hasLanePerHandler,
+  inState,
+  isBlocked,
+  isScheduled,
+  lastRun,
+  preparedOf,
+  runningSince,
+  waits,
+} from '../../../queue/src';
+import { shownChannelSql, storedChannels } from '../find/incoming.sql';
+import { pendingRanges, withError } from '../find/pending.sql';
+
+/** Rows that are read of one index, and of one lane or key in it, so that one backlog doesn't hide what the others run. */
+const [mostRead, mostOfOne] = [30_000, 10_000];
+/** Emails that are counted of one index. Only their rows name their handler. */
+const mostEmails = 200_000;
+/** Successes that are searched for the last run of a handler. */
+const mostNearby = 500;
+
+const stored = handlerChannels.flatMap(storedChannels);
+const eachChannel = `unnest('{${stored.join()}}'::text[]) c (channel)`;
+const ofHandler = `${shownChannelSql('c.channel')} AS channel, ${handlerNameSql('d.destination')} AS name`;
+
+/** Pending deliveries by handler. Where the lane names the handler, it reads only indexes. */
+function pendingSql(schema: string): string {
+  const parts = stored.flatMap((channel) => {
+    const [key, most] = hasLanePerHandler(channel) ? ['d.lane', mostCounted] : ['d.destination', mostEmails];
+    return Object.values(waits).map(
+      ({ where }) => `
+    SELECT '${preparedOf(channel)}' AS channel, ${handlerNameSql(key)} COLLATE "default" AS name, count(*) AS total,
+           count(*) FILTER (WHERE ${isScheduled}) AS later, min(d.waiting_since) FILTER (WHERE ${isScheduled}) AS next,
+           sum(count(*)) OVER () = ${most} AS capped
+      FROM (SELECT ${key}, d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND d.channel = '${channel}' LIMIT ${most}) d
+     GROUP BY ${key}`,
+    );
+  });
+  return `SELECT channel, name, sum(total) AS total, sum(later) AS later, min(next) AS next, bool_or(capped) AS capped
+    FROM (${parts.join(' UNION ALL ')}) part GROUP BY channel, name`;
+}
+
+/** What only the rows tell about deliveries that are not scheduled. An operator has started the `early` ones before their time. */
+function waitingSql(schema: string): string {
+  const ranges = pendingRanges(schema, { states: ['running', 'due'], channel: 'c.channel', handler: undefined });
+  const parts = ranges.map(
+    ({ where, bounds = 'SELECT' }) => `(
+    SELECT d.* FROM (${bounds}) bound CROSS JOIN LATERAL (
+      SELECT d.* FROM ${schema}.deliveries d WHERE ${where} AND d.channel = c.channel LIMIT ${mostOfOne}) d LIMIT ${mostRead})`,
+  );
+  return `SELECT ${ofHandler}, count(*) AS seen, count(*) FILTER (WHERE ${isScheduled}) AS early,
+         count(*) FILTER (WHERE ${inState.running}) AS running, min(${runningSince}) AS since, count(*) FILTER (WHERE ${inState.retrying}) AS retrying,
+         count(*) FILTER (WHERE d.ordering_key IS NOT NULL AND ${inState.due} AND ${isBlocked(schema)}) AS blocked
+    FROM ${eachChannel} CROSS JOIN LATERAL (${parts.join(' UNION ALL ')}) d
+   WHERE d.status = 'pending' AND NOT ${inState.scheduled} GROUP BY 1, 2`;
+}
+
+/**
+ * The deliveries of each handler by state. No index has the state, and the rows of 100,000 reminders take too long to read. So scheduled
+ * and due deliveries are what remains of the counts from the indexes.
+ */
+export const handlerCountsSql = (schema: string): string => `
+WITH pending AS (${pendingSql(schema)}), waiting AS (${waitingSql(schema)}), retrying AS (
+  SELECT ${ofHandler}, count(*) AS total, min(d.due_at) AS next
+    FROM ${eachChannel} CROSS JOIN LATERAL (
+      SELECT d.destination, d.due_at FROM ${schema}.deliveries d
+       WHERE ${withError.where} AND d.channel = c.channel AND ${inState.retrying} LIMIT ${mostRead}) d
+   GROUP BY 1, 2
+), failed AS (
+  SELECT ${ofHandler}, sum(d.total) AS total, bool_or(d.capped) AS capped
+    FROM ${eachChannel} CROSS JOIN LATERAL (
+      SELECT d.destination, count(*) AS total, sum(count(*)) OVER () = ${mostCounted} AS capped
+        FROM (SELECT d.destination FROM ${schema}.deliveries d WHERE d.status = 'failed' AND d.channel = c.channel LIMIT ${mostCounted}) d
+       GROUP BY d.destination) d
+   GROUP BY 1, 2
+)
+SELECT channel, name, n.*, (coalesce(p.total, 0) - n.running - n.retrying - n.scheduled)::integer AS due,
+       coalesce(f.total, 0)::integer AS failed, coalesce(w.blocked, 0)::integer AS blocked,
+       (p.capped OR f.capped OR coalesce(w.seen, 0) < p.total - n.scheduled) IS TRUE AS capped,
+       w.since AS "runningSince", r.next AS "nextRetryAt", CASE WHEN n.scheduled > 0 THEN p.next END AS "nextScheduledAt"
+  FROM pending p LEFT JOIN waiting w USING (channel, name) LEFT JOIN retrying r USING (channel, name) FULL JOIN failed f USING (channel, name)
+ CROSS JOIN LATERAL (
+    SELECT coalesce(w.running, 0)::integer AS running, greatest(0, r.total, w.retrying)::integer AS retrying,
+           (coalesce(p.later, 0) - coalesce(w.early, 0))::integer AS scheduled) n`;
+
+/**
+ * The recent runs of some handlers, in their order. Counts are kept for two days. After that, as for a weekly schedule, the duration
+ * comes from the delivery that succeeded last. `BETWEEN` on the lane keeps the planner from searching all counts by time.
+ *
+ * $1 channels · $2 names
+ */
+export const handlerRunsSql = (schema: string): string => `
+SELECT hour.steps AS "lastHour", greatest(r.last_success_at, r.last_failure_at, latest.at) AS "lastRunAt",
+       round(coalesce(hour.took, latest.took, (
+         SELECT took FROM (
+           SELECT d.lane, ${lastRun.took} AS took FROM ${schema}.deliveries d
+            WHERE d.status <> 'pending' AND d.channel = h.channel AND d.status = 'succeeded'
+              AND d.settled_at BETWEEN r.last_success_at - interval '2 s' AND r.last_success_at + interval '2 s' LIMIT ${mostNearby}) d
+          WHERE d.lane = h.name LIMIT 1)))::float8 AS "averageMs"
+  FROM unnest($1::text[], $2::text[]) WITH ORDINALITY h (channel, name, nth)
+  LEFT JOIN LATERAL (SELECT * FROM ${schema}.delivery_receivers r WHERE r.channel = h.channel AND r.lane = h.name LIMIT 1) r ON true
+  LEFT JOIN LATERAL (
+    SELECT c.at, c.took_ms::float8 / nullif(c.succeeded + c.retried + c.failed, 0) AS took FROM ${schema}.delivery_counts c
+     WHERE c.channel = h.channel AND c.lane BETWEEN h.name AND h.name ORDER BY c.lane DESC, c.at DESC LIMIT 1) latest ON true
+ CROSS JOIN LATERAL (
+    SELECT jsonb_agg(jsonb_build_object('succeeded', coalesce(c.succeeded, 0), 'failed', coalesce(c.retried + c.failed, 0)) ORDER BY ago DESC) AS steps,
+           sum(c.took_ms)::float8 / nullif(sum(c.succeeded + c.retried + c.failed), 0) AS took
+      FROM generate_series(0, 5) ago LEFT JOIN LATERAL (
+        SELECT * FROM ${schema}.delivery_counts c
+         WHERE c.channel = h.channel AND c.lane = h.name AND c.at = date_bin('10 minutes', now(), 'epoch') - ago * interval '10 minutes'
+         LIMIT 1) c ON true) hour
+ ORDER BY h.nth`;
