@@ -102,6 +102,7 @@ CREATE INDEX deliveries_recipient_idx ON deliveries USING gin (recipient jsonb_p
 CREATE INDEX deliveries_scheduled_idx ON deliveries USING btree (channel, due_at) WHERE due_at > COALESCE(ready_at, created_at) AND (status || ''::text) = 'pending'::text AND NOT parked AND (lane <> ''::text OR ordering_key IS NOT NULL);
 -- For ordering keys: the first entry of a key is its head, which blocks the others. Used by claims, settles, show, clean-up and the gauges of pending deliveries
 CREATE INDEX deliveries_unfinished_idx ON deliveries USING btree (channel, ordering_key, ordinal) INCLUDE (status, created_at, waiting_since, lane) WHERE ordering_key IS NOT NULL AND ((status = ANY (ARRAY['pending'::text, 'failed'::text])) OR blocks_key);
+CREATE CONSTRAINT TRIGGER drop_late_lease AFTER INSERT ON deliveries DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (new.claim_token IS NOT NULL) EXECUTE FUNCTION drop_late_lease();
 CREATE TRIGGER note_removals AFTER DELETE ON deliveries REFERENCING OLD TABLE AS removed FOR EACH STATEMENT EXECUTE FUNCTION note_removals();
 CREATE TRIGGER refuse_changed AFTER UPDATE OF channel, destination, ordering_key, ordinal, lane, tenant, dedupe_key, payload, recipient ON deliveries FOR EACH ROW EXECUTE FUNCTION refuse_delivery();
 CREATE TRIGGER refuse_counts AFTER UPDATE OF attempts_at_retry, attempts, crashes ON deliveries FOR EACH ROW WHEN (NOT (new.attempts_at_retry >= 0 AND new.attempts_at_retry <= new.attempts AND new.crashes >= 0)) EXECUTE FUNCTION refuse_delivery();
@@ -326,6 +327,7 @@ CREATE TABLE delivery_pauses (
   CONSTRAINT delivery_pauses_reason_check CHECK (reason ~ '^[a-z][a-z0-9_]{0,63}$'::text),
   CONSTRAINT delivery_pauses_times CHECK (LEAST(since, until) >= '1970-01-01 00:00:00+00'::timestamp with time zone AND GREATEST(since, until) < '10000-01-01 00:00:00+00'::timestamp with time zone)
 );
+CREATE TRIGGER announce_pause BEFORE INSERT ON delivery_pauses FOR EACH ROW WHEN (new.channel = ANY (ARRAY['handlers'::text, '*'::text])) EXECUTE FUNCTION announce_pause();
 
 -- One row for each start of a process, until a day after its last report. Only report_process writes it
 CREATE TABLE delivery_processes (
@@ -716,6 +718,48 @@ CREATE TABLE webhook_unnumbered (
 );
 CREATE CONSTRAINT TRIGGER webhook_take_ordinals AFTER INSERT ON webhook_unnumbered DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION webhook_take_ordinals();
 
+-- Delays a pause of handlers until no process relies on an earlier result of closed_handlers
+CREATE OR REPLACE FUNCTION deliveries.announce_pause()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+AS $function$
+BEGIN
+  IF current_setting('deliveries.pausing', true) IS DISTINCT FROM TG_RELID::text THEN
+    PERFORM pg_advisory_xact_lock(1684827251, '"deliveries".delivery_pauses'::regclass::oid::integer);
+    PERFORM pg_sleep(0.1), set_config('deliveries.pausing', TG_RELID::text, true);
+  END IF;
+  RETURN NEW;
+END $function$;
+
+-- The handlers that must not start without a claim. An empty name stands for all
+CREATE OR REPLACE FUNCTION deliveries.closed_handlers(event_type text)
+ RETURNS text[]
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET jit TO 'off'
+ SET plan_cache_mode TO 'force_generic_plan'
+AS $function$
+BEGIN
+  -- The lock is released in the same expression, so a pause never waits for the caller's transaction.
+  IF NOT (pg_try_advisory_lock_shared(1684827251, '"deliveries".delivery_pauses'::regclass::oid::integer)
+          AND pg_advisory_unlock_shared(1684827251, '"deliveries".delivery_pauses'::regclass::oid::integer)) THEN RETURN ARRAY['']; END IF;
+  RETURN ARRAY (
+    SELECT p.lane FROM "deliveries".delivery_pauses p WHERE p.channel IN ('handlers', '*') AND (p.until IS NULL OR p.until > statement_timestamp())
+    UNION ALL
+    SELECT h.lane FROM "deliveries".delivery_lanes h WHERE h.channel = 'handlers' AND h.held_until > statement_timestamp()
+    UNION ALL
+    SELECT '' FROM "deliveries".delivery_handlers h WHERE h.type = event_type AND (h.subscribed OR h.may_have_backlog)
+    UNION ALL
+    SELECT '' WHERE (NOT EXISTS (SELECT FROM pg_index x WHERE x.indrelid = '"deliveries".database_identity'::regclass AND x.indisprimary) OR EXISTS (
+         SELECT FROM pg_subscription_rel r JOIN pg_subscription s ON s.oid = r.srsubid WHERE r.srrelid = '"deliveries".deliveries'::regclass AND s.subenabled)
+       OR EXISTS (SELECT FROM "deliveries".database_identity i WHERE i.only_row AND ((i.table_oid <> i.tableoid
+         OR i.database_oid <> (SELECT oid FROM pg_database WHERE datname = current_database())) OR (i.written_by::xid = i.xmin) IS NOT TRUE))));
+END $function$;
+
 -- Makes Citus commit this transaction in two phases if it also writes to another node
 CREATE OR REPLACE FUNCTION deliveries.commit_in_two_phases()
  RETURNS trigger
@@ -756,6 +800,22 @@ BEGIN
      LIMIT most FOR UPDATE SKIP LOCKED));
   GET DIAGNOSTICS dropped = ROW_COUNT;
   RETURN dropped;
+END $function$;
+
+-- At a late commit, removes the lease that a delivery was recorded with. It may have expired, or its workers may have stopped
+CREATE OR REPLACE FUNCTION deliveries.drop_late_lease()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+AS $function$
+BEGIN
+  -- A delivery from before this transaction is being restored.
+  IF clock_timestamp() > NEW.created_at + interval '1 second' AND NEW.created_at >= now() THEN
+    EXECUTE 'UPDATE "deliveries".deliveries SET claim_token = NULL, lease_expires_at = NULL, attempts = 0 WHERE id = $1 AND claim_token = $2'
+      USING NEW.id, NEW.claim_token;
+  END IF;
+  RETURN NULL;
 END $function$;
 
 -- Keeps messages and stacks only for the last three attempts of a delivery
@@ -1134,6 +1194,39 @@ BEGIN
       WHEN (current_setting('deliveries.two_phases', true) IS DISTINCT FROM 'on' AND current_setting('deliveries.session', true) IS DISTINCT FROM 'own')
       EXECUTE FUNCTION "deliveries".commit_in_two_phases()$trigger$, name);
   END LOOP;
+END $function$;
+
+-- For the recorder: stores one event for handlers, and leases its deliveries if they may run
+CREATE OR REPLACE FUNCTION deliveries.record_leased(token text, event_id text, event_type text, event_payload text, actor text, id_list text, lane_list text, destination_list text, traceparent text, claim_token text, lease_ms text)
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+  moment timestamptz := statement_timestamp();
+  body jsonb := event_payload::jsonb;
+  ids uuid[] := id_list::uuid[];
+  lanes text[] := lane_list::text[];
+  destinations text[] := destination_list::text[];
+BEGIN
+  IF strpos(coalesce(current_setting('deliveries.open', true), ''), token) = 0 THEN RETURN NULL; END IF;
+  -- First, because this insert decides whether a subscription's trigger runs at the commit.
+  INSERT INTO "deliveries".events (id, type, payload, actor, delivery_ids, occurred_at)
+  VALUES (event_id::uuid, event_type, body, actor, ids, moment);
+  body := coalesce(body, 'null');
+  -- An older snapshot may miss a pause. A role that only records may not write a lease.
+  IF current_setting('transaction_isolation') = 'read committed' AND has_table_privilege('"deliveries".deliveries'::regclass, 'INSERT') THEN
+    IF NOT "deliveries".closed_handlers(event_type) && array_append(lanes, '') THEN
+      INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at, claim_token, lease_expires_at, attempts)
+      SELECT ids[n], event_id::uuid, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment,
+             claim_token::uuid, moment + lease_ms::float8 * interval '1 ms', 1
+        FROM generate_subscripts(ids, 1) n;
+      RETURN concat(pg_current_xact_id(), ' ', (extract(epoch FROM moment) * 1000000)::bigint, ' ', body);
+    END IF;
+  END IF;
+  INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at)
+  SELECT ids[n], event_id::uuid, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment
+    FROM generate_subscripts(ids, 1) n;
+  RETURN '[]';
 END $function$;
 
 -- For the recorder: stores lists of events and deliveries
@@ -1904,6 +1997,8 @@ REVOKE ALL ON FUNCTION webhook_take_ordinals() FROM PUBLIC;
 -- Generated from a statement of the workers: worker_claim_recorded_ordered_shipments_c2e87eb6;
 
 -- Generated from a statement of the workers: worker_claim_recorded_plain_d1874a48;
+
+-- Generated from a statement of the workers: worker_confirm_61af0e40;
 
 -- Generated from a statement of the workers: worker_end_hold_2a643132;
 

@@ -32,6 +32,8 @@ import { runsStep } from './0031-runs';
 import { workerFunctionsStep32 } from './0032-worker-functions';
 import { failureStreaksStep } from './0033-failure-streaks';
 import { schedulesStep } from './0034-schedules';
+import { recordedLeasesStep } from './0035-recorded-leases';
+import { workerFunctionsStep36 } from './0036-worker-functions';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -70,6 +72,8 @@ export const migrationSteps: readonly MigrationStep[] = [
   workerFunctionsStep32,
   failureStreaksStep,
   schedulesStep,
+  recordedLeasesStep,
+  workerFunctionsStep36,
 ];
 
 /** The schema version that this release requires. */

@@ -13,6 +13,7 @@ import {
 } from 'nest-deliveries';
 import { DataSource, type EntityManager } from 'typeorm';
 import { OperationRunner } from '../../libs/operations/src/background/operation-runner';
+import { RecordedLeases } from '../../libs/queue/src/lease/recorded-leases';
 import { CommitWatch } from '../../libs/queue/src/transaction/commit-watch';
 
 export interface DeliveriesApp {
@@ -94,6 +95,7 @@ export function compileDeliveriesApp(
   const overrides: [Type, object][] = [];
   // Tests that disable polls control when workers claim, so commits must not wake them either.
   if (!wakes) overrides.push([CommitWatch, { note: () => undefined, start: () => undefined, stop: () => undefined }]);
+  if (!wakes) overrides.push([RecordedLeases, { isOpen: false, open: () => undefined, stop: () => undefined }]);
   if (!runsOperations) overrides.push([OperationRunner, {}]);
   return compileApp({
     imports: [

@@ -10,6 +10,7 @@ import { OwnDatabase } from './database/own-database';
 import { QueueSchema } from './database/schema';
 import { WorkerDatabase } from './database/worker-database';
 import { Preparer } from './incoming/preparer';
+import { RecordedLeases } from './lease/recorded-leases';
 import { ChannelPauses } from './pause/channel-pauses';
 import { LaneHolds } from './pause/lane-holds';
 import { Queue } from './queue';
@@ -54,6 +55,7 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     DeliveryInserter,
     QueryInserter,
     CommitWatch,
+    RecordedLeases,
     LaneHolds,
     AttemptObserver,
     TransactionalSends,

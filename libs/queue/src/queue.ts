@@ -1,5 +1,5 @@
 import type { InjectionToken, OnApplicationShutdown } from '@nestjs/common';
-import type { PoolConfig, QueryConfig } from 'pg';
+import type { PoolClient, PoolConfig } from 'pg';
 import type * as TypeOrm from 'typeorm';
 import type { DataSource } from 'typeorm';
 import { ApplicationTransactions, type TransactionOptions } from './transaction/application-transactions';
@@ -48,9 +48,9 @@ export class Queue implements OnApplicationShutdown {
     return this.start.hasTables || passive ? error : explainMissingTables(error, schema);
   }
 
-  /** Runs one statement for the application, outside any transaction. */
-  statement<Row extends object>(statement: QueryConfig): Promise<Row[]> {
-    return this.transactions.statement<Row>(statement).catch((error: unknown) => Promise.reject(this.explain(error)));
+  /** Lends a connection for a statement of the application, outside any transaction. */
+  withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
+    return this.transactions.withConnection(work).catch((error: unknown) => Promise.reject(this.explain(error)));
   }
 
   /** Runs after the hook in which workers write their last outcomes. */

@@ -10,6 +10,7 @@ import {
 import { scanPaths } from '../../../libs/queue/src/delivery/row';
 import { checkBacklogSql } from '../../../libs/queue/src/incoming/backlog.sql';
 import { waitingHandlersSql } from '../../../libs/queue/src/incoming/prepare.sql';
+import { confirmSql } from '../../../libs/queue/src/lease/lease.sql';
 import { endHoldSql, holdLaneSql } from '../../../libs/queue/src/pause/lane-holds.sql';
 import { reserveSql } from '../../../libs/queue/src/pause/pacer';
 import { settleRunsSql, settleSql, settleSuccessesSql } from '../../../libs/queue/src/settle/settle.sql';
@@ -38,6 +39,7 @@ export function frequentStatements(schema: string): [name: string, text: string]
     ['deliveries_incoming', waitingHandlersSql(schema)],
     ['deliveries_backlog', checkBacklogSql(schema)],
     ['deliveries_is_valid', areValidSql(schema)],
+    ['deliveries_confirm', confirmSql(schema)],
     ['deliveries_renew', renewSql(schema)],
     ['deliveries_give_back', giveBackSql(schema)],
     ['deliveries_settle', settleSql(schema)],

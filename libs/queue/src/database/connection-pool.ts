@@ -42,6 +42,7 @@ export class ConnectionPool {
   /** The connections that were opened since the last fault. */
   private trusted = new WeakSet<ClientBase>();
   private readonly used = new WeakSet<ClientBase>();
+  private readonly connections = new Set<ClientBase>();
   private ended: Promise<void> | undefined;
 
   constructor(config: PoolConfig) {
@@ -49,6 +50,8 @@ export class ConnectionPool {
     this.pool = new Pool({ Client: OwnClient, keepAlive: true, keepAliveInitialDelayMillis: 10_000, ...config });
     guardConnections(this.pool);
     this.pool.on('connect', (client) => this.trusted.add(client));
+    this.pool.on('connect', (client) => this.connections.add(client));
+    this.pool.on('remove', (client) => this.connections.delete(client));
     // Without this listener, an error on an idle connection would end the process.
     this.pool.on('error', (error) =>
       this.logger.debug(`An idle connection of "${config.application_name}" was lost: ${codeOf(error)}.`),
@@ -88,16 +91,31 @@ export class ConnectionPool {
    * @param mayRepeat whether it is harmless to run it twice: a lost connection doesn't tell whether it has run
    * @throws the driver's error
    */
-  async query<Row extends QueryResultRow>(statement: QueryConfig, mayRepeat: boolean): Promise<QueryResult<Row>> {
+  query<Row extends QueryResultRow>(statement: QueryConfig, mayRepeat: boolean): Promise<QueryResult<Row>> {
+    return this.use((client) => client.query<Row>(statement), mayRepeat);
+  }
+
+  /** Like {@link query}, for a statement that depends on the connection. */
+  async use<T>(run: (client: PoolClient) => Promise<T>, mayRepeat: boolean): Promise<T> {
     const { client, wasIdle } = await this.take();
     try {
-      const result = await client.query<Row>(statement);
+      const result = await run(client);
       client.release();
       return result;
     } catch (error) {
-      if (this.discard(client, error) && mayRepeat && wasIdle) return this.query(statement, false);
+      if (this.discard(client, error) && mayRepeat && wasIdle) return this.use(run, false);
       throw error;
     }
+  }
+
+  /**
+   * Writes a statement to a socket in this tick, for a process that is exiting. PostgreSQL runs it although the client is gone. It may
+   * get lost, for example if no connection is open.
+   */
+  sendAtExit(text: string): void {
+    const all = [...this.connections];
+    const client = all.find((each) => propertyOf(each, 'readyForQuery')) ?? all[0];
+    (propertyOf(client, 'connection') as { query(text: string): void } | undefined)?.query(text);
   }
 
   /** Replaces this connection before its next use, and with it all that are open. */

@@ -64,3 +64,23 @@ export function namedQuery(name: string, text: string): QueryConfig {
 export function prepared(name: string, text: string): PreparedStatement {
   return { name: `${name}_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`, text };
 }
+
+/**
+ * Sends a statement in the tick of the call, prepared if the connection allows it. The first one on a connection also finds that out.
+ * @param statement a SELECT of one row that ends with its columns
+ */
+export async function selectPrepared<Row extends object>(
+  client: PoolClient,
+  { name, text }: PreparedStatement,
+  values: readonly unknown[],
+): Promise<Row[]> {
+  const connection = known.get(client);
+  if (connection) {
+    const query = connection.isDirect ? namedQuery(name, text) : { text, types: ownTypes };
+    return (await client.query<Row>(query, [...values])).rows;
+  }
+  const { rows } = await client.query<HostColumns>({ text: `${text}, ${hostColumns}`, types: ownTypes }, [...values]);
+  const { pid, isolation, ...row } = rows[0]!;
+  noteConnection(client, { pid, isolation });
+  return [row as Row];
+}

@@ -172,6 +172,11 @@ export class WorkerDatabase implements OnApplicationShutdown {
     }, signal);
   }
 
+  /** See {@link ConnectionPool.sendAtExit}. */
+  sendAtExit(text: string): void {
+    this.pool.sendAtExit(text);
+  }
+
   private open(config: PoolConfig): ConnectionPool {
     return new ConnectionPool({
       connectionTimeoutMillis: 5_000,

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';
 import { WorkerDatabase } from '../database/worker-database';
+import { handlersChannel } from '../delivery/handler-rows';
 import { Queue } from '../queue';
 import { WakeUps } from '../wake-up/wake-ups';
 import { endHoldSql, holdLaneSql } from './lane-holds.sql';
@@ -56,6 +57,8 @@ export class LaneHolds {
   private readonly waking = new Set<string>();
   /** Short holds that have not ended. A lane can have several, of which only the first wakes the workers. */
   private readonly ending = new Set<Lane>();
+  /** When the last hold of each handler was committed, by `performance.now()`. */
+  private readonly handlersHeldAt = new Map<string, number>();
 
   constructor(
     private readonly database: WorkerDatabase,
@@ -137,9 +140,18 @@ export class LaneHolds {
     return [...this.writes].flatMap((write) => (write.channel === channel && write.lane ? [write.lane] : []));
   }
 
+  /** Whether this process has held a handler, and a statement that was sent at that time may have missed it. */
+  hasHeldHandler(handler: string, since: number): boolean {
+    if ((this.handlersHeldAt.get(handler) ?? -Infinity) >= since) return true;
+    return this.writes.size > 0 && this.uncommitted(handlersChannel).includes(handler);
+  }
+
   private note(write: Write): void {
     this.writes.add(write);
-    void write.done.then(() => this.writes.delete(write));
+    void write.done.finally(() => {
+      this.writes.delete(write);
+      if (write.channel === handlersChannel && write.lane) this.handlersHeldAt.set(write.lane, performance.now());
+    });
   }
 }
 

@@ -24,6 +24,9 @@ import { CommitWatch } from '../transaction/commit-watch';
 import type { Isolation } from '../transaction/application-transactions';
 import { SurroundingTransaction } from '../transaction/surrounding-transaction';
 import { MaybeFloating } from '../transaction/maybe-floating';
+import { SingleStatement } from '../transaction/single-statement';
+import { type LeaseOffer, RecordedLeases } from '../lease/recorded-leases';
+import { isLeasable } from './leasable';
 import { HeldBack } from './held-back';
 import { refuseSecondEvent } from './second-event';
 import { WithoutTransaction } from './without-transaction';
@@ -88,6 +91,7 @@ export class DeliveryRecorder {
     private readonly commits: CommitWatch,
     private readonly unwanted: UnwantedEvents,
     private readonly reports: ProcessReports,
+    private readonly leases: RecordedLeases,
   ) {}
 
   /**
@@ -110,20 +114,17 @@ export class DeliveryRecorder {
     const fanOutIn = (handle: TransactionHandle): FanOut =>
       new FanOut(this.channels.all(), this.unwanted, events, handle);
     const early = this.transactions.takesShortcuts(tx) ? fanOutIn(tx) : undefined;
+    const wanted = early?.atOnce();
+    const offer = wanted && this.offerFor(tx, wanted);
     const work = async (
       joined: CallerTransaction,
       answer?: string | null,
     ): Promise<RecordedEvent | RecordedEvent[]> => {
-      const recorded = await this.recordIn(joined, await (early ?? fanOutIn(joined.handle)).finish(), !!answer);
+      const all = wanted ?? (await (early ?? fanOutIn(joined.handle)).finish());
+      const recorded = await this.recordIn(joined, all, answer, offer);
       return Array.isArray(given) ? recorded : recorded[0]!;
     };
-    const wanted = early?.atOnce();
-    const isPlain = wanted?.queries.length === 0 && events.length > 0;
-    return this.transactions.join(
-      tx,
-      work,
-      isPlain ? this.shortcutFor(wanted.events, wanted.deliveries.flat()) : undefined,
-    );
+    return this.transactions.join(tx, work, wanted && this.shortcutFor(wanted, offer));
   }
 
   /**
@@ -146,11 +147,12 @@ export class DeliveryRecorder {
   }
 
   private async recordAlone(events: readonly DeliveryEvent[]): Promise<RecordedEvent[]> {
+    if (events.length === 0) return [];
     const fanOutIn = (tx: TransactionHandle): Promise<Wanted> =>
       new FanOut(this.channels.all(), this.unwanted, events, tx).finish();
     const wanted = await this.withoutTransaction.ask(events, fanOutIn);
     const work = async (tx: CallerTransaction): Promise<RecordedEvent[]> =>
-      this.recordIn(tx, wanted ?? (await fanOutIn(tx.handle)), false);
+      this.recordIn(tx, wanted ?? (await fanOutIn(tx.handle)));
     if (wanted?.queries.length === 0 && !wanted.deliveries.flat().some(isKeyed))
       return await this.surrounding.single(work);
     return await this.surrounding.run(
@@ -177,8 +179,13 @@ export class DeliveryRecorder {
   }
 
   /** The statement that enters the transaction and writes everything, unless keys have to be locked first. */
-  private shortcutFor(events: Wanted['events'], deliveries: NewDelivery[]): Shortcut | undefined {
-    if (deliveries.some(isKeyed)) return undefined;
+  private shortcutFor(
+    { events, deliveries: byEvent, queries }: Wanted,
+    offer: LeaseOffer | undefined,
+  ): Shortcut | undefined {
+    if (offer) return { statement: offer.statements.entering, values: offer.values };
+    const deliveries = byEvent.flat();
+    if (events.length === 0 || queries.length > 0 || deliveries.some(isKeyed)) return undefined;
     return this.inserter.shortcut(
       withDeliveryIds(events, deliveries),
       deliveries,
@@ -186,26 +193,39 @@ export class DeliveryRecorder {
     );
   }
 
-  /** @param isWritten by the shortcut */
+  private offerFor(tx: Transaction, wanted: Wanted): LeaseOffer | undefined {
+    if (!this.leases.isOpen || !isLeasable(wanted)) return undefined;
+    const deliveries = wanted.deliveries[0]!;
+    const story = storyCall(wanted.events, deliveries, currentCause());
+    return this.leases.offer(this.transactions.connectionOf(tx), wanted.events[0]!, deliveries, story);
+  }
+
+  /** @param answer of the shortcut, if it has written */
   private async recordIn(
     tx: CallerTransaction,
-    { events, deliveries, queries }: Wanted,
-    isWritten: boolean,
+    wanted: Wanted,
+    answer?: string | null,
+    offer = answer ? undefined : this.offerFor(tx, wanted),
   ): Promise<RecordedEvent[]> {
-    if (isWritten) this.noteWritten(tx, deliveries.flat());
+    const { events, deliveries, queries } = wanted;
+    if (offer) {
+      answer ||= await tx.answer(offer.statements.entered, [tx.token, ...offer.values]);
+      const ranOn = tx instanceof SingleStatement ? 'committed' : (tx.pgClient ?? (await tx.lentConnection?.()));
+      this.noteWritten(tx, deliveries[0]!, this.leases.written(offer, answer, ranOn));
+    } else if (answer) this.noteWritten(tx, deliveries.flat(), false);
     else await this.insert(tx, events, deliveries.flat());
-    const queried = await this.insertQueried(tx, events, queries);
+    const queried = queries.length > 0 ? await this.insertQueried(tx, events, queries) : undefined;
     this.commits.note(tx, this.reports.noteRecorded(events));
     return events.map(({ id }, index) => ({
       eventId: id,
       deliveries: deliveries[index]!.map(({ recorded }) => recorded),
-      queried: queried.get(id) ?? 0,
+      queried: queried?.get(id) ?? 0,
     }));
   }
 
-  private noteWritten(tx: CallerTransaction, deliveries: readonly NewDelivery[]): void {
+  private noteWritten(tx: CallerTransaction, deliveries: readonly NewDelivery[], isLeased: boolean): void {
     for (const { recorded } of deliveries) recorded.state = 'inserted';
-    this.commits.note(tx, dueAtOnce(deliveries));
+    if (!isLeased) this.commits.note(tx, dueAtOnce(deliveries));
   }
 
   /**

@@ -142,7 +142,12 @@ export class Settler {
 
   /** Resolves when the backlog is small enough to claim more deliveries, usually immediately. */
   async room(): Promise<void> {
-    while (this.unwritten > backlogLimit) await new Promise<void>((resolve) => this.waitingForRoom.push(resolve));
+    while (this.isFull) await new Promise<void>((resolve) => this.waitingForRoom.push(resolve));
+  }
+
+  /** Whether too many outcomes wait to be written. */
+  get isFull(): boolean {
+    return this.unwritten > backlogLimit;
   }
 
   /** Stops retrying, because the connections are closed. Outcomes that can't be written are reported as `unrecorded`. */

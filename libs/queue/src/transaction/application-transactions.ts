@@ -1,4 +1,4 @@
-import type { PoolClient, PoolConfig, QueryConfig } from 'pg';
+import type { PoolClient, PoolConfig } from 'pg';
 import type { DataSource, EntityManager } from 'typeorm';
 import { DeliveriesOptionsError } from '../errors';
 import { isReadCommitted } from '../database/host-connection';
@@ -43,12 +43,12 @@ export class ApplicationTransactions {
     return this.onClient(work, level);
   }
 
-  /** Runs one statement that commits by itself. It bypasses TypeORM's log, which would contain payloads. */
-  async statement<Row extends object>(statement: QueryConfig): Promise<Row[]> {
-    if (!this.dataSource) return (await (this.pool ??= this.open()).query<Row>(statement, false)).rows;
+  /** Lends a connection for a statement that commits by itself. That bypasses TypeORM's log, which would contain payloads. */
+  async withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
+    if (!this.dataSource) return await (this.pool ??= this.open()).use(work, false);
     const runner = this.dataSource.createQueryRunner('master');
     try {
-      return (await ((await runner.connect()) as PoolClient).query<Row>(statement)).rows;
+      return await work((await runner.connect()) as PoolClient);
     } finally {
       await runner.release();
     }

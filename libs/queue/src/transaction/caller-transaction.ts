@@ -57,8 +57,11 @@ export abstract class CallerTransaction {
   abstract readonly token: string | null;
   /** PostgreSQL's id of the transaction; undefined if TypeORM reports its end. */
   abstract readonly xid: string | undefined;
-  /** The connection of `pg` that it runs on, if the client shows it and TypeORM doesn't report its end. */
+  /** The connection of `pg` that it runs on, if the client shows it. With TypeORM's events, it is set by the first statement. */
   declare readonly pgClient?: PoolClient | undefined;
+
+  /** The same for clients that only lend it, such as Knex. */
+  lentConnection?(): Promise<PoolClient | undefined> | undefined;
 
   /** @throws TransactionRequiredError if the transaction or savepoint has ended; nothing is written then */
   abstract query<Row extends object>(statement: GuardedStatement, values: readonly unknown[]): Promise<Row[]>;
@@ -73,6 +76,7 @@ export abstract class CallerTransaction {
 class FollowedTransaction extends CallerTransaction {
   readonly token = null;
   readonly xid = undefined;
+  override pgClient: PoolClient | undefined = undefined;
   hasBegun = false;
 
   constructor(
@@ -93,6 +97,7 @@ class FollowedTransaction extends CallerTransaction {
    */
   async query<Row extends object>({ plain, cheaper }: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
     const client = (await this.connection.connect()) as PoolClient;
+    this.pgClient = client;
     const begin = (): void => this.begin(client);
     const isPrepared = plain.name !== undefined && (await hostConnection(client, begin)).isDirect;
     // Checked in the same tick as the statement is sent, so that no COMMIT or ROLLBACK can come in between.
@@ -144,6 +149,10 @@ class GuardedTransaction extends CallerTransaction {
 
   get connection(): object {
     return this.open.connection;
+  }
+
+  override lentConnection(): Promise<PoolClient | undefined> | undefined {
+    return this.open.lentConnection?.().catch(() => undefined);
   }
 
   async query<Row extends object>(statement: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {

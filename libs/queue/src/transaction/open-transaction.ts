@@ -1,13 +1,11 @@
 import type { PoolClient } from 'pg';
 import { TransactionRequiredError } from '../errors';
 import {
-  type HostColumns,
-  hostColumns,
   hostConnection,
   knownConnection,
   namedQuery,
-  noteConnection,
   type PreparedStatement,
+  selectPrepared,
 } from '../database/host-connection';
 import { rowsOf } from './reshaped-results';
 import { ownTypes } from '../database/type-parsers';
@@ -42,6 +40,8 @@ export interface OpenTransaction {
   query<Row extends object>(text: string, values: readonly (string | null)[], name?: string): Promise<Row[]>;
   /** The connection of `pg` that it runs on, if the client shows it. */
   pgClient?(): Promise<PoolClient | undefined>;
+  /** Its connection of `pg`, if it has no `pgClient`. Statements can be sent on it, but only the client may close it. */
+  lentConnection?(): Promise<PoolClient>;
   /**
    * Like `query` with a name, but sends the statement in the tick of the call.
    * @param statement a SELECT of one row that ends with its columns
@@ -53,8 +53,6 @@ export interface OpenTransaction {
 export interface ClientTransaction extends OpenTransaction {
   /** Shows its statements to the gate. @param handle what the application would get */
   watch(gate: Gate, handle: object): Watch | Promise<Watch>;
-  /** Its connection of `pg`, if it has no `pgClient`. Statements can be sent on it, but only the client may close it. */
-  lentConnection?(): Promise<PoolClient>;
   /** Its handle refuses statements after the transaction. Others would send them on a connection that is back in the pool. */
   readonly refusesLate?: boolean;
   /** Whether the application has ended the transaction itself. */
@@ -324,17 +322,7 @@ const pg = (client: PoolClient): ClientTransaction => ({
     const query = isPrepared ? namedQuery(name, text) : { text, types: ownTypes };
     return (await client.query<Row & Record<string, unknown>>(query, [...values])).rows;
   },
-  async atOnce<Row extends object>(
-    { text, name }: PreparedStatement,
-    values: readonly (string | null)[],
-  ): Promise<Row[]> {
-    if (knownConnection(client)) return this.query<Row>(text, values, name);
-    // The first statement on a connection also finds out whether later ones can be prepared.
-    const [first] = await this.query<HostColumns>(`${text}, ${hostColumns}`, values);
-    const { pid, isolation, ...row } = first!;
-    noteConnection(client, { pid, isolation });
-    return [row as Row];
-  },
+  atOnce: (statement, values) => selectPrepared(client, statement, values),
 });
 
 const other = (tx: Unknown, watched: Unknown): ClientTransaction => ({

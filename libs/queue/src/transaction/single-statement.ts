@@ -1,7 +1,7 @@
 import type { PoolClient } from 'pg';
 import type { GuardedStatement } from '../database/guarded-statement';
+import { type PreparedStatement, selectPrepared } from '../database/host-connection';
 import { TransactionRequiredError } from '../errors';
-import type { Queue } from '../queue';
 import { CallerTransaction } from './caller-transaction';
 import { refuse } from './open-transaction';
 
@@ -12,7 +12,7 @@ export class SingleStatement extends CallerTransaction {
   readonly xid = undefined;
   private isUsed = false;
 
-  constructor(private readonly queue: Queue) {
+  constructor(private readonly client: PoolClient) {
     super();
   }
 
@@ -20,11 +20,11 @@ export class SingleStatement extends CallerTransaction {
     return refuse('other');
   }
 
-  /** It isn't prepared, because finding out whether a connection allows that takes a round trip. */
-  async query<Row extends object>({ plain }: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
+  /** @param statement calls a function that writes events */
+  async query<Row extends object>(statement: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
     if (this.isUsed) throw this.tooLate();
     this.isUsed = true;
-    return await this.queue.statement<Row>({ text: plain.text, types: plain.types, values: [...values] });
+    return await selectPrepared<Row>(this.client, statement.plain as PreparedStatement, values);
   }
 
   async answer(statement: GuardedStatement, values: readonly unknown[]): Promise<string> {

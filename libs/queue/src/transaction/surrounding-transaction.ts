@@ -93,7 +93,9 @@ export class SurroundingTransaction implements OnApplicationShutdown {
 
   /** For a call that writes with one statement, which commits by itself. */
   async single<T>(work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
-    return await work(new SingleStatement(this.queue)).finally(this.traps.waitForConnection());
+    return await this.queue
+      .withConnection((client) => work(new SingleStatement(client)))
+      .finally(this.traps.waitForConnection());
   }
 
   /** Calls `work` without the transactions of any module or package, but with the rest of the async context. */

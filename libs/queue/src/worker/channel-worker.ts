@@ -49,7 +49,7 @@ export class ChannelWorker {
     readonly channel: Channel,
     private readonly claimer: Claimer,
     private readonly runner: AttemptRunner,
-    private readonly lanes: LaneScheduler,
+    readonly lanes: LaneScheduler,
     private readonly contest: Contest,
     private readonly gate: SoloGate,
     private readonly roomToSettle: () => Promise<void>,
@@ -103,6 +103,11 @@ export class ChannelWorker {
   /** Deliveries that this worker has in flight. */
   get inFlight(): number {
     return this.slots.now;
+  }
+
+  /** Whether deliveries may be due that only a scan would find. */
+  get wantsScan(): boolean {
+    return this.schedule.hasScans;
   }
 
   /** Whether it has nothing to claim or send until it is woken. */
@@ -260,7 +265,8 @@ export class ChannelWorker {
     }
   }
 
-  private start(claim: Claim): void {
+  /** Starts a delivery in a free slot. */
+  start(claim: Claim): void {
     if (claim.crashes < soloFromCrashes) void this.deliver(claim);
     else this.untilDecided(this.gate.open ? this.deliverAlone(claim) : this.giveBackLater(claim));
   }

@@ -3,10 +3,11 @@ import { type Channel, ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers } from '../channel/known-handlers';
 import { Claimer } from '../claim/claimer';
 import type { DueWork } from '../delivery/due-work';
-import { incomingOf, isIncoming, preparedOf } from '../delivery/handler-rows';
+import { handlersChannel, incomingOf, isIncoming, preparedOf } from '../delivery/handler-rows';
 import { BacklogCheck } from '../incoming/backlog-check';
 import { Preparer } from '../incoming/preparer';
 import type { Claim } from '../delivery/row';
+import { RecordedLeases } from '../lease/recorded-leases';
 import { LaneHolds } from '../pause/lane-holds';
 import { ClaimByHand } from './claim-by-hand';
 import { WorkerDatabase } from '../database/worker-database';
@@ -18,6 +19,7 @@ import { Settler } from '../settle/settler';
 import { WakeUps } from '../wake-up/wake-ups';
 import type { DeliveredByHand } from './attempt-runner';
 import { Drain, type DrainLimits } from './drain';
+import { LeaseSlots } from './lease-slots';
 import { Polls } from './polls';
 import { SoloGate } from './solo-gate';
 import { type WorkerParts, WorkerSet } from './worker-set';
@@ -66,6 +68,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     handlers: KnownHandlers,
     private readonly preparer: Preparer,
     private readonly ticker: Ticker,
+    private readonly leases: RecordedLeases,
   ) {
     const { options, schema } = queue;
     const claimer = new Claimer(
@@ -141,6 +144,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   private startWorkers(channel: Channel): void {
     this.workers.add(channel);
+    if (channel.name === handlersChannel && channel.lanes)
+      this.leases.open(new LeaseSlots(this.workers.of(channel.name), this.parts, () => this.drains.size > 0));
     this.polls.start(channel.name);
     this.listen();
     this.wake(channel.name);
@@ -225,6 +230,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   inTests(): void {
     this.parts.claimer.copyCheck.skip();
     this.ticker.inTests = true;
+    // A test should behave the same after any time.
+    this.leases.warmUp = Infinity;
   }
 
   /**
@@ -338,6 +345,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       this.ticker.stop(),
       this.preparer.stop(),
       this.workers.stop(shutdownGrace),
+      this.leases.stop(),
       ...[...this.drains].map((drain) => drain.interrupt(shutdownGrace)),
     ];
     this.parts.gate.close();

@@ -59,6 +59,8 @@ export class LaneScheduler {
   /** When to wake parked deliveries again, by `performance.now()`. */
   private nextWakeAt = 0;
   private lastClaim: Promise<unknown> = Promise.resolve();
+  /** Called when a claim has freed its slot, before the worker claims for it. */
+  onFree: (() => void) | undefined;
 
   constructor(
     private readonly channel: Channel,
@@ -107,6 +109,25 @@ export class LaneScheduler {
     });
   }
 
+  /** Whether deliveries wait for a slot. */
+  get hasWaiting(): boolean {
+    return this.shares.hasWaiting;
+  }
+
+  /** How many more deliveries of a handler may start with the lease that they were recorded with. Only scans share a rate. */
+  roomWithoutScan(handler: string): number {
+    return this.waiters.roomOf(handler) === Infinity ? this.shares.quickRoom(handler) : 0;
+  }
+
+  startedWithoutScan(claim: Claim): void {
+    this.shares.startedUnseen(claim);
+  }
+
+  /** Gives `work` the turn of a claim. It waits a turn of the event loop, in which the previous claim's deliveries take their slots. */
+  betweenClaims(work: () => void): void {
+    this.lastClaim = this.lastClaim.then(() => new Promise((done) => setImmediate(() => done(work()))));
+  }
+
   private started(...[claims, visits = []]: Parameters<Shares['started']>): void {
     this.waiters.add(claims);
     // A handler that waits for its rate has no use for more slots, so the others needn't keep to their shares.
@@ -141,6 +162,7 @@ export class LaneScheduler {
   ended(claim: Claim): ScanPath[] {
     if (claim.delivery.lane === null) return [];
     this.shares.freed(claim);
+    this.onFree?.();
     // Thousands may be about to expire in the same lane.
     if (claim.inHeldLane) Object.assign(this.scansOf(claim), { lateAt: 0, hasMore: true });
     return this.madeRoom(claim);

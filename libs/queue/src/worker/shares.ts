@@ -74,6 +74,14 @@ export class Shares {
     }
   }
 
+  /** Like {@link started}, for a claim that says nothing about what else waits for its member. */
+  startedUnseen(claim: Claim): void {
+    const { member, group } = memberOf(claim);
+    const now = performance.now();
+    this.sends.set(claim, now);
+    this.served.add(member, group, now);
+  }
+
   /** A send has ended, and its slot may go to the next delivery of its ordering key. */
   answered(claim: Claim, took: number): void {
     const { member, group } = memberOf(claim);
@@ -156,6 +164,20 @@ export class Shares {
       groups.set(group, (groups.get(group) ?? anyGroup) - 1);
     for (const [group, room] of rooms) groups.set(group, Math.min(room, groups.get(group) ?? anyGroup));
     return { slots: Math.ceil(this.slots / 2) - this.sends.size, groups, anyGroup };
+  }
+
+  /** What {@link quickLimits} allow one handler, unless its earlier deliveries wait. */
+  quickRoom(handler: string): number {
+    if (this.waiting.has(handler)) return 0;
+    const cap = this.caps.find(([group]) => group === handler)?.[1] ?? unlimited;
+    let room = Math.min(cap, this.shareOf(this.slots - this.reserve));
+    for (const { delivery } of this.sends.keys()) if (delivery.lane === handler) room -= 1;
+    return Math.min(room, Math.ceil(this.slots / 2) - this.sends.size);
+  }
+
+  /** Whether a recent scan has left deliveries. */
+  get hasWaiting(): boolean {
+    return this.waiting.since(performance.now()).size > 0;
   }
 
   /** How many slots may go to the probes of held lanes, whose receivers are likely to be slow. */

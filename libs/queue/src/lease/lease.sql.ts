@@ -1,0 +1,49 @@
+import { enteringCall, guardedCall, type GuardedStatement } from '../database/guarded-statement';
+import { arrayOf, byId } from '../delivery/row';
+import { handlersChannel } from '../delivery/handler-rows';
+import { callWithStory, type StoryCall, storySql } from '../story/story.sql';
+
+/** The number of arguments of `record_leased` after the call's token. */
+const arity = 10;
+
+/** The calls of `record_leased`: as the first statement of a call, and in a transaction that was entered. */
+export type LeasingStatements = Record<'entering' | 'entered', GuardedStatement>;
+
+export function leasingStatements(schema: string, of?: StoryCall['of']): LeasingStatements {
+  const values = Array.from({ length: arity }, (_, index) => `$${index + 3}`);
+  const call = `${schema}.record_leased(NULL, ${values.join(', ')})`;
+  return {
+    entering: enteringCall(schema, of ? storySql(schema, of, call, arity + 2) : call),
+    entered: of
+      ? callWithStory(schema, 'record_leased', arity + 1, of)
+      : guardedCall(schema, 'record_leased', arity + 1),
+  };
+}
+
+/** A row of {@link confirmSql}. */
+export interface Confirmed {
+  readonly has_ended: boolean;
+  /** Null if the delivery doesn't exist, like the other columns. */
+  readonly due_us: number | null;
+  readonly is_leased: boolean | null;
+  readonly may_run: boolean | null;
+}
+
+/**
+ * Reads in one snapshot whether transactions have ended, and what has become of their leases. `pg_xact_status` would not do, because it
+ * reports commits that the snapshot doesn't see yet.
+ *
+ * $1 transaction ids, null if unknown · $2 ids of deliveries · $3 tokens
+ */
+export const confirmSql = (schema: string): string => `
+SELECT pg_visible_in_snapshot(given.xid, pg_current_snapshot()) IS NOT FALSE AS has_ended,
+       (extract(epoch FROM d.due_at) * 1000000)::float8 AS due_us, d.claim_token = given.token AS is_leased,
+       CASE WHEN d.channel = '${handlersChannel}' THEN NOT ARRAY['', d.lane] && (SELECT ${schema}.closed_handlers(NULL)) END AS may_run
+  FROM unnest($1::xid8[], $2::uuid[], $3::uuid[]) WITH ORDINALITY AS given (xid, id, token, place)
+  LEFT JOIN ${schema}.deliveries d ON ${byId('d', 'given.id')}
+ ORDER BY given.place`;
+
+/** Returns leases. It has no parameters, so that it takes one message. Ids and tokens are UUIDs that this process has made. */
+export const returnAtExitSql = (schema: string, ids: readonly string[], tokens: readonly string[]): string => `
+UPDATE ${schema}.deliveries SET claim_token = NULL, lease_expires_at = NULL, attempts = 0
+ WHERE id = ANY ('${arrayOf(ids)}') AND claim_token = ANY ('${arrayOf(tokens)}')`;

@@ -1,0 +1,52 @@
+import type { Claim } from '../delivery/row';
+import type { Claimer } from '../claim/claimer';
+import type { HandlerSlots } from '../lease/handler-slots';
+import type { Settler } from '../settle/settler';
+import type { ChannelWorker } from './channel-worker';
+import type { LaneScheduler } from './lane-scheduler';
+
+/** Gives the workers of handlers the deliveries that were recorded with their lease. */
+export class LeaseSlots implements HandlerSlots {
+  readonly lease: number;
+  private readonly lanes: LaneScheduler;
+
+  /** @param workers at least one */
+  constructor(
+    private readonly workers: readonly ChannelWorker[],
+    private readonly parts: { readonly claimer: Claimer; readonly settler: Settler },
+    private readonly isDraining: () => boolean,
+  ) {
+    this.lease = workers[0]!.channel.lease;
+    this.lanes = workers[0]!.lanes;
+  }
+
+  isBehind(): boolean {
+    const hasBacklog = this.lanes.hasWaiting || this.workers.some((worker) => worker.wantsScan);
+    return hasBacklog || this.parts.settler.isFull || this.isDraining();
+  }
+
+  roomFor(handler: string): number {
+    return this.idlest().freeSlots > 0 ? this.lanes.roomWithoutScan(handler) : 0;
+  }
+
+  betweenClaims(work: () => void): void {
+    this.lanes.betweenClaims(work);
+  }
+
+  start(claim: Claim): void {
+    this.lanes.startedWithoutScan(claim);
+    this.idlest().start(claim);
+  }
+
+  onFree(listener: () => void): void {
+    this.lanes.onFree = listener;
+  }
+
+  giveBack(claims: readonly Claim[]): Promise<void> {
+    return this.parts.claimer.giveBack(claims, ({ wasDueAt }) => wasDueAt);
+  }
+
+  private idlest(): ChannelWorker {
+    return this.workers.reduce((best, each) => (each.freeSlots > best.freeSlots ? each : best));
+  }
+}
