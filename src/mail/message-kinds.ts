@@ -29,5 +29,8 @@ export const announcement = emailKind('announcement', {
   unsubscribe: field.optional(field.link),
 });
 
+/** Sent to the owner of the shop. */
+export const dailyReport = emailKind('daily-report', { until: field.text, orders: field.text, refunded: field.text });
+
 /** All message kinds of this application. */
-export const messageKinds = [verificationLink, recoveryLink, notification, announcement];
+export const messageKinds = [verificationLink, recoveryLink, notification, announcement, dailyReport];

@@ -13,6 +13,7 @@ export interface NotificationData {
   readonly recovery_undone: { readonly recoveryId: string };
   readonly alert: { readonly subject: string; readonly text: string };
   readonly order_placed: Order;
+  readonly invoice_delayed: Order;
 }
 
 export interface NamedAddress {
@@ -79,6 +80,11 @@ export function wordsOf(notification: Notification): Words {
       return {
         subject: `Order ${notification.data.number}: ${notification.data.item}`,
         text: 'Thank you for your order. It is being packed.',
+      };
+    case 'invoice_delayed':
+      return {
+        subject: `The invoice for order ${notification.data.number} is delayed`,
+        text: `We could not write the invoice for ${notification.data.item}. Your order is not affected, and we are looking into it.`,
       };
   }
 }

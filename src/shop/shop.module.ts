@@ -4,6 +4,8 @@ import { AccountsModule } from '../accounts/accounts.module';
 import { OrdersModule } from '../orders/orders.module';
 import { AccountVisits } from './account-visits';
 import { Checkout } from './checkout';
+import { DailyReport } from './daily-report';
+import { InvoiceApologies } from './invoice-apologies';
 import { Invoices } from './invoices';
 import { Live } from './live';
 import { Mailbox } from './mailbox';
@@ -39,6 +41,8 @@ export class ShopModule {
         { provide: ShopSettings, useValue: settings },
         Checkout,
         Invoices,
+        InvoiceApologies,
+        DailyReport,
         Recommendations,
         AccountVisits,
         Opening,

@@ -2,6 +2,7 @@ import { emailAddress, email, type Email, type EmailKind } from 'nest-deliveries
 import { join } from 'node:path';
 import {
   announcement,
+  dailyReport,
   messageKinds,
   notification,
   recoveryLink,
@@ -50,6 +51,7 @@ export const samples: readonly Samples[] = [
     kinds: messageKinds,
     emails: {
       'verification-link': email(verificationLink, ada, { handle: 'ada', link: longLink }),
+      'daily-report': email(dailyReport, ada, { until: '3 May 2026 at 06:00', orders: '412', refunded: '7' }),
       'recovery-link': email(recoveryLink, ada, { handle: 'ada', link: longLink }),
       notification: email(notification, ada, {
         handle: 'ada',
