@@ -7,6 +7,7 @@ import {
   gaveUp,
   HandlerDefinitionError,
   retry,
+  scheduled,
   skipped,
 } from 'nest-deliveries';
 import { email, emailAddress, EmailHandler } from 'nest-deliveries/email';
@@ -14,6 +15,7 @@ import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testi
 import { received } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
 import { receipt } from '../../channels/email/support/kinds';
+import { startPgBouncer, testWithPgBouncer } from '../../queue/pooler/pgbouncer';
 import { compileDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
 import { until } from '../../support/until';
@@ -258,6 +260,37 @@ it('lets an email handler react, and reacts to one', async () => {
   ]);
 });
 
+it('reacts to each failed tick of a schedule', async () => {
+  const daily = scheduled('0 6 * * *');
+  const { tester } = await start([
+    handlerOf(daily, { name: 'report', maxAttempts: 2 }, broken),
+    handlerOf(gaveUp(daily, 'report'), { name: 'note' }),
+  ]);
+
+  await tester.drain({ until: '2d' });
+  await tester.settled();
+
+  const ticks = await tester.recordedFor('report');
+  expect(ticks).toHaveLength(2);
+  expect(await tester.recordedFor('note', { status: 'succeeded' })).toMatchObject(
+    ticks.map(({ id, payload }) => ({ payload: { payload, error: 'RangeError', deliveryId: id } })),
+  );
+});
+
+it('replays earlier failures to a second reaction, with their recipient', async () => {
+  const first = await start([exporter({ recipient }), reaction([])]);
+  await first.ask();
+  await first.tester.drain();
+  await first.close();
+  const { operations } = await stage.start('shop', [exporter({ recipient }), reaction(heard, { name: 'note' })]);
+
+  await operations.replay({ handler: 'note', from: new Date(0) }, actor);
+  await stage.reach(2);
+
+  expect(errors()).toEqual(['no_account']);
+  expect(await stage.rows(`lane = 'note'`)).toMatchObject([{ recipient: { id: 'e1' } }]);
+});
+
 it('shows the reaction in the story of the subject', async () => {
   const { tester, ask, operations } = await start([exporter(), reaction(heard)]);
   const id = await ask();
@@ -376,6 +409,17 @@ it("needs only the guide's rights, and does without those on stories", async () 
   await tester.drain();
 
   expect(errors()).toEqual(['no_account', 'no_account']);
+});
+
+testWithPgBouncer('reacts behind PgBouncer', async () => {
+  const pooler = await startPgBouncer(stage.database.url);
+  stage.afterwards(() => pooler.close());
+  const { tester, ask } = await start([exporter({ maxAttempts: 1 }, broken), reaction(heard)], {}, 'shop', pooler.url);
+  await ask();
+
+  await tester.drain();
+
+  expect(errors()).toEqual(['RangeError']);
 });
 
 it('stops the start if a reaction could never run', async () => {
