@@ -89,11 +89,11 @@ describeInBrowser('npm start', () => {
     const other = await browser.page(page.context());
     const search = url + (await page.getAttribute('#complaint a', 'href'));
     const story = await until(
-      'the invoice has failed',
+      'the invoice has failed, and the shop has apologized',
       async () => {
         await other.goto(search);
         const text = (await other.textContent('main'))!.replaceAll(/\s+/g, ' ');
-        return /1 failed/.test(text) && text;
+        return /1 failed/.test(text) && /invoice-apology.*invoice_delayed/.test(text) && text;
       },
       40_000,
     );

@@ -1,0 +1,59 @@
+import type { Type } from '@nestjs/common';
+import { EmailModule } from 'nest-deliveries/email';
+import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { messageKinds } from '../../../src/mail/message-kinds';
+import { Notifier } from '../../../src/notifications/notifier';
+import { orderPlaced } from '../../../src/orders/order-placed';
+import { DailyReport } from '../../../src/shop/daily-report';
+import { InvoiceApologies } from '../../../src/shop/invoice-apologies';
+import { Invoices } from '../../../src/shop/invoices';
+import { useApplications } from '../../handlers/subscriptions/support';
+
+const stage = useApplications();
+
+async function start(...providers: Type[]) {
+  const { sink } = await stage.mail();
+  const emails = EmailModule.forRoot({
+    url: sink.url,
+    from: { name: 'The shop', address: 'orders@shop.example' },
+    kinds: messageKinds,
+  });
+  const { module } = await stage.start('shop', [DailyReport, ...providers], {
+    imports: [emails, DeliveriesTestingModule],
+  });
+  const [account] = await stage.database.query<{ id: string }>(
+    `INSERT INTO accounts (handle) VALUES ('ada') RETURNING id`,
+  );
+  return { sink, tester: module.get(DeliveriesTester), accountId: account!.id };
+}
+
+it("apologizes once for a failed invoice, even if an operator's retry fails", async () => {
+  const { tester, accountId } = await start(Invoices, InvoiceApologies, Notifier);
+  await tester.recorder.emit(orderPlaced({ number: 7, item: 'a gift card', accountId }));
+  const [invoice] = await tester.settled();
+
+  await tester.operations.retry(invoice!.id, { actor: 'operator' });
+  await tester.settled();
+
+  expect(await tester.recordedFor('invoice-apology', { status: 'succeeded' })).toHaveLength(2);
+  expect(await stage.database.query('SELECT kind, data FROM notifications')).toEqual([
+    { kind: 'invoice_delayed', data: { number: 7, item: 'a gift card' } },
+  ]);
+});
+
+it('emails the orders of the last day on request, and once a day', async () => {
+  const { tester, sink, accountId } = await start();
+  await stage.database.query(
+    `INSERT INTO orders (account_id, item, status, placed_at)
+     SELECT $1, 'a lamp', status, now() - age::interval
+       FROM (VALUES ('placed', '1 h'), ('refunded', '20 h'), ('refunded', '30 h')) AS o (status, age)`,
+    [accountId],
+  );
+
+  await tester.operations.runNow('daily-report', { actor: 'operator' });
+  await tester.drain();
+  expect(sink.at('owner@shop.example')[0]!.text).toMatch(/Orders: 2\s+Refunded: 1/);
+
+  await tester.drain({ until: '25h' });
+  expect(sink.arrivals[1]!.text).toMatch(/the day that ended on .* 06:00/);
+});
