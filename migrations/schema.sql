@@ -1053,7 +1053,7 @@ BEGIN
   RETURN (SELECT min(r.next_at) FROM "deliveries".delivery_replays r WHERE r.ended_at IS NULL);
 END $function$;
 
--- Updates may_have_backlog. Processes call it with each report
+-- Updates may_have_backlog, which handlers of gaveUp always have. Processes call it with each report
 CREATE OR REPLACE FUNCTION deliveries.note_backlogs()
  RETURNS void
  LANGUAGE plpgsql
@@ -1066,10 +1066,10 @@ AS $function$
 DECLARE handler record;
 BEGIN
   FOR handler IN
-    SELECT h.channel, h.name, bool_or(h.subscribed) OR (
+    SELECT h.channel, h.name, bool_or(h.subscribed OR starts_with(h.type, 'gave_up:') IS TRUE) OR (
         SELECT true FROM "deliveries".deliveries i
          WHERE i.channel = h.channel || '.incoming' AND i.ordering_key = h.name AND i.status = 'pending' ORDER BY i.ordinal LIMIT 1) IS TRUE AS may_have_backlog
-      FROM "deliveries".delivery_handlers h WHERE h.subscribed OR h.may_have_backlog GROUP BY h.channel, h.name
+      FROM "deliveries".delivery_handlers h WHERE (h.subscribed OR starts_with(h.type, 'gave_up:') IS TRUE) OR h.may_have_backlog GROUP BY h.channel, h.name
   LOOP
     UPDATE "deliveries".delivery_handlers SET may_have_backlog = handler.may_have_backlog WHERE ctid = ANY (ARRAY (
       SELECT h.ctid FROM "deliveries".delivery_handlers h

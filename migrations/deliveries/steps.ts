@@ -34,6 +34,7 @@ import { failureStreaksStep } from './0033-failure-streaks';
 import { schedulesStep } from './0034-schedules';
 import { recordedLeasesStep } from './0035-recorded-leases';
 import { workerFunctionsStep36 } from './0036-worker-functions';
+import { reactionOrderStep } from './0037-reaction-order';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -74,6 +75,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   schedulesStep,
   recordedLeasesStep,
   workerFunctionsStep36,
+  reactionOrderStep,
 ];
 
 /** The schema version that this release requires. */

@@ -45,6 +45,7 @@ const frozen: string[] = [
   '34 DeliveriesAddSchedules1767571200000 3c9c93fabc57301fb9d24c938c56c902',
   '35 DeliveriesRecordWithLeases1767657600000 2d67b02f3e34062fa5efe59fc6c7992e',
   '36 DeliveriesAddWorkerFunctions1767744000000 c7d603643946f2c17b57b9b62eade87b',
+  '37 DeliveriesOrderReactions1767830400000 d570ec8f91d080ad2a73c3e5717269ea',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -221,6 +221,21 @@ it('never stores a failure without its event, however often that is refused', as
   expect(await tester.recordedFor('export')).toMatchObject([{ status: 'failed', attempts: 1 }]);
 });
 
+it('keeps a failure in order with the other events of its reaction', async () => {
+  const seen = { orderingKey: [] as string[], latestOnly: [] as string[] };
+  const listeners = Object.entries(seen).map(([option, types]) =>
+    handlerOf<unknown>([orderPaid, exportFailed], { name: option, [option]: () => 'key' }, (_, { event }) => void types.push(event!.type)),
+  );
+  const { tester, ask, workers, recorder } = await start([exporter(), ...listeners]);
+  await ask();
+  await workers.sendDue();
+
+  await recorder.emit(orderPaid({ orderId: '1' }));
+  await tester.settled();
+
+  expect(seen).toEqual({ orderingKey: ['gave_up:export/export_asked', 'order_paid'], latestOnly: ['order_paid'] });
+});
+
 it('runs the reaction in the same drain', async () => {
   const { recorder, module } = await stage.start('shop', [exporter(), reaction(heard)], { workers: 0 });
   await recorder.emit(exportAsked({ id: 'e1' }));

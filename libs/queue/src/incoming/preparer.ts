@@ -63,7 +63,7 @@ export class Preparer {
 
   /** Sends no statement. An ended subscription may have left a backlog, which the look at the start of the process finds. */
   async mayHaveBacklog(handler: LocalHandler): Promise<boolean> {
-    if (this.handlers.isSubscribed(handler)) return true;
+    if (this.handlers.isSubscribed(handler) || handler.sources.some(({ reactsTo }) => reactsTo)) return true;
     if (!this.hadBacklog.has(handler)) await Promise.all(this.looks);
     return this.hadBacklog.get(handler) ?? true;
   }
