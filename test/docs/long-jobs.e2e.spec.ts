@@ -28,7 +28,6 @@ describe.each(['TypeORM', 'pg'])('the export with %s', (client) => {
 
   beforeEach(async () => {
     await stage.database.query(`
-      DROP SCHEMA public CASCADE; CREATE SCHEMA public;
       CREATE TABLE accounts (id uuid PRIMARY KEY, email text);
       INSERT INTO accounts VALUES ('${ada}', 'ada@customer.example'), ('${grace}', 'grace@customer.example');
       CREATE TABLE orders AS SELECT id, '${ada}'::uuid AS account_id, 'lamp' AS item FROM generate_series(1, 550) id;

@@ -1,6 +1,7 @@
 import type { Type } from '@nestjs/common';
 import { EmailModule } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { applicationMigrations } from '../../../migrations/application';
 import { messageKinds } from '../../../src/mail/message-kinds';
 import { Notifier } from '../../../src/notifications/notifier';
 import { orderPlaced } from '../../../src/orders/order-placed';
@@ -18,8 +19,11 @@ async function start(...providers: Type[]) {
     from: { name: 'The shop', address: 'orders@shop.example' },
     kinds: messageKinds,
   });
-  const { module } = await stage.start('shop', [DailyReport, ...providers], {
+  const { module, dataSource } = await stage.start('shop', [DailyReport, ...providers], {
     imports: [emails, DeliveriesTestingModule],
+  });
+  await dataSource.transaction(async (tx) => {
+    for (const Migration of applicationMigrations) await new Migration().up(tx.queryRunner!);
   });
   const [account] = await stage.database.query<{ id: string }>(
     `INSERT INTO accounts (handle) VALUES ('ada') RETURNING id`,

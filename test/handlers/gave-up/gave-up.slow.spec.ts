@@ -434,6 +434,7 @@ testWithPgBouncer('reacts behind PgBouncer', async () => {
 
   await tester.drain();
 
+  // oxlint-disable-next-line jest/no-standalone-expect -- testWithPgBouncer declares a test
   expect(errors()).toEqual(['RangeError']);
 });
 
