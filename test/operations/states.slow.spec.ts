@@ -98,7 +98,7 @@ const recipes: Record<string, Recipe> = {
       ),
   },
   Due: {},
-  Sending: {
+  Running: {
     async after(made) {
       made.customer.receiver.answer(() => made.answer.passed.then(() => 204));
       made.inFlight = sendOne();
@@ -305,7 +305,7 @@ test('deliveries behind one that is being retried are blocked, and those behind 
   const { customer } = await make('Due', { ordered: true });
   await publish(stage, customer, 'a2', 'a3', 'b1', 'b2');
   const words = async (): Promise<string[]> => badgesIn(await dashboard('messages'), /<tbody>.*<\/tbody>/s).toSorted();
-  expect([await gauges(), await words()]).toEqual([{ pending: 5, due: 5 }, Array(5).fill('Waiting')]);
+  expect([await gauges(), await words()]).toEqual([{ pending: 5, due: 5 }, Array(5).fill('Due')]);
   await attempt(customer, 500);
   const behind = (await words()).filter((word) => word === 'Blocked').length;
   // The first message of either key may have had the attempt.

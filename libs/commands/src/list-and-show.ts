@@ -3,20 +3,26 @@ import {
   type DeliveryDetail,
   type DeliverySummary,
   type EventView,
+  handlerOf,
   type PauseView,
   read,
   withoutPayload,
 } from '../../operations/src';
-import { InvalidRequestError } from '../../queue/src';
+import { durationText, hasHandlers, InvalidRequestError } from '../../queue/src';
 import { addConditions, readConditions } from './command-options';
 import { withQueueStats } from './deprecated';
 import { OperationsCommand } from './operations';
 import { countText, print, printFields, printJson, printStack, printTable } from './output';
 import { deliveryCells, deliveryHeadings } from './search.command';
 
+const lengthOf = (ms: number | null | undefined): string | null => (typeof ms === 'number' ? durationText(ms) : null);
+
 /** Columns that are left out if they are empty. */
 const descriptions: readonly (readonly [heading: string, of: (delivery: DeliverySummary) => unknown])[] = [
-  ['RECEIVER', ({ lane, receiverName }) => lane && receiverName],
+  ['STATE', ({ state }) => state],
+  ['HANDLER', handlerOf],
+  ['TOOK', ({ durationMs }) => lengthOf(durationMs)],
+  ['RECEIVER', ({ channel, lane, receiverName }) => (hasHandlers(channel) ? null : lane && receiverName)],
   ['TYPE', ({ title }) => title],
   ['SUBJECT', ({ subject }) => subject],
 ];
@@ -24,7 +30,7 @@ const descriptions: readonly (readonly [heading: string, of: (delivery: Delivery
 /** `list`: lists matching deliveries, newest first. */
 export class ListCommand extends OperationsCommand {
   protected readonly usage = 'list';
-  protected readonly description = 'List deliveries, newest first';
+  protected readonly description = 'List deliveries, newest first; with --state scheduled, soonest first';
 
   protected override describe(command: Command): void {
     addConditions(command);
@@ -52,7 +58,7 @@ export class ListCommand extends OperationsCommand {
       deliveries.push(...found.deliveries);
       next = found.next;
     } while (next !== undefined && deliveries.length < limit);
-    if (deliveries.length === 0) await this.suggestChannel(operations, conditions.channel);
+    if (deliveries.length === 0) await this.suggestNames(operations, conditions);
     if (options.json) return printJson({ deliveries, next });
     if (deliveries.length === 0) return print('No delivery matches.\n');
     const described = descriptions.filter(([, of]) => deliveries.some((each) => of(each)));
@@ -106,7 +112,8 @@ export class ShowCommand extends OperationsCommand {
     const siblings = delivery.message?.deliveries ?? [];
     if (siblings.length > 1) {
       print('\n');
-      printTable(deliveryHeadings, siblings.map(deliveryCells));
+      const ofHandlers = siblings.every(({ receiver }) => hasHandlers(receiver.channel));
+      printTable(ofHandlers ? deliveryHeadings.with(0, 'HANDLER') : deliveryHeadings, siblings.map(deliveryCells));
     }
     if (delivery.attemptRows.length > 0) {
       print('\n');
@@ -144,14 +151,22 @@ const operationOf = ({ type, actor, occurredAt }: EventView): unknown[] => [type
 
 function fieldsOf(delivery: DeliveryDetail, withPayload: boolean): [string, unknown][] {
   const { blockedBy, event } = delivery;
+  const handler = handlerOf(delivery);
+  const run: [string, unknown][] = [
+    ['started', delivery.startedAt],
+    ['waited', lengthOf(delivery.waitedMs)],
+    ['took', lengthOf(delivery.durationMs)],
+    ['process', delivery.process],
+  ];
   const always: [string, unknown][] = [
     ['id', delivery.id],
     ['status', delivery.inFlight ? 'pending, in flight' : delivery.status],
+    ['state', delivery.state],
     ['channel', delivery.channel],
     ['type', delivery.title],
     ['subject', delivery.subject],
     ['customer', delivery.customer],
-    ['receiver', delivery.lane && delivery.receiverName],
+    handler === undefined ? ['receiver', delivery.lane && delivery.receiverName] : ['handler', handler],
     ['message', delivery.message?.id],
     ['key', delivery.message?.key],
     ['destination', delivery.destination],
@@ -164,6 +179,7 @@ function fieldsOf(delivery: DeliveryDetail, withPayload: boolean): [string, unkn
     ['created', delivery.createdAt],
     ['due', delivery.status === 'pending' ? delivery.dueAt : null],
     ['retried', delivery.retriedAt],
+    ...run.filter(([, value]) => value !== null),
     ['ended', delivery.settledAt],
     ['deadline', delivery.deadline],
     ['event', event && `${event.type} ${event.id}`],

@@ -1,4 +1,4 @@
-import { hasSucceeded, type Operation, resultsText } from '../../operations/src';
+import { hasSucceeded, type Operation, resultsText, selectsHandlers } from '../../operations/src';
 import { deliveriesInWords } from '../../queue/src';
 
 const past = { retry: 'Retried', send: 'Queued', cancel: 'Cancelled', restore: 'Restored' } as const;
@@ -6,7 +6,8 @@ const past = { retry: 'Retried', send: 'Queued', cancel: 'Cancelled', restore: '
 /** Says how far an operation is, and what it left out. */
 export function operationText(operation: Operation): string[] {
   const { kind, done, expected, endedAt, gaveUp, skipped, id } = operation;
-  const verb = kind === 'send' && hasSucceeded(operation) ? 'Sent' : past[kind];
+  const sent = selectsHandlers(operation.conditions) ? 'Ran' : 'Sent';
+  const verb = kind === 'send' && hasSucceeded(operation) ? sent : past[kind];
   const left = [
     ...(skipped > 0 ? [`${skipped} changed in the meantime.`] : []),
     ...gaveUp.map(

@@ -8,6 +8,7 @@ import {
   deliveriesToken,
   DeliveryCleaner,
   everyChannel,
+  hasHandlers,
   InvalidRequestError,
   cleanUpInWords,
   QueueSchema,
@@ -90,6 +91,20 @@ export abstract class OperationsCommand extends DeliveriesCommand {
     if (suggestion) printNote(`No channel "${channel}" is known${suggestion}.`);
   }
 
+  /** The same for the names in conditions. The deliveries of a handler can outlast its report. */
+  protected async suggestNames(
+    operations: DeliveryOperations,
+    { channel, handler }: DeliveryConditions,
+  ): Promise<void> {
+    await this.suggestChannel(operations, channel);
+    if (handler === undefined) return;
+    const known = (await this.answer(operations.processes())).flatMap(({ handlers }) =>
+      handlers.map(({ name }) => name),
+    );
+    if (!known.includes(handler))
+      printNote(`No recent process has a handler "${handler}"${didYouMean(handler, known)}.`);
+  }
+
   /** Adds the channel to a lane that was given without one. @throws InvalidRequestError unless exactly one channel has the lane */
   protected async withChannel(given: Partial<PauseTarget>): Promise<Partial<PauseTarget>> {
     const { lane } = given;
@@ -144,7 +159,7 @@ export abstract class ManyCommand extends OperationsCommand {
     }
     const sizes = results.map((each) => ('count' in each ? each.count : each.expected));
     const isEmpty = sizes.every((size) => size === 0);
-    if (isEmpty) await this.suggestChannel(operations, conditions.channel);
+    if (isEmpty) await this.suggestNames(operations, conditions);
     const json: object[] = [];
     for (const [at, begun] of results.entries()) {
       // This process helps, but it doesn't stay for hours.
@@ -273,8 +288,13 @@ export class CancelCommand extends BulkCommand {
     actor: string,
   ): Promise<{ done: object; words: string }> {
     const done = await operations.cancel(id, { actor });
-    const flying = done.wasInFlight ? ' It was being sent and may still arrive.' : '';
-    return { done, words: `Cancelled: it was ${done.was}.${flying}` };
+    const words = `Cancelled: it was ${done.was}.`;
+    if (!done.wasInFlight) return { done, words };
+    const { channel } = await operations.show(id);
+    return {
+      done,
+      words: `${words} It was ${hasHandlers(channel) ? 'running and may still finish' : 'being sent and may still arrive'}.`,
+    };
   }
 
   protected manyOptions({ startIn = 0 }: Record<string, unknown>): Partial<BeginOptions> {

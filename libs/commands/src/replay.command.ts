@@ -30,6 +30,7 @@ export class ReplayCommand extends OperationsCommand {
       .option('--from <instant>', 'recorded at this time or later, such as 2026-03-01; default: all stored events')
       .option('--until <instant>', 'recorded before this time; default: now')
       .option('--subject <text>', 'only events with this subject')
+      .option('--event-id <id>', 'only this event, whose id the command show prints')
       .option('--again', 'also those that the handler already got, which repeats its writes and emails')
       .option(...overOption)
       .option(...dryRunOption)
@@ -37,9 +38,9 @@ export class ReplayCommand extends OperationsCommand {
   }
 
   protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
-    const { handler, channel, subject, again, from, until } = options;
+    const { handler, channel, subject, eventId, again, from, until } = options;
     const period = read.fields({ from, until }, { from: 'time', until: 'time' }, { keepEmpty: true });
-    const request = { handler, channel, subject, again, ...period } as ReplayRequest;
+    const request = { handler, channel, subject, eventId, again, ...period } as ReplayRequest;
     checkDryRun(options);
     const operations = await this.operations();
     if (options.dryRun) {

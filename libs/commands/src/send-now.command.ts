@@ -1,13 +1,13 @@
 import type { Command } from 'commander';
-import { DeliveryStateError, InvalidRequestError } from '../../queue/src';
+import { DeliveryStateError, hasHandlers, InvalidRequestError } from '../../queue/src';
 import { type DeliveryOperations, type SentNow, triedReceivers } from '../../operations/src';
 import { actorOf, actorOption, addConditions, readConditions } from './command-options';
 import { dryRunOption, ManyCommand, overOf, overOption } from './operations';
 import { exitCodes, printJson, printLines } from './output';
 
-const textOf = ({ outcome, error }: SentNow): string =>
+const textOf = ({ outcome, error }: SentNow, channel = ''): string =>
   ({
-    succeeded: 'It arrived.',
+    succeeded: hasHandlers(channel) ? 'It succeeded.' : 'It arrived.',
     failed: `It failed again: ${error}.`,
     waiting: 'No outcome yet.',
     nothing: 'Nothing waits for it.',
@@ -53,7 +53,10 @@ export class SendNowCommand extends ManyCommand {
       ? this.next(operations, await this.withChannel({ channel, lane }), by)
       : this.answer(operations.sendNow({ id }, by)));
     if (json) printJson(sent);
-    else printLines(textOf(sent));
+    else
+      printLines(
+        textOf(sent, sent.outcome === 'succeeded' ? (await this.answer(operations.show(sent.id!))).channel : channel),
+      );
     if (sent.outcome === 'failed') process.exitCode = exitCodes.failed;
   }
 
@@ -87,7 +90,7 @@ export class SendNowCommand extends ManyCommand {
     );
     if (json) printJson(tried);
     else if (tried.length === 0) printLines('No receiver has begun to fail in the last day.');
-    else printLines(...tried.map((each) => `${each.name}: ${textOf(each)}`));
+    else printLines(...tried.map((each) => `${each.name}: ${textOf(each, channel)}`));
     if (tried.some(({ outcome }) => outcome === 'failed')) process.exitCode = exitCodes.failed;
   }
 }

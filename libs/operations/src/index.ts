@@ -36,7 +36,12 @@ export {
   listStart,
   ofTenant,
   refuseUnknownKeys,
+  selectsHandlers,
+  statesOf,
 } from './find/conditions';
+export type { Hindrance } from './find/hindrances.sql';
+export type { CountedState, StateCounts } from './find/state-counts';
+export { handlerOf } from './find/views';
 export { read } from './find/read';
 export { type DeliveryFilter, DeliveryFinder } from './find/delivery-finder';
 export { asSkipped, type CancelledDelivery, type RetriedDelivery } from './change/one-delivery';

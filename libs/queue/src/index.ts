@@ -275,4 +275,4 @@ export { migrateSchema, schemaStatus, type SchemaStatus } from './deprecated';
 export { FirstToStopModule } from './worker/first-to-stop.module';
 
 keepNames(module.exports as object);
-export { channelInWords, deliveriesInWords } from './delivery/in-words';
+export { channelInWords, deliveriesInWords, durationText } from './delivery/in-words';

@@ -23,6 +23,10 @@ const clients: readonly (readonly [packages: RegExp, name: string])[] = [
   [/^postgres$/, 'Postgres.js'],
 ];
 
+const aboutDashboard = `For a dashboard that shows payloads and error messages outside production, add these options to forRoot:
+  errorDetails: process.env.NODE_ENV !== 'production',
+  admin: { guards: [YourAdminGuard], canSeePayload: () => process.env.NODE_ENV !== 'production' },`;
+
 /** `nest add nest-deliveries`: installs the peer dependencies, adds the module to the root module, and enables shutdown hooks. */
 export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rule {
   return (tree, context) => {
@@ -48,6 +52,7 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
     addShutdownHooks(tree, context, sourceRoot, entryPath(tree, sourceRoot));
     if (options && configured === undefined) logger.info('Set DATABASE_URL to the URL of your PostgreSQL database.');
     logger.info(`Record events in your ${client} transactions with DeliveryRecorder.`);
+    if (configured === undefined) logger.info(aboutDashboard);
     logger.info('Create your first handler: npx nest generate --collection nest-deliveries handler <name>');
   };
 }

@@ -6,10 +6,12 @@ import { AccountsService } from './accounts.service';
 import { Crm } from './crm';
 import { OperatorsGuard } from './operators.guard';
 
+const isDev = process.env.NODE_ENV !== 'production';
+
 @Module({
   imports: [
     TypeOrmModule.forRoot({ type: 'postgres', url: process.env.DATABASE_URL, entities: [Account], synchronize: true }),
-    DeliveriesModule.forRoot({ admin: { guards: [OperatorsGuard] } }),
+    DeliveriesModule.forRoot({ errorDetails: isDev, admin: { guards: [OperatorsGuard], canSeePayload: () => isDev } }),
   ],
   providers: [Crm, AccountsService],
 })

@@ -23,7 +23,7 @@ it('says when a reminder runs and what replaced it, and counts neither as waitin
       { status, replacedBy: newer, nextAttemptAt: null },
       { status: 'pending', scheduledFor: expect.any(Date) },
     ]);
-    expect(await page('search?q=lamp')).toMatch(new RegExp(`replaced by <a [^>]*${newer}.*runs at `, 's'));
+    expect(await page('search?q=lamp')).toMatch(new RegExp(`Replaced.*by <a [^>]*${newer}.*runs at `, 's'));
     expect(await page(`messages/${older}`)).toContain('replaced by a newer one');
     let printed = '';
     const write = jest.spyOn(process.stdout, 'write').mockImplementation((text) => !!(printed += String(text)));

@@ -37,7 +37,7 @@ describe('finding a webhook in the dashboard', () => {
       const page = await search(text === 'its id' ? id : text);
       expect(page.headline).toBe('Delivered to 1 of 2 receivers');
       expect(page.rows('Deliveries')).toEqual([
-        expect.stringMatching(/^cust-1: ERP Shown below Retrying 500, next at /),
+        expect.stringMatching(/^cust-1: ERP Shown below Retrying 500 again in /),
         expect.stringMatching(/^cust-1: Shop Succeeded /),
       ]);
       expect(page.text).toContain('cust-1: ERP answered 500');
@@ -54,7 +54,7 @@ describe('finding a webhook in the dashboard', () => {
 
   it('lists it with event type, subject, customer and receiver', async () => {
     expect((await open('messages?status=pending')).rows('Deliveries')).toEqual([
-      expect.stringMatching(/^order\.paid ord_123 cust-1 cust-1: ERP Retrying 500, next at /),
+      expect.stringMatching(/^order\.paid ord_123 cust-1 cust-1: ERP Retrying 500 again in /),
     ]);
   });
 

@@ -32,6 +32,12 @@ it('installs the peers, and leads to a handler', () => {
   expect(said.at(-1)).toBe('Create your first handler: npx nest generate --collection nest-deliveries handler <name>');
 });
 
+it('shows how to see payloads and errors outside production, and leaves them hidden', () => {
+  const { module, said } = run(plain);
+  expect(String(said)).toMatch(/errorDetails: (process.env.NODE_ENV !== 'production'),.*canSeePayload: \(\) => \1/s);
+  expect(module).toContain('DeliveriesModule.forRoot()');
+});
+
 it.each([{ skipInstall: true }, { s: true }])('only lists the peers with %j', (flag) => {
   const { tasks, manifest, said } = run(plain, flag);
   expect(tasks).toEqual([]);

@@ -149,7 +149,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('replays/preview')
   @documented('Counts the stored events that a replay would give to a handler', {
     type: handlers.ReplayPreviewModel,
-    queries: ['handler', 'channel', 'from', 'until', 'subject', 'again'].map((name) => ({ name })),
+    queries: ['handler', 'channel', 'from', 'until', 'subject', 'eventId', 'again'].map((name) => ({ name })),
   })
   previewReplay(@Query() query: unknown): Promise<handlers.ReplayPreviewModel> {
     return this.operations.previewReplay(readQuery(query) as never);

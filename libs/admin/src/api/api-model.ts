@@ -83,6 +83,11 @@ export class DeliverySummaryModel implements DeliverySummary {
   @ApiProperty(instantOrNull) retriedAt: Date | null;
   @ApiProperty(instantOrNull) settledAt: Date | null;
   @ApiProperty(instantOrNull) deadline: Date | null;
+  @ApiProperty({ ...instantOrNull, description: 'Of the running attempt, or the last run of a handler' })
+  startedAt?: Date | null;
+  @ApiProperty({ type: Number, nullable: true }) waitedMs?: number | null;
+  @ApiProperty({ type: Number, nullable: true }) durationMs?: number | null;
+  @ApiProperty({ ...textOrNull, example: 'worker-1:42' }) process?: string | null;
   @ApiProperty({ ...textOrNull, example: 'order.paid' }) title?: string | null;
   @ApiProperty({ ...textOrNull, example: 'ord_123' }) subject?: string | null;
   @ApiProperty(textOrNull) customer?: string | null;

@@ -94,6 +94,7 @@ export class ReplayBody implements ReplayRequest {
   @ApiProperty(optionalInstant) from?: Date;
   @ApiProperty(optionalInstant) until?: Date;
   @ApiProperty(optional) subject?: string;
+  @ApiProperty({ ...optional, format: 'uuid', description: 'Only this event' }) eventId?: string;
   @ApiProperty({ type: Boolean, required: false, description: 'Also what the handler already got' }) again?: boolean;
   @ApiProperty({ ...optional, example: '10m', description: 'Spreads it evenly over this time' }) over?: Duration;
 }

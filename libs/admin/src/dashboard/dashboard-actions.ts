@@ -1,7 +1,8 @@
 import { Injectable } from '@nestjs/common';
-import { DeliveryStateError, everyChannel, InvalidRequestError } from '../../../queue/src';
+import { DeliveryStateError, everyChannel, hasHandlers, InvalidRequestError } from '../../../queue/src';
 import {
   DeliveryOperations,
+  handlerOf,
   operationKinds,
   read,
   type SendNowTarget,
@@ -14,6 +15,7 @@ import { replayRequestOf } from './handler-pages';
 import { answered } from './pages/message-words';
 import { pauseLengths, spreads } from './pages/situation-view';
 import { conditionsOf, onlyOne } from './read-conditions';
+import { planRunAgain } from './run-again';
 import type { Sentence } from './view/clock';
 import type { Notice, View } from './view/view';
 import { numberText } from './view/words';
@@ -80,7 +82,9 @@ export class DashboardActions {
         if (count > 0) await this.operations.begin(kind, { ids }, { actor, asOf });
         begun += count;
       }
-      return begun === 0 ? { tone: 'bad', text: ['Nothing was done: these deliveries have ended.'] } : undefined;
+      return begun === 0
+        ? { tone: 'bad', text: ['Nothing was done: these deliveries have ended, or are scheduled for later.'] }
+        : undefined;
     },
     'run-now': async (form, actor) => {
       const channel = onlyOne(form, 'channel') || undefined;
@@ -103,6 +107,13 @@ export class DashboardActions {
       await this.operations.replay(replayRequestOf(form, view, 'over'), { actor, ...(over !== '' && { over }) });
       return undefined;
     },
+    'run-again': async (form, actor) => {
+      const plan = await planRunAgain(this.operations, onlyOne(form, 'id'));
+      if (plan.refusal !== undefined) return { tone: 'bad', text: [`Nothing was changed. ${plan.refusal}`] };
+      await this.operations.replay(plan.request, { actor });
+      const queued: Notice = { tone: 'good', text: [`${plan.handler} runs again for this event, as a new delivery.`] };
+      return (await this.stillPaused('Queued again', plan.delivery)) ?? queued;
+    },
     'stop-replay': async (form, actor) => {
       await this.operations.stopReplay(onlyOne(form, 'replay'), { actor });
       return undefined;
@@ -118,7 +129,10 @@ export class DashboardActions {
     },
     cancel: async (form, actor) => {
       const { wasInFlight } = await this.operations.cancel(onlyOne(form, 'id'), { actor });
-      return wasInFlight ? { tone: 'plain', text: ['Cancelled. It was being sent and may have arrived.'] } : undefined;
+      if (!wasInFlight) return undefined;
+      const { channel } = await this.operations.show(onlyOne(form, 'id'));
+      const was = hasHandlers(channel) ? 'running and may still finish' : 'being sent and may have arrived';
+      return { tone: 'plain', text: [`Cancelled. It was ${was}.`] };
     },
     pause: async (form, actor) => {
       const length = durationOf(form, 'for', pauseLengths);
@@ -152,15 +166,20 @@ export class DashboardActions {
     if (outcome === 'nothing') return { tone: 'plain', text: ['Nothing waits to be sent.'] };
     if (outcome === 'waiting')
       return { tone: 'plain', text: ['No result within 3 seconds. The attempt is queued or still running.'] };
+    const delivery = await this.operations.show(id!);
+    const handler = handlerOf(delivery);
     if (outcome === 'failed') {
       const next: Sentence = nextAttemptAt ? [' This delivery will be retried at ', nextAttemptAt, '.'] : [];
-      return { tone: 'bad', text: [`${name} ${answered(error)}.`, ...next] };
+      return {
+        tone: 'bad',
+        text: [handler ? `${handler} failed with ${error}.` : `${name} ${answered(error)}.`, ...next],
+      };
     }
     // A delivery also succeeds if its channel skips it.
-    const { lastError } = await this.operations.show(id!);
+    const { lastError } = delivery;
     return lastError === null
-      ? { tone: 'good', text: [`${name} accepted the delivery.`] }
-      : { tone: 'plain', text: [`The channel skipped the delivery: ${lastError}.`] };
+      ? { tone: 'good', text: [handler ? `${handler} succeeded.` : `${name} accepted the delivery.`] }
+      : { tone: 'plain', text: [`${handler ?? 'The channel'} skipped the delivery: ${lastError}.`] };
   }
 
   /** A warning if a pause keeps these messages from being sent. */
@@ -173,8 +192,9 @@ export class DashboardActions {
         each.channel === everyChannel || (each.channel === channel && (each.lane === null || each.lane === lane)),
     );
     if (!pause) return undefined;
-    const what = pause.channel === everyChannel ? 'everything' : pause.lane === null ? channel : 'the receiver';
-    return { tone: 'warn', text: [`${done}, but nothing is sent while ${what} is paused.`] };
+    const [happens, one] = hasHandlers(channel) ? ['runs', lane] : ['is sent', 'the receiver'];
+    const what = pause.channel === everyChannel ? 'everything' : pause.lane === null ? channel : one;
+    return { tone: 'warn', text: [`${done}, but nothing ${happens} while ${what} is paused.`] };
   }
 
   private async tryEach(

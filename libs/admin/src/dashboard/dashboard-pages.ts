@@ -8,6 +8,7 @@ import {
   DeliveryOperations,
   type DeliveryPage,
   deliveriesIn,
+  handlerOf,
   hitsBeside,
   isWorthTelling,
   listStart,
@@ -18,12 +19,15 @@ import {
 import type { Answer } from './answer';
 import { recentOperations, SlowParts } from './page-data';
 import { refusedFilterPage } from './pages/filter-form';
+import { tabCount } from './pages/list-tabs';
 import { logPage, placeOf } from './pages/log-page';
 import { messagePage } from './pages/message-page';
 import { messagesPage } from './pages/messages-page';
 import { nowPage, nowWindows } from './pages/now-page';
+import { runAgainPage } from './pages/run-again-page';
 import { onlyPlaceOf, searchPage } from './pages/search-page';
 import { conditionsOf, onlyOne } from './read-conditions';
+import { planRunAgain } from './run-again';
 import type { View } from './view/view';
 
 const pageSize = 50;
@@ -89,11 +93,16 @@ export class DashboardPages {
       (each) =>
         each.channel === everyChannel || (each.channel === channel && (each.lane === null || each.lane === lane)),
     );
-    const name = lane === null ? delivery.destination : (delivery.receiverName ?? lane);
+    const name = handlerOf(delivery) ?? (lane === null ? delivery.destination : (delivery.receiverName ?? lane));
     const stopped = pause && (pause.channel === everyChannel ? 'everything' : pause.lane === null ? channel : name);
     return {
       page: messagePage(view, { delivery, blocked, name, paused: pause && { ...pause, name: stopped! }, operations }),
     };
+  }
+
+  async runAgain(view: View, query: URLSearchParams): Promise<Answer> {
+    const { id } = read.fields(query, { id: 'text' });
+    return { page: runAgainPage(view, await planRunAgain(this.operations, read.id(id, 'id'))) };
   }
 
   async log(view: View, query: URLSearchParams): Promise<Answer> {
@@ -130,21 +139,24 @@ export class DashboardPages {
     const conditions = await this.channels.spelled(conditionsOf(query, view, ['after']));
     const after = onlyOne(query, 'after') || undefined;
     const isLater = after !== undefined;
-    const [page, channels, operations] = await Promise.all([
+    const slow = new SlowParts();
+    const [page, counts, channels, operations] = await Promise.all([
       this.list(conditions, after),
+      slow.unlessSlow('the counts of its tabs', this.finder.countByState(conditions), undefined),
       this.channels.names(),
       recentOperations(this.operations, view),
     ]);
     const isWhole = !isLater && page.next === undefined;
-    const count = isWhole
-      ? { count: page.deliveries.length, capped: false }
-      : await this.finder.countUpTo(mostCounted, conditions);
+    const known = isWhole ? { count: page.deliveries.length, capped: false } : counts && tabCount(conditions, counts);
+    const count = known?.capped === false ? known : await this.finder.countUpTo(mostCounted, conditions);
     const { channel = page.deliveries[0]?.channel, lane } = conditions;
     const place = channel === undefined || lane === undefined ? undefined : { channel, lane };
     const receiverName = place && (await this.names.of([place])).named(place).name;
     const blocked = await this.finder.blockedOf(page.deliveries);
     return {
-      page: messagesPage(view, { conditions, receiverName, page, blocked, count, isLater, channels, operations }),
+      page: slow.notedOn(
+        messagesPage(view, { conditions, receiverName, page, blocked, count, counts, isLater, channels, operations }),
+      ),
     };
   }
 
@@ -153,10 +165,10 @@ export class DashboardPages {
    * index on what was delivered: finding the newest of a rare key could take thousands of pages.
    */
   private async list(conditions: DeliveryConditions, after: string | undefined): Promise<DeliveryPage> {
-    const { orderingKey, status } = conditions;
+    const { orderingKey, status, state } = conditions;
     const of = (more: DeliveryFilter): Promise<DeliveryPage> =>
       this.operations.list({ ...conditions, ...more, limit: pageSize });
-    if (orderingKey === undefined || status !== undefined || after !== undefined) return of({ after });
+    if (orderingKey === undefined || (status ?? state ?? after) !== undefined) return of({ after });
     const [failed, pending] = await Promise.all([of({ status: 'failed' }), of({ status: 'pending' })]);
     const deliveries = [...failed.deliveries, ...pending.deliveries].slice(0, pageSize);
     return deliveries.length === 0 ? of({}) : { ...failed, deliveries, next: listStart };

@@ -89,6 +89,11 @@ abstract class DashboardRoutes extends DeprecatedPages {
     return this.responder.page(request, response, 1, (view, query) => this.handlerPages.replay(view, query));
   }
 
+  @Get('run-again')
+  runAgain(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
+    return this.responder.page(request, response, 1, (view, query) => this.pages.runAgain(view, query));
+  }
+
   @Get('log')
   log(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
     return this.responder.page(request, response, 1, (view, query) => this.pages.log(view, query));

@@ -25,7 +25,7 @@ import { byChannel } from '../background/change.sql';
 import { ofDeliverySql } from '../background/operation.sql';
 import { rememberSql } from './audit.sql';
 import { RevivableChannels } from './revivable-channels';
-import { type DeliveryDetail, detailOf, eventColumns, summaryColumns } from '../find/views';
+import { type DeliveryDetail, detailOf, eventColumns, runColumns, summaryColumns } from '../find/views';
 
 /**
  * Changes one delivery. It waits for the row's lock and checks the locked version, so that only one of several concurrent changes
@@ -73,7 +73,7 @@ export const asSkipped = { [skips]: true };
  * unless that is the delivery itself. $1 id
  */
 export const showSql = (schema: string): string => `
-SELECT ${summaryColumns}, d.payload, d.recipient, d.crashes, d.lease_expires_at AS "leaseExpiresAt",
+SELECT ${summaryColumns}, ${runColumns}, d.payload, d.recipient, d.crashes, d.lease_expires_at AS "leaseExpiresAt",
        (SELECT coalesce(json_agg(json_strip_nulls(to_json(a)) ORDER BY a.number), '[]')
           FROM (SELECT a.number, a.started_at AS "startedAt", a.ended_at AS "endedAt", a.outcome, a.error,
                        a.error_class AS "errorClass", a.place, a.details->>'message' AS message, a.details->>'stack' AS stack

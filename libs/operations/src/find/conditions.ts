@@ -3,6 +3,7 @@ import { type Duration, type FieldKinds, type FieldOptions } from '../../../opti
 import {
   type DeliveryStatus,
   deliveryStatuses,
+  hasHandlers,
   InvalidRequestError,
   type PendingState,
   pendingStates,
@@ -210,6 +211,10 @@ export const isInstant = (name: string): boolean => conditionKinds[name] === 'ti
 /** Reads conditions from a query, a form, a body or flags. @throws InvalidRequestError */
 export const readConditions = (given: unknown, options?: FieldOptions): DeliveryConditions =>
   read.fields(given, conditionKinds, options) as DeliveryConditions;
+
+/** Whether only deliveries of handlers can match. */
+export const selectsHandlers = ({ handler, channel = '' }: DeliveryConditions): boolean =>
+  handler !== undefined || hasHandlers(channel);
 
 /** The condition `state` as a list. @throws InvalidRequestError */
 export const statesOf = ({ state }: DeliveryConditions): PendingState[] | undefined =>

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { isBlocked, OwnDatabase, Queue, type WorkerStatement } from '../../../queue/src';
+import { OwnDatabase, Queue, type WorkerStatement } from '../../../queue/src';
 import { RevivableChannels } from '../change/revivable-channels';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import type { CappedCount, DeliveryPage, DeliverySummary } from './views';
@@ -14,9 +14,11 @@ import {
   refuseUnknownKeys,
   writtenCursor,
 } from './conditions';
+import { type Hindrance, hindrancesSql } from './hindrances.sql';
 import { countSql, crowdSql, listSql, skipSql, walkSql } from './list.sql';
 import { RecipientShapes } from './recipient-shapes';
 import { type Purpose, Selection } from './selection';
+import { countStates, type StateCounts } from './state-counts';
 import { numberAsText } from './read';
 
 /** Filter and page of `list`. */
@@ -55,14 +57,17 @@ export class DeliveryFinder {
    * @returns a function that makes the SQL for one statement
    * @throws InvalidRequestError
    */
-  async selector(given: DeliveryConditions, purpose?: Omit<Purpose, 'revivable'>): Promise<() => Selection> {
+  async selector(
+    given: DeliveryConditions,
+    purpose?: Omit<Purpose, 'revivable'>,
+  ): Promise<(more?: DeliveryConditions) => Selection> {
     const conditions = given?.customer === undefined ? given : { ...given, customer: numberAsText(given.customer) };
     checkConditions(conditions);
     const { customer } = conditions;
     const people = customer === undefined ? [] : await this.shapes.of(customer);
     const whole = purpose && { ...purpose, revivable: purpose.kind === 'retry' ? await this.revivable.names() : [] };
     const meant = ofTenant in conditions ? conditions : await this.receivers.resolved(conditions);
-    return () => new Selection(this.queue.schema, meant, people, whole);
+    return (more) => new Selection(this.queue.schema, { ...meant, ...more }, people, whole);
   }
 
   async list(filter: DeliveryFilter): Promise<Required<DeliveryPage>> {
@@ -129,13 +134,24 @@ export class DeliveryFinder {
     });
   }
 
-  /** The ids of those that are blocked by an earlier delivery of their ordering key. */
-  async blockedOf(deliveries: readonly Pick<DeliverySummary, 'id' | 'status'>[]): Promise<ReadonlySet<string>> {
-    const { schema } = this.queue;
-    const ids = deliveries.filter(({ status }) => status === 'pending').map(({ id }) => id);
-    const text = `SELECT d.id FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[]) AND ${isBlocked(schema)}`;
-    const rows = ids.length === 0 ? [] : await this.database.rows<{ id: string }>(text, [ids]);
-    return new Set(rows.map(({ id }) => id));
+  /** Counts the deliveries of each state that match the other conditions, from a limited number of rows. */
+  async countByState(conditions: DeliveryConditions): Promise<StateCounts> {
+    const select = await this.selector({ ...conditions, status: undefined, state: undefined });
+    return this.database.read(async (run) => {
+      await allowBitmaps(run, conditions);
+      return countStates(run, select);
+    }, countPatience);
+  }
+
+  /** What keeps these deliveries from running, by id. Has no entry for those that have ended without an error. */
+  async blockedOf(
+    deliveries: readonly Pick<DeliverySummary, 'id' | 'status' | 'lastError'>[],
+  ): Promise<ReadonlyMap<string, Hindrance>> {
+    const ids = deliveries
+      .filter(({ status, lastError }) => status === 'pending' || lastError !== null)
+      .map(({ id }) => id);
+    const rows = ids.length === 0 ? [] : await this.database.rows<Hindrance>(hindrancesSql(this.queue.schema), [ids]);
+    return new Map(rows.map((row) => [row.id, row]));
   }
 
   /** Many pending deliveries are searched by id; a few are read and sorted. Everything else has an index. */

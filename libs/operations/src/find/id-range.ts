@@ -15,3 +15,10 @@ function idAt(ms: number): string {
   const hex = Math.max(0, ms).toString(16).padStart(12, '0');
   return `${hex.slice(0, 8)}-${hex.slice(8)}-0000-0000-000000000000`;
 }
+
+/** The ids just below and just above this one. */
+export function idsAround(id: string): { readonly from: string; readonly until: string } {
+  const beside = (step: bigint): string =>
+    (BigInt(`0x${id.replaceAll('-', '')}`) + step).toString(16).padStart(32, '0');
+  return { from: beside(-1n), until: beside(1n) };
+}

@@ -2,7 +2,7 @@ import { byId } from '../../../queue/src';
 import { shownChannelSql } from './incoming.sql';
 import { waitingChannelsSql, waitingSql } from './pairs.sql';
 import type { Selection } from './selection';
-import { summaryColumns } from './views';
+import { runColumns, summaryColumns } from './views';
 
 /** The last row of the previous page: µs since 1970, and its id. */
 export interface ListPosition {
@@ -43,8 +43,9 @@ export function listSql(selection: Selection, after: ListPosition | undefined, l
   const most = selection.add(limit, 'bigint');
   const order = `ORDER BY at ${direction}, id ${direction}`;
   const ended = selection.ended(`d.*, ${selection.timeOf('ended')} AS at`);
-  // A search across several pairs checks a share of the rows of each.
-  const share = `greatest(200, ${selection.isExact || !ended ? most : selection.add(look, 'bigint')} / count(*) OVER ())`;
+  // A search across several pairs checks a share of the rows of each. Most pairs of a handler are empty.
+  const least = selection.isOfOneHandler ? 2 * look : 200;
+  const share = `greatest(${least}, ${selection.isExact || !ended ? most : selection.add(look, 'bigint')} / count(*) OVER ())`;
   const looked = selection.isExact || !ended ? most : 'chosen.most';
   const parts = [
     ...(ended
@@ -109,7 +110,7 @@ function pageSql({ schema }: Selection, found: string, key: string, most: string
    ORDER BY ${of('f')} ${direction}
    LIMIT ${most}
 )
-SELECT ${summaryColumns},
+SELECT ${summaryColumns}, ${runColumns},
        (extract(epoch FROM page.at) * 1000000)::bigint::text AS at_us, edge.id AS edge_id, edge.at AS edge_at,
        (extract(epoch FROM edge.at) * 1000000)::bigint::text AS edge_us, ${asOf}
   FROM (SELECT 1) always

@@ -9,6 +9,7 @@ import {
   type PendingState,
   placeOf,
   retryRefusal,
+  runningSince,
   unfinished,
 } from '../../../queue/src';
 import { type DeliveryConditions, noPlace, ofTenant, optionalDuration, statesOf } from './conditions';
@@ -57,8 +58,9 @@ type Narrowing = 'none' | 'error' | 'destination' | 'handler' | 'lane' | 'orderi
 export class Selection extends Parameters {
   readonly statuses: readonly DeliveryStatus[];
   readonly states: readonly PendingState[] | undefined;
-  /** The parameter with the handler, if the conditions select a single one. */
+  /** The parameters with the handler and the lane, if the conditions select a single one. */
   private handler: string | undefined;
+  private lane: string | undefined;
   private readonly narrowing: Narrowing;
   /** The condition that the index covers, and the others. */
   private readonly covered: string;
@@ -120,6 +122,10 @@ export class Selection extends Parameters {
       ['none', 'destination', 'lane'].includes(this.narrowing) &&
       (lane ?? handler) === undefined
     );
+  }
+
+  get isOfOneHandler(): boolean {
+    return this.conditions.handler !== undefined;
   }
 
   get channel(): string | null {
@@ -191,13 +197,17 @@ export class Selection extends Parameters {
   /** Matching pending rows of a pair: one SELECT for each index. */
   pending(columns: string): string[] {
     if (!this.statuses.includes('pending')) return [];
-    const ofPair = this.isPicked ? this.ofPair : `d.channel = chosen.channel AND chosen.status = 'pending'`;
-    return this.ranges.map(({ where, bounds }) => {
-      const rows = `SELECT ${columns} FROM ${this.schema}.deliveries d
-             WHERE ${where} AND ${ofPair} AND ${this.inStates} AND ${this.covered} AND ${this.filter} AND ${this.triedBetween}`;
-      // OFFSET keeps the planner from joining the bounds with all rows.
-      return bounds ? `SELECT d.* FROM (${bounds}) bound CROSS JOIN LATERAL (${rows} OFFSET 0) d` : rows;
-    });
+    return this.inRanges(columns, this.fitsPending);
+  }
+
+  /**
+   * The rows of a pair that have to be checked, for a selection of states or of one status that has ended.
+   * @param value SQL for their only column, which is null for rows that don't match
+   * @param most how many the caller reads
+   */
+  candidates(value: string, most: number): string {
+    const column = (fits: string): string => `CASE WHEN ${fits} THEN ${value} END`;
+    return this.ended(column(this.filter)) ?? this.inRanges(column(this.fitsPending), 'true', most).join(' UNION ALL ');
   }
 
   /** All conditions, for a search by id. */
@@ -208,11 +218,30 @@ export class Selection extends Parameters {
              AND ${this.inStates} AND ${this.covered} AND ${this.filter})`;
   }
 
-  private get ranges(): PendingRange[] {
+  private get fitsPending(): string {
+    return `${this.inStates} AND ${this.filter} AND ${this.triedBetween}`;
+  }
+
+  private inRanges(columns: string, fits: string, most?: number): string[] {
+    const ofPair = this.isPicked ? this.ofPair : `d.channel = chosen.channel AND chosen.status = 'pending'`;
+    return this.ranges(most).map(({ where, bounds }) => {
+      const rows = `SELECT ${columns} FROM ${this.schema}.deliveries d WHERE ${where} AND ${ofPair} AND ${this.covered} AND ${fits}`;
+      // OFFSET keeps the planner from joining the bounds with all rows.
+      return bounds ? `SELECT d.* FROM (${bounds}) bound CROSS JOIN LATERAL (${rows} OFFSET 0) d` : rows;
+    });
+  }
+
+  private ranges(most: number | undefined): PendingRange[] {
     if (this.narrowing === 'error') return [withError];
     if (this.narrowing === 'orderingKey') return [{ where: `${unfinished('d')} AND d.status = 'pending'` }];
     if (this.isPicked) return [{ where: `d.status = 'pending'` }];
-    return pendingRanges(this.schema, { states: this.states, channel: 'chosen.channel', handler: this.handler });
+    return pendingRanges(this.schema, {
+      states: this.states,
+      channel: 'chosen.channel',
+      handler: this.handler,
+      lane: this.lane,
+      most,
+    });
   }
 
   private get inStates(): string {
@@ -254,9 +283,9 @@ export class Selection extends Parameters {
       if (value !== undefined) fits.set(name, `d.${column} = ${this.add(value, 'text')}`);
     };
     if (lane !== undefined) {
-      const name = this.add(lane, 'text');
-      fits.set('lane', `d.lane = ${name}`);
-      if (channel === handlersChannel && this.states) this.handler = name;
+      this.lane = this.add(lane, 'text');
+      fits.set('lane', `d.lane = ${this.lane}`);
+      if (channel === handlersChannel && this.states) this.handler = this.lane;
     }
     if (handler !== undefined) {
       this.handler = this.add(handler, 'text');
@@ -292,10 +321,21 @@ export class Selection extends Parameters {
     return [
       kind === 'send' ? sendable(at) : cancellable(at),
       ...(ordered ? ['d.ordering_key IS NOT NULL'] : []),
-      // These were still scheduled, or failed, when the operator looked.
-      ...(this.states?.includes('scheduled') === false ? [`NOT (d.waiting_since > ${at} AND ${isWaiting})`] : []),
+      ...(this.states ? wasInStates(this.schema, this.states, at) : []),
     ];
   }
+}
+
+/** Conditions that leave out what has moved on into these states since `asOf`, from one that the operator didn't select. */
+function wasInStates(schema: string, states: readonly PendingState[], asOf: string): string[] {
+  const firstEnd = `(SELECT a.ended_at FROM ${schema}.delivery_attempts a WHERE a.delivery_id = d.id ORDER BY a.number LIMIT 1)`;
+  const leftAt = {
+    scheduled: `CASE WHEN ${isWaiting} THEN d.waiting_since END`,
+    due: `CASE WHEN ${inState.retrying} THEN ${firstEnd} ELSE ${runningSince} END`,
+  };
+  return (['scheduled', 'due'] as const)
+    .filter((state) => !states.includes(state))
+    .map((state) => `(${leftAt[state]} > ${asOf}) IS NOT TRUE`);
 }
 
 /** Deliveries that an operator can retry, and that already matched at `asOf`. @param revivable as for `retryRefusal` */

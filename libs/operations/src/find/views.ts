@@ -1,4 +1,13 @@
-import { type AttemptOutcome, type DeliveryStatus, type PendingState, stateSql } from '../../../queue/src';
+import {
+  type AttemptOutcome,
+  type DeliveryStatus,
+  handlerNameOf,
+  hasHandlers,
+  lastRun,
+  type PendingState,
+  runningSince,
+  stateSql,
+} from '../../../queue/src';
 import type { MessageView } from '../describe/messages';
 import { isIncomingSql, shownChannelSql, shownLaneSql } from './incoming.sql';
 
@@ -23,6 +32,14 @@ export interface DeliverySummary {
   readonly retriedAt: Date | null;
   readonly settledAt: Date | null;
   readonly deadline: Date | null;
+  /** When the running attempt began, or the last run of a handler. Null, like the next three, if a process of 1.1.0 or older ran it. */
+  readonly startedAt?: Date | null;
+  /** How long it had been due by then. Null once a retry is planned. */
+  readonly waitedMs?: number | null;
+  /** How long that run took. Null while it lasts. */
+  readonly durationMs?: number | null;
+  /** The host and process id of its worker, such as `worker-1:42`. Null while it lasts. */
+  readonly process?: string | null;
   /** What kind of message it is: from its channel, or else the type of its event. */
   readonly title?: string | null;
   /** What it is about, such as the id of an order: as recorded, as its channel describes it, or the subject of its cause. */
@@ -113,6 +130,20 @@ export const summaryColumns = `d.id, d.event_id AS "eventId", ${shownChannelSql(
        CASE WHEN NOT ${isIncomingSql('d.channel')} THEN d.ordering_key END AS "orderingKey",
        d.status, ${stateSql} AS state, d.claim_token IS NOT NULL AS "inFlight", d.attempts, d.last_error AS "lastError",
        d.created_at AS "createdAt", d.due_at AS "dueAt", d.retried_at AS "retriedAt", d.settled_at AS "settledAt", d.deadline`;
+
+/** SQL for the fields of a {@link DeliverySummary} that describe the run of `d`. */
+export const runColumns = `coalesce(${runningSince}, ${lastRun.startedAt}) AS "startedAt",
+       round(coalesce(date_part('epoch', ${runningSince} - d.due_at) * 1000, ${lastRun.waited})) AS "waitedMs",
+       round(${lastRun.took}) AS "durationMs", ${lastRun.process} AS process`;
+
+/** The name of a delivery's handler. Undefined in other channels. */
+export const handlerOf = ({
+  channel,
+  destination,
+}: {
+  readonly channel: string;
+  readonly destination: string | null;
+}): string | undefined => (hasHandlers(channel) && destination !== null ? handlerNameOf(destination) : undefined);
 
 /** SQL for an {@link EventView} of `e`. */
 export const eventColumns = 'e.id, e.type, e.payload, e.actor, e.occurred_at AS "occurredAt"';

@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { KnownHandlers, OwnDatabase, Queue, RequestTimeoutError } from '../../../queue/src';
 import { optionalFlag, optionalInstant, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { numberAsText, read } from '../find/read';
-import { idsBetween } from '../find/id-range';
+import { idsAround, idsBetween } from '../find/id-range';
 import { type ListedHandler, HandlerList } from '../processes/handler-list';
 import { addSkips, judgeEvents, mostRead, nextEvents, type Walk } from './event-walk';
 import { noSkips, type ReplayPreview, type ReplayRequest } from './replay';
@@ -19,6 +19,10 @@ const nowSql = `SELECT date_trunc('milliseconds', statement_timestamp()) + inter
 const edgeSql = (schema: string, order: 'ASC' | 'DESC'): string =>
   `(SELECT e.occurred_at FROM ${schema}.events e WHERE e.type = ANY ($1::text[]) AND NOT e.audit ORDER BY e.id ${order} LIMIT 1)`;
 
+/** $1 id · $2 types */
+const timeOfEventSql = (schema: string): string =>
+  `SELECT date_trunc('milliseconds', e.occurred_at) AS at FROM ${schema}.events e WHERE e.id = $1 AND e.type = ANY ($2::text[]) AND NOT e.audit`;
+
 /** Checks a request for a replay, and counts its events. */
 @Injectable()
 export class ReplayPlanner {
@@ -30,12 +34,15 @@ export class ReplayPlanner {
   ) {}
 
   /** @throws InvalidRequestError */
-  async plan(request: ReplayRequest): Promise<{ handler: string; walk: Walk; preview: ReplayPreview }> {
-    refuseUnknownKeys(request, ['handler', 'channel', 'from', 'until', 'subject', 'again']);
+  async plan(
+    request: ReplayRequest,
+  ): Promise<{ handler: string; eventId: string | null; walk: Walk; preview: ReplayPreview }> {
+    refuseUnknownKeys(request, ['handler', 'channel', 'from', 'until', 'subject', 'eventId', 'again']);
     const handler = await this.handlerOf(request);
-    const walk = await this.walkOf(handler, request);
+    const eventId = request.eventId === undefined ? null : read.id(request.eventId, 'eventId');
+    const walk = await (eventId === null ? this.walkOf(handler, request) : this.walkTo(eventId, handler, request));
     const types = Object.keys(walk.destinations);
-    const [counted, reach] = [await this.count(walk), await this.reachOf(types)];
+    const [counted, reach] = [await this.count(walk), eventId === null ? await this.reachOf(types) : undefined];
     if (!counted.capped && counted.count === 0 && !Object.values(counted.skipped).some(Boolean)) {
       const exists = reachText(types, reach);
       if (walk.subject === null) read.refuse('from', `and until must span at least one event. ${exists}`);
@@ -43,7 +50,7 @@ export class ReplayPlanner {
     }
     const stale = await this.stalenessOf(handler, walk, counted.capped ? Infinity : counted.count);
     const warnings = [...warningsOf(handler, walk, reach), ...staleWarnings(handler, walk, stale)];
-    return { handler: handler.name, walk, preview: { ...counted, until: walk.until, warnings } };
+    return { handler: handler.name, eventId, walk, preview: { ...counted, until: walk.until, warnings } };
   }
 
   private async handlerOf({ handler: name, channel }: ReplayRequest): Promise<ListedHandler> {
@@ -64,6 +71,22 @@ export class ReplayPlanner {
     const until = end && end < now ? end : now;
     const ids = idsBetween(from?.getTime() ?? 0, until.getTime());
     return { channel, destinations, from, until, subject, again, afterId: ids.from, beforeId: ids.until };
+  }
+
+  /** The range of ids has only this event, so a process of 1.1.0 that continues the replay finds no other. */
+  private async walkTo(
+    eventId: string,
+    { channel, destinations }: ListedHandler,
+    request: ReplayRequest,
+  ): Promise<Walk> {
+    if ((request.from ?? request.until ?? request.subject) !== undefined)
+      read.refuse('eventId', 'cannot be combined with from, until or subject');
+    const types = Object.keys(destinations);
+    const [event] = await this.database.rows<{ at: Date }>(timeOfEventSql(this.queue.schema), [eventId, types]);
+    const from = event?.at ?? read.refuse('eventId', `must be that of a stored event of type ${types.join(' or ')}`);
+    const [until, ids] = [new Date(from.getTime() + 1), idsAround(eventId)];
+    const again = optionalFlag(request.again, 'again');
+    return { channel, destinations, from, until, subject: null, again, afterId: ids.from, beforeId: ids.until };
   }
 
   private count(walk: Walk): Promise<Pick<ReplayPreview, 'count' | 'capped' | 'skipped'>> {

@@ -26,7 +26,8 @@ WITH r AS (
 ), remembered AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
   SELECT id, 'events_replayed', jsonb_strip_nulls(jsonb_build_object(
-           'channel', channel, 'handler', handler, 'events', expected, 'from', since, 'until', until, 'subject', subject, 'again', again)),
+           'channel', channel, 'handler', handler, 'events', expected, 'from', since, 'until', until, 'subject', subject, 'again', again,
+           'eventId', $16::uuid)),
          actor, true, started_at
     FROM r
 )

@@ -13,6 +13,8 @@ export interface ReplayRequest {
   readonly until?: Date;
   /** Only events with this subject. */
   readonly subject?: string;
+  /** Only this event, such as the `eventId` of a delivery. Can't be combined with `from`, `until` or `subject`. */
+  readonly eventId?: string;
   /** Also the events that the handler already got. Its writes and emails are repeated. Default: false. */
   readonly again?: boolean;
 }

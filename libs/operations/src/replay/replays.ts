@@ -32,7 +32,7 @@ export class Replays {
     const actor = actorOf(options);
     refuseUnknownKeys(options, ['actor', 'over']);
     const over = optionalDelay(options.over, 'over') ?? 0;
-    const { handler, walk, preview } = await this.planner.plan(request);
+    const { handler, eventId, walk, preview } = await this.planner.plan(request);
     const { count, capped, warnings } = preview;
     if (capped && over > 0)
       read.refuse('over', 'needs the number of events, and there are too many to count. Choose a shorter period');
@@ -40,7 +40,7 @@ export class Replays {
     const events = [walk.from, walk.until, walk.subject, walk.again, walk.afterId, walk.beforeId];
     const values = [...target, ...events, actor, count, capped, over / Math.max(1, count), JSON.stringify(noSkips)];
     const [replay] = await this.database.transaction(
-      (run) => run<Replay>(beginSql(this.queue.schema), values),
+      (run) => run<Replay>(beginSql(this.queue.schema), [...values, eventId]),
       changeTimeout,
     );
     // So that a drain right after this call finds the first events. If the turn fails, the runner repeats and reports it.

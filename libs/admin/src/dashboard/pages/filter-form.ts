@@ -13,8 +13,11 @@ export interface Filter {
   readonly error?: { readonly path: string; readonly message: string };
 }
 
-/** Operators know receivers; lanes are how channels separate them. */
-export const labelOf = (name: Name): string => (name === 'lane' ? 'Receiver' : conditionTexts[name].label);
+export function labelOf({ hasOnlyHandlers }: View, name: Name): string {
+  // Operators know receivers; lanes are how channels separate them.
+  if (name === 'lane') return hasOnlyHandlers ? 'Handler' : 'Receiver';
+  return name === 'channel' && hasOnlyHandlers ? 'Among' : conditionTexts[name].label;
+}
 
 export const filterValues = (view: View, conditions: DeliveryConditions): Filter['values'] => ({
   ...queryOf(conditions),
@@ -22,13 +25,15 @@ export const filterValues = (view: View, conditions: DeliveryConditions): Filter
   ...(conditions.until && { until: view.clock.input(conditions.until) }),
 });
 
-const always: readonly Name[] = ['lane', 'error', 'destination', 'orderingKey', 'from', 'until'];
+const forHandlers: readonly Name[] = ['handler', 'error', 'orderingKey', 'from', 'until'];
+const forAll: readonly Name[] = ['channel', 'handler', 'lane', 'error', 'destination', 'orderingKey', 'from', 'until'];
 
 /** Conditions that come only from links are hidden fields, unless they were refused. */
 export function filterForm(view: View, { values, channels, error }: Filter): Html {
   const { channel } = values;
   const known = channel === undefined || channels.includes(channel) ? channels : [...channels, channel];
-  const others = conditionNames.filter((name) => name in values && name !== 'channel' && !always.includes(name));
+  const always = view.hasOnlyHandlers ? forHandlers : forAll;
+  const others = conditionNames.filter((name) => name in values && !always.includes(name));
   const mark = (name: Name): Html | false =>
     error?.path === name && html`aria-invalid="true" aria-describedby="refused"`;
   const field = (name: Name): Html => {
@@ -36,19 +41,20 @@ export function filterForm(view: View, { values, channels, error }: Filter): Htm
     // A field for times would drop a text that it can't read.
     const isTime =
       (name === 'from' || name === 'until') && error?.path !== name && /^$|^[\d-]{10}T[\d:]{5}$/.test(value);
-    return html`<label>${labelOf(name)}<input type="${isTime ? 'datetime-local' : 'text'}" name="${name}" value="${value}" autocomplete="off" ${mark(name)} /></label>`;
+    return html`<label>${labelOf(view, name)}<input type="${isTime ? 'datetime-local' : 'text'}" name="${name}" value="${value}" autocomplete="off" ${mark(name)} /></label>`;
   };
+  const select = html`<label
+    >Channel
+    <select name="channel" ${mark('channel')}>
+      <option value="">All</option>
+      ${known.map((name) => html`<option value="${name}" ${name === channel && html`selected`}>${name}</option>`)}
+    </select>
+  </label>`;
   return html`<details class="filter" ${error && html`open`}>
     <summary class="button slim" ${error && html`hidden`}>Filter</summary>
     <form action="${view.root}messages">
-      <label
-        >Channel
-        <select name="channel" ${mark('channel')}>
-          <option value="">All</option>
-          ${known.map((name) => html`<option value="${name}" ${name === channel && html`selected`}>${name}</option>`)}
-        </select>
-      </label>
-      ${always.map(field)} ${others.map((name) => (error ? field(name) : hidden({ [name]: values[name] })))}
+      ${always.map((name) => (name === 'channel' ? select : field(name)))}
+      ${others.map((name) => (error ? field(name) : hidden({ [name]: values[name] })))}
       <button class="key">Apply</button>
     </form>
   </details>`;

@@ -99,26 +99,26 @@ function row(view: View, event: AuditEvent, { operations, nameOf }: LogFacts): R
   return {
     cells: [
       html`${typeof about.operation === 'string' ? ofMany(view, about, receiver) : ofOne(view, event, receiver)}
-      ${stopped && html`<small>${view.clock.sentence(progressOf(stopped))}</small>`}`,
+      ${stopped && html`<small>${view.clock.sentence(progressOf(view, stopped))}</small>`}`,
       actor === null ? 'Clean-up' : link(view, withQuery('log', { actor }), actor),
       html`<span class="dim">${view.clock.time(occurredAt)}</span>`,
     ],
   };
 }
 
-/** An operation on many messages, with its conditions as a link. */
+/** An operation on many messages, with a link to its conditions. By now, those may select another number. */
 function ofMany(view: View, { operation, deliveries, conditions }: Record<string, unknown>, receiver?: Receiver): Html {
   const query = Object.fromEntries(
     Object.entries(Object(conditions) as object).map(([name, value]) => [name, String(value)]),
   );
-  const { status: _, ids, ...others } = query;
+  const { status: _, state, ids, ...others } = query;
   const which = Object.entries(others).map(([name, value]) => {
     if (isInstant(name)) return `${name} ${view.clock.text(new Date(value))}`;
     return name === 'lane' ? (receiver?.name ?? value) : value;
   });
   const text = `${begun[String(operation)]} ${deliveriesText(Number(deliveries))}`;
-  return html`${link(view, withQuery('messages', ids === undefined ? others : { ids }), text)}
-    <span class="dim">${isolated(which.join(', '))}</span>`;
+  return html`${text} <span class="dim">${isolated([state, ...which].filter(Boolean).join(', '))}</span>
+    <small>${link(view, withQuery('messages', ids === undefined ? others : { ids }), 'See what matches now')}</small>`;
 }
 
 function ofHandler(view: View, type: string, about: Record<string, unknown>): Html {

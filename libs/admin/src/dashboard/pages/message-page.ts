@@ -9,14 +9,21 @@ import {
   type HtmlValue,
   table,
 } from '../../../../pages/src';
-import type { DeliveryConditions, DeliveryDetail, MessageDelivery, Operation } from '../../../../operations/src';
-import { messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
+import {
+  type DeliveryConditions,
+  type DeliveryDetail,
+  handlerOf,
+  type MessageDelivery,
+  type Operation,
+} from '../../../../operations/src';
+import { hasHandlers, hasLatestOnlyKey, inboxSenderOf } from '../../../../queue/src';
+import { handlerHref, messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
 import { form, link, live, menu, type PageContent, type View } from '../view/view';
-import { isolated } from '../view/words';
+import { durationText, isolated } from '../view/words';
 import { contentView } from './content-view';
 import { errorCard } from './failure-view';
 import { stateView } from './message-table';
-import { answerOf, type Blocked, orderOf, replacementOf, stateOf } from './message-words';
+import { answerOf, type Blocked, orderOf, stateOf } from './message-words';
 import { progressOf } from './operation-view';
 import { timelineView } from './timeline';
 
@@ -35,15 +42,18 @@ export interface MessageFacts {
 export function messagePage(view: View, facts: MessageFacts): PageContent {
   const { delivery, name, paused, operations, blocked } = facts;
   const all = delivery.message?.deliveries ?? [];
-  const own = answerOf(delivery, name, paused?.name);
-  const { tone, label } = stateOf({ ...delivery, nextAttemptAt: null, replacedBy: replacementOf(delivery) }, blocked);
-  const isAlone = all.length <= 1;
+  const own = answerOf(delivery, name, paused?.name, view.clock.now);
+  const { tone, label } = stateOf({ ...delivery, nextAttemptAt: null }, blocked);
+  // The page of a handler's delivery is about that run, regardless of what else its event caused.
+  const isAlone = all.length <= 1 || hasHandlers(delivery.channel);
   const title = isAlone ? own.headline : [reachOf(all)];
   const about = [delivery.title, delivery.subject, delivery.customer].filter((each) => typeof each === 'string');
   const details = own.details.length > 0 && view.clock.sentence(own.details);
   const history = [
     timelineView(view, delivery),
-    operations.map((each) => html`<p class="dim">${view.clock.sentence([`${each.actor}: `, ...progressOf(each)])}</p>`),
+    operations.map(
+      (each) => html`<p class="dim">${view.clock.sentence([`${each.actor}: `, ...progressOf(view, each)])}</p>`,
+    ),
   ];
   const top = heading({
     above: html`${link(view, 'messages', 'Deliveries')}${about.map((each) => html` / <bdi>${each}</bdi>`)}`,
@@ -58,21 +68,30 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
         details && html`<p class="dim">${details}</p>`,
         history,
       );
+  const siblings = live(
+    'deliveries',
+    all.length > 1 &&
+      card(
+        { title: isAlone ? 'All deliveries of this event' : 'Deliveries', isFlush: true },
+        deliveryTable(view, all, facts),
+      ),
+  );
   return {
     title: view.clock.plain(title),
     nav: 'messages',
     refresh: [delivery, ...all].some(({ status }) => status === 'pending') ? 2_000 : 5_000,
     main: html`${top}
-      ${live('deliveries', !isAlone && card({ title: 'Deliveries', isFlush: true }, deliveryTable(view, all, facts)))}
+      ${!hasHandlers(delivery.channel) && siblings}
       <div class="with-aside">
         <div class="stack">${live('error', errorCard(view, delivery))} ${live('attempts', attempts)} ${card({ title: 'Content' }, contentView(view, delivery))}</div>
         ${card({ title: 'Details' }, live('details', factList(detailsOf(view, facts))))}
-      </div>`,
+      </div>
+      ${hasHandlers(delivery.channel) && siblings}`,
   };
 }
 
 const nameOf = ({ receiver, destination }: MessageDelivery): string =>
-  receiver.lane === null ? (destination ?? receiver.name) : receiver.name;
+  handlerOf({ ...receiver, destination }) ?? (receiver.lane === null ? (destination ?? receiver.name) : receiver.name);
 
 const hasArrived = ({ status, lastError }: MessageDelivery): boolean => status === 'succeeded' && lastError === null;
 
@@ -85,13 +104,14 @@ function reachOf(all: readonly MessageDelivery[]): string {
   return `Delivered to ${reached} of ${receivers} receivers`;
 }
 
-const deliveryTable = (view: View, all: readonly MessageDelivery[], { delivery, blocked }: MessageFacts): Html =>
-  table(
+function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, blocked }: MessageFacts): Html {
+  const ofHandlers = all.every(({ receiver }) => hasHandlers(receiver.channel));
+  return table(
     'Deliveries',
     [
-      { label: 'Receiver', kind: 'main' },
+      { label: ofHandlers ? 'Handler' : 'Receiver', kind: 'main' },
       { label: 'Status', kind: 'status' },
-      { label: 'Channel' },
+      ...(ofHandlers ? [] : [{ label: 'Channel' }]),
       { label: 'Attempts', kind: 'number' },
       { label: 'Ended', kind: 'fit', isLabelled: true },
     ],
@@ -100,9 +120,9 @@ const deliveryTable = (view: View, all: readonly MessageDelivery[], { delivery, 
       return {
         cells: [
           html`${each.isDeleted ? name : link(view, messageHref(each.id), name)}
-          ${!each.isLatest && html`<small>Sent again later</small>`} ${each.id === delivery.id && html`<small>Shown below</small>`}`,
+          ${!each.isLatest && html`<small>${hasHandlers(each.receiver.channel) ? 'Replayed later' : 'Sent again later'}</small>`} ${each.id === delivery.id && html`<small>Shown ${hasHandlers(delivery.channel) ? 'above' : 'below'}</small>`}`,
           stateView(view, stateOf(each, blocked)),
-          html`<span class="dim">${each.receiver.channel}</span>`,
+          ...(ofHandlers ? [] : [html`<span class="dim">${each.receiver.channel}</span>`]),
           each.attempts,
           each.settledAt && view.clock.precise(each.settledAt),
         ],
@@ -110,9 +130,11 @@ const deliveryTable = (view: View, all: readonly MessageDelivery[], { delivery, 
       };
     }),
   );
+}
 
 function buttons(view: View, { delivery, paused }: MessageFacts): HtmlValue[] {
   const { id, status, orderingKey, blockedBy, inFlight } = delivery;
+  const ofHandler = hasHandlers(delivery.channel);
   const cancel =
     (status === 'pending' || status === 'failed') &&
     (orderingKey === null
@@ -121,14 +143,19 @@ function buttons(view: View, { delivery, paused }: MessageFacts): HtmlValue[] {
           label: 'Cancel',
           action: 'cancel',
           fields: { id },
-          explanation: `The next delivery of ${orderOf(delivery)} goes out instead. This one cannot be sent afterwards.`,
+          explanation: aboutCancel(delivery),
           name: 'sure',
           choices: [{ value: 'yes', label: 'Cancel it' }],
         }));
   if (status === 'failed' || (status === 'cancelled' && orderingKey === null)) {
     return [form(view, 'retry', { id }, html`<button class="key">Retry now</button>`), cancel];
   }
-  if (status !== 'pending' || inFlight) return [cancel];
+  if (status !== 'pending') {
+    const canRepeat =
+      view.canAct && ofHandler && !hasLatestOnlyKey(delivery) && inboxSenderOf(delivery.destination) === undefined;
+    return [canRepeat && html`<a class="button" href="${view.root}${withQuery('run-again', { id })}">Run again</a>`];
+  }
+  if (inFlight) return [cancel];
   if (blockedBy) {
     const free =
       blockedBy.status === 'failed'
@@ -140,32 +167,59 @@ function buttons(view: View, { delivery, paused }: MessageFacts): HtmlValue[] {
     const { channel, lane, name } = paused;
     return [form(view, 'resume', { channel, lane }, html`<button class="key">Resume ${name}</button>`), cancel];
   }
-  return [form(view, 'send-now', { id }, html`<button class="key">Try it now</button>`), cancel];
+  return [
+    form(view, 'send-now', { id }, html`<button class="key">${ofHandler ? 'Run now' : 'Try it now'}</button>`),
+    cancel,
+  ];
+}
+
+function aboutCancel(delivery: DeliveryDetail): string {
+  if (hasLatestOnlyKey(delivery)) return 'It cannot be retried afterwards, and no older event of its key runs instead.';
+  const [goes, retried] = hasHandlers(delivery.channel) ? ['runs', 'retried'] : ['goes out', 'sent'];
+  return `The next delivery of ${orderOf(delivery)} ${goes} instead. This one cannot be ${retried} afterwards.`;
+}
+
+function runFacts(
+  view: View,
+  { delivery: { channel, startedAt, waitedMs, durationMs, process }, name }: MessageFacts,
+): Fact[] {
+  return [
+    ['Handler', link(view, handlerHref({ channel, name }), name)],
+    ['Started', startedAt && view.clock.precise(startedAt)],
+    ['Waited', typeof waitedMs === 'number' && durationText(waitedMs)],
+    ['Took', typeof durationMs === 'number' && durationText(durationMs)],
+    ['Process', process && link(view, 'processes', process)],
+  ];
+}
+
+function receiverFacts(view: View, { delivery: { channel, lane, destination }, name }: MessageFacts): Fact[] {
+  // A destination that only repeats the id of its receiver says nothing new.
+  const repeatsLane = lane !== null && name !== lane && destination.includes(lane);
+  return [
+    ['Receiver', lane !== null && link(view, receiverHref({ channel, lane }), name)],
+    ['To', !repeatsLane && link(view, messagesHref({ channel, destination }), destination)],
+    ['Channel', link(view, receiverHref({ channel, lane: null }), channel)],
+  ];
 }
 
 /** Each value leads to everything that shares it. */
-function detailsOf(view: View, { delivery, name }: MessageFacts): Fact[] {
-  const { id, eventId, event, channel, lane, destination, orderingKey, lastError, deadline, recipient, message } =
-    delivery;
+function detailsOf(view: View, facts: MessageFacts): Fact[] {
+  const { delivery } = facts;
+  const { id, eventId, event, channel, orderingKey, lastError, deadline, recipient, message } = delivery;
   const all = (text: string, conditions: DeliveryConditions): Html => link(view, messagesHref(conditions), text);
   const found = (q: string | null | undefined): HtmlValue => q && link(view, withQuery('search', { q }), q);
   const customers = view.canSeePayload ? customersOf(recipient).filter(([, value]) => value !== delivery.customer) : [];
   return [
+    ...(hasHandlers(channel) ? runFacts(view, facts) : []),
     ['Customer', found(delivery.customer)],
     ['Event type', found(delivery.title)],
     ['Subject', found(delivery.subject)],
     ['Key', found(message?.key)],
-    ['Receiver', lane !== null && link(view, receiverHref({ channel, lane }), name)],
-    // A destination that only repeats the id of its receiver says nothing new.
-    [
-      'To',
-      !(lane !== null && name !== lane && destination.includes(lane)) && all(destination, { channel, destination }),
-    ],
-    ['Channel', link(view, receiverHref({ channel, lane: null }), channel)],
+    ...(hasHandlers(channel) ? [] : receiverFacts(view, facts)),
     ...customers.map(([key, value]): Fact => [key, all(value, { customer: value })]),
     ['Ordering key', orderingKey !== null && all(orderingKey, { channel, orderingKey })],
     ['Last error', lastError !== null && all(lastError, { channel, error: lastError })],
-    ['Send before', deadline && view.clock.time(deadline)],
+    [hasHandlers(channel) ? 'Run before' : 'Send before', deadline && view.clock.time(deadline)],
     ['Message id', message && message.id !== id && html`<code>${message.id}</code>`],
     ['Event id', event && eventId !== message?.id && html`<code>${eventId}</code>`],
     ['Delivery id', html`<code>${id}</code>`],

@@ -1,8 +1,14 @@
 import { badge, type Column, html, type Html, type HtmlValue, table } from '../../../../pages/src';
-import type { DeliverySummary, MessageDelivery, MessageView, Receiver } from '../../../../operations/src';
-import { messageHref, receiverHref } from '../view/links';
+import {
+  type DeliverySummary,
+  handlerOf,
+  type MessageDelivery,
+  type MessageView,
+  type Receiver,
+} from '../../../../operations/src';
+import { handlerHref, messageHref, receiverHref } from '../view/links';
 import { link, type View } from '../view/view';
-import { isolated } from '../view/words';
+import { durationText, isolated, spanText } from '../view/words';
 import { type Blocked, type State, stateOf } from './message-words';
 
 /** A delivery in a table, from a list or from a search. */
@@ -18,6 +24,8 @@ export interface MessageRow {
   readonly destination: string | null;
   readonly state: State;
   readonly at: Date;
+  /** Only in lists. */
+  readonly progress?: Pick<DeliverySummary, 'state' | 'dueAt' | 'startedAt' | 'durationMs'>;
 }
 
 export function rowOf(delivery: DeliverySummary, blocked: Blocked): MessageRow {
@@ -30,8 +38,9 @@ export function rowOf(delivery: DeliverySummary, blocked: Blocked): MessageRow {
     customer,
     receiver: { channel, lane, name: receiverName ?? lane ?? channel },
     destination,
-    state: stateOf({ ...delivery, nextAttemptAt: delivery.dueAt }, blocked),
+    state: stateOf({ ...delivery, nextAttemptAt: null }, blocked),
     at: delivery.settledAt ?? delivery.createdAt,
+    progress: delivery,
   };
 }
 
@@ -72,13 +81,22 @@ export function messageTable(view: View, rows: readonly MessageRow[], options: T
     [true, { label: 'Delivery', kind: 'main' }, (row) => titleOf(view, row)],
     [has('subject'), { label: 'Subject' }, ({ subject }) => clipped(subject)],
     [has('customer') && !isOfOneReceiver, { label: 'Customer' }, ({ customer }) => clipped(customer)],
-    [!isOfOneReceiver || rows.some(needsDestination), { label: 'Receiver' }, (row) => receiverOf(view, row)],
+    [
+      !isOfOneReceiver || rows.some(needsDestination),
+      { label: rows.every(handlerIn) ? 'Handler' : 'Receiver' },
+      (row) => receiverOf(view, row),
+    ],
     [
       true,
       { label: 'Status', kind: 'status' },
       ({ id, state }) => html`<span data-live="state-${id}">${stateView(view, state)}</span>`,
     ],
-    [true, { label: 'Time', kind: 'fit' }, ({ at }) => html`<span class="dim">${view.clock.time(at)}</span>`],
+    [rows.some(tookOf), { label: 'Took', kind: 'number' }, tookOf],
+    [
+      true,
+      { label: 'Time', kind: 'fit' },
+      (row) => html`<span class="dim" data-live="time-${row.id}">${timeOf(view, row)}</span>`,
+    ],
   ];
   const shown = all.filter(([isShown]) => isShown);
   return table(
@@ -88,6 +106,26 @@ export function messageTable(view: View, rows: readonly MessageRow[], options: T
       cells: shown.map(([, , cell]) => cell(row)),
       ...(row.hasPage && { attributes: html`data-row="${row.id}"` }),
     })),
+  );
+}
+
+const handlerIn = ({ receiver: { channel }, destination }: MessageRow): string | undefined =>
+  handlerOf({ channel, destination });
+
+const tookOf = ({ progress }: MessageRow): string | false =>
+  typeof progress?.durationMs === 'number' && durationText(progress.durationMs);
+
+/** The time that matters in the row's state. */
+function timeOf({ clock }: View, { at, progress, state: { newer } }: MessageRow): HtmlValue {
+  if (!progress?.state) return clock.time(at);
+  if (newer !== undefined) return 'will not run';
+  const { state, dueAt, startedAt } = progress;
+  // Processes of 1.1.0 and older don't store when an attempt begins.
+  if (state === 'running') return startedAt && clock.described(startedAt, `for ${spanText(startedAt, clock.now)}`);
+  const [ahead, past] = state === 'retrying' ? ['again in', 'due for'] : ['in', 'for'];
+  return clock.described(
+    dueAt,
+    dueAt > clock.now ? `${ahead} ${spanText(clock.now, dueAt)}` : `${past} ${spanText(dueAt, clock.now)}`,
   );
 }
 
@@ -103,6 +141,8 @@ const needsDestination = ({ receiver, destination, title, customer }: MessageRow
   receiver.lane === null && destination !== null && destination !== title && destination !== customer;
 
 function receiverOf(view: View, row: MessageRow): Html {
+  const handler = handlerIn(row);
+  if (handler !== undefined) return link(view, handlerHref({ ...row.receiver, name: handler }), handler);
   const own = link(view, receiverHref(row.receiver), isolated(row.receiver.name));
   return needsDestination(row) ? html`${clipped(row.destination)} <span class="detail">${own}</span>` : own;
 }

@@ -1,7 +1,15 @@
-import { causeOf, type DeliveryDetail, errorInWords, type MessageDelivery } from '../../../../operations/src';
+import {
+  causeOf,
+  type DeliveryDetail,
+  errorInWords,
+  handlerOf,
+  type Hindrance,
+  type MessageDelivery,
+} from '../../../../operations/src';
 import type { Tone } from '../../../../pages/src';
 import { hasLatestOnlyKey, skippedError } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
+import { spanText } from '../view/words';
 import { errorName, lastThrown } from './failure-view';
 
 /** Completes "Hooli …". An error is a status code or a word such as `timeout`. */
@@ -22,16 +30,13 @@ export interface State {
   readonly newer?: string;
 }
 
-/** The ids of the deliveries on a page that are blocked. */
-export type Blocked = ReadonlySet<string>;
+/** What keeps the deliveries on a page from running, by id. */
+export type Blocked = ReadonlyMap<string, Hindrance>;
 
-type Progress = Pick<
-  MessageDelivery,
-  'id' | 'status' | 'lastError' | 'inFlight' | 'nextAttemptAt' | 'scheduledFor' | 'replacedBy'
->;
+type Progress = Pick<MessageDelivery, 'id' | 'status' | 'lastError' | 'nextAttemptAt' | 'scheduledFor'>;
 
 /** The id of the newer delivery that runs instead. */
-export const replacementOf = ({ id, message }: DeliveryDetail): string | undefined =>
+const replacementOf = ({ id, message }: DeliveryDetail): string | undefined =>
   message?.deliveries.find((each) => each.id === id)?.replacedBy;
 
 /** Whether its receiver has cancelled it. */
@@ -39,8 +44,9 @@ export const wasSkipped = ({ status, lastError }: Pick<Progress, 'status' | 'las
   status === 'cancelled' && lastError === skippedError;
 
 export function stateOf(delivery: Progress, blocked: Blocked): State {
-  const { id, status, lastError, inFlight, nextAttemptAt, scheduledFor, replacedBy } = delivery;
-  if (replacedBy) return { tone: 'plain', label: 'Skipped', detail: ['replaced by '], newer: replacedBy };
+  const { id, status, lastError, nextAttemptAt, scheduledFor } = delivery;
+  const { state, isBlocked, isPaused, isHeld, replacedBy } = blocked.get(id) ?? {};
+  if (replacedBy) return { tone: 'plain', label: 'Replaced', detail: ['by '], newer: replacedBy };
   const detail = lastError === null ? [] : [lastError];
   if (status === 'succeeded') {
     return lastError === null
@@ -50,16 +56,43 @@ export function stateOf(delivery: Progress, blocked: Blocked): State {
   if (status === 'failed') return { tone: 'bad', label: 'Failed', detail };
   if (status === 'cancelled')
     return { tone: 'plain', label: wasSkipped(delivery) ? 'Skipped' : 'Cancelled', detail: [] };
-  if (inFlight) return { tone: 'info', label: 'Sending', detail: [] };
-  if (blocked.has(id)) return { tone: 'warn', label: 'Blocked', detail: ['by an earlier delivery'] };
-  if (lastError === null)
-    return { tone: 'plain', label: 'Waiting', detail: scheduledFor ? ['runs at ', scheduledFor] : [] };
+  if (state === 'running') return { tone: 'info', label: 'Running', detail: [] };
+  if (state === 'scheduled')
+    return { tone: 'plain', label: 'Scheduled', detail: scheduledFor ? ['runs at ', scheduledFor] : [] };
+  if (isBlocked) return { tone: 'warn', label: 'Blocked', detail: ['by an earlier delivery'] };
+  if (isPaused) return { tone: 'plain', label: 'Paused', detail };
+  if (lastError === null) return { tone: 'plain', label: isHeld ? 'Held' : 'Due', detail };
   return {
     tone: 'warn',
     label: 'Retrying',
     detail: nextAttemptAt ? [`${lastError}, next at `, nextAttemptAt] : detail,
   };
 }
+
+/** The sentences that differ between a handler and any other receiver. */
+type Words = Readonly<
+  Record<'skipped' | 'whySkipped' | 'succeeded' | 'failed' | 'running' | 'erred' | 'waits', string>
+>;
+
+const receiverWords = ({ lastError }: DeliveryDetail, name: string): Words => ({
+  skipped: `Not sent: ${lastError}`,
+  whySkipped: 'The channel decided that nothing had to be sent.',
+  succeeded: `${name} received this delivery`,
+  failed: `${name} did not receive this delivery`,
+  running: `This delivery is being sent to ${name}`,
+  erred: `${name} ${answered(lastError)}`,
+  waits: `This delivery waits to be sent to ${name}`,
+});
+
+const handlerWords = ({ lastError, startedAt, state, dueAt }: DeliveryDetail, name: string, now: Date): Words => ({
+  skipped: `${name} skipped this event: ${lastError}`,
+  whySkipped: 'That counts as a success.',
+  succeeded: `${name} succeeded`,
+  failed: `${name} gave up`,
+  running: startedAt ? `${name} has been running for ${spanText(startedAt, now)}` : `${name} is running`,
+  erred: `The last run of ${name} ended with ${lastError}`,
+  waits: state === 'scheduled' ? `${name} runs in ${spanText(now, dueAt)}` : `${name} is due to run`,
+});
 
 /**
  * The state of a message, and what happens next. The first part is the answer; the second explains it.
@@ -70,8 +103,10 @@ export function answerOf(
   delivery: DeliveryDetail,
   name: string,
   paused: string | undefined,
+  now: Date,
 ): { headline: Sentence; details: Sentence } {
-  const { status, lastError, attempts, settledAt, dueAt, inFlight, blockedBy, orderingKey } = delivery;
+  const { status, lastError, attempts, settledAt, dueAt, state, blockedBy, orderingKey } = delivery;
+  const words = handlerOf(delivery) === undefined ? receiverWords(delivery, name) : handlerWords(delivery, name, now);
   const at: Sentence = settledAt ? [' at ', settledAt] : [];
   if (replacementOf(delivery)) {
     return {
@@ -80,11 +115,11 @@ export function answerOf(
     };
   }
   if (status === 'succeeded' && lastError !== null) {
-    return { headline: [`Not sent: ${lastError}`], details: ['The channel decided that nothing had to be sent.'] };
+    return { headline: [words.skipped], details: [words.whySkipped] };
   }
   if (status === 'succeeded') {
     return {
-      headline: [`${name} received this delivery`, ...at],
+      headline: [words.succeeded, ...at],
       details: attempts > 1 ? [`It took ${attempts} attempts.`] : [],
     };
   }
@@ -98,11 +133,11 @@ export function answerOf(
         ? ''
         : ` Later deliveries of ${orderOf(delivery)} wait for it.`;
     return {
-      headline: [threw ?? `${name} did not receive this delivery`],
+      headline: [threw ?? words.failed],
       details: [`${failedBecause(lastError, attempts)} It won’t be retried automatically.${behind}`],
     };
   }
-  if (inFlight) return { headline: [`This delivery is being sent to ${name}`], details: [] };
+  if (state === 'running') return { headline: [words.running], details: [] };
   if (blockedBy) {
     const why =
       blockedBy.status === 'failed' ? `failed (${blockedBy.lastError ?? 'without a reason'})` : 'has not succeeded yet';
@@ -113,11 +148,11 @@ export function answerOf(
   }
   if (paused !== undefined) return { headline: [`This delivery waits, because ${paused} is paused`], details: [] };
   if (lastError !== null) {
-    return { headline: [threw ?? `${name} ${answered(lastError)}`], details: ['The next attempt is at ', dueAt, '.'] };
+    return { headline: [threw ?? words.erred], details: ['The next attempt is at ', dueAt, '.'] };
   }
   return {
-    headline: [`This delivery waits to be sent to ${name}`],
-    details: ['The first attempt is at ', dueAt, '.'],
+    headline: [words.waits],
+    details: [dueAt > now ? 'The first attempt is at ' : 'It has been due since ', dueAt, '.'],
   };
 }
 

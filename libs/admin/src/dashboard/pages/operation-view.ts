@@ -1,5 +1,5 @@
 import { html, type Html } from '../../../../pages/src';
-import { causeOf, hasSucceeded, type Operation, resultsText } from '../../../../operations/src';
+import { causeOf, hasSucceeded, type Operation, resultsText, selectsHandlers } from '../../../../operations/src';
 import type { Sentence } from '../view/clock';
 import { messagesHref } from '../view/links';
 import { form, live, type View } from '../view/view';
@@ -7,7 +7,7 @@ import { deliveriesText, numberText } from '../view/words';
 
 const verbs = {
   retry: { now: 'Retrying', past: 'retried' },
-  send: { now: 'Sending', past: 'queued' },
+  send: { past: 'queued' },
   cancel: { now: 'Cancelling', past: 'cancelled' },
   restore: { now: 'Bringing back', past: 'brought back' },
 } as const;
@@ -34,8 +34,8 @@ const operationView = (view: View, operation: Operation): Html => {
   return html`<div class="notice operation ${tone}" data-live="operation-${id}">
     <div>
       <p role="status">
-        ${view.clock.sentence(progressOf(operation))}
-        ${!isActive(operation) && html`<a href="${view.root}${messagesHref({ ...conditions, status: undefined })}">See them</a>`}
+        ${view.clock.sentence(progressOf(view, operation))}
+        ${!isActive(operation) && html`<a href="${view.root}${messagesHref({ ...conditions, status: undefined, state: undefined })}">See them</a>`}
       </p>
       ${
         status === 'running' &&
@@ -46,17 +46,21 @@ const operationView = (view: View, operation: Operation): Html => {
   </div>`;
 };
 
-export function progressOf(operation: Operation): Sentence {
+export function progressOf(view: View, operation: Operation): Sentence {
   const { kind, status, expected, ordered, done, skipped, endsAt, gaveUp, stoppedBy } = operation;
-  const { now } = verbs[kind];
-  const past = kind === 'send' && (hasSucceeded(operation) || expected === 0) ? 'sent' : verbs[kind].past;
+  const [starting, started, works] =
+    selectsHandlers(operation.conditions) || view.hasOnlyHandlers
+      ? ['Running', 'run', 'succeeds']
+      : ['Sending', 'sent', 'arrives'];
+  const now = kind === 'send' ? starting : verbs[kind].now;
+  const past = kind === 'send' && (hasSucceeded(operation) || expected === 0) ? started : verbs[kind].past;
   const results = ` ${resultsText(operation)}`.trimEnd();
   const all = deliveriesText(expected);
   if (status === 'starting') {
     const lasting = `${numberText(ordered)} ${ordered === 1 ? 'has an ordering key' : 'have ordering keys'} and cannot be brought back later.`;
     return [`${all} will be cancelled at `, endsAt, `. Nothing has changed yet.${ordered > 0 ? ` ${lasting}` : ''}`];
   }
-  if (status === 'trying') return [`${now} ${all}: one goes first, to see whether it arrives.`];
+  if (status === 'trying') return [`${now} ${all}: one goes first, to see whether it ${works}.`];
   if (status === 'running') return [`${now} ${all}: ${numberText(done)} so far, the last at about `, endsAt, '.'];
   if (kind === 'cancel' && status === 'stopped' && done === 0) return ['Undone. Nothing was cancelled.'];
   const left = Math.max(0, expected - done - skipped);

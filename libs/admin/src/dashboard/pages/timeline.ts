@@ -1,6 +1,6 @@
 import { html, type Html } from '../../../../pages/src';
 import { causeOf, type DeliveryDetail, errorInWords } from '../../../../operations/src';
-import { replacedByPrefix } from '../../../../queue/src';
+import { hasHandlers, replacedByPrefix } from '../../../../queue/src';
 import type { View } from '../view/view';
 import { durationText, isolated } from '../view/words';
 import { errorName } from './failure-view';
@@ -26,7 +26,11 @@ const operations: Readonly<Record<string, string>> = {
 };
 
 function momentsOf(delivery: DeliveryDetail): Moment[] {
-  const { attemptRows, event, createdAt, settledAt, status, attempts, lastError } = delivery;
+  const { attemptRows, event, createdAt, settledAt, status, attempts, lastError, durationMs } = delivery;
+  const ofHandler = hasHandlers(delivery.channel);
+  const [doing, interrupted] = ofHandler
+    ? ['running', 'running; it may have finished']
+    : ['sending', 'being sent; it may have arrived'];
   const last = attemptRows.at(-1);
   const cause = delivery.title ?? event?.type;
   const because = `Recorded${cause ? ` because of ${cause}` : ''}${event?.actor ? `, by ${event.actor}` : ''}`;
@@ -37,14 +41,14 @@ function momentsOf(delivery: DeliveryDetail): Moment[] {
       return { at: startedAt, text: `Replaced by the delivery ${error.slice(replacedByPrefix.length)}` };
     if (outcome === 'skipped') return { at: startedAt, text: `Skipped: ${error}`, took };
     if (outcome === 'crashed')
-      return { at: startedAt, text: 'The process died, or lost the database, while sending it', tone: 'bad' };
+      return { at: startedAt, text: `The process died, or lost the database, while ${doing} it`, tone: 'bad' };
     if (outcome === 'cancelled')
       return {
         at: startedAt,
-        text: `${wasSkipped(delivery) ? 'Skipped' : 'Cancelled'} while it was being sent; it may have arrived`,
+        text: `${wasSkipped(delivery) ? 'Skipped' : 'Cancelled'} while it was ${interrupted}`,
         took,
       };
-    const text = place === undefined ? attemptText(error) : `Threw ${errorName(attempt)} in ${place}`;
+    const text = place === undefined ? attemptText(error, ofHandler) : `Threw ${errorName(attempt)} in ${place}`;
     return { at: startedAt, text, said: message, tone: outcome === 'failed' ? 'bad' : 'warn', took };
   });
   const changed = delivery.operations.map(({ type, actor, occurredAt }): Moment => ({
@@ -52,8 +56,9 @@ function momentsOf(delivery: DeliveryDetail): Moment[] {
     text: `${actor ?? 'The clean-up'} ${type === 'delivery_cancelled' && wasSkipped(delivery) ? 'skipped it' : (operations[type] ?? type)}`,
   }));
   const ended: Moment[] = [];
+  if (delivery.state === 'running' && delivery.startedAt) ended.push({ at: delivery.startedAt, text: 'Started' });
   if (settledAt && status === 'succeeded' && last?.outcome !== 'skipped') {
-    ended.push({ at: settledAt, text: 'Succeeded', tone: 'good' });
+    ended.push({ at: settledAt, text: 'Succeeded', tone: 'good', took: durationMs ?? undefined });
   }
   // It expired, so it ended without another attempt.
   if (settledAt && status === 'failed' && !(last?.outcome === 'failed' && last.number === attempts)) {
@@ -63,8 +68,8 @@ function momentsOf(delivery: DeliveryDetail): Moment[] {
   return [{ at: createdAt, text: because }, ...past, ...ended];
 }
 
-const attemptText = (error: string): string =>
-  causeOf(error) === 'answer' ? `Answered ${error}` : `Attempt failed: ${errorInWords(error)}`;
+const attemptText = (error: string, ofHandler: boolean): string =>
+  causeOf(error) === 'answer' && !ofHandler ? `Answered ${error}` : `Attempt failed: ${errorInWords(error)}`;
 
 /** What happened to a delivery, oldest first. */
 export const timelineView = (view: View, delivery: DeliveryDetail): Html =>

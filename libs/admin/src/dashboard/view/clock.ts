@@ -36,13 +36,18 @@ export class Clock {
   }
 
   time(at: Date, reader?: Date): Html {
-    return html`<time datetime="${at.toISOString()}" title="${this.exact(at)}">${this.text(at, reader)}</time>`;
+    return this.described(at, this.text(at, reader));
+  }
+
+  /** Shows other words for a time, such as `in 7 days`. */
+  described(at: Date, text: string): Html {
+    return html`<time datetime="${at.toISOString()}" title="${this.exact(at)}">${text}</time>`;
   }
 
   /** With seconds. */
   precise(at: Date): Html {
     const text = this.text(at).replace(/\d\d:\d\d/, (time) => `${time}:${at.toISOString().slice(17, 19)}`);
-    return html`<time datetime="${at.toISOString()}" title="${this.exact(at)}">${text}</time>`;
+    return this.described(at, text);
   }
 
   sentence(parts: Sentence): Html[] {

@@ -196,7 +196,7 @@ export const script = String.raw`
     if (event.key === 'j') links[Math.min(links.length - 1, at + 1)].focus();
     if (event.key === 'k') links[Math.max(0, at - 1)].focus();
     if (event.key === 'x' && row) one('input', row)?.click();
-    if (event.key === 't' && row && chosen) {
+    if (event.key === 't' && row && one('[data-chosen] [value=send]')) {
       for (const box of boxes()) box.checked = row.contains(box);
       one('[value=send]', chosen).click();
     }

@@ -45,7 +45,8 @@ main { padding-top: 1.75rem }
 .operation progress { margin-block: .5rem .2rem }
 
 .toolbar { position: relative; display: grid; gap: .75rem; padding: .85rem var(--inset) }
-.toolbar .tabs { justify-self: start }
+.toolbar .tabs { justify-self: start; margin-inline-end: 5rem }
+.tabs .count { font-weight: 400; font-variant-numeric: tabular-nums }
 .filter > summary { position: absolute; top: .85rem; inset-inline-end: var(--inset); list-style: none }
 .filter > summary::-webkit-details-marker { display: none }
 .filter:not([open]) { margin-top: -.75rem }
@@ -130,7 +131,7 @@ main { padding-top: 1.75rem }
   .menu[open] { flex: 1 0 100% }
   .menu summary { width: 100% }
   .choices { position: static; max-width: none; width: auto; margin-top: .35rem; box-shadow: none }
-  .toolbar .tabs { justify-self: stretch }
+  .toolbar .tabs { justify-self: stretch; margin: 0 }
   .filter > summary { position: static }
   .filter:not([open]) { margin-top: 0 }
   .filter[open] > summary { margin-bottom: .5rem }

@@ -1,26 +1,17 @@
 import { type Html, html } from '../../../../pages/src';
 import { emailHandlersChannel, everyChannel, handlersChannel } from '../../../../queue/src';
 
-const units = [
-  [86_400_000, 'd'],
-  [3_600_000, 'h'],
-  [60_000, 'min'],
-  [1_000, 's'],
-] as const;
+export { durationText } from '../../../../queue/src';
 
-/** Formats a duration in its two largest units, such as `2 h 5 min`. Below ten seconds it has a decimal; below one, it is in ms. */
-export function durationText(ms: number): string {
-  if (ms < 1_000) return `${Math.max(0, Math.round(ms))} ms`;
-  if (ms < 9_950) return `${(ms / 1_000).toFixed(1)} s`;
-  // Round to seconds first, so that 59.6 s becomes `1 min` instead of `60 s`.
-  const rounded = Math.round(ms / 1_000) * 1_000;
-  const at = units.findIndex(([size]) => rounded >= size);
-  const [size, name] = units[at]!;
-  const whole = Math.floor(rounded / size);
-  const next = units[at + 1];
-  const rest = next ? Math.floor((rounded % size) / next[0]) : 0;
-  return next && rest > 0 && whole < 10 ? `${whole} ${name} ${rest} ${next[1]}` : `${whole} ${name}`;
+/** The time between two instants in one unit, such as `40 s`, `12 min` or `7 days`. */
+export function spanText(from: Date, until: Date): string {
+  const seconds = Math.max(0, until.getTime() - from.getTime()) / 1_000;
+  if (seconds < 90) return `${Math.round(seconds)} s`;
+  if (seconds < 90 * 60) return `${Math.round(seconds / 60)} min`;
+  return seconds < 36 * 3_600 ? `${Math.round(seconds / 3_600)} h` : `${numberText(Math.round(seconds / 86_400))} days`;
 }
+
+export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
 export const numberText = (value: number): string => value.toLocaleString('en-GB');
 

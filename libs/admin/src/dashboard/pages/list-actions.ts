@@ -1,0 +1,73 @@
+import { html, type HtmlValue } from '../../../../pages/src';
+import {
+  type CappedCount,
+  type DeliveryConditions,
+  selectsHandlers,
+  type StateCounts,
+} from '../../../../operations/src';
+import { queryOf } from '../view/links';
+import { form, menu, type View } from '../view/view';
+import { deliveriesText, numberText } from '../view/words';
+import { statesIn, tabName } from './list-tabs';
+import { spreads } from './situation-view';
+
+interface Listed {
+  readonly conditions: DeliveryConditions;
+  readonly count: CappedCount | undefined;
+  readonly counts: StateCounts | undefined;
+}
+
+/** Whether a list can only have deliveries of handlers. */
+export const isOfHandlers = (view: View, conditions: DeliveryConditions): boolean =>
+  view.hasOnlyHandlers === true || selectsHandlers(conditions);
+
+/** Actions on everything that matched at `asOf`, not only on the visible rows. */
+export function listActions(view: View, listed: Listed, asOf: Date): HtmlValue[] {
+  const { conditions, count } = listed;
+  const tab = tabName(conditions);
+  if (['all', 'succeeded', 'cancelled'].includes(tab)) return [];
+  const fields = { ...queryOf(conditions), asOf };
+  const warning = aboutScheduled(listed);
+  const cancel =
+    warning === undefined
+      ? form(view, 'begin', { ...fields, kind: 'cancel' }, html`<button class="danger">Cancel all</button>`)
+      : menu(view, {
+          label: 'Cancel all',
+          action: 'begin',
+          fields,
+          explanation: warning,
+          name: 'kind',
+          choices: [
+            { value: 'cancel', label: `Cancel ${count ? deliveriesText(count.count, count.capped) : 'all of them'}` },
+          ],
+        });
+  const ofHandlers = isOfHandlers(view, conditions);
+  // Sending due deliveries only ends the holds of their receivers.
+  const canStart = ['failed', 'retrying', 'waiting', 'pending'].includes(tab) || (tab === 'due' && !ofHandlers);
+  const [now, order] = ofHandlers
+    ? ['Run all now', 'One runs first; the others follow when it has succeeded.']
+    : ['Send all', 'One goes first to each receiver; the others follow when it has arrived.'];
+  const start = menu(view, {
+    label: tab === 'failed' ? 'Retry all' : now,
+    isKey: true,
+    action: 'begin',
+    fields: { ...fields, kind: tab === 'failed' ? 'retry' : 'send' },
+    explanation: warning === undefined ? order : `${order} Scheduled ones keep their time.`,
+    name: 'over',
+    choices: spreads,
+  });
+  return [canStart && start, cancel];
+}
+
+/** Undefined if the list has no scheduled deliveries. */
+function aboutScheduled({ conditions, counts }: Listed): string | undefined {
+  const states = statesIn(conditions);
+  if (!states.includes('scheduled')) return undefined;
+  if (states.length === 1) return 'All of them are scheduled for later.';
+  if (counts?.scheduled.capped !== false) return 'Those that are scheduled for later are cancelled too.';
+  const { count } = counts.scheduled;
+  const verb = count === 1 ? 'is' : 'are';
+  return count === 0
+    ? undefined
+    : `${numberText(count)} of them ${verb} scheduled for later, and ${verb} cancelled too.`;
+}

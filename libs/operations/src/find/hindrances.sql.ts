@@ -1,0 +1,21 @@
+import { isBlocked, isPaused, type PendingState, replacedBySql, stateSql } from '../../../queue/src';
+import { shownChannelSql } from './incoming.sql';
+
+/** What keeps a delivery from running. */
+export interface Hindrance {
+  readonly id: string;
+  readonly state: PendingState | null;
+  /** By an earlier delivery of its ordering key. */
+  readonly isBlocked: boolean;
+  readonly isPaused: boolean;
+  readonly isHeld: boolean;
+  /** The id of the newer delivery of its `latestOnly` key. */
+  readonly replacedBy: string | null;
+}
+
+/** Rows of {@link Hindrance}. $1 ids */
+export const hindrancesSql = (schema: string): string => `
+SELECT d.id, ${stateSql} AS state, ${isBlocked(schema)} AS "isBlocked", ${isPaused(schema, 'shown')} AS "isPaused",
+       d.parked AS "isHeld", ${replacedBySql(schema)} AS "replacedBy"
+  FROM ${schema}.deliveries d CROSS JOIN LATERAL (SELECT ${shownChannelSql('d.channel')} AS channel, d.lane) shown
+ WHERE d.id = ANY ($1::uuid[])`;

@@ -1,0 +1,105 @@
+import type { INestApplication } from '@nestjs/common';
+import { type DeliveryConditions, DeliveryOperations } from 'nest-deliveries';
+import { DeliveryFinder } from '../../../libs/operations/src';
+import { ServedPage } from '../../operations/admin/support/pages';
+import { compileDeliveriesApp } from '../../support/deliveries-app';
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { vacuum } from '../../support/vacuum';
+import { totalOf, watchPages } from '../growth/support/reads';
+
+const scheduled = 20_000;
+const finished = 12_000;
+let database: TestDatabase;
+let app: INestApplication;
+let watch: Awaited<ReturnType<typeof watchPages>>;
+
+/** Spreads deliveries over 100 handlers, half of which have `latestOnly`. The arguments are SQL, in which `n` counts the rows. */
+const insert = (count: number, status: string, due: string, error = 'NULL') =>
+  database.query(`
+    INSERT INTO deliveries.deliveries (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal, payload, status, last_error,
+                                       created_at, due_at, waiting_since, settled_at)
+    SELECT (lpad(to_hex((extract(epoch FROM created) * 1000)::bigint), 12, '0') || left(md5(random()::text), 20))::uuid, gen_random_uuid(),
+           'handlers', name || ' (order_paid)', name, name, CASE n % 2 WHEN 1 THEN 'latest only:' || name || '/' || random() END,
+           nullif(n % 2, 0), '{}', '${status}', ${error}, created, due, due, CASE WHEN '${status}' <> 'pending' THEN due END
+      FROM generate_series(1, ${count}) n,
+           LATERAL (SELECT 'h' || n % 100 AS name, ${due} AS due, least(now(), ${due}) AS created) each`);
+
+beforeAll(async () => {
+  database = await createTestDatabase();
+  await insert(finished, 'succeeded', `now() - interval '2 days' + n * interval '0.1 s'`);
+  await insert(20, 'failed', 'now()', `'Error'`);
+  await insert(10, 'pending', 'now()');
+  await database.query(
+    `UPDATE deliveries.deliveries SET claim_token = gen_random_uuid(), lease_expires_at = now() + interval '1 day' WHERE status = 'pending'`,
+  );
+  await insert(20, 'pending', 'now()');
+  await insert(30, 'pending', 'now()', `'Error'`);
+  await insert(scheduled, 'pending', `now() + interval '1 day' + random() * interval '7 days'`);
+  await vacuum(database);
+  watch = await watchPages(database);
+  const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
+  const module = await compileDeliveriesApp(database.url, [], { admin, pollInterval: '1h', runsOperations: false });
+  app = module.createNestApplication({ logger: false });
+  await app.listen(0, '127.0.0.1');
+}, 120_000);
+
+afterAll(async () => {
+  await app?.close();
+  await database.drop();
+});
+
+const open = async (query: string) => ServedPage.open(`${await app.getUrl()}/admin/deliveries/messages?${query}`);
+
+async function pagesOf(work: () => Promise<unknown>): Promise<number> {
+  const runs = (await watch(work)).filter(({ statement }) => statement.includes('chosen'));
+  expect(runs).not.toEqual([]);
+  return totalOf(runs);
+}
+
+// Reading the rows of the scheduled deliveries would take about one page for each.
+it.each<[DeliveryConditions, number]>([
+  [{ state: 'running' }, 10],
+  [{ state: 'due' }, 20],
+  [{ state: 'retrying' }, 30],
+  [{ state: ['running', 'due', 'retrying'] }, 50],
+  [{ state: 'scheduled' }, 50],
+  [{ state: 'scheduled', handler: 'h1' }, 50],
+  [{ state: 'scheduled', handler: 'idle' }, 0],
+  [{ state: 'due', handler: 'h2' }, 1],
+  [{ status: 'failed', handler: 'h2' }, 1],
+  [{ status: 'succeeded', handler: 'h2' }, 50],
+  [{ handler: 'h1' }, 50],
+])('lists %j without reading the other scheduled deliveries', async (conditions, rows) => {
+  const list = async () =>
+    expect((await app.get(DeliveryOperations).list({ ...conditions, limit: 50 })).deliveries).toHaveLength(rows);
+  expect(await pagesOf(list)).toBeLessThan(scheduled / 10);
+});
+
+it.each([{}, { handler: 'h1' }, { destination: 'none' }])(
+  'counts the tabs of %j from a limited number of rows',
+  async (conditions) => {
+    expect(await pagesOf(() => app.get(DeliveryFinder).countByState(conditions))).toBeLessThan(7_000);
+  },
+);
+
+it('says which counts are capped, and leaves out those that it does not know', async () => {
+  const all = await open('status=pending');
+  expect(all.text).toContain('Running 10 Due 20 Retrying 30 Scheduled 1,000+ Failed 20 Succeeded 1,000+ Cancelled 0');
+  expect(all.heading).toMatch(
+    /^More than 10,000 pending deliveries.*Those that are scheduled for later are cancelled too/,
+  );
+  expect((await open('handler=h1')).text).toContain('Scheduled 200 Failed 1 Succeeded Cancelled 0');
+});
+
+it('finds the few running deliveries beside a backlog, and pages through the backlog', async () => {
+  await insert(5_100, 'pending', `now() - interval '1 minute'`);
+  expect((await open('state=running')).headline).toBe('10 running deliveries');
+  const ids = new Set<string>();
+  let after: string | undefined;
+  do {
+    const page = await app.get(DeliveryFinder).list({ state: 'due', limit: 1_000, after });
+    for (const { id } of page.deliveries) ids.add(id);
+    after = page.next;
+  } while (after);
+  expect(ids.size).toBe(5_120);
+});
