@@ -1,12 +1,12 @@
-import { SchedulerRegistry } from '@nestjs/schedule';
 import type { Queue } from 'bullmq';
+import { DeliveriesModule, DeliveryRecorder } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Client } from 'pg';
-import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
+import { type DeliveriesApp, startApp, startDeliveriesApp } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import { DailyReport } from './moving/daily-report';
 import { moveFromBullMq } from './moving/move-from-bullmq';
 import { moveFromPgBoss } from './moving/move-from-pg-boss';
+import { refundWithPg, refundWithTypeOrm } from './moving/once-per-id';
 import { productEdited, ProductIndex } from './moving/product-index';
 import { Reminders, reminderSet } from './moving/reminders';
 
@@ -16,18 +16,9 @@ let database: TestDatabase;
 let app: DeliveriesApp;
 let tester: DeliveriesTester;
 
-async function startReplica() {
-  const providers = [Reminders, ProductIndex, DailyReport];
-  const replica = await startDeliveriesApp(database.url, providers, { imports: [DeliveriesTestingModule] });
-  // The tests call the method themselves.
-  for (const job of replica.module.get(SchedulerRegistry).getCronJobs().values()) await job.stop();
-  return replica;
-}
-
 beforeEach(async () => {
   database = await createTestDatabase();
-  await database.query('CREATE TABLE report_days (day date PRIMARY KEY)');
-  app = await startReplica();
+  app = await startDeliveriesApp(database.url, [Reminders, ProductIndex], { imports: [DeliveriesTestingModule] });
   tester = app.module.get(DeliveriesTester);
 });
 
@@ -70,16 +61,13 @@ test('a product is indexed once after a series of edits, and again after the nex
   expect(indexed).toEqual(['p1', 'p1']);
 });
 
-test('a cron job runs once a day among replicas', async () => {
-  const other = await startReplica();
-  for (let hours = 0; hours < 2; hours += 1) {
-    await Promise.all([app, other].map(({ module }) => module.get(DailyReport).start()));
-    await tester.drain();
-  }
-  await other.close();
-  const days = await database.query<{ day: string }>('SELECT day::text FROM report_days ORDER BY 1');
-  expect(days).not.toEqual([]);
-  expect(app.module.get(DailyReport).written.toSorted()).toEqual(days.map(({ day }) => day));
+test('a job is added once per id, with TypeORM and with pg', async () => {
+  await database.query('CREATE TABLE refunds (order_id text PRIMARY KEY)');
+  const withPg = await startApp({ imports: [DeliveriesModule.forRoot({ connection: database.url, metrics: false })] });
+  const refund = () => [refundWithTypeOrm(app.recorder, 'a'), refundWithPg(withPg.get(DeliveryRecorder), 'b')];
+  await Promise.all([...refund(), ...refund()]).finally(() => withPg.close());
+  const events = await database.query(`SELECT payload->>'orderId' AS id FROM deliveries.events ORDER BY 1`);
+  expect(events).toEqual([{ id: 'a' }, { id: 'b' }]);
 });
 
 test('moves waiting jobs of pg-boss, and leaves started ones to its workers', async () => {

@@ -17,6 +17,7 @@ import { ReceiversCommand, SituationCommand } from './situation';
 import { SendNowCommand } from './send-now.command';
 import { FailuresCommand } from './failures.command';
 import { ActivityCommand, LogCommand } from './history';
+import { RunNowCommand, SchedulesCommand } from './schedules.command';
 import { SearchCommand } from './search.command';
 import { StoryCommand } from './story.command';
 import { ListCommand, ShowCommand, StatsCommand } from './list-and-show';
@@ -49,6 +50,8 @@ export const commands: readonly Type<DeliveriesCommand>[] = [
   ReplayCommand,
   ReplaysCommand,
   UnsubscribeCommand,
+  SchedulesCommand,
+  RunNowCommand,
   LogCommand,
   PauseCommand,
   ResumeCommand,

@@ -190,6 +190,8 @@ function sourcesOf(given: unknown, name: string, subject: string): Source[] {
       const type = gaveUpType(reactsTo);
       return { type, messages: undefined, destination: eventDestination(name, type), reactsTo };
     }
+    if (typeof event === 'string' && /^@|\* /.test(event))
+      refuse(`the cron expression ${shown(event)} needs scheduled(…) around it`);
     const { type, sender } = Object(event) as { type?: unknown; sender?: unknown };
     if (typeof event === 'function' && typeof type === 'string')
       return { type, messages: undefined, destination: eventDestination(name, type) };

@@ -46,7 +46,7 @@ const dialects: readonly (readonly [RegExp, string])[] = [
   [/\bH\b/, "Write a number instead of Jenkins's H"],
   [/day\b/i, 'Write weekdays with three letters, as in MON-FRI'],
   [/-sun\b/i, 'At the end of a range, write Sunday as 7'],
-  [/^(\S+\s+){3,4}0\S*\s+\S+$/, 'Months count from 1 to 12'],
+  [/^(\S+\s+){3,4}0\b\S*\s+\S+$/, 'Months count from 1 to 12'],
 ];
 
 const fields = `The fields are minute, hour, day, month and weekday, with optional seconds first. ${example}`;
@@ -86,6 +86,8 @@ export function readSchedule({ expression, options }: Scheduled, ofHandler: obje
     const lead = `the cron expression ${shown(expression)}`;
     if (message.includes('No execution date')) return refuse(`${lead} never matches. Check its day and its month`);
     const advice = dialects.find(([pattern]) => pattern.test(text))?.[1];
+    if (!advice && message.includes('invalid range'))
+      return refuse(`${lead} has a range that runs backwards. Split it, as in 22-23,0-2`);
     return refuse(advice ? `${lead} is invalid. ${advice}` : `${lead} is invalid: ${message}. ${fields}`);
   }
 }

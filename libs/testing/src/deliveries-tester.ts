@@ -216,6 +216,7 @@ export class DeliveriesTester extends DeprecatedTester {
    */
   async settled({ within = '10s' }: SettledOptions = {}): Promise<TestedDelivery[]> {
     if (this.mode === 'manual') await this.drain({ until: 'settled' });
+    else await this.workers.recordTicks();
     const deadline = performance.now() + positive('within', within);
     for (;;) {
       const all = await readDeliveries(this.seam);

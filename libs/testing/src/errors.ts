@@ -7,7 +7,8 @@ export class EndlessDrainError extends DeliveriesError {
   constructor(attempts: number) {
     super(
       `${attempts} attempts, and more are due: a channel always returns retry(), or each send records another ` +
-        'delivery. Call drain() with a duration as until, or set maxAttempts for the channel.',
+        'delivery. Call drain() with a duration as until, or set maxAttempts for the channel. If a schedule ticks that often, call ' +
+        'clock.advance() and then drain().',
     );
   }
 }

@@ -1,10 +1,12 @@
 import type { Type } from '@nestjs/common';
 import { type DeliveryHandlerOptions, type Handling, scheduled } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
-import type { TestOptions } from '../../support/deliveries-app';
+import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { handlerOf, useStage } from '../support';
 
 export type Tick = { at: string };
+
+export const by = { actor: 'operator' };
 
 export const [hour, day] = [3_600_000, 86_400_000];
 
@@ -23,7 +25,16 @@ export function useSchedules() {
   const runs: string[] = [];
   beforeEach(async () => {
     runs.length = 0;
-    const tables = ['delivery_schedules', 'delivery_processes', 'delivery_handlers', 'delivery_pauses', 'events'];
+    const tables = [
+      'delivery_schedules',
+      'delivery_processes',
+      'delivery_handlers',
+      'delivery_pauses',
+      'delivery_receivers',
+      'delivery_streaks',
+      'delivery_orderings',
+      'events',
+    ];
     await stage.database.query(tables.map((table) => `DELETE FROM deliveries.${table}`).join(';'));
   });
   return {
@@ -41,9 +52,13 @@ export function useSchedules() {
     /** Starts an application with the testing kit. */
     start: async (providers: Type[], { withWorkers, ...options }: TestOptions & { withWorkers?: true } = {}) => {
       const kit = withWorkers ? DeliveriesTestingModule.withWorkers() : DeliveriesTestingModule;
-      const app = await stage.start(providers, { ...options, imports: [kit, ...(options.imports ?? [])] });
+      const app = await startDeliveriesApp(stage.database.url, providers, {
+        ...options,
+        imports: [kit, ...(options.imports ?? [])],
+      });
+      let closed: Promise<void> | undefined;
       const tester = app.module.get(DeliveriesTester);
-      return { ...app, tester, clock: tester.clock };
+      return stage.keep({ ...app, tester, clock: tester.clock, close: () => (closed ??= app.close()) });
     },
     /** The planned times of all recorded ticks. */
     recorded: async (): Promise<string[]> => {

@@ -151,6 +151,8 @@ const routes = (id: string): [method: string, path: string, body?: object][] => 
   ['GET', 'handlers'],
   ['GET', 'processes'],
   ['POST', 'unsubscribe', { handler: 'crm' }],
+  ['GET', 'schedules'],
+  ['POST', 'run-now', { handler: 'report' }],
   ['GET', 'replays'],
   ['GET', 'replays/preview?handler=crm'],
   ['GET', `replays/${id}`],

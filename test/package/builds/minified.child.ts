@@ -19,6 +19,9 @@ class Billing {
     @Inject(deliveriesToken(DeliveryRecorder, 'billing')) readonly byFunction: unknown,
     @Inject('nest-deliveries:billing:DeliveryRecorder') readonly byText: unknown,
   ) {}
+
+  @deliveries.DeliveryHandler(deliveries.scheduled('0 6 * * *'), { name: 'daily-report' })
+  report(): void {}
 }
 
 const connection = process.env.DATABASE_URL;
@@ -51,6 +54,7 @@ async function main() {
   const recorder = app.get<deliveries.DeliveryRecorder>(deliveriesToken(DeliveryRecorder));
   const { id } = await recorder.transaction((tx) => hooks.publish(tx, { tenant: 'acme', type: 'sale', data: {} }));
   const { byFunction, byText } = app.get(Billing);
+  const operations = app.get<deliveries.DeliveryOperations>(deliveriesToken(deliveries.DeliveryOperations));
   const renamed = [deliveries, logout, email, http, testing, webhooks]
     .flatMap((library) => Object.entries(library))
     .filter(([name, value]) => /^[A-Z]/.test(name) && typeof value === 'function' && value.name !== name);
@@ -59,6 +63,7 @@ async function main() {
     hasArrived: (await arrived) === id,
     tokensAgree: byFunction === byText && byText !== recorder && byText instanceof DeliveryRecorder,
     renamed: renamed.map(([name]) => name),
+    nextHour: (await operations.schedules())[0]?.nextAt.getUTCHours(),
     errorName: new deliveries.TransactionRequiredError('').name,
   };
   await app.close();

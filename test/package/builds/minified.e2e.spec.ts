@@ -43,6 +43,7 @@ test('a minified bundle without ScheduleModule sends webhooks, and keeps tokens 
     hasArrived: true,
     tokensAgree: true,
     renamed: [],
+    nextHour: 6,
     errorName: 'TransactionRequiredError',
   });
 }, 120_000);

@@ -15,6 +15,7 @@ import { conditionQueries, documented, pageQueries } from './documented';
 import * as handlers from './handler-model';
 import { HandlerModel } from './handler-table-model';
 import { readBody, readOperation, readQuery } from './read-request';
+import { ExtraRunModel, RunNowBody, ScheduleModel } from './schedule-model';
 
 /** The JSON API for operators. The logic is in `DeliveryOperations`. `admin-parts.ts` adds the guards. */
 @Controller()
@@ -218,6 +219,21 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   async unsubscribe(@Body() body: unknown, @Req() request: unknown): Promise<handlers.UnsubscribedModel> {
     const { handler } = known(readBody(body), ['handler']);
     return this.operations.unsubscribe(handler as never, { actor: await this.operators.actorOf(request) });
+  }
+
+  @Get('schedules')
+  @documented('Lists the scheduled handlers, with their last and next tick', { type: [ScheduleModel] })
+  schedules(@Query() query: unknown): Promise<ScheduleModel[]> {
+    known(readQuery(query), []);
+    return this.operations.schedules();
+  }
+
+  @Post('run-now')
+  @HttpCode(200)
+  @documented('Queues an extra run of a scheduled handler', { type: ExtraRunModel, body: RunNowBody })
+  async runNow(@Body() body: unknown, @Req() request: unknown): Promise<ExtraRunModel> {
+    const { handler, channel } = known(readBody(body), ['handler', 'channel']);
+    return this.operations.runNow(handler as never, { actor: await this.operators.actorOf(request), channel });
   }
 
   @Get('situation')

@@ -1,4 +1,4 @@
-import { handlersChannel } from '../../../queue/src';
+import { handlersChannel, scheduleDestination } from '../../../queue/src';
 import type { ListedHandler } from '../processes/handler-list';
 import type { Walk } from './event-walk';
 import type { Replay, ReplayPreview, ReplaySkips } from './replay';
@@ -25,7 +25,9 @@ export function reachText(types: readonly string[], reach: Reach | undefined): s
 }
 
 /** Undefined if the handler can be replayed. */
-export function whyNoReplay({ destinations, latestOnly }: ListedHandler): string | undefined {
+export function whyNoReplay({ name, destinations, otherDestinations, latestOnly }: ListedHandler): string | undefined {
+  if (otherDestinations.includes(scheduleDestination(name)))
+    return `it runs on a schedule. Use "npx nest-deliveries run-now ${name}" instead`;
   if (Object.keys(destinations).length === 0) return 'it handles messages of the inbox, which are not kept as events';
   return latestOnly ? 'it has latestOnly, so an old event could replace a newer one' : undefined;
 }

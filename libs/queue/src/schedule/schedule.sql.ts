@@ -4,7 +4,10 @@ import { channelPaused, lanePaused } from '../pause/channel-pauses';
 /** The type of the events that schedules record. */
 export const tickType = 'delivery_tick';
 
-/** An older process restores its own expression once all newer ones have been gone for this long, as after an aborted deployment. */
+/**
+ * An older process restores its own expression if all newer ones had been gone for this long at its last report, as after an aborted
+ * deployment. It records a due tick first, because an outage of the database makes the newer ones look gone too.
+ */
 const abandonedAfter = `interval '5 minutes'`;
 
 const ms = (time: string): string => `floor(extract(epoch FROM ${time}) * 1000)::float8`;
@@ -54,13 +57,13 @@ SELECT ${ms('now()')} AS now, ${ms('own.started_at')} AS "startedAt", (SELECT co
          ${ms('s.last_at')} AS "lastAt", ${ms('s.next_at')} AS "nextAt", ${ms('s.clock_ahead')} AS "clockAhead",
          s.next_at <= now() AND ${isSchedulePaused(schema)} AS "isPaused",
          (s.expression, s.time_zone) <> (n.expression, n.zone)
-           AND s.declared_at < greatest(own.started_at, now() - ${abandonedAfter})
+           AND (s.declared_at < own.started_at OR s.declared_at < own.seen_at - ${abandonedAfter} AND s.next_at > now())
            AND NOT EXISTS (
              SELECT FROM ${schema}.delivery_processes p
-              WHERE p.started_at > own.started_at AND p.live_until > now() - ${abandonedAfter} AND ${hasSchedule(`, 'runs', true`)}) AS "isOutdated"
+              WHERE p.started_at > own.started_at AND p.live_until > own.seen_at - ${abandonedAfter} AND ${hasSchedule(`, 'runs', true`)}) AS "isOutdated"
     FROM ${schema}.stored_schedules() s
     JOIN json_to_recordset($3::text::json) AS n (channel text, name text, expression text, zone text) USING (channel, name)) c) AS cursors
-  FROM (SELECT coalesce(min(p.started_at), now() - $1::float8 * interval '1 ms') AS started_at
+  FROM (SELECT coalesce(min(p.started_at), now() - $1::float8 * interval '1 ms') AS started_at, coalesce(min(p.seen_at), now()) AS seen_at
           FROM ${schema}.delivery_processes p WHERE p.id = $2::uuid) own`;
 
 /** Stores first cursors, which needs no rights on other tables. $1 cursors · $2 application */

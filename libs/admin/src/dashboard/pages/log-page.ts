@@ -136,6 +136,7 @@ function ofHandler(view: View, type: string, about: Record<string, unknown>): Ht
 function ofOne(view: View, { type, actor, deliveryId, payload }: AuditEvent, receiver?: Receiver): Html {
   if (['events_replayed', 'replay_stopped', 'handler_unsubscribed'].includes(type))
     return ofHandler(view, type, Object(payload));
+  if (type === 'handler_run_now') return link(view, messageHref(deliveryId!), `Ran ${Object(payload).handler} now`);
   // A customer can cancel a message only by skipping it.
   const what = type === 'delivery_cancelled' && actor === 'tenant' ? 'Skipped a delivery' : (types[type] ?? type);
   if (deliveryId)

@@ -1,0 +1,24 @@
+import type { ExtraRun, ScheduleView } from '../../../operations/src';
+import { ApiProperty } from '../../../pages/src';
+
+export class ScheduleModel implements ScheduleView {
+  @ApiProperty({ type: String }) channel: string;
+  @ApiProperty({ type: String }) handler: string;
+  @ApiProperty({ type: String, example: '0 6 * * *' }) expression: string;
+  @ApiProperty({ type: String, example: 'Europe/Berlin' }) timeZone: string;
+  @ApiProperty({ type: String, format: 'date-time', nullable: true }) lastAt: Date | null;
+  @ApiProperty({ type: String, format: 'date-time', description: 'In the past if it is overdue' }) nextAt: Date;
+  @ApiProperty({ type: Boolean }) paused: boolean;
+}
+
+export class RunNowBody {
+  @ApiProperty({ type: String }) handler: string;
+  @ApiProperty({ type: String, required: false, description: 'Only if two channels have it' }) channel?: string;
+}
+
+export class ExtraRunModel implements ExtraRun {
+  @ApiProperty({ type: String }) channel: string;
+  @ApiProperty({ type: String }) handler: string;
+  @ApiProperty({ type: String, format: 'uuid' }) deliveryId: string;
+  @ApiProperty({ type: String, required: false, description: 'Why the run has to wait' }) warning?: string;
+}

@@ -1,0 +1,48 @@
+import type { Command } from 'commander';
+import { actorOf, actorOption } from './command-options';
+import { OperationsCommand } from './operations';
+import { printJson, printLines, printTable } from './output';
+
+/** `schedules`: lists the scheduled handlers. */
+export class SchedulesCommand extends OperationsCommand {
+  protected readonly usage = 'schedules';
+  protected readonly description = 'List the scheduled handlers, with their last and next tick';
+
+  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+    const all = await this.answer((await this.operations()).schedules());
+    if (options.json) return printJson(all);
+    if (all.length === 0) return printLines('No handler has a schedule.');
+    printTable(
+      ['HANDLER', 'CHANNEL', 'EXPRESSION', 'TIME ZONE', 'LAST', 'NEXT'],
+      all.map((each) => [
+        each.handler,
+        each.channel,
+        each.expression,
+        each.timeZone,
+        each.lastAt,
+        each.paused ? 'paused' : each.nextAt,
+      ]),
+    );
+  }
+}
+
+/** `run-now`: records an extra tick. */
+export class RunNowCommand extends OperationsCommand {
+  protected readonly usage = 'run-now <handler>';
+  protected readonly description = 'Run a scheduled handler now, and leave its schedule as it is';
+
+  protected override describe(command: Command): void {
+    command.option('--channel <name>', 'only if two channels have this handler').option(...actorOption);
+  }
+
+  protected async perform([handler]: string[], options: Record<string, unknown>): Promise<void> {
+    const request = { actor: actorOf(options), channel: options.channel as string | undefined };
+    const run = await (await this.operations()).runNow(handler!, request);
+    if (options.json) return printJson(run);
+    printLines(
+      `Queued a run of ${run.handler}. Its schedule stays as it is.`,
+      ...(run.warning ? [run.warning] : []),
+      `To see its outcome: npx nest-deliveries show ${run.deliveryId}`,
+    );
+  }
+}

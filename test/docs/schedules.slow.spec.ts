@@ -1,0 +1,73 @@
+import type { Provider } from '@nestjs/common';
+import { DeliveriesModule } from 'nest-deliveries';
+import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { Pool } from 'pg';
+import { DataSource } from 'typeorm';
+import { useStage } from '../handlers/support';
+import { hostDatabase, startApp } from '../support/deliveries-app';
+import { Billing, Shops } from './schedules/billing';
+import { playThreeDays, runReportNow } from './schedules/calls';
+import { Carts, Database } from './schedules/carts';
+import { Reports, Usage } from './schedules/reports';
+
+// Runs the examples of docs/schedules.md.
+
+const stage = useStage();
+const year = new Date().getUTCFullYear() + 1;
+beforeAll(() => stage.database.query('CREATE TABLE carts (changed_at timestamptz)'));
+
+describe.each(['TypeORM', 'pg'])('with %s', (client) => {
+  /** Its schedules are at 12:30 UTC on 20 January, with no tick due. */
+  async function start(...providers: Provider[]) {
+    const { url } = stage.database;
+    await stage.database.query('DELETE FROM deliveries.delivery_schedules; DELETE FROM carts');
+    const pool = new Pool({ connectionString: url });
+    stage.keep({ close: () => pool.end() });
+    const isPg = client === 'pg';
+    const app = await startApp({
+      imports: [
+        ...(isPg ? [] : [hostDatabase(url)]),
+        DeliveriesModule.forRoot({ metrics: false, ...(isPg && { connection: url }) }),
+        DeliveriesTestingModule,
+      ],
+      providers: [{ provide: Database, ...(isPg ? { useValue: pool } : { useExisting: DataSource }) }, ...providers],
+    });
+    const deliveries = stage.keep(app).get(DeliveriesTester);
+    await deliveries.clock.advance(Date.UTC(year, 0, 20, 12, 30) - Date.now());
+    await deliveries.drain();
+    return { app, deliveries };
+  }
+
+  test('the report is written at 06:00 in Berlin, and on request', async () => {
+    const { app, deliveries } = await start(Reports);
+    expect(await playThreeDays(deliveries)).toHaveLength(4);
+    expect(app.get(Reports).reported).toEqual([20, 21, 22, 23].map((day) => new Date(Date.UTC(year, 0, day, 5))));
+    const { schedules, deliveryId } = await runReportNow(deliveries.operations);
+    expect(await deliveries.drain()).toMatchObject([{ delivery: { id: deliveryId }, outcome: 'succeeded' }]);
+    expect(await deliveries.operations.schedules()).toEqual(schedules);
+  });
+
+  test('the moved method deletes old carts, and usage is metered for each hour', async () => {
+    const { app, deliveries } = await start(Carts, Usage);
+    await stage.database.query(`INSERT INTO carts VALUES (now()), (now() - interval '31 days')`);
+    await deliveries.drain({ until: '2h' });
+    expect(await stage.database.query('SELECT FROM carts')).toHaveLength(1);
+    expect(app.get(Usage).metered.map((at) => at.getUTCHours())).toEqual([12, 13, 14]);
+  });
+
+  test('each shop gets one invoice, although the tick and one shop fail once', async () => {
+    const written: string[] = [];
+    const writeInvoice = jest.fn(async (...given: string[]) => void written.push(given.join(' ')));
+    writeInvoice.mockRejectedValueOnce(new Error('busy'));
+    const shops: Shops = { activeIds: async () => ['a', 'b'], writeInvoice };
+    const { app, deliveries } = await start(Billing, { provide: Shops, useValue: shops });
+    const billing = app.get(Billing);
+    jest.spyOn(billing, 'start').mockImplementationOnce(async (tick) => {
+      await Billing.prototype.start.call(billing, tick);
+      throw new Error('after the events were recorded');
+    });
+    await deliveries.drain({ until: '20d' });
+    expect(written.toSorted()).toEqual([`a ${year}-02`, `b ${year}-02`]);
+    expect(await deliveries.recordedFor('start-invoices')).toMatchObject([{ attempts: 2 }]);
+  });
+});

@@ -1,0 +1,28 @@
+import { Injectable } from '@nestjs/common';
+import { deliveryEvent, DeliveryHandler, DeliveryRecorder, type PayloadOf, scheduled } from 'nest-deliveries';
+
+export const invoiceDue = deliveryEvent<{ shopId: string; month: string }>('invoice_due');
+
+export abstract class Shops {
+  abstract activeIds(): Promise<string[]>;
+  abstract writeInvoice(shopId: string, month: string): Promise<void>;
+}
+
+@Injectable()
+export class Billing {
+  constructor(
+    private readonly shops: Shops,
+    private readonly recorder: DeliveryRecorder,
+  ) {}
+
+  @DeliveryHandler(scheduled('0 3 1 * *'), { name: 'start-invoices', transactional: true })
+  async start({ at }: { at: string }) {
+    const shopIds = await this.shops.activeIds();
+    await this.recorder.emit(shopIds.map((shopId) => invoiceDue({ shopId, month: at.slice(0, 7) })));
+  }
+
+  @DeliveryHandler(invoiceDue, { name: 'invoice', tenant: (event) => event.shopId })
+  async invoice({ shopId, month }: PayloadOf<typeof invoiceDue>) {
+    await this.shops.writeInvoice(shopId, month);
+  }
+}

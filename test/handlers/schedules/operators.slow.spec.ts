@@ -1,0 +1,83 @@
+import { Module } from '@nestjs/common';
+import { DeliveriesModule } from 'nest-deliveries';
+import { DeliveriesCommandModule } from 'nest-deliveries/commands';
+import { startDashboardApp } from '../../operations/browser/support/dashboard-app';
+import { runCommand } from '../../operations/commands/support';
+import { handlerOf, orderPaid } from '../support';
+import { by, daily, tick, useSchedules } from './support';
+
+const { stage, runs, report, start, recorded } = useSchedules();
+const lane = { channel: 'handlers', lane: 'report' };
+
+/** Has no handlers, like the package's own command. */
+@Module({
+  imports: [
+    DeliveriesModule.forRootAsync({ useFactory: () => ({ connection: stage.database.url }) }),
+    DeliveriesCommandModule.forRoot(),
+  ],
+})
+class Commands {}
+
+const command = (...args: string[]) => runCommand(args, stage.database.url, Commands);
+
+describe('run now', () => {
+  it('runs the handler with the current time, leaves the schedule as it is, and is audited', async () => {
+    const { operations } = await stage.start([report()]);
+    const before = Date.now();
+    const { deliveryId, warning } = await operations.runNow('report', by);
+    expect(warning).toBeUndefined();
+    expect(await stage.ended()).toMatchObject([{ id: deliveryId, status: 'succeeded' }]);
+    expect(Date.parse(runs[0]!)).toBeGreaterThanOrEqual(before);
+    expect(Date.parse(runs[0]!)).toBeLessThanOrEqual(Date.now());
+    expect(await operations.schedules()).toMatchObject([{ lastAt: null, nextAt: new Date(tick(0)) }]);
+    expect((await operations.audit()).events).toMatchObject([{ type: 'handler_run_now', ...by, deliveryId }]);
+  });
+
+  it('says why the run has to wait', async () => {
+    const { operations } = await stage.start([report()], { run: [] });
+    expect((await operations.runNow('report', by)).warning).toContain('No worker');
+    await operations.pause(lane, by);
+    expect((await operations.runNow('report', by)).warning).toContain('paused');
+  });
+
+  it('refuses other handlers and a missing actor, and takes the place of a replay', async () => {
+    const { operations } = await start([report(), handlerOf(orderPaid, { name: 'crm' })]);
+    await expect(operations.runNow('crm', by)).rejects.toThrow('must have a schedule: one of report');
+    await expect(operations.runNow('report', undefined as never)).rejects.toThrow('actor');
+    await expect(operations.replay({ handler: 'report' }, by)).rejects.toThrow('run-now report');
+    expect(await recorded()).toEqual([]);
+  });
+
+  it('works from the command line', async () => {
+    expect((await command('schedules')).stdout).toContain('No handler has a schedule');
+    const { tester, operations } = await start([report()]);
+    expect((await command('schedules')).stdout).toContain(daily());
+    expect(await command('run-now', 'reprot')).toMatchObject({ code: 2, stderr: expect.stringContaining('report') });
+    const { stdout } = await command('run-now', 'report', '--actor', 'on-call');
+    const [run] = await tester.drain();
+    expect(stdout).toContain(`show ${run!.delivery.id}`);
+    expect((await operations.audit()).events).toMatchObject([{ actor: expect.stringContaining('on-call') }]);
+    await tester.drain({ until: '1d' });
+    const [{ lastAt, nextAt }] = JSON.parse((await command('schedules', '--json')).stdout);
+    expect((Date.parse(nextAt) - Date.parse(lastAt)) / 3_600_000).toBe(24);
+  });
+
+  it('works through the API, for those who may act', async () => {
+    const { tester } = await start([report()]);
+    const { url } = stage.keep(await startDashboardApp(stage.database.url));
+    const call = async (user: string, path: string, body?: object) => {
+      const headers = { cookie: `operator=${user}`, 'content-type': 'application/json' };
+      const answer = await fetch(url + path, { headers, ...(body && { method: 'POST', body: JSON.stringify(body) }) });
+      return { status: answer.status, text: await answer.text() };
+    };
+    const handler = { handler: 'report' };
+    expect(await call('', 'api/schedules')).toMatchObject({ status: 403 });
+    expect((await call('guest', 'api/schedules')).text).toContain(`"nextAt":"${tick(0)}"`);
+    for (const user of ['', 'guest']) expect(await call(user, 'api/run-now', handler)).toMatchObject({ status: 403 });
+    for (const body of [{}, { handler: ['report'] }, { ...handler, actor: 'other' }, { ...handler, channel: 'email' }])
+      expect(await call('ada', 'api/run-now', body)).toMatchObject({ status: 400 });
+    expect(await call('ada', 'api/run-now', handler)).toMatchObject({ status: 200 });
+    expect(await tester.drain()).toHaveLength(1);
+    expect((await call('guest', 'log')).text).toMatch(/Ran report now.*ada/s);
+  });
+});

@@ -1,0 +1,111 @@
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { startPgBouncer, testWithPgBouncer } from '../../queue/pooler/pgbouncer';
+import { releaseProcess } from '../../releases/support/release-process';
+import { grantsOf } from '../../support/documented-grants';
+import { endOf, spawnTs } from '../../support/ts-child';
+import { until } from '../../support/until';
+import { reminderSet } from '../subscriptions/reminders';
+import { useApplications } from '../subscriptions/support';
+
+const stage = useApplications();
+const query = <Row extends object>(sql: string) => stage.database.query<Row>(sql);
+
+/** With the rights that the guide lists. */
+async function restrictedUrl(): Promise<string> {
+  const role = `${stage.database.name}_role`;
+  await query(`CREATE ROLE ${role} LOGIN PASSWORD 'x'; ${grantsOf('rights', 'application', role).join(';')};
+    CREATE TABLE runs (id uuid DEFAULT gen_random_uuid(), handler text, at timestamptz, began timestamptz DEFAULT clock_timestamp(), ended timestamptz);
+    GRANT ALL ON runs TO ${role}`);
+  stage.afterwards(() => query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+  return Object.assign(new URL(stage.database.url), { username: role, password: 'x' }).href;
+}
+
+async function load(url: string, skew: number) {
+  const child = spawnTs(`${__dirname}/replica.child.ts`, { args: [url, String(skew)] });
+  const ended = endOf(child);
+  const answer = () =>
+    Promise.race([once(child, 'message'), ended.then(({ stderr }) => Promise.reject(new Error(stderr)))]);
+  const kill = () => (child.kill('SIGKILL'), ended);
+  stage.afterwards(kill);
+  await answer();
+  return { kill, start: () => (child.send('start'), answer()) };
+}
+
+/** In seconds since 1970. */
+async function ticksOf(handler: string): Promise<number[]> {
+  const rows = await stage.rows(`lane = '${handler}'`);
+  return rows.map(({ payload }) => Date.parse(payload.at) / 1_000).toSorted((a, b) => a - b);
+}
+
+async function twoMoreTicks(): Promise<void> {
+  const wanted = Date.now() / 1_000 + 1;
+  await until('two more ticks are recorded', async () => (await ticksOf('every')).at(-1)! > wanted);
+}
+
+const steps = (ticks: number[]) => [...new Set(ticks.slice(1).map((at, n) => at - ticks[n]!))];
+
+testWithPgBouncer(
+  'replicas with skewed clocks record each tick once through kills, beside a process of 1.1.0',
+  async () => {
+    const direct = await restrictedUrl();
+    const pooler = await startPgBouncer(direct, { serverConnections: 6 });
+    stage.afterwards(() => pooler.close());
+    const old = releaseProcess('1.1.0', 'reminders.child.ts', [stage.database.url]);
+    stage.afterwards(old.stop);
+    const [, last, ...replicas] = await Promise.all([
+      old.started(),
+      load(pooler.url, -90_000),
+      load(direct, 0),
+      load(pooler.url, -90_000),
+      load(pooler.url, 90_000),
+    ]);
+    await Promise.all(replicas.map(({ start }) => start()));
+    const from = Date.now() / 1_000;
+    await until(
+      'slow runs have followed each other',
+      async () => (await query(`SELECT FROM runs WHERE handler = 'slow'`)).length >= 3,
+    );
+
+    // The first is killed in the middle of the statement that records a tick, and the others just after a full second.
+    await query('BEGIN; SELECT FROM deliveries.delivery_schedules ORDER BY name FOR UPDATE');
+    const writers = `SELECT FROM pg_locks WHERE relation = 'deliveries.delivery_schedules'::regclass AND mode = 'RowExclusiveLock'
+    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`;
+    await until('all three are recording', async () => (await query(writers)).length >= 3);
+    await replicas[0].kill();
+    await query('COMMIT');
+    for (const [nth, { kill }] of replicas.slice(1).entries()) {
+      await Promise.all([twoMoreTicks(), old.ask('drain')]);
+      await sleep(1_003 + nth * 10 - (Date.now() % 1_000));
+      await kill();
+    }
+
+    const downFrom = Date.now() / 1_000;
+    await old.ask([reminderSet({ id: 'own work', at: 0 })]);
+    expect((await Promise.all([old.ask('drain'), sleep(3_000)]))[0]).toEqual(['own work']);
+    // Instead of waiting for the leases of the killed processes.
+    await query(
+      `UPDATE deliveries.deliveries SET lease_expires_at = now(), due_at = now() WHERE status = 'pending' AND claim_token IS NOT NULL`,
+    );
+    const downUntil = Date.now() / 1_000;
+    await last.start();
+    await twoMoreTicks();
+    const recorded = await ticksOf('every');
+    const done = `SELECT DISTINCT date_part('epoch', at) AS at FROM runs WHERE handler = 'every' AND ended IS NOT NULL ORDER BY 1`;
+    await until('all ordered ticks have run', async () => (await query(done)).length >= recorded.length);
+    await last.kill();
+
+    expect((await query<{ at: number }>(done)).slice(0, recorded.length).map(({ at }) => at)).toEqual(recorded);
+    for (const ticks of [await ticksOf('every'), await ticksOf('slow')]) {
+      expect(steps(ticks)).not.toContain(0);
+      expect(steps(ticks.filter((at) => at > from && at <= downFrom))).toEqual([1]);
+      expect(ticks.filter((at) => at > downFrom && at < Math.floor(downUntil))).toEqual([]);
+      expect(steps(ticks.filter((at) => at > downFrom))).toEqual([1]);
+    }
+    expect(await query(`SELECT * FROM runs WHERE began < at OR began > at + interval '80 s'`)).toEqual([]);
+    expect(
+      await query('SELECT * FROM runs a JOIN runs b USING (handler) WHERE b.began > a.began AND b.began < a.ended'),
+    ).toEqual([]);
+    expect(await stage.rows(`status IN ('failed', 'cancelled')`)).toEqual([]);
+  },
+);
