@@ -56,15 +56,26 @@ export async function readMismatches(run: WorkerStatement, schema: string): Prom
 
 export async function findMismatches(run: WorkerStatement, schema: string): Promise<Mismatch[]> {
   const [facts] = await run<Facts>(factsSql(schema));
-  const gaps: Mismatch[] = [];
-  for (const gap of facts!.mayReadReplays ? gapsOf(facts!) : []) {
-    const { channel, name, type } = gap.handler;
-    const replays = await run(coveringReplaySql(schema), [channel, name, type, dateOf(gap.first), dateOf(gap.last)]);
-    if (replays.length === 0) gaps.push(notReplayed(gap, facts!));
-  }
+  const isReplayed = async ({ handler: { channel, name, type }, first, last }: Period): Promise<boolean> =>
+    facts!.mayReadReplays &&
+    last < Infinity &&
+    (await run(coveringReplaySql(schema), [channel, name, type, dateOf(first), dateOf(last)])).length > 0;
+  const gaps = (facts!.mayReadReplays ? gapsOf(facts!) : []).map((gap): Miss => [gap, notReplayed(gap, facts!)]);
+  const misses: Mismatch[] = [];
+  for (const [period, mismatch] of [...missedEvents(facts!), ...gaps])
+    if (!(await isReplayed(period))) misses.push(mismatch);
   const renames = findRenames(facts!, deployment).map(renamed);
-  return [...sharedTables(facts!, schema), ...missedEvents(facts!), ...gaps, ...renames, ...missingHandlers(facts!)];
+  return [...sharedTables(facts!, schema), ...misses, ...renames, ...missingHandlers(facts!)];
 }
+
+/** When the events were recorded that a handler didn't get. `last` is infinite while a process that records them is live. */
+interface Period {
+  readonly handler: ReportedHandler;
+  readonly first: number;
+  readonly last: number;
+}
+
+type Miss = readonly [Period, Mismatch];
 
 const keyOf = ({ channel, destination }: Destination): string => `${channel} ${destination}`;
 const quoted = (name: string | null): string => JSON.stringify(name);
@@ -77,7 +88,7 @@ function replayCommand(handler: ReportedHandler, from: number, timed: Facts['tim
     : `"${command}"`;
 }
 
-function missedEvents({ now, processes, builds, subscribed, latestOnly, timed }: Facts): Mismatch[] {
+function missedEvents({ now, processes, builds, subscribed, latestOnly, timed }: Facts): Miss[] {
   const keys = new Map(Object.entries(builds).map(([build, handlers]) => [build, new Set(handlers.map(keyOf))]));
   const liveBuilds = new Set(processes.filter(({ isLive }) => isLive).map(({ build }) => build));
   const running = [...liveBuilds].flatMap((build) => builds[build]!).filter(({ runs, type }) => runs && type !== null);
@@ -88,29 +99,30 @@ function missedEvents({ now, processes, builds, subscribed, latestOnly, timed }:
     const having = processes.filter(({ build }) => keys.get(build)!.has(key));
     const lacking = processes.filter(({ build }) => !keys.get(build)!.has(key));
     const homes = having.filter(({ isLive }) => isLive).map(({ application }) => application);
-    return [...new Set(lacking.map(({ application }) => application))].flatMap((application) => {
+    return [...new Set(lacking.map(({ application }) => application))].flatMap((application): Miss[] => {
       const own = lacking.filter((each) => each.application === application);
-      const since = missedSince(handler.type!, own, having);
+      const period = missedPeriod(handler, own, having);
       const isAtOnce = !homes.includes(application) && !own.some(({ isProduction }) => isProduction);
-      if (since === undefined || (!isAtOnce && now - since < deployment)) return [];
+      if (!period || (!isAtOnce && now - period.first < deployment)) return [];
       const repair = latestOnly.some((each) => keyOf(each) === key)
         ? "record the newest event of each key again, because a handler with latestOnly can't be replayed"
         : `give it the missed events with ${replayCommand(handler, having[0]!.startedAt, timed)}`;
-      return [missed(handler, homes[0]!, application, since, repair)];
+      return [[period, missed(handler, homes[0]!, application, period.first, repair)]];
     });
   });
 }
 
 /**
- * Since when an application has recorded events that a handler didn't get; undefined if it hasn't, or has been repaired.
+ * When an application has recorded events that a handler didn't get; undefined if it hasn't, or has been repaired.
  * @param lacking its processes without the handler
  * @param having the processes of all applications with the handler, of which at least one is live
  */
-function missedSince(
-  type: string,
+function missedPeriod(
+  handler: ReportedHandler,
   lacking: readonly ReportedProcess[],
   having: readonly ReportedProcess[],
-): number | undefined {
+): Period | undefined {
+  const type = handler.type!;
   const repairedAt = having.findLast(({ application }) => application === lacking[0]!.application)?.startedAt;
   const current = lacking.filter(({ isLive, startedAt }) => isLive || startedAt > (repairedAt ?? 0));
   // Within one application, an earlier deployment of the handler may have been rolled back.
@@ -119,10 +131,11 @@ function missedSince(
     .filter(({ recorded }) => Object.hasOwn(recorded, type))
     .filter(({ isLive, startedAt, recorded }) => isLive || startedAt + recorded[type]!.last > handledSince);
   if (recorders.length === 0) return undefined;
-  return Math.max(
-    handledSince,
-    Math.min(...recorders.map(({ startedAt, recorded }) => startedAt + recorded[type]!.first)),
+  const starts = recorders.map(({ startedAt, recorded }) => startedAt + recorded[type]!.first);
+  const ends = recorders.map(({ isLive, startedAt, recorded }) =>
+    isLive ? Infinity : startedAt + recorded[type]!.last,
   );
+  return { handler, first: Math.max(handledSince, Math.min(...starts)), last: Math.max(...ends) };
 }
 
 const missed = (
@@ -147,11 +160,8 @@ const missed = (
 });
 
 /** A period in which processes without a handler recorded its events, after it first ran and before its present subscription. */
-interface Gap {
-  readonly handler: ReportedHandler;
+interface Gap extends Period {
   readonly handledSince: number;
-  readonly first: number;
-  readonly last: number;
 }
 
 /** They are known for as long as the rows of those processes. Handlers with `latestOnly` are left out, since no replay can close theirs. */
