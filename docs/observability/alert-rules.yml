@@ -19,8 +19,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ or $labels.handler $labels.channel }} is more than half an hour late'
-          description: 'It fails, is slow or paused, or does not run. The dashboard says which.'
+          summary: '{{ or $labels.handler $labels.channel }} is late'
+          description: 'Work has waited for half an hour, or for its lateAfter. It fails, is slow or paused, or does not run. The dashboard says which.'
           runbook_url: 'https://example.com/docs/operate.md#work-is-late'
 
       - alert: DeliveriesWorkAtRisk
@@ -30,7 +30,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The work of {{ or $labels.handler $labels.channel "the application" }} is at risk'
-          description: 'Workers crash, a handler loops, or applications do not fit together. The dashboard says which.'
+          description: 'Workers crash, a handler loops, a backlog will expire, or applications do not fit together. The dashboard says which.'
           runbook_url: 'https://example.com/docs/operate.md#work-is-at-risk'
 
       - alert: DeliveriesSenderAtRisk
@@ -76,7 +76,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Channel {{ $labels.channel }}: a receiver has accepted nothing for {{ $value | humanizeDuration }}'
+          summary: '{{ if eq $labels.channel "handlers" }}A handler has failed every run{{ else }}Channel {{ $labels.channel }}: a receiver has accepted nothing{{ end }} for {{ $value | humanizeDuration }}'
           description: 'The dashboard says which one, and what waits for it.'
           runbook_url: 'https://example.com/docs/operate.md#one-receiver-is-failing'
 
@@ -136,9 +136,11 @@ groups:
           runbook_url: 'https://example.com/docs/operate.md#nothing-is-received-from-a-sender'
 
       - alert: DeliveriesBacklogGrows
+        # The last line leaves out handlers that work as planned, such as at their rate limit.
         expr: |
           min by (channel) (deliveries_due) > 1000
             and deriv(max by (channel) (deliveries_due)[15m:1m]) > 0
+            unless on (channel) (deliveries_situation{kind="behind",severity="note"} unless on (channel) deliveries_situation{severity=~"warning|critical"})
         for: 15m
         labels:
           severity: warning

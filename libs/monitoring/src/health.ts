@@ -174,7 +174,7 @@ export class DeliveriesHealthIndicator {
     const late = tooOld.flatMap(([channel, { overdue }]) =>
       channel === handlersChannel && missing.length > 0
         ? missing
-        : `${channelInWords(channel)}: a delivery has been due for ${Math.round(overdue)} s, and no worker has claimed it; the limit is ${maxPendingAge / 1_000} s`,
+        : `${channelInWords(channel)}: a delivery has been due for ${Math.round(overdue)} s, and no worker has ${channel === handlersChannel ? 'run' : 'claimed'} it; the limit is ${maxPendingAge / 1_000} s`,
     );
     return this.counter.isComplete ? late : [...late, 'pending deliveries could not be counted'];
   }

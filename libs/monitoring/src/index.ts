@@ -9,6 +9,7 @@ export {
   isFaultOf,
   readFailure,
 } from './error-cause';
+export { type HandlerPlan, handlerPlansSql, longAttempt } from './handler-plans.sql';
 export { type DeliveriesHealth, DeliveriesHealthIndicator } from './health';
 export type { MetricDefinition } from './metric-definitions';
 export { DeliveriesMetrics } from './metrics';

@@ -1,4 +1,14 @@
-import { afterTenantsOf, isTenantOfHandler, laneHeld, lanePaused, unfinished, unleased, waits } from '../../queue/src';
+import {
+  afterTenantsOf,
+  isTenantOfHandler,
+  laneHeld,
+  lanePaused,
+  ofHandlers,
+  unfinished,
+  unleased,
+  waits,
+} from '../../queue/src';
+import { handlerPlansSql, longAttempt } from './handler-plans.sql';
 
 /** Maximum number of lanes, and of ordering keys, to check. */
 const probes = 1_000;
@@ -31,17 +41,28 @@ const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS 
    WHERE heads.probes < ${probes}
 )`;
 
+/** Defines `planned`, the handlers that are at work, and whose settings expect deliveries to wait. */
+const plannedSql = (schema: string, channel: string): string => `planned AS MATERIALIZED (
+  SELECT p.name FROM (${handlerPlansSql(schema, channel)}) p
+   WHERE ${ofHandlers(channel)} AND (coalesce(p."perSecond", p."lateAfter") IS NOT NULL OR p."sendTimeout" > ${longAttempt})
+     AND (p."isPaced" OR p."makesProgress" OR p.name IN (SELECT lane FROM heads WHERE NOT unclaimed))
+)`;
+
+/** The first condition spares a healthy queue the settings. */
+const isUnplanned = (dueAt: string, lane: string): string =>
+  `(${dueAt} > now() - interval '10 s' OR ${lane} NOT IN (SELECT name FROM planned))`;
+
 /**
  * How long the longest-waiting delivery has been due without being claimed, in seconds, or null.
  *
  * This measures the workers, not the receivers. It ignores deliveries that wait for a retry, for an earlier delivery of their
  * key, for a paused lane, or for a lane whose receiver is busy with another delivery. Of a lane on hold, it takes the time at which
- * workers should have looked at it again.
+ * workers should have looked at it again. It also ignores a handler that works as planned, such as at its rate limit.
  *
  * $1 channel
  */
 export const overdueSql = (schema: string): string => `
-WITH RECURSIVE ${lanesAndHeadsSql(schema, '$1')}
+WITH RECURSIVE ${lanesAndHeadsSql(schema, '$1')}, ${plannedSql(schema, '$1')}
 SELECT extract(epoch FROM clock_timestamp() - least(
   (SELECT d.due_at FROM ${schema}.deliveries d
     WHERE d.channel = $1 AND ${waits.plain.where} AND d.due_at <= now() AND ${unclaimed}
@@ -52,7 +73,7 @@ SELECT extract(epoch FROM clock_timestamp() - least(
         WHERE d.channel = $1 AND ${inLane} AND d.tenant = lanes.tenant AND d.lane = lanes.lane AND d.due_at <= now() AND ${unclaimed}
         ORDER BY d.due_at LIMIT 1) longest
     WHERE NOT ${lanePaused(schema, '$1', 'lanes.lane')} AND NOT ${laneHeld(schema, '$1', 'lanes.lane')}
-      AND lanes.lane NOT IN (
+      AND ${isUnplanned('longest.due_at', 'lanes.lane')} AND lanes.lane NOT IN (
         SELECT busy.lane FROM lanes busy WHERE EXISTS (
           SELECT FROM (
             SELECT ${unclaimed} AS unclaimed FROM ${schema}.deliveries d
@@ -63,5 +84,6 @@ SELECT extract(epoch FROM clock_timestamp() - least(
     WHERE h.channel = $1 AND h.look_at <= now() AND NOT ${lanePaused(schema, '$1', 'h.lane')}
       AND EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = $1 AND ${waits.parked.where} AND d.lane = h.lane)),
   (SELECT min(heads.due_at) FROM heads
-    WHERE heads.status = 'pending' AND heads.due_at <= now() AND heads.unclaimed AND NOT ${lanePaused(schema, '$1', 'heads.lane')} AND NOT ${laneHeld(schema, '$1', 'heads.lane')})
+    WHERE heads.status = 'pending' AND heads.due_at <= now() AND heads.unclaimed AND NOT ${lanePaused(schema, '$1', 'heads.lane')} AND NOT ${laneHeld(schema, '$1', 'heads.lane')}
+      AND ${isUnplanned('heads.due_at', 'heads.lane')})
 ))::float8 AS overdue`;

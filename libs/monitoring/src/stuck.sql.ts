@@ -26,6 +26,8 @@ export interface StuckRow {
   readonly next: Date | null;
   readonly lastSuccessAt: Date | null;
   readonly isPaused: boolean;
+  /** Whether some have their failures from deliveries that they replaced, and so may have no error themselves. */
+  readonly inherits: boolean;
   /** The ids of the newest ones. */
   readonly sample: readonly string[];
 }
@@ -126,7 +128,7 @@ SELECT c.channel, d.lane, d.last_error AS error,
        sum(d.waiting)::integer AS waiting, ${countOf('d.is_blocking')} AS blocking,
        sum(d.count - d.waiting)::integer AS failed, sum(d.blocked)::integer AS blocked,
        ${countOf('d.first_tried_at < d.last_success_at')} AS overtaken, ${countOf('NOT d.is_older')} AS newer,
-       min(d.since) AS since, min(d.next) AS next, max(d.last_success_at) AS "lastSuccessAt",
+       bool_or(d.attempts_at_retry IS NULL) AS inherits, min(d.since) AS since, min(d.next) AS next, max(d.last_success_at) AS "lastSuccessAt",
        to_jsonb((string_to_array(string_agg(d.ids, ' ' ORDER BY d.id DESC), ' '))[1:${sampleSize}]) AS sample
   FROM examined d
  GROUP BY 2, 3, 4) s`;

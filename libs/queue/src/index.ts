@@ -218,7 +218,7 @@ export {
   pausedAsCopy,
   pausedByOption,
 } from './pause/channel-pauses';
-export { Pacer } from './pause/pacer';
+export { Pacer, usedRate } from './pause/pacer';
 export { ProbedPause, type Trouble } from './pause/probed-pause';
 export { endHolds, laneHeld } from './pause/lane-holds.sql';
 export { DeliveriesLogger } from './process/deliveries-logger';

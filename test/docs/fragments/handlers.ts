@@ -83,6 +83,7 @@ export class Jobs {
   @DeliveryHandler(productEdited, { name: 'thumbnails', tenant: (event) => event.shopId })
   resize(): void {}
 
+  @DeliveryHandler(orderPaid, { name: 'accounting', perSecond: 1, lateAfter: '4h' })
   @DeliveryHandler(orderPaid, { name: 'crm', perSecond: 5 })
   sync(): void {}
 }

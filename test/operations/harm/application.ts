@@ -38,9 +38,9 @@ export function handler(options: DeliveryHandlerOptions<Order>, before?: (order:
   return Handler;
 }
 
-export function emailHandler(name: string, before?: (order: number) => void): Type {
+export function emailHandler(name: string, before?: (order: number) => void, options: { lateAfter?: '2m' } = {}): Type {
   class Handler {
-    @EmailHandler(orderPaid, { name })
+    @EmailHandler(orderPaid, { name, ...options })
     handle({ order }: Order) {
       before?.(order);
       return { to: 'ada@example.com', subject: `Order ${order}`, text: 'Thank you' };

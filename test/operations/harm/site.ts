@@ -115,6 +115,12 @@ export class Site {
     this.minutes += minutes;
   }
 
+  /** For a stalled handler with a rate limit: waits until it has had its turn in this step. */
+  async awaitRun(name: string): Promise<void> {
+    const sql = `SELECT FROM deliveries.deliveries WHERE lane = $1 AND status = 'succeeded' AND settled_at > now() - interval '1 minute'`;
+    await until(`${name} has run`, async () => (await this.database.query(sql, [name])).length > 0);
+  }
+
   async catchUp(): Promise<void> {
     if (this.hasWorkers) await until('the workers are idle', () => this.isIdle(), 60_000);
     await this.app.module.get(ReceiverReports).flush();

@@ -80,7 +80,7 @@ it('names a handler that always throws', async () => {
   await stage.quarterOfAnHour();
   await expectEverywhere({
     severity: 'Warning',
-    lines: [/crm has accepted nothing since .*TypeError.* 24 deliveries/],
+    lines: [/crm has failed \d+ times since .*TypeError.* 24 deliveries/],
     alerts: ['DeliveriesReceiverDown', 'DeliveriesStuck'],
   });
   expect((await stage.command('--strict')).code).toBe(1);

@@ -300,6 +300,9 @@ export class ProblemModel implements Omit<Situation, 'further'> {
   averageMs?: number | null;
   @ApiProperty({ type: Number, description: 'Deliveries that keep failing' }) stuck?: number;
   @ApiProperty({ type: Number, description: 'Deliveries that wait behind the stuck ones' }) blocked?: number;
+  @ApiProperty({ type: Number, description: 'Running deliveries, if it is about a long attempt' }) running?: number;
+  @ApiProperty({ type: Number, description: 'Failed attempts of a receiver that is down' }) failures?: number;
+  @ApiProperty({ ...textOrNull, description: 'Where a handler throws the error' }) place?: string | null;
   @ApiProperty(textOrNull) pausedBy: string | null;
   @ApiProperty(textOrNull) problem: string | null;
   @ApiProperty(textOrNull) advice: string | null;

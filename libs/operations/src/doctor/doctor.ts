@@ -190,13 +190,15 @@ export class Doctor {
         channel,
       ]);
       const overdue = Math.round(row!.overdue ?? 0);
-      const due = `A delivery of channel "${channel}" has been due for ${overdue} s`;
+      const due = `A delivery of ${channel === handlersChannel ? 'a handler' : `channel "${channel}"`} has been due for ${overdue} s`;
       if (!row!.active && overdue > unknownAfter + options.pollInterval / 1_000) {
         const action =
           channel === handlersChannel
             ? forHandlers
             : `Start a process that has the channel's class and workers, and whose option run includes it. If the channel was removed, use the command "delete-channel ${channel}".`;
-        found.push(problem({ problem: `${due}, and no process sends it.`, action }));
+        found.push(
+          problem({ problem: `${due}, and no process ${channel === handlersChannel ? 'runs' : 'sends'} it.`, action }),
+        );
       } else if (overdue * 1_000 > options.health.maxPendingAge) {
         found.push(
           problem({ problem: `${due}: the workers are behind.`, action: 'Raise concurrency, or add processes.' }),

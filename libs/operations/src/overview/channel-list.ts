@@ -91,7 +91,7 @@ export class ChannelList {
   }
 
   async read(): Promise<ChannelState[]> {
-    const { channels, pauses, now } = await this.state.read();
+    const { channels, pauses, replays, now } = await this.state.read();
     const known = this.registry.names();
     return [...new Set(channels.map(({ channel }) => preparedOf(channel)))].map((channel) => {
       // A channel of handlers includes its incoming deliveries.
@@ -101,6 +101,8 @@ export class ChannelList {
       const [oldest = null] = parts.flatMap((each) => each.oldest ?? []).toSorted((a, b) => a.getTime() - b.getTime());
       const minutes = parts.flatMap((each) => each.minutes);
       const own = pauses.filter((pause) => pause.channel === channel);
+      // A replay refills the backlog, whose size then has no trend.
+      const isRefilled = replays.some((each) => each.channel === channel && !each.endedAt);
       return {
         channel,
         known: known.includes(channel),
@@ -111,7 +113,7 @@ export class ChannelList {
         scheduled: pending - waiting,
         oldestWaitingSince: oldest,
         failed,
-        backlog: due === 0 ? null : backlogOf(minutes, due, now),
+        backlog: due === 0 ? null : backlogOf(isRefilled ? [] : minutes, due, now),
       };
     });
   }

@@ -13,6 +13,7 @@ import {
   type ChannelRegistry,
   codeOf,
   findMismatches,
+  handlerChannels,
   handlersChannel,
   isHold,
   type OwnDatabase,
@@ -37,13 +38,15 @@ import {
   waitingInLanesSql,
   withoutHooksSql,
 } from './facts.sql';
-import { many, minute } from './finding';
+import { earliest, many, minute } from './finding';
 import { loopsSql } from './loops.sql';
 import { readLostWork, readWaitingWork } from './own-work';
+import { replaysSql } from './own-work.sql';
+import { placesSql } from './places.sql';
 import { backSql, laggingSql } from './working-receivers.sql';
 
 /** How long a delivery may be due before workers count as late, in ms. */
-const lateAfter = 30_000;
+const overdueAfter = 30_000;
 /** Maximum number of paused lanes whose deliveries are counted. */
 const pausedLanes = 50;
 /** From this many pending deliveries, counts may read them in bulk. */
@@ -77,6 +80,8 @@ export class FactsReading {
     refusing: [],
     lost: [],
     waiting: [],
+    replays: [],
+    places: [],
     loops: [],
     areProcessesDying: false,
     withoutHooks: [],
@@ -146,8 +151,14 @@ export class FactsReading {
           facts.withoutHooks = await run(withoutHooksSql(schema));
         }
       }),
+      this.explanation('replays', async (run) => {
+        const queues = facts.waiting.filter(({ handler, queuedSince }) => handler && this.ageOf(queuedSince) > 0);
+        if (queues.length > 0)
+          facts.replays = await run(replaysSql(schema), [earliest(queues.map(({ since }) => since))]);
+      }),
       this.check('blocked keys', (run) => this.readBlocked(run)),
       this.explanation(stuckCheck, (run) => this.readStuck(run)),
+      this.explanation('places of errors', (run) => this.readPlaces(run)),
     ];
   }
 
@@ -197,9 +208,9 @@ export class FactsReading {
 
   /** This reads the first delivery of each lane, which is only worth it if something may be late. */
   private async readOverdue(run: WorkerStatement): Promise<void> {
-    for (const each of this.facts.channels.filter(({ dueSince }) => this.ageOf(dueSince) > lateAfter)) {
+    for (const each of this.facts.channels.filter(({ dueSince }) => this.ageOf(dueSince) > overdueAfter)) {
       const [late] = await run<{ overdue: number | null }>(overdueSql(this.schema), [each.channel]);
-      const lately = Math.max(lateAfter, each.limits?.lease ?? 60_000);
+      const lately = Math.max(overdueAfter, each.limits?.lease ?? 60_000);
       const [sends] = await run<{ sending: boolean }>(isSendingSql(this.schema), [each.channel, lately]);
       each.overdue = Math.max(0, late!.overdue ?? 0) * 1_000;
       each.isSending = sends!.sending;
@@ -273,6 +284,15 @@ export class FactsReading {
       facts.stuck = facts.stuck.concat(await readInBulk<StuckRow>(run, stuckSql(schema), [namesOf(others)]));
   }
 
+  private async readPlaces(run: WorkerStatement): Promise<void> {
+    const { facts, schema } = this;
+    const erring = [...facts.lost, ...facts.failing, ...facts.stuck].filter(({ channel }) =>
+      handlerChannels.includes(channel),
+    );
+    if (erring.length > 0 && !this.counted)
+      facts.places = await run(placesSql(schema), [namesOf(erring), erring.map(({ error }) => error)]);
+  }
+
   private ageOf(time: Date | null): number {
     return time === null ? 0 : this.facts.now.getTime() - time.getTime();
   }
@@ -293,7 +313,7 @@ interface Overview {
 
 interface ChannelRow extends Pick<
   ChannelFacts,
-  'channel' | 'pending' | 'waiting' | 'oldest' | 'failed' | 'failedLately' | 'isEmpty' | 'hasStreaks'
+  'channel' | 'pending' | 'waiting' | 'oldest' | 'failed' | 'failedLately' | 'isEmpty' | 'hasStreaks' | 'plans'
 > {
   due: number;
   readonly dueSince: Date | null;

@@ -1,7 +1,25 @@
-import { inEachIndex, isOwnPause, isWaiting, mayReadProcesses, waits } from '../../../queue/src';
-import { blockedSql, isDown, isFaultOf, mayReadSenders, mostCounted, withWaiting } from '../../../monitoring/src';
+import {
+  inEachIndex,
+  handlerChannels,
+  incomingOf,
+  isOwnPause,
+  isWaiting,
+  mayReadProcesses,
+  waits,
+} from '../../../queue/src';
+import {
+  blockedSql,
+  handlerPlansSql,
+  isDown,
+  isFaultOf,
+  mayReadSenders,
+  mostCounted,
+  withWaiting,
+} from '../../../monitoring/src';
 import { pausesSql } from '../change/pauses';
 import { allChannelsSql, tenantOfLaneSql } from '../find/pairs.sql';
+
+const withHandlers = `'{${[...handlerChannels, ...handlerChannels.map(incomingOf)].join()}}'`;
 
 /**
  * The pending and failed deliveries of the given channels and of all channels that have some. `waiting` leaves out what is scheduled for
@@ -13,6 +31,8 @@ const channelsSql = (schema: string): string => `
 WITH RECURSIVE ${allChannelsSql(schema)}
 SELECT channel.name AS channel, p.pending, p.waiting, p.oldest, p.due, p.due_since AS "dueSince", p.has_ordered AS "hasOrdered", failed.*,
        p.pending > 0 AND EXISTS (SELECT FROM ${schema}.failure_streaks(channel.name, 1)) AS "hasStreaks",
+       (SELECT coalesce(jsonb_agg(h), '[]') FROM (${handlerPlansSql(schema, 'channel.name')}) h
+         WHERE p.pending > 0 AND channel.name = ANY (${withHandlers})) AS plans,
        p.pending = 0 AND channel.name NOT IN (SELECT channel FROM ended WHERE channel IS NOT NULL) AS "isEmpty"
   FROM channel
  CROSS JOIN LATERAL (
@@ -76,7 +96,7 @@ WITH failing AS MATERIALIZED (
    WHERE r.failing_since IS NOT NULL AND (${isDown('r')} OR ${isFaultOf('either', 'r.last_error')} OR r.last_error = 'pool_timeout')
 )
 SELECT ${isDown('r')} AS "isDown", r.channel, nullif(r.lane, '') AS lane, r.failing_since AS since, r.last_error AS error, r.errors_differ AS "errorsDiffer",
-       coalesce(r.last_retry_at < r.failing_since, true) AS refuses,
+       coalesce(r.last_retry_at < r.failing_since, true) AS refuses, r.failures,
        r.waiting, r.oldest, r.next, r.deadline, f.failed, f.lately AS "failedLately", r.last_success_at IS NOT NULL AS "hasWorked"
   FROM ${withWaiting(schema, 'failing')} r
  CROSS JOIN LATERAL (

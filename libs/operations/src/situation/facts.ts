@@ -1,6 +1,6 @@
 import type { CurrentObstacle, Mismatch } from '../../../queue/src';
 import type { PauseView } from '../change/pauses';
-import type { ErrorCause, SenderTrouble } from '../../../monitoring/src';
+import type { ErrorCause, HandlerPlan, SenderTrouble } from '../../../monitoring/src';
 
 /** Counts of one minute of a channel. */
 export interface MinuteFacts {
@@ -28,6 +28,8 @@ export interface ChannelFacts {
   readonly isEmpty: boolean;
   /** Whether a pending delivery has replaced one that failed. */
   readonly hasStreaks: boolean;
+  /** Of its handlers, if it has pending deliveries. */
+  readonly plans: readonly HandlerPlan[];
   readonly pending: number;
   /** Pending deliveries without those that are scheduled for later. */
   readonly waiting: number;
@@ -59,6 +61,8 @@ export interface FailingFacts {
   /** Whether it has ever accepted a message. */
   readonly hasWorked: boolean;
   readonly refuses: boolean;
+  /** Failed attempts since then, as far as workers have reported them. */
+  readonly failures: number;
   readonly waiting: number;
   readonly oldest: Date | null;
   readonly next: Date | null;
@@ -86,6 +90,8 @@ export interface StuckFacts {
   readonly acceptsOthers: boolean;
   /** Whether others only wait for their first retry after an outage. */
   readonly hasLeftovers: boolean;
+  readonly inherits: boolean;
+  readonly sample: readonly string[];
   readonly since: Date;
   readonly next: Date | null;
   readonly lastSuccessAt: Date | null;
@@ -160,6 +166,19 @@ export interface WaitingWork extends Work {
   readonly waiting: number;
   readonly next: Date | null;
   readonly dueSince: Date | null;
+  readonly plan: HandlerPlan | undefined;
+  /** Since when the newest one waits. */
+  readonly newest: Date;
+  readonly running: number;
+  /** The start of the longest running attempt, and since when a running delivery has been due. */
+  readonly runningSince: Date | null;
+  readonly runningDueSince: Date | null;
+  /** Since when one has been due that is not running. */
+  readonly queuedSince: Date | null;
+  /** Whether all that are older than the default of `lateAfter` are running, and earlier attempts had not yet made them late. */
+  readonly areOldOnesRunning: boolean;
+  /** The mean duration of its recent attempts. */
+  readonly averageMs: number | null;
   /** Whether an attempt runs, or has ended lately. */
   readonly isActive: boolean;
   /** Emails in flight for which the transport's answer is long overdue. */
@@ -172,6 +191,29 @@ export interface WaitingWork extends Work {
   readonly isInterrupted: boolean;
   /** Whether a delivery has succeeded after a crash. */
   readonly hasSurvived: boolean;
+}
+
+/** A replay that is running, or whose last deliveries may still wait. */
+export interface ReplayFacts {
+  readonly channel: string;
+  readonly handler: string;
+  readonly queued: number;
+  /** Events that it has yet to queue. If `capped`, there may be more. */
+  readonly left: number;
+  readonly capped: boolean;
+  /** The time between two events in ms, if they are spread. */
+  readonly gap: number;
+  readonly startedAt: Date;
+  readonly endedAt: Date | null;
+}
+
+/** Where a handler throws an error, if its newest deliveries with that error and status agree. */
+export interface PlaceFacts {
+  readonly channel: string;
+  readonly handler: string;
+  readonly error: string;
+  readonly status: 'pending' | 'failed';
+  readonly place: string;
 }
 
 /** The process that runs a handler, or was the last to do so. */
@@ -201,6 +243,8 @@ export interface Facts {
   readonly refusing: readonly FailingFacts[];
   readonly lost: readonly LostWork[];
   readonly waiting: readonly WaitingWork[];
+  readonly replays: readonly ReplayFacts[];
+  readonly places: readonly PlaceFacts[];
   readonly loops: readonly LoopFacts[];
   /** Whether workers have ended repeatedly, soon after their start and without shutting down. */
   readonly areProcessesDying: boolean;

@@ -12,6 +12,12 @@ export const minute = 60_000;
 export const hour = 60 * minute;
 export const day = 24 * hour;
 
+/** The default of `lateAfter`, in ms. That is longer than a deployment or a short import. */
+export const usuallyLateAfter = 30 * minute;
+
+/** From this number of due deliveries on, a receiver can be behind. */
+export const smallestBacklog = 10;
+
 /** From this number on, receivers with the same problem share a line. */
 export const many = 5;
 

@@ -1,8 +1,26 @@
-import { causeOf, type ErrorCause, errorInWords, mostCounted } from '../../../monitoring/src';
-import type { Backlog, Situation } from './situation';
+import { causeOf, type ErrorCause, errorInWords } from '../../../monitoring/src';
+import { handlersChannel } from '../../../queue/src';
+import { handlerWords } from './handler-lines';
+import {
+  atPlace,
+  behind,
+  by,
+  count,
+  deliveries,
+  duration,
+  fate,
+  type Line,
+  nameOf,
+  number,
+  paused,
+  rest,
+  type Say,
+  waits,
+  withError,
+} from './line-parts';
+import type { Situation } from './situation';
 
-/** A sentence. Times are separate, because only the reader's browser knows the time zone. */
-export type Line = readonly (string | Date)[];
+export { type Line, pendingText } from './line-parts';
 
 /** A situation in words. */
 export interface Explanation {
@@ -30,21 +48,14 @@ export const plainLine = (line: Line): string =>
     .map((part) => (typeof part === 'string' ? part : `${part.toISOString().slice(0, 16).replace('T', ' ')} UTC`))
     .join('');
 
-type Say = (situation: Situation) => readonly [headline: Line, details: Line, separator?: ':' | undefined];
-
 /** The advice comes last, for the command line as for the dashboard. */
 const say: Say = (situation) => {
-  const { kind, harm, handler, blocked, advice } = situation;
-  const words = kind !== 'obstacle' && harm === 'lost' && handler && !blocked ? givenUp : sentence[kind];
+  const { kind, advice } = situation;
+  const words = handlerWords(situation) ?? sentence[kind];
   const [headline, details, separator] = words(situation);
   if (!advice || words === stated) return [headline, details, separator];
   return [headline, [...details, join(details).length > 0 ? ' ' : '', advice], separator];
 };
-
-const givenUp: Say = (situation) => [
-  [`${nameOf(situation)} has given up on ${deliveries(situation.failed)}${withError(situation)}`],
-  [situation.failed === 1 ? 'It failed at ' : 'The first failed at ', situation.since!, '.'],
-];
 
 const sentence: Record<Situation['kind'], Say> = {
   database_down: ({ since, problem }) => [
@@ -59,7 +70,10 @@ const sentence: Record<Situation['kind'], Say> = {
     return [
       problem
         ? [headline!]
-        : [`No worker has ${title ? `run the handler ${title}` : `sent ${channel}`} since `, since!],
+        : [
+            `No worker has ${title ? `run the handler ${title}` : channel === handlersChannel ? 'run a handler' : `sent ${channel}`} since `,
+            since!,
+          ],
       [[...more, `${waits(waiting)}.`].join(' ')],
     ];
   },
@@ -119,33 +133,12 @@ const sentence: Record<Situation['kind'], Say> = {
     ],
     [`${deliveries(failed)} failed meanwhile.`],
   ],
-  behind: (situation) => {
-    const { harm, backlog, waiting, since, averageMs, error } = situation;
-    return [
-      [`${nameOf(situation)} is ${harm === 'late' ? 'late' : 'behind'}`],
-      [
-        waits(waiting),
-        ...(since ? [', the first has been due since ', since] : []),
-        ...gone(backlog),
-        averageMs ? `. It takes ${duration(averageMs)} per delivery.` : '.',
-        error ? ` Last error: ${errorInWords(error)}.` : '',
-      ],
-      ':',
-    ];
-  },
-  paused: ({ receiver, channel, since, until, pausedBy, problem, waiting }) => [
-    [
-      `${receiver?.name ?? channel} has been paused since `,
-      since!,
-      by(pausedBy),
-      ...(until ? [', until ', until] : []),
-    ],
-    [`${problem ? `${problem} ` : ''}${waits(waiting)}.`],
-  ],
+  behind: (situation) => behind(situation, `${nameOf(situation)} is`, 'goes out', 'delivery'),
+  paused: (situation) => paused(situation, `${situation.receiver?.name ?? situation.channel} has`),
   failed: (situation) => {
     const { receiver, channel, failed } = situation;
     if (receiver) {
-      const headline = `${nameOf(situation)} is blocked by a failure${withError(situation)}`;
+      const headline = `${nameOf(situation)} is blocked by a failure${withError(situation)}${atPlace(situation)}`;
       return [[headline], [...fate(situation), `. Retry or cancel what failed.`]];
     }
     const needs = failed === 1 ? 'needs' : 'need';
@@ -217,21 +210,8 @@ const commonCauses: Record<ErrorCause, (some: string, error: string) => [string,
   other: failWith,
 };
 
-/** A number of pending deliveries, which are not counted to the end if there are too many. */
-export const pendingText = (value: number): string => `${number(value)}${value >= mostCounted ? ' or more' : ''}`;
-const number = (value: number): string => value.toLocaleString('en-US');
-const count = (value: number, one: string, several: string): string =>
-  `${number(value)} ${value === 1 ? one : several}`;
-const deliveries = (value: number): string => count(value, 'delivery', 'deliveries');
-const waits = (value: number): string => `${pendingText(value)} ${value === 1 ? 'delivery waits' : 'deliveries wait'}`;
-const by = (actor: string | null): string => (actor === null ? '' : ` by ${actor}`);
-const nameOf = ({ receiver, handler, channel }: Situation): string =>
-  receiver?.lane ? receiver.name : (handler ?? receiver?.name ?? channel!);
 const reason = ({ error, sameError }: Situation): string =>
   error === null ? '' : ` (${sameError ? '' : 'last with '}${error})`;
-
-const withError = ({ error, sameError }: Situation): string =>
-  error === null ? '' : `${sameError ? '' : ', mostly'} with ${errorInWords(error)}`;
 
 /** What the receiver does. Only a status code is an answer. */
 function failing({ error, sameError, since }: Situation): Line {
@@ -242,45 +222,6 @@ function failing({ error, sameError, since }: Situation): Line {
 
 const causeInWords = ({ error }: Situation): string =>
   error === null || errorInWords(error) === error ? '' : `Last error: ${errorInWords(error)}. `;
-
-/** "Safe" is only said if nothing expires within the next hour. */
-function fate({ kind, waiting, failed, stuck = 0, blocked = 0, firstExpiryAt, isSafe }: Situation): Line {
-  if (stuck > 0) {
-    const behind = `, and ${pendingText(blocked)} ${blocked === 1 ? 'waits' : 'wait'} behind ${stuck === 1 ? 'it' : 'them'}`;
-    return [
-      `${count(stuck, 'delivery is', 'deliveries are')} stuck${blocked > 0 ? behind : ''}`,
-      failed > 0 && kind !== 'failed' ? `; ${number(failed)} failed` : '',
-      ...(firstExpiryAt ? ['; the first expires at ', firstExpiryAt] : []),
-    ];
-  }
-  if (waiting === 0) return [`${deliveries(failed)} failed`];
-  const lost = failed === 0 ? '' : `; ${number(failed)} failed`;
-  if (firstExpiryAt) return [`${waits(waiting)}, and the first expires at `, firstExpiryAt, lost];
-  return [`${isSafe ? `${count(waiting, 'delivery is', 'deliveries are')} safe and waiting` : waits(waiting)}${lost}`];
-}
-
-function rest({ isOnly, further }: Situation): Line {
-  if (isOnly) return ['; everyone else is fine.'];
-  const problems = further.filter(({ severity }) => severity !== 'note').length;
-  return [problems === 0 ? '.' : `. ${count(problems, 'more problem', 'more problems')}.`];
-}
-
-function gone(backlog: Backlog | null): Line {
-  if (!backlog || backlog.perMinute === null) return [];
-  if (backlog.goneAt) return [', the last goes out at about ', backlog.goneAt];
-  return [
-    backlog.perMinute === 0 ? ', and the number does not fall' : `, ${number(backlog.perMinute)} more every minute`,
-  ];
-}
-
-function duration(ms: number): string {
-  if (ms < 1_000) return `${ms} ms`;
-  return ms < 60_000
-    ? `${Math.round(ms / 100) / 10} s`
-    : ms < 3_600_000
-      ? `${Math.round(ms / 60_000)} min`
-      : `${ms / 3_600_000} h`;
-}
 
 /** Joins neighbouring texts, so that only times are separate. */
 function join(line: Line): Line {

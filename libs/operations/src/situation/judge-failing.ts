@@ -131,8 +131,8 @@ export const refusingFindings = ({ limits }: ChannelFacts, refusing: readonly Fa
   refusing.slice(0, many).map((each) => ({ ...failingFinding(each, maxAgeOf(each, limits), now), severity: 'note' }));
 
 function failingFinding(each: FailingFacts, maxAge: number | undefined, now: Date): Finding {
-  const { since, error, cause, errorsDiffer, waiting, failed, refuses, next } = each;
-  const common = { ...about(each), since, error, cause, sameError: !errorsDiffer, waiting, failed };
+  const { since, error, cause, errorsDiffer, waiting, failed, refuses, next, failures } = each;
+  const common = { ...about(each), since, error, cause, sameError: !errorsDiffer, waiting, failed, failures };
   if (waiting === 0) {
     return {
       ...common,

@@ -1,11 +1,15 @@
 import { causeOf } from '../../../monitoring/src';
-import { emailHandlersChannel, everyChannel, hasHandlers, isHold, preparedOf } from '../../../queue/src';
+import {
+  emailHandlersChannel,
+  everyChannel,
+  handlersChannel,
+  hasHandlers,
+  isHold,
+  preparedOf,
+} from '../../../queue/src';
 import type { Facts, LostWork, WaitingWork, Work } from './facts';
-import { type Finding, minute } from './finding';
-import { aboutWork } from './own-work';
-
-/** Work is late when it has waited this long, in ms. That is longer than a deployment or a short import. */
-const lateAfter = 30 * minute;
+import { earliest, type Finding, sumOf } from './finding';
+import { aboutWork, isLate, selectedWith } from './own-work';
 
 /**
  * The application's own work is at least a warning if it was given up or is late, whatever the cause. A finding that explains the harm
@@ -17,7 +21,7 @@ export function withHarm(explanations: readonly Finding[], facts: Facts): Findin
     const severity = by.severity === 'critical' ? 'critical' : 'warning';
     found = [...found.filter((each) => !old.includes(each)), { ...by, severity }];
   };
-  for (const work of facts.lost) {
+  for (const work of facts.lost.flatMap((each) => withIncoming(each, facts.lost))) {
     const told = found.filter(
       (each) =>
         !each.harm &&
@@ -32,11 +36,28 @@ export function withHarm(explanations: readonly Finding[], facts: Facts): Findin
     const line = whole && partial.includes(whole) ? { ...whole, ...lost, kind: whole.kind } : (whole ?? lost);
     replace([whole, ...partial], { ...line, harm: 'lost' });
   }
-  for (const work of facts.waiting.filter(({ since }) => facts.now.getTime() - since.getTime() >= lateAfter)) {
-    const told = found.find((each) => isAbout(each, work) && (each.messages?.status === 'pending' || each.blocked));
+  for (const work of facts.waiting.filter((each) => isLate(each, facts.now))) {
+    const causes = found.filter((each) => isAbout(each, work) && (each.messages?.status === 'pending' || each.blocked));
+    // A queue whose own warning says that it takes too long explains more than a few stuck deliveries beside it.
+    const told = causes.find(({ kind, advice }) => kind === 'behind' && advice) ?? causes[0];
     if (told?.harm !== 'lost') replace([told], { ...(told ?? lateFinding(work, facts, found)), harm: 'late' });
   }
   return found.map((each) => ({ ...each, advice: each.advice ?? adviceFor(each) }));
+}
+
+/** One for a handler's prepared and incoming deliveries, because its list has both. */
+function withIncoming(work: LostWork, all: readonly LostWork[]): LostWork[] {
+  const parts = selectedWith(work, all).toSorted((a, b) => b.failed - a.failed);
+  if (parts[0] !== work) return [];
+  const sameError = parts.every((each) => each.sameError && each.error === work.error);
+  return [
+    {
+      ...work,
+      sameError,
+      failed: sumOf(parts, ({ failed }) => failed),
+      since: earliest(parts.map(({ since }) => since))!,
+    },
+  ];
 }
 
 /** A channel's note about failures, and findings about several receivers, are about customers. */
@@ -67,14 +88,14 @@ const lostFinding = (work: LostWork): Finding => ({
   actions: ['see', 'retry_all'],
 });
 
-function lateFinding(work: WaitingWork, { pauses, now }: Facts, others: readonly Finding[]): Finding {
-  const { since, waiting, next } = work;
+function lateFinding(work: WaitingWork, { pauses, now, waiting: all }: Facts, others: readonly Finding[]): Finding {
+  const { since, next } = work;
   const late: Finding = {
     kind: 'behind',
     severity: 'warning',
     ...aboutWork(work, 'pending'),
     since,
-    waiting,
+    waiting: sumOf(selectedWith(work, all), ({ waiting }) => waiting),
     actions: ['see'],
   };
   const pause = pauses.find(
@@ -82,7 +103,7 @@ function lateFinding(work: WaitingWork, { pauses, now }: Facts, others: readonly
       lane === null && !isHold(reason) && [everyChannel, preparedOf(work.channel)].includes(channel),
   );
   if (pause) {
-    const advice = `It waits because ${pause.channel === everyChannel ? 'every channel' : `the channel ${pause.channel}`} is paused.`;
+    const advice = `It waits because ${pausedInWords(pause.channel)} paused.`;
     const canResume = pause.reason === 'operator' && pause.channel !== everyChannel;
     return { ...late, advice, ...(canResume && { receiver: null, actions: ['resume', 'see'] }) };
   }
@@ -95,6 +116,13 @@ function lateFinding(work: WaitingWork, { pauses, now }: Facts, others: readonly
   const advice = work.error === null ? 'It was postponed, by its own code or by a rate limit.' : null;
   return { ...late, ...errorOf(work), nextAttemptAt: next, advice, actions: ['see', 'send_all'] };
 }
+
+const pausedInWords = (channel: string): string =>
+  channel === everyChannel
+    ? 'everything is'
+    : channel === handlersChannel
+      ? 'all handlers are'
+      : `the channel ${channel} is`;
 
 /** What the errors of the queue itself mean. */
 const meanings = new Map<string | null | undefined, string>([
@@ -121,6 +149,6 @@ function nextStep({ kind, harm, error, blocked, handler }: Finding): string | un
   if (harm !== 'late') return undefined;
   if (kind === 'paused') return 'Resume it, or cancel what waits.';
   if (kind !== 'behind') return undefined;
-  if (error) return 'Fix the cause, then send all.';
+  if (error) return `Fix the cause, then ${handler ? 'run' : 'send'} all.`;
   return `Raise its concurrency or its rate limit, ${handler ? 'make it faster, ' : ''}or add workers.`;
 }

@@ -1,13 +1,13 @@
 import { missingHandlerAdvice } from '../../../monitoring/src';
 import { handlersChannel, type Mismatch, preparedOf, tooOldToPrepare } from '../../../queue/src';
 import type { Facts, RunnerFacts, WaitingWork } from './facts';
-import { earliest, type Finding, isPaused, minute, sumOf } from './finding';
-import { aboutWork } from './own-work';
+import { type Finding, isPaused, minute } from './finding';
+import { aboutHandler, aboutWork, byHandler } from './own-work';
 
 // Findings from what the processes report about themselves.
 
-export const stoppedAdvice =
-  'Check that the processes are running, and that one of them sends this channel (options run and workers).';
+export const stoppedAdvice = (isForHandlers: boolean): string =>
+  `Check that the processes are running, and that one of them ${isForHandlers ? 'runs handlers' : 'sends this channel'} (options run and workers).`;
 
 export const mismatchFindings = (facts: Facts): Finding[] =>
   facts.mismatches
@@ -34,15 +34,9 @@ function headlineOf(kind: Mismatch['kind'], handler: string | null, successors: 
   return kind === 'missed_events' ? `${handler} misses events` : 'Two environments share these tables';
 }
 
-/** One for each handler whose deliveries wait while no process runs it. They may be in its incoming channel too. */
-export function unattendedFindings(facts: Facts): Finding[] {
-  const byHandler = new Map<string, WaitingWork[]>();
-  for (const work of facts.waiting.toSorted((a, b) => b.waiting - a.waiting)) {
-    const key = `${preparedOf(work.channel)} ${work.handler}`;
-    if (work.handler !== null && !byHandler.get(key)?.push(work)) byHandler.set(key, [work]);
-  }
-  return [...byHandler.values()].flatMap((works) => unattended(works, facts));
-}
+/** One for each handler whose deliveries wait while no process runs it. */
+export const unattendedFindings = (facts: Facts): Finding[] =>
+  byHandler(facts.waiting).flatMap((works) => unattended(works, facts));
 
 function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
   const [channel, handler] = [preparedOf(works[0]!.channel), works[0]!.handler!];
@@ -77,9 +71,8 @@ function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
   return [
     {
       ...common,
+      ...aboutHandler(works),
       title: handler,
-      since: earliest(works.map(({ since }) => since)),
-      waiting: sumOf(works, ({ waiting }) => waiting),
       error: isMissing ? 'missing_handler' : null,
       advice: cause + adviceFor(runner, missing[0]),
     },
@@ -94,7 +87,7 @@ const isLeft = ({ channel, dueSince, isActive }: WaitingWork, { channels, now }:
 
 /** Cancelling is only advised if the handler may be gone. */
 function adviceFor(runner: RunnerFacts | undefined, missing: Mismatch | undefined): string {
-  if (!runner) return missing?.action ?? stoppedAdvice;
+  if (!runner) return missing?.action ?? stoppedAdvice(true);
   const { application, host, state } = runner;
   const worker = `Its last worker, ${application} on ${host},`;
   if (state === 'stopped')

@@ -1,4 +1,6 @@
 import { causeOf } from '../../../monitoring/src';
+import { hasHandlers } from '../../../queue/src';
+import type { DeliveryConditions } from '../find/conditions';
 import type { FailingFacts, StuckFacts } from './facts';
 import { about, conditionsOf, day, earliest, type Finding, isOwn, isSame, largeBacklog, many, sumOf } from './finding';
 
@@ -41,10 +43,25 @@ export const countsOf = ({ waiting, blocking, blocked }: StuckFacts): Pick<Findi
   blocked,
 });
 
+/** As many ids as fit well into a link. */
+const mostIds = 40;
+
+/** No condition means "stuck". So a handler's are listed if they are few; otherwise their error also selects some that aren't stuck yet. */
+function selectionOf(facts: StuckFacts): DeliveryConditions {
+  const { channel, error, errorsDiffer, inherits, sample, waiting, failed, blocked } = facts;
+  const areListed =
+    hasHandlers(channel) && blocked === 0 && sample.length === waiting + failed && sample.length <= mostIds;
+  return {
+    ...conditionsOf(facts),
+    ...(error !== null && !errorsDiffer && !(inherits && areListed) && { error }),
+    ...(areListed && { ids: sample }),
+  };
+}
+
 function stuckFinding(facts: StuckFacts, now: Date): Finding {
   const { error, errorsDiffer, title, waiting, failed, blocking, blocked, acceptsOthers, since, next } = facts;
   const cause = error === null ? null : causeOf(error);
-  const of = { ...conditionsOf(facts), ...(error !== null && !errorsDiffer && { error }) };
+  const of = selectionOf(facts);
   const common = { severity: 'warning', ...about(facts), ...countsOf(facts), since, error, cause, failed } as const;
   if (waiting === 0 && blocking > 0) {
     const messages = { ...of, status: 'failed' } as const;

@@ -1,12 +1,24 @@
 import { delayBounds } from '../../../monitoring/src';
-import { everyChannel, isHold, isIncoming, pausedAsCopy, pausedByOption } from '../../../queue/src';
+import { everyChannel, handlersChannel, isHold, isIncoming, pausedAsCopy, pausedByOption } from '../../../queue/src';
 import type { PauseView } from '../change/pauses';
 import { backlogOf } from './backlog';
 import type { ChannelFacts, Facts, LaggingFacts, RecoveredFacts } from './facts';
-import { checksOmitted, day, earliest, type Finding, isSame, justBefore, many, minute, sumOf } from './finding';
+import {
+  checksOmitted,
+  day,
+  earliest,
+  type Finding,
+  isSame,
+  justBefore,
+  many,
+  minute,
+  smallestBacklog,
+  sumOf,
+} from './finding';
 import { crashFindings, loopFindings } from './judge-code';
 import { failingFindings, keyErrors, refusingFindings } from './judge-failing';
 import { withHarm } from './judge-harm';
+import { plannedFindings } from './judge-planned';
 import { mismatchFindings, stoppedAdvice, unattendedFindings } from './judge-processes';
 import { senderFinding } from './judge-senders';
 import { stuckFindings, withoutOutages } from './judge-stuck';
@@ -27,6 +39,8 @@ export function judge(facts: Facts): Situation {
   const complete = (finding: Finding, further: readonly Situation[]): Situation => ({
     ...nothing,
     ...finding,
+    ...withoutScheduled(finding),
+    place: placeOf(finding, facts),
     at: facts.now,
     isOnly,
     further,
@@ -36,6 +50,18 @@ export function judge(facts: Facts): Situation {
     others.map((each) => complete(each, [])),
   );
 }
+
+/** `waiting` doesn't count scheduled deliveries, so neither its link nor a change of what it selects may include them. */
+const withoutScheduled = ({ messages }: Finding): Partial<Finding> =>
+  messages?.status === 'pending' && !messages.ids
+    ? { messages: { state: ['running', 'due', 'retrying'], ...messages } }
+    : {};
+
+const placeOf = ({ channel, handler, error, messages }: Finding, { places }: Facts): string | null =>
+  places.find(
+    (each) =>
+      each.channel === channel && each.handler === handler && each.error === error && each.status === messages?.status,
+  )?.place ?? null;
 
 export const nothing = {
   harm: null,
@@ -63,6 +89,9 @@ export const nothing = {
   averageMs: null,
   stuck: 0,
   blocked: 0,
+  running: 0,
+  failures: 0,
+  place: null,
 } satisfies Partial<Situation>;
 
 const severities: readonly Severity[] = ['critical', 'warning', 'note', 'ok'];
@@ -98,6 +127,7 @@ function problemsOf(facts: Facts): Finding[] {
     !isStored && !stored.some((each) => each.problem === problem);
   const crashes = crashFindings(facts);
   const unattended = crashes.length > 0 ? [] : unattendedFindings(facts);
+  const planned = plannedFindings(facts);
   // Workers that crash look stopped or slow, and so does a channel with a handler that no process runs. The advice for that would be wrong.
   const isSymptom = ({ kind, channel, receiver }: Finding): boolean =>
     (kind === 'not_sending' || kind === 'behind') &&
@@ -115,13 +145,18 @@ function problemsOf(facts: Facts): Finding[] {
     ...(all.length > 0 ? [allPaused(all, facts.channels)] : pausedFindings(facts)),
     ...facts.channels
       .filter(({ channel }) => !isIncoming(channel))
-      .flatMap((channel) => channelFindings(channel, facts, all.length > 0))
+      .flatMap((channel) => channelFindings(channel, facts, planned, all.length > 0))
       .filter((each) => !isSymptom(each)),
   ];
 }
 
-/** Each receiver gets one explanation for what waits: a pause, stuck deliveries, an outage, its end, or slowness. */
-function channelFindings(channel: ChannelFacts, facts: Facts, isAllPaused: boolean): Finding[] {
+/** Each receiver gets one explanation for what waits: a pause, stuck deliveries, an outage, its end, its owner's plan, or slowness. */
+function channelFindings(
+  channel: ChannelFacts,
+  facts: Facts,
+  allPlanned: readonly Finding[],
+  isAllPaused: boolean,
+): Finding[] {
   const { now } = facts;
   const own = <T extends ReceiverKey>(list: readonly T[], ...explained: (readonly ReceiverKey[])[]): T[] =>
     list.filter(
@@ -136,8 +171,14 @@ function channelFindings(channel: ChannelFacts, facts: Facts, isAllPaused: boole
   const allStuck = active(facts.stuck).filter(({ error }) => !keyErrors.includes(error) || !own(facts.failing).length);
   const stuck = withoutOutages(allStuck, own(facts.failing), now);
   const failing = failingFindings(channel, active(facts.failing, stuck), allStuck, now);
+  const planned = active(
+    allPlanned.map((finding) => ({ channel: finding.channel!, lane: finding.handler!, finding })),
+    facts.failing,
+    stuck.filter(({ blocked }) => blocked > 0),
+  );
   const back = active(
     facts.back,
+    planned,
     stuck.filter(({ hasLeftovers }) => !hasLeftovers),
   );
   const recovered = own(
@@ -150,11 +191,15 @@ function channelFindings(channel: ChannelFacts, facts: Facts, isAllPaused: boole
     sumOf(ofPaused, ({ failedLately }) => failedLately) +
     sumOf([...stuck, ...recovered.filter(({ since }) => now.getTime() - since.getTime() < day)], (it) => it.failed);
   const lost = facts.lost.filter((each) => each.channel === channel.channel);
+  const sending = isStopped ? [] : sendingFindings(channel, active(facts.lagging, pauses, back, planned), now);
+  const isAllPlanned =
+    planned.length > 0 && channel.due - sumOf(planned, ({ finding }) => finding.waiting!) < smallestBacklog;
   return [
-    ...(isStopped ? [] : sendingFindings(channel, active(facts.lagging, pauses, back), now)),
+    ...sending.filter(({ kind, receiver }) => !isAllPlanned || kind !== 'behind' || receiver),
     ...failing.findings,
     ...refusingFindings(channel, active(facts.refusing, stuck), now),
     ...stuckFindings(stuck, now),
+    ...planned.map(({ finding }) => finding),
     ...backFindings(back, now),
     ...recovered.map(recoveredFinding),
     ...(channel.failed > sumOf(lost, ({ failed }) => failed) ? failedFinding(channel, mentioned, now) : []),
@@ -261,7 +306,16 @@ function sendingFindings(facts: ChannelFacts, lagging: readonly LaggingFacts[], 
   if (overdue >= minute / 2 && !isSending) {
     if (overdue < minute) return [];
     const since = new Date(now.getTime() - overdue);
-    return [{ ...common, kind: 'not_sending', severity: 'critical', since, advice: stoppedAdvice, actions: ['see'] }];
+    return [
+      {
+        ...common,
+        kind: 'not_sending',
+        severity: 'critical',
+        since,
+        advice: stoppedAdvice(channel === handlersChannel),
+        actions: ['see'],
+      },
+    ];
   }
   const backlog = backlogOf(minutes, due, now);
   // Only channels have a trend. It is also that of a receiver that has nearly all of the backlog.
@@ -270,10 +324,12 @@ function sendingFindings(facts: ChannelFacts, lagging: readonly LaggingFacts[], 
     backlog: Math.abs(each.waiting - due) <= due / 10 ? backlog : null,
   });
   if (overdue < minute / 2 && (lagging.length < many || due === 0)) return lagging.slice(0, many).map(lags);
+  // If some are not due, those are mostly retries.
+  const messages = { ...common.messages, ...(due < waiting && { state: ['running', 'due'] as const }) };
   const causes = lagging.filter(({ averageMs }) => (averageMs ?? 0) >= slow).slice(0, many - 1);
   return [
     ...causes.map(lags),
-    { ...common, kind: 'behind', severity: 'warning', waiting: due, backlog, actions: ['see'] },
+    { ...common, kind: 'behind', severity: 'warning', waiting: due, backlog, messages, actions: ['see'] },
   ];
 }
 

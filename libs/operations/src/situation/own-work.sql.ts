@@ -1,5 +1,16 @@
 import { fromFailingKeys, mostCounted } from '../../../monitoring/src';
-import { handlerNameSql, inEachIndex, inTenantsOfHandler, isInFlight, isWaiting, waits } from '../../../queue/src';
+import {
+  handlerNameSql,
+  inEachIndex,
+  inTenantsOfHandler,
+  isInFlight,
+  isWaiting,
+  runningSince,
+  shutdownKind,
+  waits,
+} from '../../../queue/src';
+import { usuallyLateAfter } from './finding';
+import { averageMsSql } from './working-receivers.sql';
 
 /** What tells the handlers of a channel apart. A channel without handlers owns only what it sends without a lane. */
 export type Grouping = 'lane' | 'destination' | 'none';
@@ -8,6 +19,12 @@ export type Grouping = 'lane' | 'destination' | 'none';
 const mostByDestination = 50_000;
 /** Deliveries of each handler and index that are searched for a cause. Workers claim these first. */
 const mostExamined = 500;
+
+const usualPatience = `interval '${usuallyLateAfter} ms'`;
+const isOld = `waiting_since <= now() - ${usualPatience}`;
+/** Failures and repeated crashes count against a running delivery, but a deployment doesn't. */
+const runsInTime = `is_in_flight AND crashes < 2 AND last_error IS DISTINCT FROM 'no_answer'
+  AND (due_at < waiting_since + ${usualPatience} OR last_error = '${shutdownKind}')`;
 
 const keyOf = (by: Grouping): string => (by === 'destination' ? 'd.destination' : 'd.lane');
 
@@ -42,7 +59,8 @@ export function waitingCountsSql(schema: string, by: Grouping): string {
 SELECT jsonb_agg(w)::text AS counts
   FROM unnest($1::text[]) AS c (channel)
  CROSS JOIN LATERAL (
-   SELECT c.channel, key, (count(*) FILTER (WHERE counts))::integer AS waiting, min(waiting_since) AS since, min(ordering_key) AS first_key
+   SELECT c.channel, key, (count(*) FILTER (WHERE counts))::integer AS waiting, min(waiting_since) AS since, min(ordering_key) AS first_key,
+          max(waiting_since) AS newest, count(*) FILTER (WHERE ${isOld}) AS old
      FROM (${counted} UNION ALL ${keys}) d ${by === 'none' ? `WHERE key = ''` : ''} GROUP BY key) w`;
 }
 
@@ -62,18 +80,21 @@ export function waitingWorkSql(schema: string, by: Grouping): string {
   const front = inEachIndex(
     (index) =>
       `SELECT d.id, ${keyOf(by)} AS key, d.waiting_since, d.due_at, d.last_error, d.crashes, d.lease_expires_at,
-              d.claim_token IS NOT NULL AND d.lease_expires_at <= now() AS is_dropped, ${isInFlight} AS is_in_flight
+              d.claim_token IS NOT NULL AND d.lease_expires_at <= now() AS is_dropped, ${isInFlight} AS is_in_flight, ${runningSince} AS running_since
          FROM ${schema}.deliveries d WHERE ${isOwnIndex(by, index)} AND ${index.where} AND d.channel = w.channel AND ${starts.get(index) ?? true}
         ORDER BY ${index.order} LIMIT ${mostExamined}`,
   );
   return `
-SELECT w.channel, w.key, w.waiting, w.since, f.*
-  FROM jsonb_to_recordset($1::text::jsonb) AS w (channel text, key text, waiting integer, since timestamptz, first_key text)
+SELECT w.channel, w.key, w.waiting, w.since, w.newest, f.*, ${averageMsSql(schema, 'w.channel', name)} AS "averageMs"
+  FROM jsonb_to_recordset($1::text::jsonb) AS w (channel text, key text, waiting integer, since timestamptz, first_key text, newest timestamptz, old integer)
  CROSS JOIN LATERAL (
    SELECT (array_agg(last_error ORDER BY waiting_since))[1] AS error, (array_agg(due_at ORDER BY waiting_since))[1] AS next,
           min(due_at) AS "dueSince", bool_or(is_in_flight) IS TRUE OR EXISTS (
             SELECT FROM ${schema}.delivery_receivers r
              WHERE r.channel = w.channel AND r.lane IN (${name}, '') AND greatest(r.last_success_at, r.last_failure_at) > now() - interval '90 s') AS "isActive",
+          (count(*) FILTER (WHERE is_in_flight))::integer AS running, min(running_since) AS "runningSince",
+          min(due_at) FILTER (WHERE is_in_flight) AS "runningDueSince", min(due_at) FILTER (WHERE NOT is_in_flight) AS "queuedSince",
+          count(*) FILTER (WHERE ${isOld} AND ${runsInTime}) >= w.old AS "areOldOnesRunning",
           (count(*) FILTER (WHERE is_in_flight AND last_error = 'no_answer'))::integer AS unanswered,
           coalesce(max(crashes + is_dropped::integer) FILTER (WHERE is_dropped OR last.outcome = 'crashed'), 0) AS crashes,
           max(CASE WHEN is_dropped THEN lease_expires_at WHEN last.outcome = 'crashed' THEN last.ended_at END) AS "crashedAt",
@@ -88,3 +109,11 @@ SELECT w.channel, w.key, w.waiting, w.since, f.*
         WHERE d.crashes > 0 AND a.delivery_id = d.id ORDER BY a.number DESC LIMIT 1) last ON true
     WHERE d.key = w.key) f`;
 }
+
+/** Rows of `ReplayFacts`: the largest one of each handler. Its last deliveries are prepared a moment after its end. $1 since when work waits */
+export const replaysSql = (schema: string): string => `
+SELECT DISTINCT ON (r.channel, r.handler) r.channel, r.handler, r.queued, r.gap_ms AS gap, r.started_at AS "startedAt", r.ended_at AS "endedAt",
+       CASE WHEN r.ended_at IS NULL THEN greatest(0, r.expected - r.queued) ELSE 0 END AS "left", r.capped AND r.ended_at IS NULL AS capped
+  FROM (SELECT * FROM ${schema}.delivery_replays r ORDER BY r.id DESC LIMIT ${mostExamined}) r
+ WHERE r.ended_at IS NULL OR r.ended_at > $1::timestamptz - interval '1 minute'
+ ORDER BY r.channel, r.handler, r.ended_at IS NULL DESC, r.expected DESC`;

@@ -1,7 +1,7 @@
 import { handlerNameOf, hasHandlers, hasLanePerHandler, preparedOf, type WorkerStatement } from '../../../queue/src';
 import type { DeliveryConditions } from '../find/conditions';
 import type { ChannelFacts, LostWork, WaitingWork, Work } from './facts';
-import { about, type Finding, minute } from './finding';
+import { about, earliest, type Finding, minute, sumOf, usuallyLateAfter } from './finding';
 import { type Grouping, lostWorkSql, waitingCountsSql, waitingWorkSql } from './own-work.sql';
 
 const groupingOf = (channel: string): Grouping =>
@@ -21,21 +21,51 @@ export function readLostWork(
  * Reads the pending deliveries of each handler, and of each channel without lanes.
  * @param count runs the statement that reads all of them, while `run` follows an index and stops early
  */
-export function readWaitingWork(
+export async function readWaitingWork(
   run: WorkerStatement,
   count: WorkerStatement,
   schema: string,
   channels: readonly ChannelFacts[],
   now: Date,
 ): Promise<WaitingWork[]> {
-  const withOld = channels.filter(
-    ({ oldest, hasStreaks }) => hasStreaks || now.getTime() - (oldest ?? now).getTime() > minute / 2,
-  );
-  return readWork(withOld, async (by, names) => {
+  const hasOld = ({ oldest, hasStreaks, plans }: ChannelFacts): boolean =>
+    hasStreaks || now.getTime() - (oldest ?? now).getTime() > Math.min(minute / 2, ...plans.map(lateAfterOf));
+  const withOld = channels.filter(hasOld).map(({ channel }) => preparedOf(channel));
+  const wanted = channels.filter(({ channel, pending }) => pending > 0 && withOld.includes(preparedOf(channel)));
+  const works = await readWork(wanted, async (by, names) => {
     const [row] = await count<{ counts: string | null }>(waitingCountsSql(schema, by), [names]);
     return row?.counts ? run<WaitingWork>(waitingWorkSql(schema, by), [row.counts]) : [];
   });
+  return works.map((work) => {
+    const { plans } = wanted.find(({ channel }) => channel === work.channel)!;
+    return { ...work, plan: plans.find(({ name }) => name === work.handler) };
+  });
 }
+
+/** In ms. */
+export const lateAfterOf = (plan: WaitingWork['plan']): number => plan?.lateAfter ?? usuallyLateAfter;
+
+/** Without `lateAfter`, a running attempt doesn't count, for as long as its `sendTimeout` allows. */
+export function isLate({ since, plan, areOldOnesRunning }: WaitingWork, now: Date): boolean {
+  const allowed = plan?.lateAfter === null && areOldOnesRunning ? (plan.sendTimeout ?? 0) : 0;
+  return now.getTime() - since.getTime() >= lateAfterOf(plan) + allowed;
+}
+
+/** The work of each handler, which may be in its incoming channel too. The largest part comes first. */
+export function byHandler(works: readonly WaitingWork[]): WaitingWork[][] {
+  const groups = new Map<string, WaitingWork[]>();
+  for (const work of works.toSorted((a, b) => b.waiting - a.waiting)) {
+    const key = `${preparedOf(work.channel)} ${work.handler}`;
+    if (work.handler !== null && !groups.get(key)?.push(work)) groups.set(key, [work]);
+  }
+  return [...groups.values()];
+}
+
+/** The parts that {@link aboutWork} selects together with this one. */
+export const selectedWith = <Part extends Work>(work: Part, all: readonly Part[]): Part[] =>
+  hasLanePerHandler(preparedOf(work.channel))
+    ? all.filter(({ channel, key }) => key === work.key && preparedOf(channel) === preparedOf(work.channel))
+    : [work];
 
 async function readWork<Row extends Work>(
   channels: readonly ChannelFacts[],
@@ -65,4 +95,16 @@ export function aboutWork({ channel, key, handler }: Work, status: 'pending' | '
     ...(key !== '' && { [by]: key }),
   };
   return { channel: shown, handler, messages, ...(isReceiver && about({ channel: shown, lane: handler })) };
+}
+
+/** {@link aboutWork} for all that waits for a handler. An email handler has a part for each event type. */
+export function aboutHandler(works: readonly WaitingWork[]): Partial<Finding> {
+  const [first] = works as [WaitingWork];
+  const whole = { channel: preparedOf(first.channel), handler: first.handler!, status: 'pending' } as const;
+  return {
+    ...aboutWork(first, 'pending'),
+    ...(selectedWith(first, works).length < works.length && { messages: whole }),
+    since: earliest(works.map(({ since }) => since)),
+    waiting: sumOf(works, ({ waiting }) => waiting),
+  };
 }

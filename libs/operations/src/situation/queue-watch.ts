@@ -132,7 +132,7 @@ const lateObstacle = (name: string): readonly [string, Obstacle] => [
 const unknownObstacle = (channel: string): readonly [string, Obstacle] => [
   `unknown:${channel}`,
   {
-    problem: `Deliveries of ${channelInWords(channel)} are waiting, but no process sends them.`,
+    problem: `Deliveries of ${channelInWords(channel)} are waiting, but no process ${channel === handlersChannel ? 'runs' : 'sends'} them.`,
     action: channel.startsWith(outboxPrefix)
       ? 'Open its outbox in a process with workers.'
       : channel === handlersChannel
@@ -162,12 +162,13 @@ function inWords({ channel, reason, actor }: PauseRow): Obstacle {
     };
   }
   const byOperator = reason === 'operator';
+  const [subject, it] = channel === handlersChannel ? ['All handlers are', 'them'] : [`Channel "${channel}" is`, 'it'];
   return {
-    problem: `Channel "${channel}" is paused ${byOperator ? `by ${actor ?? 'an operator'}` : `(${reason})`}.`,
+    problem: `${subject} paused ${byOperator ? `by ${actor ?? 'an operator'}` : `(${reason})`}.`,
     action: byOperator
-      ? `Resume it on the dashboard, or with "npx nest-deliveries resume ${channel}".`
+      ? `Resume ${it} on the dashboard, or with "npx nest-deliveries resume ${channel}".`
       : 'It resumes automatically when the cause is gone.',
-    solved: `Channel "${channel}" is no longer paused.`,
+    solved: `${subject.replace('All', 'The')} no longer paused.`,
     isStored: true,
   };
 }

@@ -27,7 +27,7 @@ export const situationKinds = [
   'answers_again',
   /** A receiver is back, but messages failed while it was down. */
   'recovered',
-  /** Deliveries are recorded faster than they are sent: of a channel, or of one `receiver`. Or they are late for another reason. */
+  /** Deliveries are recorded faster than they are sent: of a channel, or of one `receiver`. Or they are late for another reason. As a note, a handler's work takes long as planned. */
   'behind',
   /** An operator or a channel paused a channel or a receiver. */
   'paused',
@@ -86,7 +86,7 @@ export interface Situation {
    * What happens to the application's own work: that of a handler, of a sender, or of a channel without lanes, such as email.
    *
    * - `lost`: it was given up, and no operator has retried or cancelled it
-   * - `late`: it has waited for half an hour
+   * - `late`: it has waited for half an hour, or for its handler's `lateAfter`
    * - `at_risk`: something endangers it that won't end by itself, such as crashes or a wrong secret
    */
   readonly harm?: 'lost' | 'late' | 'at_risk' | null;
@@ -97,7 +97,7 @@ export interface Situation {
   /** Set if it affects a single receiver. */
   readonly receiver: Receiver | null;
   readonly since: Date | null;
-  /** End of an outage or of a pause. `receiver_rejects`: the last success. */
+  /** End of an outage or of a pause. `receiver_rejects`: the last success. `behind`: when a rate limit or a replay will have worked off what waits, or the `running` attempt times out. */
   readonly until: Date | null;
   /** The last error, such as `503` or `timeout`. Null if there was none. */
   readonly error: string | null;
@@ -117,6 +117,12 @@ export interface Situation {
   readonly stuck?: number;
   /** Deliveries that wait behind the stuck ones. */
   readonly blocked?: number;
+  /** `behind`: the number of running deliveries, if the finding is about a long attempt. `since` is then its start. */
+  readonly running?: number;
+  /** `receiver_fails` and `receiver_refuses`: the failed attempts `since` then. Those of the last minute may be missing. */
+  readonly failures?: number;
+  /** Where a handler throws the `error`, as in `failures()`. Null if there are several places, or none is known. */
+  readonly place?: string | null;
   readonly nextAttemptAt: Date | null;
   /** When the first waiting message expires, if that happens within an hour. */
   readonly firstExpiryAt: Date | null;

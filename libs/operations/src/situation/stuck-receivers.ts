@@ -69,6 +69,8 @@ function factsOf(groups: readonly StuckRow[], titles: Map<StuckRow, string | nul
     blocked: sum((row) => row.blocked),
     acceptsOthers: sum((row) => row.overtaken) > sum(sizeOf) / 2 && newFailures < 3,
     hasLeftovers,
+    inherits: groups.some((row) => row.inherits),
+    sample: groups.flatMap((row) => row.sample),
     since: earliest(groups.map((row) => row.since))!,
     next: earliest(groups.map((row) => row.next)),
     lastSuccessAt,

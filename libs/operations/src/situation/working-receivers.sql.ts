@@ -1,6 +1,12 @@
 import { inOrderSql, isDown, mostCounted, withWaiting } from '../../../monitoring/src';
 import { isWaiting, waits } from '../../../queue/src';
 import { tenantOfLaneSql } from '../find/pairs.sql';
+import { smallestBacklog } from './finding';
+
+/** SQL for the mean duration of a lane's recent attempts, in ms. */
+export const averageMsSql = (schema: string, channel: string, lane: string): string => `(
+  SELECT round(sum(c.took_ms) / nullif(sum(c.succeeded + c.retried + c.failed), 0))::float8 FROM ${schema}.delivery_counts c
+   WHERE c.channel = ${channel} AND c.lane = ${lane} AND c.at >= now() - interval '20 minutes')`;
 
 /** Receivers whose outage has ended in the last day, and for which messages of that time still wait. */
 export const backSql = (schema: string): string => `
@@ -37,13 +43,11 @@ WITH due AS (
 ), late AS (
   SELECT lane, min(since) AS since FROM due
    WHERE NOT EXISTS (SELECT FROM ${schema}.delivery_receivers f WHERE f.channel = $1 AND f.lane = due.lane AND ${isDown('f')})
-   GROUP BY lane HAVING sum(due) >= 10 AND min(since) < now() - interval '1 minute'
+   GROUP BY lane HAVING sum(due) >= ${smallestBacklog} AND min(since) < now() - interval '1 minute'
    ORDER BY sum(due) DESC
    LIMIT 20
 ), lagging AS MATERIALIZED (
   SELECT $1::text AS channel, late.*, ${tenantOfLaneSql(schema, '$1', 'late.lane')} AS tenant FROM late
 )
-SELECT r.channel, r.lane, r.since, r.waiting,
-       (SELECT round(sum(c.took_ms) / nullif(sum(c.succeeded + c.retried + c.failed), 0))::float8 FROM ${schema}.delivery_counts c
-         WHERE c.channel = r.channel AND c.lane = r.lane AND c.at >= now() - interval '20 minutes') AS "averageMs"
+SELECT r.channel, r.lane, r.since, r.waiting, ${averageMsSql(schema, 'r.channel', 'r.lane')} AS "averageMs"
   FROM ${withWaiting(schema, 'lagging')} r`;

@@ -3,7 +3,7 @@ import { BatchLoader } from '../database/batch-loader';
 import { type Outcome, postponed } from '../delivery/outcome';
 
 /** The part of the limit that is used. The rest absorbs differences in the time that requests take to arrive. */
-const used = 0.96;
+export const usedRate = 0.96;
 /** How long a send waits for its turn at most, in ms. It occupies a slot meanwhile. */
 const longestWait = 500;
 /** The same for a request that has missed its turn. It has a connection by then, so it outbids those that have not begun. */
@@ -157,7 +157,7 @@ export class Pacer {
   }
 }
 
-const wishOf = (key: string, perSecond: number): Wish => ({ key, gap: 1_000 / (perSecond * used) });
+const wishOf = (key: string, perSecond: number): Wish => ({ key, gap: 1_000 / (perSecond * usedRate) });
 
 const later = (ms: number): Outcome =>
   postponed(Math.ceil(Math.min(longestDelay, Math.max(0, ms))), { keepPlace: true });
