@@ -1,5 +1,6 @@
 // @starts-first
 import { handler } from './application';
+import { expectCalmUnlessFaulty, plansOf } from './plans';
 import { expectAlarm, scenariosOf } from './scenarios';
 import { useSite } from './site';
 
@@ -34,3 +35,7 @@ it('raises no alert for delays, replaced deliveries, deployments or a weekend wi
     { handler: 'search', count: 1 },
   ]);
 });
+
+it.each(plansOf(1, 1))('warns of planned work only if it has a fault: %j', (plan) =>
+  expectCalmUnlessFaulty(site, plan),
+);

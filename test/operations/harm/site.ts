@@ -117,7 +117,7 @@ export class Site {
 
   /** For a stalled handler with a rate limit: waits until it has had its turn in this step. */
   async awaitRun(name: string): Promise<void> {
-    const sql = `SELECT FROM deliveries.deliveries WHERE lane = $1 AND status = 'succeeded' AND settled_at > now() - interval '1 minute'`;
+    const sql = `SELECT FROM deliveries.deliveries WHERE lane = $1 AND run_started_at > now() - interval '1 minute'`;
     await until(`${name} has run`, async () => (await this.database.query(sql, [name])).length > 0);
   }
 
