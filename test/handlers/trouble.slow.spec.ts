@@ -58,7 +58,9 @@ describe('a handler that throws for some events', () => {
       if (isDown) throw new RangeError('down');
       if (orderId !== 'good') bug();
     });
-  const stuck = 'warning: crm keeps failing with TypeError. 4 deliveries are stuck; everyone else is fine.';
+  const stuck = expect.stringMatching(
+    /^warning: crm keeps failing with TypeError, at trouble\.slow\.spec\.ts:\d+\. 4 deliveries are stuck; everything else is fine\.$/,
+  );
 
   async function failAndSucceed(): Promise<void> {
     isDown = false;
@@ -151,7 +153,9 @@ describe('a channel that pauses itself', () => {
     const pauses = app.module.get(ChannelPauses);
     await expect(pauses.pause('handlers', 'key', '1h', { problem: 'A problem.' } as never)).rejects.toThrow(/why/);
     await pauses.pause('handlers', 'key_revoked', '1h');
-    expect(await lines()).toEqual([expect.stringMatching(/^critical: handlers has been paused .*\(key_revoked\)/)]);
+    expect(await lines()).toEqual([
+      expect.stringMatching(/^critical: All handlers have been paused .*\(key_revoked\)/),
+    ]);
   });
 
   it('stays critical while it waits for a trial, until a delivery succeeds', async () => {

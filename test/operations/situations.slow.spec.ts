@@ -76,7 +76,7 @@ const matches = (text: string): RegExp =>
   new RegExp(`^${text.replaceAll(/[.()]/g, String.raw`\$&`).replaceAll('<time>', anInstant)}$`);
 
 it('says that nothing has been sent, and then how fast everything is delivered', async () => {
-  expect((await after(0)).line).toBe('Nothing has been sent yet.');
+  expect((await after(0)).line).toBe('No deliveries yet.');
   await record(app, acme, 20);
   const { line, situation } = await after(20);
   expect(line).toMatch(/^Everything is delivered: 20 deliveries in the last hour, half of them within \d+ (ms|s)\.$/);

@@ -72,7 +72,7 @@ describeInBrowser('an application whose guards accept only bearer tokens', () =>
     expect(await context.cookies()).not.toContainEqual(expect.objectContaining({ name: 'nest-deliveries-access' }));
     expect(page.url()).toBe(`${url}sign-in`);
     await confirm.click();
-    await page.getByRole('heading', { name: 'Nothing has been sent yet' }).waitFor();
+    await page.getByRole('heading', { name: 'No deliveries yet' }).waitFor();
     expect(page.url()).toBe(`${url}now`);
     await page.getByRole('button', { name: 'Sign out' }).click();
     await page.getByLabel('Access token').waitFor();

@@ -55,6 +55,18 @@ tests:
               description: 'Raise concurrency, add a process, or look for a slow receiver.'
               runbook_url: 'https://example.com/docs/operate.md#a-channel-is-falling-behind'
 
+  # The backlog of handlers grows as planned, and after half an hour a warning appears too.
+  - interval: 1m
+    input_series:
+      - { series: 'deliveries_due{channel="handlers"}', values: '900+50x60' }
+      - { series: 'deliveries_situation{channel="handlers",kind="behind",severity="note"}', values: '1x60' }
+      - { series: 'deliveries_situation{channel="handlers",kind="behind",severity="warning"}', values: '_x31 1x29' }
+    promql_expr_test:
+      - { expr: 'group(ALERTS{alertname="DeliveriesBacklogGrows"})', eval_time: 30m, exp_samples: [] }
+      - expr: 'group(ALERTS{alertname="DeliveriesBacklogGrows",alertstate="firing"})'
+        eval_time: 50m
+        exp_samples: [{ labels: '{}', value: 1 }]
+
   # No worker sends: deliveries are overdue, and there are no attempts.
   - interval: 1m
     input_series:
@@ -293,8 +305,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, channel: email }
             exp_annotations:
-              summary: 'email is more than half an hour late'
-              description: 'It fails, is slow or paused, or does not run. The dashboard says which.'
+              summary: 'email is late'
+              description: 'Work has waited for half an hour, or for its lateAfter. It fails, is slow or paused, or does not run. The dashboard says which.'
               runbook_url: 'https://example.com/docs/operate.md#work-is-late'
 
   - interval: 1m
@@ -308,7 +320,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: 'The work of the application is at risk'
-              description: 'Workers crash, a handler loops, or applications do not fit together. The dashboard says which.'
+              description: 'Workers crash, a handler loops, a backlog will expire, or applications do not fit together. The dashboard says which.'
               runbook_url: 'https://example.com/docs/operate.md#work-is-at-risk'
 
   - interval: 1m

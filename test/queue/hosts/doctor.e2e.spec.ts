@@ -129,7 +129,7 @@ const faults: [string, () => Promise<string> | string, RegExp][] = [
   [
     'deliveries of a removed handler',
     after(`${anHourAgo}; UPDATE deliveries.deliveries SET channel = 'handlers'`),
-    /deliveries: .*no process sends it.*If the handler was removed or renamed, restore it/,
+    /deliveries: .*no process runs it.*If the handler was removed or renamed, restore it/,
   ],
   [
     'workers that are behind',

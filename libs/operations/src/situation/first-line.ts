@@ -173,7 +173,7 @@ const sentence: Record<Situation['kind'], Say> = {
     if (waiting > 0) return [[start], [`${count(delivered, 'succeeded', 'succeeded')} ${period}`]];
     return [[start], [`${deliveries(delivered)} ${period}`], ':'];
   },
-  nothing_yet: () => [['Nothing has been sent yet'], []],
+  nothing_yet: () => [['No deliveries yet'], []],
 };
 
 /** A problem in its own words, of which the first sentence is the headline. Only stored problems have an `error`. */

@@ -122,7 +122,7 @@ function warningOf({ works, plan }: Load, expected: number, option: string, now:
     return { severity: 'warning', harm: 'at_risk', advice };
   }
   if (wait < lateAfterOf(plan)) return undefined;
-  const advice = `Some wait longer than its lateAfter of ${duration(lateAfterOf(plan))} at this pace. Raise ${option}, or lateAfter if that is planned.`;
+  const advice = `At this pace, some wait longer than its lateAfter of ${duration(lateAfterOf(plan))}. Raise ${option}, or lateAfter if that is planned.`;
   return { severity: 'warning', advice };
 }
 

@@ -24,9 +24,9 @@ export const withError = ({ error, sameError }: Situation): string =>
 /** "Safe" is only said if nothing expires within the next hour. */
 export function fate({ kind, waiting, failed, stuck = 0, blocked = 0, firstExpiryAt, isSafe }: Situation): Line {
   if (stuck > 0) {
-    const behind = `, and ${pendingText(blocked)} ${blocked === 1 ? 'waits' : 'wait'} behind ${stuck === 1 ? 'it' : 'them'}`;
+    const others = `, and ${pendingText(blocked)} ${blocked === 1 ? 'waits' : 'wait'} behind ${stuck === 1 ? 'it' : 'them'}`;
     return [
-      `${count(stuck, 'delivery is', 'deliveries are')} stuck${blocked > 0 ? behind : ''}`,
+      `${count(stuck, 'delivery is', 'deliveries are')} stuck${blocked > 0 ? others : ''}`,
       failed > 0 && kind !== 'failed' ? `; ${number(failed)} failed` : '',
       ...(firstExpiryAt ? ['; the first expires at ', firstExpiryAt] : []),
     ];
