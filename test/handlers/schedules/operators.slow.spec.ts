@@ -1,8 +1,9 @@
 import { Module } from '@nestjs/common';
-import { DeliveriesModule } from 'nest-deliveries';
+import { DeliveriesModule, type Duration } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { startDashboardApp } from '../../operations/browser/support/dashboard-app';
 import { runCommand } from '../../operations/commands/support';
+import { asApplication } from '../subscriptions/support';
 import { handlerOf, orderPaid } from '../support';
 import { by, daily, tick, useSchedules } from './support';
 
@@ -79,5 +80,51 @@ describe('run now', () => {
     expect(await call('ada', 'api/run-now', handler)).toMatchObject({ status: 200 });
     expect(await tester.drain()).toHaveLength(1);
     expect((await call('guest', 'log')).text).toMatch(/Ran report now.*ada/s);
+  });
+});
+
+describe('an overdue tick', () => {
+  /** Stops the only worker, and moves the clock to its tick. */
+  async function stopWorker(options = {}) {
+    await (await asApplication('worker', () => start([report(options)]))).close();
+    const api = await asApplication('api', () => start([]));
+    await api.clock.advance(Date.parse(tick(0)) - Date.now());
+    const situationAfter = async (time: Duration) => {
+      await api.clock.advance(time);
+      return JSON.parse((await command('situation', '--json')).stdout) as unknown;
+    };
+    return { ...api, situationAfter };
+  }
+  const late = { severity: 'warning', harm: 'late', handler: 'report' };
+
+  it('is late work after 30 minutes, until a worker returns', async () => {
+    const { situationAfter } = await stopWorker();
+    expect(await situationAfter('25m')).toMatchObject({ severity: 'ok' });
+    expect(await situationAfter('10m')).toMatchObject(late);
+    expect((await command('situation')).stdout).toMatch(/report is late: its tick of .* UTC .*No worker of .*worker/);
+    await (await asApplication('worker', () => start([report()]))).tester.drain();
+    expect(await situationAfter('1m')).toMatchObject({ severity: 'ok' });
+  });
+
+  it('follows lateAfter, and names a pause as its cause', async () => {
+    const { situationAfter, operations } = await stopWorker({ lateAfter: '2m' });
+    expect(await situationAfter('3m')).toMatchObject(late);
+    await operations.pause({ channel: '*' }, by);
+    expect((await command('situation')).stdout).toMatch(/report is late.*paused/);
+  });
+
+  it('is no problem once newer processes lack the handler, whose ticks have then ended', async () => {
+    const { situationAfter } = await stopWorker();
+    const { tester, operations } = await asApplication('worker', () => start([handlerOf(orderPaid, { name: 'crm' })]));
+    expect(await tester.drain({ until: '2d' })).toEqual([]);
+    expect(await situationAfter('1h')).toMatchObject({ severity: 'ok' });
+    expect(await operations.schedules()).toEqual([]);
+    await expect(operations.runNow('report', by)).rejects.toThrow('must have a schedule');
+  });
+
+  it('of a retired application is reported for a week', async () => {
+    const { situationAfter } = await stopWorker();
+    expect(await situationAfter('6d')).toMatchObject(late);
+    expect(await situationAfter('2d')).toMatchObject({ severity: 'ok' });
   });
 });

@@ -1,11 +1,11 @@
-import { hasSchedule, isSchedulePaused, recordTicksSql } from '../../../queue/src';
+import { hasSchedule, isSchedulePaused, recordTicksSql, scheduleDestinationSql } from '../../../queue/src';
 
 /**
  * SQL condition: the handler of the schedule `s` was removed, because newer processes of its application lack it. Those of other
  * applications never had it, so they only count once its own has been gone for a week. A process that was killed still looks live for a
  * while, but records no tick.
  */
-export const isRemoved = (schema: string): string => `(
+const isRemoved = (schema: string): string => `(
   SELECT (had.is_live IS NOT TRUE OR s.next_at < now() - interval '1 minute' AND NOT ${isSchedulePaused(schema)}) AND EXISTS (
            SELECT FROM ${schema}.delivery_processes p
             WHERE p.started_at > greatest(had.started_at, s.declared_at)
@@ -20,6 +20,30 @@ SELECT s.channel, s.name AS handler, s.expression, s.time_zone AS "timeZone", s.
   FROM ${schema}.stored_schedules() s
  WHERE NOT ${isRemoved(schema)}
  ORDER BY s.name, s.channel`;
+
+/** The first tick of a schedule that is due, and that no process has recorded. */
+export interface OverdueTick {
+  readonly channel: string;
+  readonly handler: string;
+  readonly application: string;
+  readonly since: Date;
+  /** In ms. */
+  readonly lateAfter: number | null;
+  readonly isPaused: boolean;
+}
+
+/** SQL condition without which {@link overdueTicksSql} finds nothing. It needs no rights. */
+export const hasDueTicks = (schema: string): string =>
+  `EXISTS (SELECT FROM ${schema}.stored_schedules() s WHERE s.next_at < now())`;
+
+/** Rows of {@link OverdueTick}. */
+export const overdueTicksSql = (schema: string): string => `
+SELECT s.channel, s.name AS handler, s.application, s.next_at AS since, ${isSchedulePaused(schema)} AS "isPaused",
+       (SELECT (h.settings->>'lateAfter')::float8 FROM ${schema}.delivery_handlers h
+         WHERE h.channel = s.channel AND h.destination = ${scheduleDestinationSql('s.name')}) AS "lateAfter"
+  FROM ${schema}.stored_schedules() s
+ WHERE s.next_at < now() AND NOT ${isRemoved(schema)}
+ ORDER BY s.next_at, s.name`;
 
 /** Returns whether a live process runs the handler. $1 channel · $2 handler · $3 actor · ids for $4 the event, $5 its delivery and $6 the audit entry */
 export const runNowSql = (schema: string): string => `

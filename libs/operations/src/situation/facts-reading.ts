@@ -22,6 +22,7 @@ import {
   type WorkerStatement,
 } from '../../../queue/src';
 import { readPauses } from '../change/pauses';
+import { overdueTicksSql } from '../schedule/schedules.sql';
 import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } from './facts';
 import {
   activeSql,
@@ -82,6 +83,7 @@ export class FactsReading {
     waiting: [],
     replays: [],
     places: [],
+    overdueTicks: [],
     loops: [],
     areProcessesDying: false,
     withoutHooks: [],
@@ -120,6 +122,10 @@ export class FactsReading {
       }),
       this.check('late work', async (run) => {
         facts.waiting = await readWaitingWork(run, this.counting(run), schema, facts.channels, facts.now);
+      }),
+      this.check('overdue ticks', async (run) => {
+        const { hasDueTicks, mayReadProcesses } = this.overview;
+        if (hasDueTicks && mayReadProcesses) facts.overdueTicks = await run(overdueTicksSql(schema));
       }),
       this.check('stopped workers', (run) => this.readOverdue(run)),
       this.check('failing receivers', async (run) => {
@@ -307,6 +313,7 @@ interface Overview {
   readonly isLarge: boolean;
   readonly hasPauses: boolean;
   readonly hasFailing: boolean;
+  readonly hasDueTicks: boolean;
   readonly mayReadProcesses: boolean;
   readonly mayReadSenders: boolean;
 }

@@ -18,6 +18,7 @@ import {
 } from '../../../monitoring/src';
 import { pausesSql } from '../change/pauses';
 import { allChannelsSql, tenantOfLaneSql } from '../find/pairs.sql';
+import { hasDueTicks } from '../schedule/schedules.sql';
 
 const withHandlers = `'{${[...handlerChannels, ...handlerChannels.map(incomingOf)].join()}}'`;
 
@@ -59,7 +60,7 @@ const hasPending = (schema: string, count: number): string =>
 export const overviewSql = (schema: string, large?: number): string => `
 WITH backlog AS MATERIALIZED (SELECT ${large === undefined ? 'false' : hasPending(schema, large)} AS is_large)
 SELECT c.*, backlog.is_large AS "isLarge", statement_timestamp() AS at, EXISTS (${pausesSql(schema)}) OR EXISTS (${ownPausesSql(schema)}) AS "hasPauses",
-       EXISTS (SELECT FROM ${schema}.delivery_receivers r WHERE r.failing_since IS NOT NULL) AS "hasFailing",
+       EXISTS (SELECT FROM ${schema}.delivery_receivers r WHERE r.failing_since IS NOT NULL) AS "hasFailing", ${hasDueTicks(schema)} AS "hasDueTicks",
        ${mayReadProcesses(schema)} AS "mayReadProcesses", ${mayReadSenders('$2')} AS "mayReadSenders"
   FROM backlog LEFT JOIN (${channelsSql(schema)} WHERE NOT (SELECT is_large FROM backlog)) c ON true
  ORDER BY c.channel`;

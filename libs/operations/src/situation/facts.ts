@@ -1,5 +1,6 @@
 import type { CurrentObstacle, Mismatch } from '../../../queue/src';
 import type { PauseView } from '../change/pauses';
+import type { OverdueTick } from '../schedule/schedules.sql';
 import type { ErrorCause, HandlerPlan, SenderTrouble } from '../../../monitoring/src';
 
 /** Counts of one minute of a channel. */
@@ -245,6 +246,7 @@ export interface Facts {
   readonly waiting: readonly WaitingWork[];
   readonly replays: readonly ReplayFacts[];
   readonly places: readonly PlaceFacts[];
+  readonly overdueTicks: readonly OverdueTick[];
   readonly loops: readonly LoopFacts[];
   /** Whether workers have ended repeatedly, soon after their start and without shutting down. */
   readonly areProcessesDying: boolean;

@@ -1,5 +1,6 @@
 import { errorInWords } from '../../../monitoring/src';
 import { handlersChannel } from '../../../queue/src';
+import { tickOverdue } from './judge-ticks';
 import {
   atPlace,
   behind,
@@ -69,6 +70,12 @@ const queues: Say = ({ handler, harm, problem, waiting, until }) => {
     : [[problem!.replace(/\.$/, '')], details];
 };
 
+const missesTick: Say = ({ handler, since }) => [
+  [`${handler} is late`],
+  ['its tick of ', since!, ' has not run.'],
+  ':',
+];
+
 const sentence: Partial<Record<Situation['kind'], Say>> = {
   most_fail: (situation) => [
     [
@@ -107,6 +114,7 @@ const sentence: Partial<Record<Situation['kind'], Say>> = {
     ],
   ],
   behind: (situation) => {
+    if (situation.error === tickOverdue) return missesTick(situation);
     if (situation.running) return runsLong(situation);
     if (situation.problem) return queues(situation);
     return behind(situation, situation.handler ? `${situation.handler} is` : 'The handlers are', 'runs', 'run');

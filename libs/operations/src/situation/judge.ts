@@ -22,6 +22,7 @@ import { plannedFindings } from './judge-planned';
 import { mismatchFindings, stoppedAdvice, unattendedFindings } from './judge-processes';
 import { senderFinding } from './judge-senders';
 import { stuckFindings, withoutOutages } from './judge-stuck';
+import { withOverdueTicks } from './judge-ticks';
 import { unansweredFindings } from './judge-unanswered';
 import { backFindings, laggingFinding } from './judge-working';
 import { type ReceiverKey, type Severity, type Situation, situationKinds } from './situation';
@@ -31,7 +32,7 @@ const slow = 1_000;
 
 /** Finds the worst problem, and all others. Pure. */
 export function judge(facts: Facts): Situation {
-  const found = withHarm(problemsOf(facts), facts).toSorted(worstFirst);
+  const found = withOverdueTicks(withHarm(problemsOf(facts), facts), facts).toSorted(worstFirst);
   const [worst, ...others] = found.length > 0 ? found : [quiet(facts)];
   const { receiver } = worst!;
   const isOnly =
