@@ -65,6 +65,7 @@ export const goals = {
   backlog: goal(0.8, 0.95, 'Sent per second: beside up to a million other deliveries / without them'),
   held_snapshot: goal(0.85, 0.97, 'Sent per second of 1,000, with lanes: while a backup holds a snapshot / before'),
   admin_pages: goal(0.34, 0.8, 'p95 of a page of the dashboard, the worst of all: 1,000 deliveries / 1,250,000'),
+  handler_pages: count(300, 150, 'Median ms of the slowest page or tab, with 100 handlers and 1,100,000 deliveries'),
 } satisfies Readonly<Record<string, Goal>>;
 
 export type GoalName = keyof typeof goals;

@@ -1,4 +1,4 @@
-import { Module, type CanActivate, type DynamicModule, type INestApplication } from '@nestjs/common';
+import { Module, type CanActivate, type DynamicModule, type INestApplication, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { ScheduleModule } from '@nestjs/schedule';
 import { TypeOrmModule } from '@nestjs/typeorm';
@@ -35,7 +35,11 @@ export interface ServedBench {
 }
 
 /** An application with the operators' routes. */
-export async function serveBench(databaseUrl: string, imports: readonly DynamicModule[] = []): Promise<ServedBench> {
+export async function serveBench(
+  databaseUrl: string,
+  imports: readonly DynamicModule[] = [],
+  providers: Type[] = [BenchChannel],
+): Promise<ServedBench> {
   const nest: INestApplication = await NestFactory.create(
     {
       module: AdminBenchModule,
@@ -49,7 +53,7 @@ export async function serveBench(databaseUrl: string, imports: readonly DynamicM
         }),
         ...imports,
       ],
-      providers: [BenchChannel],
+      providers,
     },
     { logger: new StderrLogger({ logLevels: ['error', 'warn'] }), forceCloseConnections: true },
   );

@@ -4,6 +4,7 @@ import { backlogPart } from './backlog';
 import { diskPart } from './disk';
 import { drainPart } from './drain';
 import { everydayPart } from './everyday';
+import { handlerPagesPart } from './handler-pages';
 import { handlersPart } from './handlers';
 import { hostsPart } from './hosts';
 import { idlePart } from './idle';
@@ -50,4 +51,5 @@ export const parts: readonly Part[] = [
   rabbitMqPart,
   adminPart,
   pagesPart,
+  handlerPagesPart,
 ];

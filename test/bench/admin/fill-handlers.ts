@@ -1,0 +1,57 @@
+import type { Type } from '@nestjs/common';
+import { deliveryEvent, DeliveryHandler } from 'nest-deliveries';
+import { idAt } from '../queue/ours/besides';
+import { withClient } from './fill';
+
+export const handlerCount = 100;
+
+/** The handlers `h0` to `h99`. */
+export const benchHandlers = (): Type[] =>
+  Array.from({ length: handlerCount }, (_, n) => {
+    class Provider {
+      @DeliveryHandler(deliveryEvent('order_paid'), { name: `h${n}` })
+      handle(): void {}
+    }
+    return Provider;
+  });
+
+/** Of every 1,101 deliveries, 1,000 have ended and 100 are scheduled. The last one runs, is due or is retried. */
+const kindSql = `CASE WHEN n % 1101 = 1100 THEN (ARRAY['running', 'due', 'retrying'])[1 + n / 1101 % 3]
+  WHEN n % 1101 % 11 = 0 THEN 'scheduled' WHEN n % 1101 IN (1, 2) THEN 'failed' WHEN n % 1101 = 3 THEN 'cancelled' ELSE 'succeeded' END`;
+
+/**
+ * A week of use with a million finished and 100,000 scheduled deliveries. They are stored in the order of their recording, so nearly
+ * every page of the table has a scheduled one. Those of every fifth handler have `latestOnly` keys.
+ */
+export const fillHandlers = (url: string): Promise<void> =>
+  withClient(url, async (client) => {
+    await client.query('SET synchronous_commit = off');
+    // The rows are valid, and checking them takes time.
+    await client.query('ALTER TABLE deliveries.deliveries DISABLE TRIGGER USER');
+    await client.query(
+      `INSERT INTO deliveries.deliveries
+              (id, event_id, channel, lane, tenant, destination, payload, status, ordering_key, ordinal, attempts, last_error, created_at,
+               waiting_since, due_at, settled_at, claim_token, lease_expires_at)
+       SELECT ${idAt('at')}, gen_random_uuid(), 'handlers', name, name, name || ' (order_paid)', jsonb_build_object('orderId', n),
+              CASE WHEN has_ended THEN kind ELSE 'pending' END, CASE WHEN has_key THEN 'latest only:' || name || '/' || n END,
+              CASE WHEN has_key THEN 1 END, (kind NOT IN ('scheduled', 'due'))::integer, CASE WHEN kind IN ('failed', 'retrying') THEN 'TypeError' END,
+              at, since, CASE kind WHEN 'retrying' THEN now() + interval '1 hour' ELSE since END, CASE WHEN has_ended THEN at END,
+              CASE kind WHEN 'running' THEN gen_random_uuid() END, CASE kind WHEN 'running' THEN now() + interval '1 hour' END
+         FROM generate_series(0, 1100999) n,
+      LATERAL (SELECT ${kindSql} AS kind, 'h' || n % ${handlerCount} AS name, now() - interval '7 days' * (1 - n / 1101000::float8) AS at OFFSET 0) one,
+      LATERAL (SELECT kind IN ('succeeded', 'failed', 'cancelled') AS has_ended, kind = 'scheduled' AND n % 5 = 0 AS has_key,
+                      CASE kind WHEN 'scheduled' THEN at + interval '8 days' ELSE at END AS since) more`,
+    );
+    await client.query(
+      `INSERT INTO deliveries.delivery_counts (channel, lane, at, succeeded, took_ms)
+       SELECT 'handlers', 'h' || n, date_bin('10 minutes', at, 'epoch'), 10, 400
+         FROM generate_series(now() - interval '2 days', now(), '10 minutes') at, generate_series(0, ${handlerCount - 1}) n
+        UNION ALL
+       SELECT 'handlers', '', date_trunc('minute', at), 100, 4000 FROM generate_series(now() - interval '7 days', now(), '1 minute') at;
+       INSERT INTO deliveries.delivery_receivers (channel, lane, tenant, last_success_at)
+       SELECT 'handlers', 'h' || n, 'h' || n, now() FROM generate_series(0, ${handlerCount - 1}) n`,
+    );
+    await client.query('ALTER TABLE deliveries.deliveries ENABLE TRIGGER USER');
+    await client.query('VACUUM ANALYZE');
+    await client.query('CHECKPOINT');
+  });

@@ -1,0 +1,65 @@
+import { DeliveryOperations } from 'nest-deliveries';
+import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { serveBench, type ServedBench } from '../admin/application';
+import { withClient } from '../admin/fill';
+import { benchHandlers, fillHandlers, handlerCount } from '../admin/fill-handlers';
+import { visit } from '../admin/visits';
+import { type Figures, medianOf, type Part, type Report, type Run, takeTurns } from '../part';
+
+const name = 'bench_handler_pages';
+
+const tabs = Object.entries({
+  All: '',
+  Running: 'state=running',
+  Due: 'state=due',
+  Retrying: 'state=retrying',
+  Scheduled: 'state=scheduled',
+  Failed: 'status=failed',
+  Succeeded: 'status=succeeded',
+  Cancelled: 'status=cancelled',
+});
+
+const visits: readonly (readonly [page: string, path: string])[] = [
+  ['Now', 'now'],
+  ['Handlers', 'handlers'],
+  ['One handler', 'handler?name=h5'],
+  ...tabs.map(([tab, query]) => [tab, `messages?${query}`] as const),
+  ...tabs.map(([tab, query]) => [`${tab}, of one handler`, `messages?channel=handlers&handler=h5&${query}`] as const),
+];
+
+/** The table of handlers, and the first page of each tab. */
+export const handlerPagesPart: Part = {
+  name: 'handler-pages',
+  about: 'The dashboard with 100 handlers, a million finished and 100,000 scheduled deliveries',
+  async run(run) {
+    const atServer = (sql: string): Promise<unknown> => withClient(run.stage.url, (client) => client.query(sql));
+    const url = Object.assign(new URL(run.stage.url), { pathname: `/${name}` }).href;
+    await atServer(`DROP DATABASE IF EXISTS ${name} WITH (FORCE)`);
+    await atServer(`CREATE DATABASE ${name}`);
+    const served = await serveBench(url, [], benchHandlers());
+    try {
+      await fillHandlers(url);
+      return await measurePages(run, served);
+    } finally {
+      await served.close();
+      await atServer(`DROP DATABASE ${name} WITH (FORCE)`);
+    }
+  },
+};
+
+async function measurePages(run: Run, { nest, url }: ServedBench): Promise<Report> {
+  const rows = await nest.get(DeliveryOperations).handlers();
+  const scheduled = rows.reduce((sum, row) => sum + row.scheduled, 0);
+  if (rows.length !== handlerCount || scheduled !== 100_000)
+    throw new Error(`The table has ${rows.length} handlers and ${scheduled} scheduled deliveries.`);
+  const uncached = (path: string) => async (): Promise<Figures> => {
+    nest.get(QueueState).forget();
+    return { time: await visit(url + path) };
+  };
+  const contenders = Object.fromEntries(visits.map(([page, path]) => [page, uncached(path)]));
+  const measured = await takeTurns(
+    { what: 'A page without cached counts', units: { time: 'ms' }, contenders, rounds: run.rounds(5, 11) },
+    run,
+  );
+  return { measured, ratios: { handler_pages: Math.max(...measured.map(({ each }) => medianOf(each))) } };
+}
