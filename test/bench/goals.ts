@@ -66,6 +66,7 @@ export const goals = {
   held_snapshot: goal(0.85, 0.97, 'Sent per second of 1,000, with lanes: while a backup holds a snapshot / before'),
   admin_pages: goal(0.34, 0.8, 'p95 of a page of the dashboard, the worst of all: 1,000 deliveries / 1,250,000'),
   handler_pages: count(300, 150, 'Median ms of the slowest page or tab, with 100 handlers and 1,100,000 deliveries'),
+  handler_pages_stopped: count(undefined, 300, 'The same for the table while no worker runs any handler'),
 } satisfies Readonly<Record<string, Goal>>;
 
 export type GoalName = keyof typeof goals;

@@ -21,7 +21,7 @@ const kindSql = `CASE WHEN n % 1101 = 1100 THEN (ARRAY['running', 'due', 'retryi
 
 /**
  * A week of use with a million finished and 100,000 scheduled deliveries. They are stored in the order of their recording, so nearly
- * every page of the table has a scheduled one. Those of every fifth handler have `latestOnly` keys.
+ * every page of the table has a scheduled one. Those of every fifth handler have `latestOnly` keys. Ten handlers have failures and late work.
  */
 export const fillHandlers = (url: string): Promise<void> =>
   withClient(url, async (client) => {
@@ -38,9 +38,10 @@ export const fillHandlers = (url: string): Promise<void> =>
               at, since, CASE kind WHEN 'retrying' THEN now() + interval '1 hour' ELSE since END, CASE WHEN has_ended THEN at END,
               CASE kind WHEN 'running' THEN gen_random_uuid() END, CASE kind WHEN 'running' THEN now() + interval '1 hour' END
          FROM generate_series(0, 1100999) n,
-      LATERAL (SELECT ${kindSql} AS kind, 'h' || n % ${handlerCount} AS name, now() - interval '7 days' * (1 - n / 1101000::float8) AS at OFFSET 0) one,
+      LATERAL (SELECT ${kindSql} AS kind, now() - interval '7 days' * (1 - n / 1101000::float8) AS at OFFSET 0) one,
       LATERAL (SELECT kind IN ('succeeded', 'failed', 'cancelled') AS has_ended, kind = 'scheduled' AND n % 5 = 0 AS has_key,
-                      CASE kind WHEN 'scheduled' THEN at + interval '8 days' ELSE at END AS since) more`,
+                      CASE kind WHEN 'scheduled' THEN at + interval '8 days' ELSE at END AS since) more,
+      LATERAL (SELECT 'h' || n % CASE WHEN kind IN ('failed', 'running', 'due', 'retrying') THEN 10 ELSE ${handlerCount} END AS name) handler`,
     );
     await client.query(
       `INSERT INTO deliveries.delivery_counts (channel, lane, at, succeeded, took_ms)
@@ -55,3 +56,16 @@ export const fillHandlers = (url: string): Promise<void> =>
     await client.query('VACUUM ANALYZE');
     await client.query('CHECKPOINT');
   });
+
+/** Adds or removes the report of a worker that has all handlers. A real one would change the deliveries during the measurement. */
+export const reportWorker = (url: string, isLive: boolean): Promise<unknown> =>
+  withClient(url, (client) =>
+    client.query(
+      isLive
+        ? `INSERT INTO deliveries.delivery_processes
+           SELECT worker.* FROM deliveries.delivery_processes p, jsonb_populate_record(p, jsonb_build_object(
+             'id', gen_random_uuid(), 'pid', 0, 'channels', ARRAY['handlers'], 'live_until', now() + interval '1 hour',
+             'handlers', (SELECT jsonb_agg(h || '{"runs": true}') FROM jsonb_array_elements(p.handlers) h))) worker`
+        : 'DELETE FROM deliveries.delivery_processes WHERE pid = 0',
+    ),
+  );

@@ -2,9 +2,9 @@ import { DeliveryOperations } from 'nest-deliveries';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { serveBench, type ServedBench } from '../admin/application';
 import { withClient } from '../admin/fill';
-import { benchHandlers, fillHandlers, handlerCount } from '../admin/fill-handlers';
+import { benchHandlers, fillHandlers, handlerCount, reportWorker } from '../admin/fill-handlers';
 import { visit } from '../admin/visits';
-import { type Figures, medianOf, type Part, type Report, type Run, takeTurns } from '../part';
+import { type Figures, type Measurement, medianOf, type Part, type Report, type Run, takeTurns } from '../part';
 
 const name = 'bench_handler_pages';
 
@@ -39,7 +39,7 @@ export const handlerPagesPart: Part = {
     const served = await serveBench(url, [], benchHandlers());
     try {
       await fillHandlers(url);
-      return await measurePages(run, served);
+      return await measurePages(run, served, url);
     } finally {
       await served.close();
       await atServer(`DROP DATABASE ${name} WITH (FORCE)`);
@@ -47,7 +47,7 @@ export const handlerPagesPart: Part = {
   },
 };
 
-async function measurePages(run: Run, { nest, url }: ServedBench): Promise<Report> {
+async function measurePages(run: Run, { nest, url }: ServedBench, database: string): Promise<Report> {
   const rows = await nest.get(DeliveryOperations).handlers();
   const scheduled = rows.reduce((sum, row) => sum + row.scheduled, 0);
   if (rows.length !== handlerCount || scheduled !== 100_000)
@@ -56,10 +56,17 @@ async function measurePages(run: Run, { nest, url }: ServedBench): Promise<Repor
     nest.get(QueueState).forget();
     return { time: await visit(url + path) };
   };
-  const contenders = Object.fromEntries(visits.map(([page, path]) => [page, uncached(path)]));
-  const measured = await takeTurns(
-    { what: 'A page without cached counts', units: { time: 'ms' }, contenders, rounds: run.rounds(5, 11) },
-    run,
-  );
-  return { measured, ratios: { handler_pages: Math.max(...measured.map(({ each }) => medianOf(each))) } };
+  const measure = async (what: string, hasWorker: boolean, some: typeof visits): Promise<Measurement[]> => {
+    await reportWorker(database, hasWorker);
+    const contenders = Object.fromEntries(some.map(([page, path]) => [page, uncached(path)]));
+    return takeTurns({ what, units: { time: 'ms' }, contenders, rounds: run.rounds(5, 11) }, run);
+  };
+  const usual = await measure('A page without cached counts', true, visits);
+  const stopped = await measure('The same while no worker runs', false, visits.slice(0, 2));
+  return {
+    measured: [...usual, ...stopped],
+    ratios: { handler_pages: slowestOf(usual), handler_pages_stopped: slowestOf(stopped) },
+  };
 }
+
+const slowestOf = (pages: readonly Measurement[]): number => Math.max(...pages.map(({ each }) => medianOf(each)));

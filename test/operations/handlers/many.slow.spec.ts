@@ -111,6 +111,18 @@ it('marks the counts of a large backlog as estimates, and keeps those of other h
   expect((await open('handlers')).rows('Handlers')[0]).toContain('about 10,001');
 });
 
+it('shows the last run of a rare handler behind the successes of a busy one', async () => {
+  const yesterday = `now() - interval '1 day'`;
+  await insert('handlers', 'report', 1, { status: `'succeeded'`, created_at: yesterday, settled_at: yesterday });
+  await insert('handlers', 'busy', 10_000, { status: `'succeeded'`, settled_at: 'now()' });
+  await stage.database.query(
+    `INSERT INTO deliveries.delivery_receivers (channel, lane, last_success_at) SELECT channel, lane, settled_at FROM deliveries.deliveries WHERE lane = 'report'`,
+  );
+  const { operations, open } = await dashboard();
+  expect((await operations.list({ channel: 'handlers', handler: 'report' })).deliveries).toEqual([]);
+  expect((await open('handler?name=report')).rows('Deliveries')).toHaveLength(1);
+});
+
 it("shows a handler's bug before more outages of customers than the page of failures holds", async () => {
   for (let n = 0; n < 52; n++) await insert('webhooks', `customer-${n}`, 3, failedWith(String(500 + n)));
   await insert('handlers', 'crm', 1, failedWith('TypeError'));

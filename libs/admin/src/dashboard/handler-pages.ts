@@ -3,6 +3,7 @@ import { choiceIn } from '../../../options/src';
 import {
   DeliveryFinder,
   DeliveryOperations,
+  type DeliverySummary,
   eventsOf,
   type FailureGroup,
   HandlerList,
@@ -40,6 +41,8 @@ export function replayRequestOf(form: URLSearchParams, { clock }: View, button: 
 
 /** Deliveries, and groups of failures, on the page of a handler. */
 const mostRows = 10;
+/** How long after a run its outcome is usually stored, in ms. */
+const storedWithin = 2_000;
 
 /** 42501, insufficient_privilege: a role without rights on replays or processes still gets the rest of the page. */
 function withoutRight(error: unknown): undefined {
@@ -85,13 +88,9 @@ export class HandlerPages {
       this.handlers.all(),
     ]);
     const slow = new SlowParts();
-    const [chart, page, recent, failures, replays = [], processes] = await Promise.all([
+    const [chart, latest, recent, failures, replays = [], processes] = await Promise.all([
       slow.unlessSlow('the charts', operations.chart({ window, channel, lane: name }), undefined),
-      slow.unlessSlow(
-        'the latest deliveries',
-        operations.list({ ...deliveriesOf(handler), limit: mostRows }),
-        undefined,
-      ),
+      slow.unlessSlow('the latest deliveries', this.latestOf(handler), undefined),
       slow.unlessSlow('running operations', recentOperations(operations, view), []),
       slow.unlessSlow('the failures', this.failuresOf(view, handler), []),
       slow.unlessSlow('replays', operations.replays({ handler: name, limit: 5 }).catch(withoutRight), []),
@@ -109,8 +108,8 @@ export class HandlerPages {
         failures,
         processes,
         listed: listed.find((each) => each.channel === channel && each.name === name),
-        latest: page?.deliveries,
-        blocked: await this.finder.blockedOf(page?.deliveries ?? []),
+        latest,
+        blocked: await this.finder.blockedOf(latest ?? []),
         operations: recent.filter(
           ({ conditions }) =>
             (conditions.channel ?? channel) === channel && (conditions.handler ?? conditions.lane) === name,
@@ -119,6 +118,15 @@ export class HandlerPages {
       },
     );
     return { page: slow.notedOn(content, situation) };
+  }
+
+  /** A list searches only the newest successes of all handlers. So for one that runs rarely, it looks again at the time of its last run. */
+  private async latestOf(handler: HandlerView): Promise<readonly DeliverySummary[]> {
+    const filter = { ...deliveriesOf(handler), limit: mostRows };
+    const { deliveries, next } = await this.operations.list(filter);
+    if (deliveries.length > 0 || next === undefined || !handler.lastRunAt) return deliveries;
+    const until = new Date(handler.lastRunAt.getTime() + storedWithin);
+    return (await this.operations.list({ ...filter, until })).deliveries;
   }
 
   /** Emails may have no lane. A group that several email handlers share is only on the page of all failures. */

@@ -1,5 +1,6 @@
-import { handlerNameSql, inEachIndex, lastFailureSql, ofHandlers } from '../../../queue/src';
+import { handlerNameSql, lastFailureSql, ofHandlers } from '../../../queue/src';
 import { incomingChannelSql, shownChannelSql, shownLaneSql } from '../find/incoming.sql';
+import { pendingRanges } from '../find/pending.sql';
 
 /** Deliveries that are read of each state. */
 export const mostRead = 2_000;
@@ -34,9 +35,15 @@ function ofChannels(schema: string): string {
 }
 
 /** No index has the pending errors of a lane. A short lane is read whole; in a long one, errors may be far behind what is due. */
-function ofLane(schema: string): string {
+function ofLane(schema: string, isHandler: boolean): string {
   const own = `d.channel = $1 AND d.lane = $2`;
-  const waiting = inEachIndex(({ where }) => `SELECT ${columns} FROM ${schema}.deliveries d WHERE ${where} AND ${own}`);
+  const waiting = pendingRanges(schema, {
+    states: undefined,
+    channel: '$1',
+    handler: isHandler ? '$2::text' : undefined,
+  })
+    .map(({ where }) => `SELECT ${columns} FROM ${schema}.deliveries d WHERE ${where} AND ${own}`)
+    .join(' UNION ALL ');
   const isLong = `(SELECT count(*) FROM waiting) = ${mostRead}`;
   return `waiting AS MATERIALIZED (${waiting} LIMIT ${mostRead}), seen AS (
   SELECT d.*, count(*) OVER (PARTITION BY d.status) >= ${mostRead} AS capped FROM (
@@ -60,8 +67,8 @@ function ofLane(schema: string): string {
  * $1 channel, null for all · $2 lane, or null · $3 maximum number of groups · $4 whether to read message and stack · $5 whether the
  * application's own failures come first: those of handlers, of channels without lanes, and all that its code has thrown
  */
-export const failuresSql = (schema: string, hasLane: boolean): string => `
-WITH RECURSIVE ${hasLane ? ofLane(schema) : ofChannels(schema)}, grouped AS (
+export const failuresSql = (schema: string, hasLane: boolean, isHandler = false): string => `
+WITH RECURSIVE ${hasLane ? ofLane(schema, isHandler) : ofChannels(schema)}, grouped AS (
   SELECT d.channel, d.last_error AS error, a.place, bool_or(d.capped) AS capped, max(a.ended_at) AS "lastAt",
          coalesce($2::text, CASE WHEN min(d.lane) = max(d.lane) THEN nullif(min(d.lane), '') END) AS lane,
          CASE WHEN ${ofHandlers('d.channel')} AND min(${handler}) = max(${handler}) THEN min(${handler}) END AS handler,

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
+import { handlersChannel, InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import {
   checkLimit,
@@ -78,7 +78,10 @@ export class Failures {
       optionalFlag(filter.details, 'details'),
       isOwnFirst,
     ];
-    const rows = await this.database.rows<Row>(failuresSql(this.queue.schema, only !== undefined), values);
+    const rows = await this.database.rows<Row>(
+      failuresSql(this.queue.schema, only !== undefined, of === handlersChannel),
+      values,
+    );
     const names = await this.names.of(rows);
     return rows.map(({ channel, lane, details, ...group }) => ({
       receiver: names.named({ channel, lane }),

@@ -10,6 +10,8 @@ import type { Situation } from './situation';
 export class Situations {
   /** When the database last responded. */
   private knownAt: Date | undefined;
+  /** Several parts of a page ask about the same reading. */
+  private readonly judged = new WeakMap<object, Situation>();
 
   constructor(
     private readonly state: QueueState,
@@ -18,7 +20,9 @@ export class Situations {
 
   async now(): Promise<Situation> {
     try {
-      const situation = judge(await this.state.read());
+      const facts = await this.state.read();
+      const situation = this.judged.get(facts) ?? judge(facts);
+      this.judged.set(facts, situation);
       this.knownAt = situation.at;
       return await this.named(situation);
     } catch (error) {

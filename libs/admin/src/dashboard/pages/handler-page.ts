@@ -21,7 +21,7 @@ import { attemptsChart, latencyChart, type Window, windowTabs } from './chart-vi
 import { groupList } from './failure-view';
 import { handlerButtons } from './handler-buttons';
 import { settingsCard } from './handler-settings';
-import { deliveriesOf, handlerBadge, soonText, sourcesView, stateStats } from './handler-table';
+import { deliveriesOf, handlerBadge, soonText, sourcesView, stateStats, takesText } from './handler-table';
 import { messageTable, rowOf } from './message-table';
 import type { Blocked } from './message-words';
 import { isActive, operationsView } from './operation-view';
@@ -53,6 +53,7 @@ const mostProcesses = 10;
 /** One handler: its deliveries, settings and processes. */
 export function handlerPage(view: View, facts: HandlerFacts): PageContent {
   const { handler, listed, operations, failures, processes } = facts;
+  const takes = { label: 'Takes', value: takesText(handler) ?? '–', note: 'per run, on average' };
   return {
     title: handler.name,
     nav: 'handlers',
@@ -66,7 +67,7 @@ export function handlerPage(view: View, facts: HandlerFacts): PageContent {
       isLive: true,
     })}
     ${operationsView(view, operations)} ${replaysView(view, facts.replays)}
-    ${live('numbers', stats(stateStats(view, [handler], deliveriesOf(handler))))}
+    ${live('numbers', stats([...stateStats(view, [handler], deliveriesOf(handler)), takes]))}
     ${live('failures', failures.length > 0 && card({ title: 'Failures', isFlush: true }, groupList(view, failures)))}
     <div class="with-aside">
       <div class="stack">${live('latest', latestCard(view, facts))} ${live('chart', charts(view, facts))}</div>
@@ -84,9 +85,12 @@ function runsOn(view: View, handler: HandlerView): HtmlValue {
     const timing = timingWords(handler).map((words) => `, ${words}`);
     return events.length + senders.length > 0 && html`Runs on ${sourcesView(view, handler)}${timing}.`;
   }
-  const { lastAt, nextAt } = schedule;
+  const { lastAt, nextAt, timeZone } = schedule;
+  const zone = [undefined, timeZone].includes(view.clock.zone) ? '' : ' your time';
   const next: Sentence =
-    nextAt > view.clock.now ? ['is at ', nextAt, `, ${soonText(view, nextAt)}`] : ['has been due since ', nextAt];
+    nextAt > view.clock.now
+      ? ['is at ', nextAt, `${zone}, ${soonText(view, nextAt)}`]
+      : ['has been due since ', nextAt];
   return html`Schedule: ${sourcesView(view, handler)}. The next run ${view.clock.sentence(next)}.
   ${lastAt && html`The last one was due at ${view.clock.time(lastAt)}.`}`;
 }

@@ -82,7 +82,7 @@ export function sourcesView(view: View, handler: HandlerView): HtmlValue {
 const columns: readonly Column[] = [
   { label: 'Handler', kind: 'main' },
   { label: 'Status', kind: 'status' },
-  { label: 'Runs on', isLabelled: true },
+  { label: 'Runs on' },
   ...counted.map((state): Column => ({ label: labels[state], kind: 'number' })),
   { label: 'Last hour', kind: 'fit', isLabelled: true },
   { label: 'Takes', kind: 'number' },
@@ -91,7 +91,7 @@ const columns: readonly Column[] = [
 export function handlerTable(view: View, handlers: readonly HandlerView[]): Html {
   const hasSeveral = new Set(handlers.flatMap(({ application }) => application ?? [])).size > 1;
   const rows = handlers.map((handler) => {
-    const { name, channel, application, averageMs } = handler;
+    const { name, channel, application } = handler;
     const about = [channel === emailHandlersChannel && 'email', hasSeveral && application].filter(Boolean).join(', ');
     return {
       cells: [
@@ -100,12 +100,15 @@ export function handlerTable(view: View, handlers: readonly HandlerView[]): Html
         html`${sourcesView(view, handler)}${below(whenText(view, handler))}`,
         ...counted.map((state) => countCell(view, handler, state)),
         lastHourCell(view, handler),
-        averageMs !== null && (averageMs < 1 ? '< 1 ms' : durationText(averageMs)),
+        takesText(handler),
       ],
     };
   });
   return html`<div class="handlers">${table('Handlers', columns, rows)}</div>`;
 }
+
+export const takesText = ({ averageMs }: HandlerView): string | undefined =>
+  averageMs === null ? undefined : averageMs < 1 ? '< 1 ms' : durationText(averageMs);
 
 const below = (text: string | undefined): HtmlValue => text && html` <small>${isolated(text)}</small>`;
 

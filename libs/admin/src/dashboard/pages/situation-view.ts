@@ -6,7 +6,7 @@ import {
   type Situation,
   type SituationAction,
 } from '../../../../operations/src';
-import { hasHandlers } from '../../../../queue/src';
+import { handlersChannel, hasHandlers } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
 import { failingReceiversHref, handlerHref, messagesHref, queryOf, receiverHref } from '../view/links';
 import { form, link, live, menu, type View } from '../view/view';
@@ -152,6 +152,7 @@ export const pauseSentence = ({ actor, reason, since, until }: PauseView): Sente
 ];
 
 function stoppedText(channel: string, lane: string | null, name: string): string {
+  if (channel === handlersChannel) return lane ?? 'all handlers except those of emails';
   if (hasHandlers(channel)) return lane ?? channelText(channel);
   return `sending ${lane === null ? channelText(channel) : `to ${name}`}`;
 }

@@ -72,6 +72,7 @@ main { padding-top: 1.75rem }
 .toolbar + .empty, .new + .empty, header + .empty { border-top: 1px solid var(--border) }
 
 .handlers .table :is(th, td):not(:first-child, :last-child) { padding-inline: .55rem }
+.handlers .table .fit:not(:first-child, :last-child) { padding-inline-start: 1.25rem }
 .handlers .table td.status { min-width: 0 }
 .handlers td.number > a { padding: .3rem .5rem; margin-inline: -.5rem; font-weight: 600 }
 .handlers td:empty::after { content: "–" / ""; color: var(--control) }
@@ -127,6 +128,8 @@ main { padding-top: 1.75rem }
   .top [role=search] { flex: 1 1 0; min-width: 0 }
   .top nav { order: 1; flex: 1 0 100%; gap: 0 .4rem; min-width: 0; overflow-x: auto }
   .top nav a { flex: auto; justify-content: center; min-height: 2.75rem; outline-offset: -2px; font-size: clamp(.75rem, 3.1vw, .875rem) }
+  .top nav:has(> :nth-child(7)) { flex-wrap: wrap }
+  .top nav:has(> :nth-child(7)) a { min-width: 5rem }
   .sign-out { margin: 0 }
   .menu[open] { flex: 1 0 100% }
   .menu summary { width: 100% }
@@ -144,10 +147,12 @@ main { padding-top: 1.75rem }
 @media (max-width: 48rem) {
   .table tbody tr td.main { min-width: 0 }
   .table .status .detail { display: block; margin: 0 }
-  .handlers .table tbody tr td:not(:first-child, :last-child) { padding-inline: 0 }
+  .handlers .table tbody tr :is(td, .fit):not(:first-child, :last-child) { padding-inline: 0 }
   .handlers .table td { line-height: 1.9 }
   .handlers .table td:nth-child(3) { flex-basis: 100% }
   .handlers .table td > small { display: inline }
+  .handlers td > small::before { content: "(" }
+  .handlers td > small::after { content: ")" }
   .handlers:first-child .table tbody tr:first-child { border-top: 0 }
   .step .what { flex-direction: column }
   .story ul li { display: flex; flex-wrap: wrap; justify-content: space-between }
