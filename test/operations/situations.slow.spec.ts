@@ -330,9 +330,7 @@ it('puts a pause of everything and a missing setting first', async () => {
   await app.operations.pause({ channel: '*' }, { actor });
   await record(app, acme, 2);
   const { line, situation } = await after(0);
-  expect(line).toMatch(
-    matches('Nothing is sent: all channels have been paused since <time> by ada. 2 deliveries wait.'),
-  );
+  expect(line).toMatch(matches('Nothing is sent: everything has been paused since <time> by ada. 2 deliveries wait.'));
   expect(situation.actions).toEqual(['resume']);
 });
 

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { eventText, type HandlerView, lastHourText, otherSourcesOf, timingWords } from '../../operations/src';
-import { emailHandlersChannel } from '../../queue/src';
+import { durationText, emailHandlersChannel } from '../../queue/src';
 import { OperationsCommand } from './operations';
 import { printJson, printLines, printTable } from './output';
 
@@ -45,7 +45,7 @@ function rowOf(handler: HandlerView): unknown[] {
     label,
     ...[running, due, retrying, scheduled, failed].map((count) => (capped && count > 0 ? `about ${count}` : count)),
     lastHourText(handler),
-    averageMs === null ? null : `${averageMs} ms`,
+    averageMs === null ? null : durationText(averageMs),
     [...handler.events.map(eventText), ...otherSourcesOf(handler), ...when].join(', ') || null,
   ];
 }

@@ -12,10 +12,13 @@ interface Order {
   readonly orderId: string;
 }
 
-export const orderPaid = deliveryEvent<Order>('order_paid');
-export const orderShipped = deliveryEvent<Order>('order_shipped');
+const orderPaid = deliveryEvent<Order>('order_paid');
+const orderShipped = deliveryEvent<Order>('order_shipped');
 const orderRefunded = deliveryEvent<Order>('order_refunded');
 const exportAsked = deliveryEvent<object>('export_asked');
+
+/** No tick comes during a test. */
+const farHour = (new Date().getUTCHours() + 6) % 24;
 
 export class Shop {
   @DeliveryHandler(orderPaid, { name: 'crm', perSecond: 50, retry: ['1h', '2h'] })
@@ -40,7 +43,7 @@ export class Shop {
     throw new RangeError('The period is closed');
   }
 
-  @DeliveryHandler(scheduled('0 6 29 2 *', { timeZone: 'Europe/Berlin' }), { name: 'leap-report' })
+  @DeliveryHandler(scheduled(`0 ${farHour} * * *`), { name: 'daily-report' })
   report(): void {}
 
   @DeliveryHandler(gaveUp(exportAsked, 'export'), { name: 'export-failed' })
@@ -98,6 +101,7 @@ export async function fillStates(app: INestApplication, database: TestDatabase):
     await app.get(AttemptObserver).flush();
     const found = await database.query(
       `SELECT FROM deliveries.deliveries WHERE lane = 'export' AND claim_token IS NOT NULL
+          AND EXISTS (SELECT FROM deliveries.delivery_handlers) AND EXISTS (SELECT FROM deliveries.delivery_schedules)
           AND (SELECT sum(succeeded + retried + failed) FROM deliveries.delivery_counts WHERE lane = '') = 7`,
     );
     return found.length === 1;

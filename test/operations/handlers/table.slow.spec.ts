@@ -4,7 +4,7 @@ import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import { ServedPage } from '../admin/support/pages';
+import { ServedPage, textOf } from '../admin/support/pages';
 import { runCommand } from '../commands/support';
 import { fillStates, serve, Shop } from './application';
 
@@ -49,13 +49,13 @@ describe('the table of handlers', () => {
         [
           /^ledger Gave up order_refunded in order 2 2 blocked 1 1 of 1 failed /,
           /^crm Retrying order_paid at most 50\/s 2 next in .* 2 of 2 failed /,
+          /^daily-report Idle daily at \d\d:00 UTC next in [56] h no runs$/,
           /^export Running export_asked 1 for \d+ \w+ 1 none finished$/,
           /^export-failed Idle export giving up on export_asked no runs$/,
-          /^leap-report Idle cron 0 6 29 2 \* \(Europe\/Berlin\) next in \d+ \w+ no runs$/,
           /^loyalty Healthy order_paid 2 runs .*s$/,
           /^receipt email Healthy order_paid 2 runs .*s$/,
-          /^review-request Idle order_shipped after 7 d 200 next in 7 d no runs$/,
-          /^survey email Idle order_paid, order_refunded after 1 d 5 next in 1 d no runs$/,
+          /^review-request Idle order_shipped after 7 d 200 next in 7 days no runs$/,
+          /^survey email Idle order_paid, order_refunded after 1 d 5 next in 24 h no runs$/,
         ].map((row) => expect.stringMatching(row)),
       );
     },
@@ -94,7 +94,7 @@ describe('the table of handlers', () => {
     expect(stable(JSON.parse((await command('handlers', '--event', 'order_shipped', '--json')).stdout))).toEqual(own);
     const lines = (await command('handlers')).stdout.trim().split('\n').slice(1);
     expect(lines.map((line) => line.split(' ')[0])).toEqual(namesOn(await open('handlers')));
-    expect(lines[0]).toMatch(/^ledger +Gave up +0 +2 +0 +0 +1 +1 of 1 failed +\d+ ms +order_refunded, in order$/);
+    expect(lines[0]).toMatch(/^ledger +Gave up +0 +2 +0 +0 +1 +1 of 1 failed +[\d.]+ m?s +order_refunded, in order$/);
   });
 
   it('keeps the duration of a handler that has not run for days', async () => {
@@ -112,7 +112,7 @@ describe('the page of a handler', () => {
     async (path) => {
       const page = await open(path);
       expect(page.text).toMatch(
-        /Method Shop\.sync .* perSecond 50\/s .* sendTimeout 10 s maxAttempts 3 retry After 1 h, 2 h maxAge 3 d/,
+        /Method Shop\.sync .* perSecond 50\/s .* sendTimeout 10 s maxAttempts 3 retry After 1 h, 2 h maxAge 3 d lateAfter 30 min/,
       );
       expect(page.text).toMatch(new RegExp(`All processes \\S+:${process.pid} `));
       expect(page.html).toMatch(/aria-current="true"\s*>Hour</);
@@ -127,6 +127,10 @@ describe('the page of a handler', () => {
     expect(page.heading).toContain('Pause all email handlers');
   });
 
+  it('is found by its name before the handler has ever run', async () => {
+    expect((await open('search?q=Export-failed')).headline).toBe('export-failed');
+  });
+
   it('says that a name is unknown, and shows it as text', async () => {
     const page = await open('handler?name=<i>');
     expect(page.heading).toContain('No process has reported a handler with this name.');
@@ -134,19 +138,19 @@ describe('the page of a handler', () => {
   });
 
   it('runs a scheduled handler now, for those who may act', async () => {
-    const { schedule } = await rowOf('leap-report');
-    expect((await open('handler?name=leap-report', 'guest')).text).not.toContain('Run now');
+    const { schedule } = await rowOf('daily-report');
+    expect((await open('handler?name=daily-report', 'guest')).text).not.toContain('Run now');
     expect((await open('handler?name=loyalty')).text).not.toContain('Run now');
-    const after = await (await open('handler?name=leap-report')).click('Run now');
+    const after = await (await open('handler?name=daily-report')).click('Run now');
     expect([after.headline, after.notice]).toEqual([
-      'leap-report',
+      'daily-report',
       'Queued an extra run. The schedule stays as it is.',
     ]);
     await until(
       'it has run',
-      async () => (await operations.count({ handler: 'leap-report', status: 'succeeded' })).count === 1,
+      async () => (await operations.count({ handler: 'daily-report', status: 'succeeded' })).count === 1,
     );
-    expect((await rowOf('leap-report')).schedule).toEqual(schedule);
+    expect((await rowOf('daily-report')).schedule).toEqual(schedule);
     expect((await operations.audit({ type: 'handler_run_now' })).events).toMatchObject([{ actor: 'grace' }]);
   });
 
@@ -157,4 +161,31 @@ describe('the page of a handler', () => {
     ]);
     expect((await paused.click('Resume')).heading).not.toContain('Paused');
   });
+});
+
+it('never speaks of channels, lanes and receivers in an application that has only handlers', async () => {
+  const names = (await operations.handlers()).map(({ name }) => name);
+  const newest = await Promise.all(names.map((handler) => operations.list({ handler, limit: 1 })));
+  const paths = [
+    ...'now handlers messages failures processes log replay?handler=crm'.split(' '),
+    ...['crm', 'receipt', 'ord_0', 'order_paid', 'nothing', 'exp'].map((text) => `search?q=${text}`),
+    ...['handlers', 'email.handlers'].map((channel) => `receiver?channel=${channel}`),
+    'messages?channel=handlers&handler=crm&state=retrying',
+    'messages?channel=handlers&lane=ledger&status=failed',
+    'messages?channel=handlers&error=TypeError',
+    ...names.map((name) => `handler?name=${name}`),
+    ...newest.flatMap(({ deliveries }) => deliveries.map(({ id }) => `messages/${id}`)),
+  ];
+  const pages: ServedPage[] = [];
+  for (const path of paths) pages.push(await open(path));
+  pages.push(await (await open('handler?name=crm')).click('Try one now'));
+  await operations.pause({ channel: '*' }, { actor: 'grace' });
+  for (const path of ['now', 'handler?name=crm', 'log']) pages.push(await open(path));
+  const found = pages.flatMap(({ html, url: address, status }) => {
+    expect([address, status]).toEqual([address, 200]);
+    const read = [textOf(html.replaceAll('<', ' <')), ...(html.match(/(aria-label|placeholder|title)="[^"]*"/g) ?? [])];
+    const words = read.join(' ').match(/.{0,25}\b(channel|lane|receiver|accept).{0,25}/gi) ?? [];
+    return words.map((text) => `${address.replace(url, '')}: ${text}`);
+  });
+  expect(found).toEqual([]);
 });

@@ -1,18 +1,9 @@
-import type { HandlerSettings, HandlerView, ScheduleView, Severity } from '../../../operations/src';
+import type { HandlerSettings, HandlerView, Severity } from '../../../operations/src';
 import { ApiProperty } from '../../../pages/src';
 import { PauseModel } from './api-model';
+import { ScheduleModel } from './schedule-model';
 
 const instantOrNull = { type: String, format: 'date-time', nullable: true } as const;
-
-class ScheduleModel implements ScheduleView {
-  @ApiProperty({ type: String }) channel: string;
-  @ApiProperty({ type: String }) handler: string;
-  @ApiProperty({ type: String }) expression: string;
-  @ApiProperty({ type: String }) timeZone: string;
-  @ApiProperty(instantOrNull) lastAt: Date | null;
-  @ApiProperty({ type: String, format: 'date-time' }) nextAt: Date;
-  @ApiProperty({ type: Boolean }) paused: boolean;
-}
 
 class RunsModel {
   @ApiProperty({ type: Number }) succeeded: number;

@@ -213,10 +213,11 @@ export class DashboardActions {
     );
     const sent = all.filter((each) => each !== undefined && each.outcome !== 'nothing');
     if (sent.length === 0) return { tone: 'plain', text: ['Nothing waits to be sent.'] };
+    const works = hasHandlers(receivers[0]!.channel) ? 'handlers succeed' : 'receivers answer';
     const back = sent.filter((each) => each?.outcome === 'succeeded').length;
     return {
       tone: back > 0 ? 'good' : 'bad',
-      text: [`${numberText(back)} of ${numberText(sent.length)} receivers answer again.`],
+      text: [`${numberText(back)} of ${numberText(sent.length)} ${works} again.`],
     };
   }
 }

@@ -8,12 +8,14 @@ import {
   DeliveryOperations,
   type DeliveryPage,
   deliveriesIn,
+  HandlerList,
   handlerOf,
   hitsBeside,
   isWorthTelling,
   listStart,
   read,
   ReceiverNames,
+  type SearchHit,
   withoutPayload,
 } from '../../../operations/src';
 import type { Answer } from './answer';
@@ -43,6 +45,7 @@ export class DashboardPages {
     private readonly finder: DeliveryFinder,
     private readonly channels: ChannelList,
     private readonly names: ReceiverNames,
+    private readonly handlers: HandlerList,
   ) {}
 
   async now(view: View, query: URLSearchParams): Promise<Answer> {
@@ -124,7 +127,9 @@ export class DashboardPages {
     const story =
       found && (isWorthTelling(found) || before !== undefined) && found.entries.length > 0 ? found : undefined;
     const options = { recipients: view.canSeePayload, customer, after };
-    const all = story && before !== undefined ? [] : await this.operations.search(story?.text ?? text, options);
+    const isOlder = story !== undefined && before !== undefined;
+    const others = isOlder ? [] : await this.operations.search(story?.text ?? text, options);
+    const all = isOlder || isNarrowed ? others : [...(await this.handlerHits(text, others)), ...others];
     const only = after === undefined ? onlyPlaceOf(all, story) : undefined;
     if (only !== undefined) return { goTo: only };
     const hits = story ? hitsBeside(story, all) : all;
@@ -133,6 +138,15 @@ export class DashboardPages {
       ...(story ? deliveriesIn(story) : []),
     ]);
     return { page: searchPage(view, { text: story?.text ?? text.trim(), customer, story, hits, blocked }) };
+  }
+
+  /** The handlers with this name that the search lacks: it only knows those that have a lane and have run. */
+  private async handlerHits(text: string, others: readonly SearchHit[]): Promise<SearchHit[]> {
+    const found = others.flatMap((hit) => (hit.kind === 'receiver' ? hit.receiver : []));
+    return (await this.handlers.all())
+      .filter(({ name }) => name.toLowerCase() === text.trim().toLowerCase())
+      .filter(({ channel, name }) => !found.some((each) => each.channel === channel && each.lane === name))
+      .map(({ channel, name }) => ({ kind: 'receiver', receiver: { channel, lane: name, name }, isExact: true }));
   }
 
   private async filtered(view: View, query: URLSearchParams): Promise<Answer> {

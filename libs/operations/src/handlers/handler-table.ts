@@ -6,6 +6,7 @@ import { optionalText, refuseUnknownKeys } from '../find/conditions';
 import { handlersSql, type ListedHandler } from '../processes/handler-list';
 import type { ScheduleView } from '../schedule/schedule';
 import { schedulesSql } from '../schedule/schedules.sql';
+import { usuallyLateAfter } from '../situation/finding';
 import { QueueState } from '../situation/queue-state';
 import { Situations } from '../situation/situations';
 import type { HandlerFilter, HandlerSettings, HandlerView } from './handler';
@@ -111,7 +112,16 @@ function declarationOf(handler: ListedHandler | undefined): Declaration {
 }
 
 function settingsOf({ settings }: ListedHandler): HandlerSettings {
-  const { transactional, latestOnly, timing, perSecond, sendTimeout, maxAge, lateAfter, shown } = settings;
+  const {
+    transactional,
+    latestOnly,
+    timing,
+    perSecond,
+    sendTimeout,
+    maxAge,
+    lateAfter = usuallyLateAfter,
+    shown,
+  } = settings;
   const { isOrdered: orderingKey, hasNotBefore: notBefore, delay } = timing ?? {};
   return {
     ...shown,

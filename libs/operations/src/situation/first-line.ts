@@ -80,7 +80,7 @@ const sentence: Record<Situation['kind'], Say> = {
   obstacle: stated,
   sender_fails: stated,
   all_paused: ({ since, pausedBy, problem, waiting }) => [
-    ['Nothing is sent: all channels have been paused since ', since!, by(pausedBy)],
+    ['Nothing is sent: everything has been paused since ', since!, by(pausedBy)],
     [problem ? `${problem} ` : '', `${waits(waiting)}.`],
   ],
   most_fail: (situation) => {

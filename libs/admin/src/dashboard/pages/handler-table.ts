@@ -10,7 +10,7 @@ import { badge, type Column, html, type Html, type HtmlValue, type Stat, table }
 import { emailHandlersChannel, pendingStates } from '../../../../queue/src';
 import { handlerHref, messagesHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
-import { durationText, isolated, numberText } from '../view/words';
+import { durationText, isolated, numberText, spanText } from '../view/words';
 
 const counted = [...pendingStates, 'failed'] as const;
 type Counted = (typeof counted)[number];
@@ -32,13 +32,7 @@ const countText = (handlers: readonly HandlerView[], of: Counted | 'blocked'): s
 /** Such as `in 9 h`, or `now` for a time that has come. */
 export function soonText({ clock }: View, at: Date): string {
   const left = at.getTime() - clock.now.getTime();
-  return left < 1_000 ? 'now' : `in ${roughly(left)}`;
-}
-
-/** A duration in a single unit. */
-function roughly(ms: number): string {
-  const unit = [86_400_000, 3_600_000, 60_000].find((size) => ms >= size * 0.99);
-  return unit ? durationText(Math.round(ms / unit) * unit) : `${Math.max(1, Math.round(ms / 1_000))} s`;
+  return left < 1_000 ? 'now' : `in ${spanText(clock.now, at)}`;
 }
 
 /** The time that matters in a state, or why its deliveries wait. */
@@ -49,7 +43,7 @@ function noteOf(view: View, handlers: readonly HandlerView[], state: Counted): s
   if (state === 'due') return sumOf(handlers, 'blocked') > 0 ? `${countText(handlers, 'blocked')} blocked` : undefined;
   if (state === 'running') {
     const since = first('runningSince');
-    return since && `for ${roughly(view.clock.now.getTime() - since.getTime())}`;
+    return since && `for ${spanText(since, view.clock.now)}`;
   }
   const next = first(state === 'retrying' ? 'nextRetryAt' : 'nextScheduledAt');
   return next && (soonText(view, next) === 'now' ? 'due now' : `next ${soonText(view, next)}`);

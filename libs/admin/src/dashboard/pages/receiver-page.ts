@@ -17,7 +17,7 @@ import { hasHandlers, isHold } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
 import { messagesHref, queryOf, waitingOnes, withQuery } from '../view/links';
 import { form, link, live, menu, type PageContent, type View } from '../view/view';
-import { channelText, isolated, numberText } from '../view/words';
+import { capitalized, channelText, isolated, numberText } from '../view/words';
 import {
   attemptsChart,
   lastText,
@@ -66,7 +66,7 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
   const { receiver, situation, chart, window, latest, operations, others } = facts;
   const { channel, lane } = receiver;
   const isOfHandlers = hasHandlers(channel);
-  const name = isOfHandlers ? channelText(channel).replace(/^a/, 'A') : receiver.name;
+  const name = isOfHandlers ? capitalized(channelText(channel)) : receiver.name;
   const hasSeveral = isOfHandlers || others.length > 0;
   const own = conditionsOf(receiver);
   const rows = latest.map((each) => rowOf(each, facts.blocked));

@@ -1,5 +1,6 @@
 import { card, heading, html, type Html, table } from '../../../../pages/src';
 import { deliveriesIn, type SearchHit, searchLimit, type Story } from '../../../../operations/src';
+import { hasHandlers } from '../../../../queue/src';
 import { messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
 import { empty, link, type PageContent, type View } from '../view/view';
 import { isolated, deliveriesText } from '../view/words';
@@ -28,6 +29,9 @@ const kinds: Readonly<Record<OtherHit['kind'], string>> = {
   destination: 'Destination',
   event: 'Event',
 };
+
+const kindOf = (hit: OtherHit): string =>
+  hit.kind === 'receiver' && hasHandlers(hit.receiver.channel) ? 'Handler' : kinds[hit.kind];
 
 /** Where a hit leads. Of a message, the delivery that needs attention. Undefined if clean-up has deleted them all. */
 function hrefOf(hit: SearchHit): string | undefined {
@@ -80,7 +84,7 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
           html`Only deliveries of <bdi>${customer}</bdi>. ${link(view, withQuery('search', { q: text }), 'Search all customers')}`,
       ],
     })}
-    ${hits.length === 0 ? card({ isFlush: true }, advice) : isMessageFirst ? parts : parts.toReversed()}`,
+    ${hits.length === 0 ? card({ isFlush: true }, view.hasOnlyHandlers ? adviceForHandlers : advice) : isMessageFirst ? parts : parts.toReversed()}`,
   };
 }
 
@@ -89,6 +93,12 @@ const advice = empty(
   "Search for a subject such as an order number, a sender's id, a key, an event type, a customer, a receiver, a host, or the id of a " +
     'delivery or event. Each is found until clean-up deletes it. ' +
     searchLimit,
+);
+
+const adviceForHandlers = empty(
+  'Subjects, keys and event types must match exactly',
+  'Search for a subject such as an order number, a key, an event type, a tenant, a handler, or the id of a delivery or event. ' +
+    'Each is found until clean-up deletes it.',
 );
 
 function messageCard(view: View, { text, customer, blocked }: SearchFacts, hits: readonly MessageHit[]): Html {
@@ -119,7 +129,7 @@ const unsent = ({ id, title, subject, customer, channel, createdAt }: MessageHit
   customer,
   receiver: { channel, lane: null, name: channel },
   destination: null,
-  state: { tone: 'plain', label: 'No receiver', detail: [] },
+  state: { tone: 'plain', label: hasHandlers(channel) ? 'No handler' : 'No receiver', detail: [] },
   at: createdAt,
 });
 
@@ -128,14 +138,14 @@ function otherCard(view: View, hits: readonly OtherHit[]): Html {
     hit.kind === 'delivery' ? hit.id : hit.kind === 'receiver' ? hit.receiver.name : hit.value;
   const channelOf = (hit: OtherHit): string | undefined =>
     hit.kind === 'delivery' ? undefined : (hit.kind === 'receiver' ? hit.receiver : hit.conditions).channel;
-  const cut = hits.filter(({ more }) => more).map(({ kind }) => `${kinds[kind].toLowerCase()}s`);
+  const cut = hits.filter(({ more }) => more).map((hit) => `${kindOf(hit).toLowerCase()}s`);
   return card(
-    { title: hits.every(({ kind }) => kind === 'receiver') ? 'Receivers' : 'Matching names', isFlush: true },
+    { title: hits.every((hit) => kindOf(hit) === 'Receiver') ? 'Receivers' : 'Matching names', isFlush: true },
     table(
       'Matching names',
-      [{ label: 'Name', kind: 'main' }, { label: 'Kind' }, { label: 'Channel' }],
+      [{ label: 'Name', kind: 'main' }, { label: 'Kind' }, ...(view.hasOnlyHandlers ? [] : [{ label: 'Channel' }])],
       hits.map((hit) => ({
-        cells: [link(view, hrefOf(hit)!, isolated(nameOf(hit))), kinds[hit.kind], channelOf(hit)],
+        cells: [link(view, hrefOf(hit)!, isolated(nameOf(hit))), kindOf(hit), channelOf(hit)],
       })),
     ),
     cut.length > 0 && html`<footer>More ${cut.join(' and ')} match. Type more of the name to find them.</footer>`,

@@ -1,0 +1,81 @@
+import type { INestApplication } from '@nestjs/common';
+import { join } from 'node:path';
+import type { Page } from 'playwright-core';
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { seriousFindings } from '../browser/support/axe';
+import { describeInBrowser, TestBrowser } from '../browser/support/browser';
+import { fillStates, serve, Shop } from './application';
+
+// With WRITE_DOCS=1, it retakes the manual's pictures of the dashboard. Install the font Inter first.
+const images = process.env.WRITE_DOCS ? join(__dirname, '../../../docs/images') : undefined;
+
+/** Presses Tab until the control with this name has the focus, and checks that the focus is visible. */
+async function tabTo(page: Page, name: string): Promise<void> {
+  const focused = `((each) => each.ariaLabel ?? (each.labels?.[0] ?? each).textContent.trim())(document.activeElement)`;
+  for (let left = 60; left > 0 && (await page.evaluate(focused)) !== name; left--) await page.keyboard.press('Tab');
+  expect(await page.evaluate(`[${focused}, getComputedStyle(document.activeElement).outlineStyle]`)).toEqual([
+    name,
+    'solid',
+  ]);
+}
+
+async function choose(page: Page, name: string): Promise<void> {
+  await tabTo(page, name);
+  await Promise.all([page.waitForEvent('load'), page.keyboard.press('Enter')]);
+}
+
+describeInBrowser('the pages of handlers', () => {
+  let database: TestDatabase;
+  let app: INestApplication;
+  let url: string;
+  let browser: TestBrowser;
+
+  beforeAll(async () => {
+    database = await createTestDatabase();
+    ({ app, url } = await serve(database, [Shop]));
+    await fillStates(app, database);
+    browser = await TestBrowser.launch();
+  });
+  afterEach(() => browser.requireContent());
+  afterAll(async () => {
+    await browser.close();
+    await app.close();
+    await database.drop();
+  });
+
+  it.each([
+    [1280, 'light', 'now', 'dashboard.png'],
+    [900, 'dark', 'handlers', null],
+    [390, 'dark', 'handlers', 'dashboard-phone.png'],
+    [360, 'light', 'handler?name=daily-report', null],
+  ] as const)('fit %d px in %s mode, and are accessible: %s', async (width, colorScheme, path, image) => {
+    const context = await browser.context({
+      viewport: { width, height: 980 },
+      deviceScaleFactor: images ? 2 : 1,
+      colorScheme,
+      timezoneId: 'UTC',
+    });
+    await context.addCookies([{ name: 'nest-deliveries-zone', value: 'UTC', url }]);
+    const page = await browser.page(context);
+    await page.goto(url + path);
+    if (images && image) await page.screenshot({ path: join(images, image) });
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
+    expect(await seriousFindings(page)).toEqual([]);
+    await context.close();
+  });
+
+  it('work with the keyboard alone', async () => {
+    const page = await browser.page(await browser.context({ timezoneId: 'UTC' }));
+    await page.goto(`${url}handlers`);
+    await choose(page, 'daily-report');
+    await choose(page, 'Run now');
+    await page.getByText('Queued an extra run.').waitFor();
+    await choose(page, 'Handlers');
+    await tabTo(page, 'Runs on');
+    await page.keyboard.press('End');
+    await choose(page, 'Filter');
+    expect(await page.locator('h1').textContent()).toBe('1 handler for order_shipped');
+    await choose(page, '200 scheduled of review-request');
+    expect(await page.locator('h1').textContent()).toMatch(/^200 /);
+  });
+});
