@@ -1203,6 +1203,9 @@ CREATE OR REPLACE FUNCTION deliveries.record_leased(token text, event_id text, e
 AS $function$
 DECLARE
   moment timestamptz := statement_timestamp();
+  event uuid := event_id::uuid;
+  claim uuid := claim_token::uuid;
+  lease_end timestamptz := moment + lease_ms::float8 * interval '1 ms';
   body jsonb := event_payload::jsonb;
   ids uuid[] := id_list::uuid[];
   lanes text[] := lane_list::text[];
@@ -1211,21 +1214,23 @@ BEGIN
   IF strpos(coalesce(current_setting('deliveries.open', true), ''), token) = 0 THEN RETURN NULL; END IF;
   -- First, because this insert decides whether a subscription's trigger runs at the commit.
   INSERT INTO "deliveries".events (id, type, payload, actor, delivery_ids, occurred_at)
-  VALUES (event_id::uuid, event_type, body, actor, ids, moment);
+  VALUES (event, event_type, body, actor, ids, moment);
   body := coalesce(body, 'null');
   -- An older snapshot may miss a pause. A role that only records may not write a lease.
   IF current_setting('transaction_isolation') = 'read committed' AND has_table_privilege('"deliveries".deliveries'::regclass, 'INSERT') THEN
     IF NOT "deliveries".closed_handlers(event_type) && array_append(lanes, '') THEN
-      INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at, claim_token, lease_expires_at, attempts)
-      SELECT ids[n], event_id::uuid, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment,
-             claim_token::uuid, moment + lease_ms::float8 * interval '1 ms', 1
-        FROM generate_subscripts(ids, 1) n;
+      -- For few handlers, a loop costs less than one INSERT from the arrays.
+      FOR n IN 1 .. cardinality(ids) LOOP
+        INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at, claim_token, lease_expires_at, attempts)
+        VALUES (ids[n], event, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment, claim, lease_end, 1);
+      END LOOP;
       RETURN concat(pg_current_xact_id(), ' ', (extract(epoch FROM moment) * 1000000)::bigint, ' ', body);
     END IF;
   END IF;
-  INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at)
-  SELECT ids[n], event_id::uuid, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment
-    FROM generate_subscripts(ids, 1) n;
+  FOR n IN 1 .. cardinality(ids) LOOP
+    INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at)
+    VALUES (ids[n], event, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment);
+  END LOOP;
   RETURN '[]';
 END $function$;
 

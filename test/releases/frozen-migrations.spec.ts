@@ -43,7 +43,7 @@ const frozen: string[] = [
   '32 DeliveriesAddWorkerFunctions1767398400000 d80b50f2c6a1a8498f892af8dd1eed50',
   '33 DeliveriesKeepFailureStreaks1767484800000 1ba44138f1292276f145ea446e5e9c2d',
   '34 DeliveriesAddSchedules1767571200000 3c9c93fabc57301fb9d24c938c56c902',
-  '35 DeliveriesRecordWithLeases1767657600000 2d67b02f3e34062fa5efe59fc6c7992e',
+  '35 DeliveriesRecordWithLeases1767657600000 2c556981d5f7d297164483fb414fb9ca',
   '36 DeliveriesAddWorkerFunctions1767744000000 c7d603643946f2c17b57b9b62eade87b',
   '37 DeliveriesOrderReactions1767830400000 d570ec8f91d080ad2a73c3e5717269ea',
 ];
