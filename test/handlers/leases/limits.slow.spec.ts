@@ -3,6 +3,7 @@ import { deliveryEvent, retry } from 'nest-deliveries';
 import { DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { isUncheckedCopy } from '../../../libs/queue/src/database/copies.sql';
 import { RecordedLeases } from '../../../libs/queue/src/lease/recorded-leases';
+import { startTcpProxy } from '../../support/tcp-proxy';
 import { gate, until } from '../../support/until';
 import { handlerOf, increment, orders } from '../support';
 import { order, ranOnce, untouched, useLeases } from './stage';
@@ -169,7 +170,7 @@ it('starts no more than the share of a handler without a scan', async () => {
   done.open();
 });
 
-it('does not take the slot that a claim on its way was promised', async () => {
+it('does not take the slot that a claim on its way was promised, and does not wait for one that hangs', async () => {
   const done = gate();
   const app = await start([handler({ concurrency: 1 }, () => done.passed)]);
   const other = await stage.start([handler()], { workers: 0, listen: false });
@@ -181,6 +182,7 @@ it('does not take the slot that a claim on its way was promised', async () => {
   await until('the claim waits', async () => (await stage.database.query(waiting)).length);
   expect(await app.record(tx, order('leased'))).toBe(true);
   await tx.query('COMMIT');
+  await until('the lease is returned', async () => (await rows()).every(({ isLeased }) => !isLeased));
   await blocker.query('COMMIT');
   await until('the claim has started', () => ran.includes('claimed'));
   expect(ran).toEqual(['claimed']);
@@ -231,4 +233,14 @@ it('leaves the shares to the scans while another handler has a backlog', async (
   await until('the backlog runs', () => ran.length === 1);
   expect(await isLeased()).toBe(false);
   done.open();
+});
+
+it('leases nothing while only the workers have lost PostgreSQL', async () => {
+  const { hostname: host, port } = new URL(stage.database.url);
+  const proxy = await startTcpProxy({ host, port: Number(port) });
+  const app = await start([handler()], { connection: { port: proxy.port } });
+  const tx = await app.begin();
+  await proxy.close();
+  await app.workers['workers'].idlest('handlers')!.poll();
+  expect(await app.record(tx, order(1))).toBe(false);
 });

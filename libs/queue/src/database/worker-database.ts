@@ -104,6 +104,11 @@ export class WorkerDatabase implements OnApplicationShutdown {
     this.pool = this.open(ownSession(withOptionsApart(config), (client) => this.pool.distrust(client)));
   }
 
+  /** Whether an outage was reported, and has not ended. */
+  get isDown(): boolean {
+    return this.trouble !== undefined;
+  }
+
   /** Whether a statement has revealed a pooler in transaction mode. */
   get isPooled(): boolean {
     return this.pooled !== undefined;

@@ -10,7 +10,7 @@ const slotPatience = 10;
 /** The leased events that have committed. Starts their deliveries within the limits of a claim. */
 export class Starts {
   private readonly waiting: LeasedEvent[] = [];
-  private readonly timer = new Loop(() => this.plan());
+  private readonly timer = new Loop(() => this.review());
   private isPlanned = false;
 
   /** @param onDone gets each event once, with the deliveries that could not start */
@@ -28,9 +28,20 @@ export class Starts {
   }
 
   private plan(): void {
-    if (this.isPlanned || this.waiting.length === 0) return;
+    if (this.waiting.length === 0) return;
+    if (this.slots.claimingFor() > 0) this.timer.wake(slotPatience);
+    if (this.isPlanned) return;
     this.isPlanned = true;
     inOwnContext(() => this.slots.betweenClaims(() => this.startAll()));
+  }
+
+  /** Doesn't wait for its turn, because a claim can hang for seconds while other processes have room. */
+  private review(): void {
+    for (const leased of this.waiting.splice(0)) {
+      if (leased.isChecked) this.waiting.push(leased);
+      else this.onDone(leased);
+    }
+    this.plan();
   }
 
   private startAll(): void {

@@ -29,6 +29,10 @@ export class LeaseSlots implements HandlerSlots {
     return this.idlest().freeSlots > 0 ? this.lanes.roomWithoutScan(handler) : 0;
   }
 
+  claimingFor(): number {
+    return this.workers.reduce((longest, worker) => Math.max(longest, worker.claimingFor), 0);
+  }
+
   betweenClaims(work: () => void): void {
     this.lanes.betweenClaims(work);
   }
