@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import fc from 'fast-check';
 import { received } from 'nest-deliveries/webhooks';
+import { spawnRelease } from '../releases/support/checkout';
 import { startDeliveriesApp } from '../support/deliveries-app';
 import { spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
@@ -11,12 +12,14 @@ import { handlerOf, increment, orderPaid, orders, record, useStage } from './sup
 const stage = useStage();
 const count = process.env.TEST_LONG ? 1_000 : 200;
 
-function startChild(...what: string[]) {
+const startChild = (...what: string[]) => startIn(spawnTs, what);
+
+function startIn(spawn: typeof spawnTs, what: string[]) {
   const args = [stage.database.url, ...what];
-  const child = spawnTs('test/handlers/worker.child.ts', { args, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
+  const child = spawn('test/handlers/worker.child.ts', { args, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
   const exited = once(child, 'exit');
   const close = () => (child.kill('SIGKILL'), exited);
-  return stage.keep({ child, close });
+  return stage.keep({ child, close, exited });
 }
 
 it.each(['typeorm', 'prisma', 'drizzle'])(
@@ -49,6 +52,24 @@ it.each(['typeorm', 'prisma', 'drizzle'])(
     expect(await stage.counter()).toBe(count);
   },
 );
+
+it('a process of 1.1.0 takes over from killed ones that recorded with leases, and nothing counts twice', async () => {
+  const old = startIn((...given) => spawnRelease('1.1.0', ...given), ['typeorm']);
+  const isWorking = once(old.child, 'message');
+  await record(await stage.start([handlerOf(orderPaid, { name: 'count' })], { run: [] }), ...orders(1));
+  await isWorking;
+  const ends = await Promise.all(['typeorm', 'prisma'].map((client) => startChild(client, 'records').exited));
+  expect(ends.map(([, signal]) => signal)).toEqual(['SIGKILL', 'SIGKILL']);
+  // A COMMIT or a claim of theirs may still be on its way.
+  await until('their leases have ended', async () => {
+    const expire = `UPDATE deliveries.deliveries SET lease_expires_at = now() WHERE claim_token IS NOT NULL AND attempts = 1`;
+    await stage.database.query(expire);
+    return (await stage.deliveries()).every(({ status }) => status === 'succeeded');
+  });
+  const ended = await stage.deliveries();
+  expect(ended.filter(({ attempts }) => attempts === 2).length).toBeGreaterThanOrEqual(2);
+  expect(await stage.counter()).toBe(ended.length);
+});
 
 it('a handler runs although its process was killed right after the answer', async () => {
   const { child, close } = startChild('inbox');

@@ -1,10 +1,13 @@
 import 'reflect-metadata';
 import { setTimeout as delay } from 'node:timers/promises';
+import { DeliveryRecorder } from 'nest-deliveries';
 import { openers } from '../transactions/clients/clients';
 import { runIn, startWith } from './clients';
+import { countStarts, skipWarmUp } from './leases/support';
 import { handlerOf, increment, orderPaid } from './support';
 
-// Arguments: the database's URL, the name of a database client or `inbox`, and `waits` for a handler that takes a second.
+// Arguments: the database's URL, the name of a database client or `inbox`, and `waits` for a handler that takes a second, or
+// `records` for a process that records events itself, until it is killed at its 20th start without a claim.
 
 async function main() {
   const [url, what] = process.argv.slice(2) as [string, 'inbox' | 'typeorm' | 'prisma' | 'drizzle'];
@@ -23,11 +26,17 @@ async function main() {
     process.send!('ran');
     if (waits) await delay(1_000);
   });
-  await startWith(url, [handler], {
+  const app = await startWith(url, [handler], {
     transaction: (run) => client.transaction(run),
     handlerTransactions: 1,
     ...(waits ? { sendTimeout: '2s', lease: '7s' } : { sendTimeout: '30s', lease: '1m' }),
   });
+  if (process.argv[4] !== 'records') return;
+  skipWarmUp(app);
+  let starts = 0;
+  countStarts(app, () => (starts += 1) === 20 && process.kill(process.pid, 'SIGKILL'));
+  for (; ; await delay(10))
+    await client.transaction((tx) => app.get(DeliveryRecorder).record(tx, orderPaid({ orderId: '1' })));
 }
 
 void main();

@@ -122,6 +122,7 @@ async function play(seed: number, rounds: number, pooled: boolean, closing: Clos
     CREATE TABLE accounts AS SELECT generate_series(0, ${accounts.length - 1}) AS id, 0 AS balance;
     CREATE TABLE ledger (id serial, account integer, n integer, version integer);
     CREATE TABLE statements (id serial, account integer, n integer);
+    CREATE TABLE points (account integer, n integer);
     CREATE TABLE audit (account integer, n integer)`);
   const { arrivals, setup } = await startReceivers(database, closing);
   if (pooled) {
@@ -130,7 +131,13 @@ async function play(seed: number, rounds: number, pooled: boolean, closing: Clos
     setup.database = bouncer.url;
   }
   let version: WorkerSetup['version'] = 1;
-  const start = () => startWorker({ ...setup, seed, version }, closing);
+  /** The most deliveries that one process has started without a claim. */
+  let fromMemory = 0;
+  const start = async () => {
+    const worker = await startWorker({ ...setup, seed, version }, closing);
+    worker.child.on('message', (message: any) => (fromMemory = Math.max(fromMemory, message.fromMemory)));
+    return worker;
+  };
   const workers = await Promise.all([start(), start(), start()]);
   // It leaves the work on the replay to the processes that fail.
   const operator = await startDeliveriesApp(database.url, []);
@@ -255,6 +262,9 @@ async function play(seed: number, rounds: number, pooled: boolean, closing: Clos
   expect(byAccount(email).map((numbers) => numbers.toSorted((a, b) => a - b))).toEqual(all);
   expect(audited.length).toBeGreaterThan(0);
   expect(await rowsOf('audit ORDER BY 1, 2')).toEqual(audited);
+  await until('all points are written', async () => (await rowsOf('points')).length >= ledger.length);
+  expect(await rowsOf('points ORDER BY 1, 2')).toEqual(await rowsOf('ledger ORDER BY 1, 2'));
+  expect(fromMemory).toBeGreaterThan(0);
 
   await until('the replay is done', async () => !(await isReplaying()), 60_000);
   const unfinished = "SELECT FROM deliveries.deliveries WHERE lane = 'statements' AND status <> 'succeeded'";

@@ -6,6 +6,7 @@ import {
   type Delivery,
   DeliveryChannel,
   type DeliveryEvent,
+  deliveryEvent,
   DeliveryHandler,
   DeliveryRecorder,
   type Handling,
@@ -25,15 +26,20 @@ import {
 import { from, receipt, templates } from '../../channels/email/support/kinds';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { oneEventType } from '../../webhooks/support/webhooks-app';
+import { countStarts, skipWarmUp } from '../leases/support';
 import { booked, handlerTimeout, lease, type Payment, type WorkerSetup } from './setup';
 
 // An application that books payments. Its handlers call a service, ignore their signal, and sometimes throw or hang.
 
 const setup: WorkerSetup = JSON.parse(process.argv[2]!);
+let starts = { count: 0 };
 const diceOf = (...of: unknown[]) =>
   createHash('sha256')
     .update(JSON.stringify([setup.seed, of]))
     .digest()[0]! / 256;
+
+/** Its only handler has no key, so it is recorded with its lease. */
+const earned = deliveryEvent<Payment>('points_earned');
 
 @Injectable()
 class Ledger {
@@ -48,6 +54,7 @@ class Ledger {
       await tx.query('INSERT INTO ledger (account, n, version) VALUES ($1, $2, $3)', [account, n, setup.version]);
       await this.webhooks.publish(tx, { tenant: 'shop', type: 'sale', data: { account, n }, subject: `a${account}` });
       await this.recorder.record(tx, booked({ account, n }));
+      await this.recorder.emit(earned({ account, n }));
     });
   }
 }
@@ -64,7 +71,7 @@ class Credits {
   })
   async grant(payment: Payment, { attempt }: Handling<unknown>) {
     await this.ledger.book(payment);
-    process.send!('has written');
+    process.send!({ fromMemory: starts.count });
     await delay(20);
     const dice = attempt === 1 ? diceOf(payment) : 1;
     if (dice < 0.02) await new Promise(() => undefined);
@@ -78,6 +85,14 @@ class Audit {
   @DeliveryHandler(booked, { name: 'audit', transactional: true })
   async write({ account, n }: Payment, { tx }: Handling<any>) {
     await tx.query('INSERT INTO audit VALUES ($1, $2)', [account, n]);
+  }
+}
+
+@Injectable()
+class Points {
+  @DeliveryHandler(earned, { name: 'points', transactional: true })
+  async write({ account, n }: Payment, { tx }: Handling<any>) {
+    await tx.query('INSERT INTO points VALUES ($1, $2)', [account, n]);
   }
 }
 
@@ -119,7 +134,7 @@ class Hooks {
 }
 
 async function main() {
-  const providers = [Ledger, Credits, Bus, Receipts, ...(setup.version === 2 ? [Audit] : [])];
+  const providers = [Ledger, Credits, Points, Bus, Receipts, ...(setup.version === 2 ? [Audit] : [])];
   const settings = { sendTimeout: lease - 5_000, lease, retry: { first: 100, max: 300 } };
   const module = await compileDeliveriesApp(setup.database, providers, {
     ...settings,
@@ -139,6 +154,8 @@ async function main() {
   });
   const app = module.createNestApplication({ rawBody: true, logger: process.env.TEST_LOG ? undefined : false });
   await app.enableShutdownHooks().listen(0, '127.0.0.1');
+  skipWarmUp(app);
+  starts = countStarts(app);
   process.send!({ url: await app.getUrl() });
 }
 

@@ -14,6 +14,7 @@ import {
 import type { Client } from 'pg';
 import { until } from '../../../support/until';
 import { allClients, type ClientName, type Setup } from './clients';
+import { Runs } from './runs';
 
 export type Mode = 'join' | 'separate';
 type Work = (tx: any) => Promise<unknown>;
@@ -22,6 +23,8 @@ export interface Application extends Setup {
   readonly nest: INestApplicationContext;
   readonly recorder: DeliveryRecorder;
   readonly mode: Mode;
+  /** Set if the programs' events go to handlers. */
+  readonly runs: Runs | undefined;
   /** Runs `work` in the only attempt of a transactional handler, and rejects if its delivery fails. */
   inHandler(work: Work, timeout?: 'short'): Promise<void>;
   stop(): Promise<void>;
@@ -66,6 +69,7 @@ export async function startApplication(
   client: ClientName,
   mode: Mode,
   poolSize = 10,
+  toHandlers = false,
 ): Promise<Application> {
   const setup: Setup = await allClients[client](url, poolSize);
   const deliveries = DeliveriesModule.forRoot({
@@ -76,7 +80,10 @@ export async function startApplication(
     ...setup.options,
     ...(mode === 'separate' && { nestedTransactions: mode }),
   });
-  @Module({ imports: [...(setup.imports ?? []), ScheduleModule.forRoot(), deliveries], providers: [Notes, Handlers] })
+  @Module({
+    imports: [...(setup.imports ?? []), ScheduleModule.forRoot(), deliveries],
+    providers: [Notes, Handlers, ...(toHandlers ? [Runs] : [])],
+  })
   class Root {}
   const nest = await NestFactory.createApplicationContext(Root, { logger: false, abortOnError: false });
   const recorder = nest.get(DeliveryRecorder);
@@ -93,5 +100,14 @@ export async function startApplication(
     if (row.status !== 'succeeded') throw new Error(row.last_error);
   }
 
-  return { ...setup, nest, recorder, mode, inHandler, stop: async () => void (await nest.close().then(setup.close)) };
+  const runs = toHandlers ? nest.get(Runs).watch(nest) : undefined;
+  return {
+    ...setup,
+    runs,
+    nest,
+    recorder,
+    mode,
+    inHandler,
+    stop: async () => void (await nest.close().then(setup.close)),
+  };
 }

@@ -1,7 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { DeliveryOperations } from 'nest-deliveries';
 import { gate } from '../../../support/until';
 import { type Application, noted } from './application';
 import { type Kind, type Program, type Step, stepsOf } from './programs';
+import { handled, personal } from './runs';
 
 /** What the application saw of one call. */
 export interface Call {
@@ -27,11 +29,15 @@ interface Context {
 /** An account with this handle exists, so inserting it fails. */
 export const taken = 'taken';
 
+/** An account whose handle begins with this makes the COMMIT fail. */
+export const spoiled = 'spoiled';
+
 const ignore = (): void => undefined;
 
 /** Runs a program. `calls` fills as it runs, and `ended` resolves when everything that it has started has ended. */
 export function execute(app: Application, program: Program, id: string): { calls: Call[]; ended: Promise<void> } {
   const { recorder, nest, mode } = app;
+  const event = app.runs ? handled : noted;
   const calls: Call[] = [];
   const started: Promise<unknown>[] = [];
   const over = gate();
@@ -70,10 +76,15 @@ export function execute(app: Application, program: Program, id: string): { calls
     const work: Record<Kind, () => unknown> = {
       write: () => insert(name),
       fail: () => insert(taken),
-      record: () => recorder.record(tx, noted({ name })),
+      record: () => recorder.record(tx, event({ name })),
       recordKeyed: () => recorder.record(tx, noted({ name, isKeyed: true })),
-      emit: () => recorder.emit(noted({ name })),
-      emitOutside: () => recorder.outside(() => recorder.emit(noted({ name }))),
+      emit: () => recorder.emit(event({ name })),
+      emitOutside: () => recorder.outside(() => recorder.emit(event({ name }))),
+      recordAndPurge: async () => {
+        await recorder.record(tx, personal({ name }));
+        await nest.get(DeliveryOperations).purge(tx, 'handlers', { recipient: { name } });
+      },
+      spoilCommit: () => insert(`${spoiled} ${name}`),
       pause: () => delay(2),
       linger,
       throw: () => Promise.reject(new Error('thrown')),

@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from 'pg';
 import type { Call } from './execute';
 import { type Program, stepsOf } from './programs';
+import type { Runs } from './runs';
 
 export interface Violation {
   readonly rule:
@@ -10,6 +11,7 @@ export interface Violation {
     | 'stored in spite of a rejection'
     | 'rejected without a cause'
     | 'left in a transaction'
+    | 'wrong runs'
     | 'hangs'
     | 'uncaught';
   readonly detail: string;
@@ -20,8 +22,9 @@ export const inTransaction = `FROM pg_stat_activity WHERE datname = current_data
 /** Returns the name of each row of the program, and removes the rows. */
 const takeRows = `
   WITH a AS (DELETE FROM account WHERE handle <> 'taken' RETURNING handle AS name),
-       e AS (DELETE FROM deliveries.events WHERE type = 'noted' RETURNING payload->>'name'),
-       d AS (DELETE FROM deliveries.deliveries WHERE channel = 'notes' RETURNING destination::text COLLATE "default")
+       e AS (DELETE FROM deliveries.events WHERE type IN ('noted', 'handled') RETURNING payload->>'name'),
+       d AS (DELETE FROM deliveries.deliveries WHERE channel = 'notes' OR lane = 'runs'
+             RETURNING coalesce(payload->>'name', destination) COLLATE "default")
   TABLE a UNION ALL TABLE e UNION ALL TABLE d`;
 
 /** An account, or an event and its delivery. */
@@ -32,11 +35,15 @@ const isKept = ({ result, within }: Call): boolean => result === 'resolved' && (
 export const describeCall = ({ name, kind, result, error }: Call): string =>
   `${name} ${kind} ${result ?? 'is running'}${error ? ` (${String(Object(error).message).trim().split('\n').at(-1)!.slice(0, 90)})` : ''}`;
 
-/** Otherwise, rejecting everything would pass. Races, timeouts and an SQL error that was swallowed are causes. */
+/** Otherwise, rejecting everything would pass. Races, timeouts, a spoiled commit and an SQL error that was swallowed are causes. */
 function rejectedWithoutCause(program: Program, calls: readonly Call[]): Call | undefined {
   const hasCause = stepsOf(program.body).some(
     ({ kind, manner }) =>
-      manner === 'void' || manner === 'later' || kind === 'timeOut' || (kind === 'fail' && manner === 'catch'),
+      manner === 'void' ||
+      manner === 'later' ||
+      kind === 'timeOut' ||
+      kind === 'spoilCommit' ||
+      (kind === 'fail' && manner === 'catch'),
   );
   const hasRun = ({ name }: Call): boolean => calls.some((inner) => inner.name === `${name}.1`);
   const mustResolve = (call: Call): boolean =>
@@ -59,11 +66,14 @@ export async function judge(
   program: Program,
   calls: readonly Call[],
   patience: number,
+  runs?: Runs,
 ): Promise<Violation | undefined> {
   const open = await findOpenTransaction(observer, patience);
   if (open) return open;
 
+  const difference = await runs?.compare(observer);
   const stored = await removeRows(observer);
+  if (difference) return { rule: 'wrong runs', detail: difference };
   const expected = calls.filter(isKept).flatMap(({ kind, name }) => Array<string>(rowsOf[kind] ?? 0).fill(name));
   for (const name of expected) {
     if (!stored.includes(name)) return { rule: 'lost', detail: name };

@@ -12,6 +12,8 @@ const actions = {
   throw: 4,
   fail: 2,
   timeOut: 1,
+  recordAndPurge: 2,
+  spoilCommit: 1,
 };
 const blocks = { nest: 12, outside: 3, requiresNew: 6 };
 /** How the code treats a step's promise. `later` starts the step, like a timer, after the transactions around it have ended. */
@@ -75,6 +77,17 @@ export function programs(without: readonly LeftOut[]): fc.Arbitrary<Program> {
     .record<Program>({ place: fc.constantFrom('transaction', 'handler'), body: body(3) })
     .filter((program) => stepsOf(program.body).filter((step) => step.body).length <= mostBlocks);
 }
+
+const awaited = (kind: Kind): Step => ({ kind, manner: 'await' });
+
+/** Each way in which a recorded delivery can disappear, so that a few programs are enough to meet them all. */
+export const vanishing: Program[] = [
+  [awaited('record')],
+  [awaited('record'), { kind: 'nest', manner: 'catch', body: [awaited('emit'), awaited('throw')] } as const],
+  [awaited('record'), { kind: 'fail', manner: 'catch' } as const],
+  [awaited('record'), awaited('spoilCommit')],
+  [awaited('recordAndPurge'), awaited('emit')],
+].map((body) => ({ place: 'transaction', body }));
 
 const printBody = (body: readonly Step[]): string =>
   `{ ${body.map((step) => [step.manner, step.kind, ...(step.body ? [printBody(step.body)] : [])].join(' ')).join('; ')} }`;

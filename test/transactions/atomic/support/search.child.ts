@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import { Client } from 'pg';
 import { type Application, type Mode, startApplication } from './application';
 import { accountTable, type ClientName } from './clients';
-import { execute, taken } from './execute';
+import { execute, spoiled, taken } from './execute';
 import { describeCall, inTransaction, judge, removeRows, type Violation } from './judge';
-import { type LeftOut, print, type Program, programs } from './programs';
+import { type LeftOut, print, type Program, programs, vanishing } from './programs';
 
 export interface Search {
   readonly client: ClientName;
@@ -13,12 +13,16 @@ export interface Search {
   readonly seed: number;
   readonly count: number;
   readonly without?: readonly LeftOut[];
+  /** The events go to handlers, which must run exactly for those that commit. */
+  readonly toHandlers?: boolean;
   /** Ignores violations of the other rules. */
   readonly only?: Violation['rule'];
 }
 
 export interface Result {
   readonly ran: number;
+  /** With `toHandlers`: how many deliveries started without a claim. */
+  readonly fromMemory?: number;
   /** The smallest that was found. */
   readonly counterexample?: Violation & { readonly program: string; readonly calls: string[] };
 }
@@ -26,11 +30,18 @@ export interface Result {
 /** In ms. Only a program that breaks a rule waits this long. */
 const patience = { hang: 30_000, rollback: 3_000, shrinking: 15_000 };
 
+const failSpoiledCommits = `
+  CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE check_violation; END';
+  CREATE CONSTRAINT TRIGGER refuse AFTER INSERT ON account INITIALLY DEFERRED
+    FOR EACH ROW WHEN (starts_with(NEW.handle, '${spoiled}')) EXECUTE FUNCTION refuse()`;
+
 const url = process.argv[2]!;
 const observer = new Client(url);
 const ready = observer
   .connect()
-  .then(() => observer.query(`${accountTable}; INSERT INTO account (handle) VALUES ('${taken}')`));
+  .then(() =>
+    observer.query(`${accountTable}; ${failSpoiledCommits}; INSERT INTO account (handle) VALUES ('${taken}')`),
+  );
 const uncaught: Error[] = [];
 let runs = 0;
 
@@ -44,7 +55,7 @@ async function endsWithin(ms: number, work: Promise<unknown>): Promise<boolean> 
 async function check(app: Application, program: Program): Promise<Result['counterexample']> {
   const { calls, ended } = execute(app, program, String((runs += 1)));
   let violation: Violation | undefined = (await endsWithin(patience.hang, ended))
-    ? await judge(observer, program, calls, patience.rollback)
+    ? await judge(observer, program, calls, patience.rollback, app.runs)
     : { rule: 'hangs', detail: '' };
   const [error] = uncaught.splice(0);
   if (error) violation ??= { rule: 'uncaught', detail: String(error.stack) };
@@ -60,9 +71,10 @@ async function discard(app: Application): Promise<void> {
   uncaught.length = 0;
 }
 
-async function search({ client, mode, seed, count, without = [], only }: Search): Promise<Result> {
+async function search({ client, mode, seed, count, without = [], only, toHandlers }: Search): Promise<Result> {
   await ready;
-  let app = await startApplication(url, observer, client, mode);
+  const start = (): Promise<Application> => startApplication(url, observer, client, mode, undefined, toHandlers);
+  let app = await start();
   let counterexample: Result['counterexample'];
   let shrinkUntil = Infinity;
   const holds = async (program: Program): Promise<boolean> => {
@@ -70,20 +82,27 @@ async function search({ client, mode, seed, count, without = [], only }: Search)
     if (!found) return true;
     if (found.rule === 'hangs' || found.rule === 'left in a transaction') {
       await discard(app);
-      app = await startApplication(url, observer, client, mode);
+      app = await start();
     }
     if (found.rule !== (only ?? counterexample?.rule ?? found.rule)) return true;
     counterexample = found;
     shrinkUntil = Math.min(shrinkUntil, performance.now() + patience.shrinking);
     return false;
   };
-  const property = fc.asyncProperty(programs(app.requiresNew ? without : [...without, 'requiresNew']), holds);
-  const { failed, numRuns, errorInstance } = await fc.check(property, { seed, numRuns: count, unbiased: true });
+  const leftOut: readonly LeftOut[] = toHandlers ? without : [...without, 'recordAndPurge', 'spoilCommit'];
+  const examples = toHandlers ? vanishing.map((program): [Program] => [program]) : [];
+  const property = fc.asyncProperty(programs(app.requiresNew ? leftOut : [...leftOut, 'requiresNew']), holds);
+  const { failed, numRuns, errorInstance } = await fc.check(property, {
+    seed,
+    numRuns: count,
+    unbiased: true,
+    examples,
+  });
   if (failed && !counterexample) throw errorInstance;
   // Pools don't close while a connection is checked out.
   if (!(await endsWithin(patience.hang, app.stop())))
     counterexample ??= { rule: 'hangs', detail: 'at shutdown', program: '', calls: [] };
-  return { ran: numRuns, counterexample };
+  return { ran: numRuns, fromMemory: app.runs?.fromMemory, counterexample };
 }
 
 process.on('uncaughtException', (error) => uncaught.push(error));
