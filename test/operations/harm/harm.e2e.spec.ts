@@ -26,7 +26,7 @@ describe('work that was given up', () => {
     await record(site.app, hooli, 12);
     await site.sell(36);
     await site.pass(16, () => site.sell(1));
-    const lost = /^warning: invoice has given up on 8 deliveries with TypeError\..* retry/;
+    const lost = /^warning: invoice has given up on 8 deliveries with TypeError, at application\.ts:\d+\..* retry/;
     await site.expectLines(lost, /^warning: .* has answered 503/);
     await site.pass(4);
     site.expectAlert('alertname="DeliveriesWorkLost",handler="invoice"');
@@ -158,7 +158,7 @@ it('says when an import will be done, and raises no alert', async () => {
   // Samples have only their minute, so three minutes can look like five.
   expect(backlog!.perMinute).toBeLessThanOrEqual(-6);
   expect(backlog!.perMinute).toBeGreaterThanOrEqual(-16);
-  await site.expectLines(/import is behind.*the last goes out at about/);
+  await site.expectLines(/import is behind.*the last runs at about/);
   await site.pass(8, () => slow.turn(30));
   slow.allow(Infinity);
   await site.expectRecovery();
