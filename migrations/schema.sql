@@ -1981,6 +1981,12 @@ REVOKE ALL ON FUNCTION webhook_take_ordinals() FROM PUBLIC;
 
 -- Generated from a statement of the workers: worker_claim_lanes_905e52c4;
 
+-- Generated from a statement of the workers: worker_claim_lanes_floors_0b9b3e44;
+
+-- Generated from a statement of the workers: worker_claim_lanes_floors_handlers_c1c042c5;
+
+-- Generated from a statement of the workers: worker_claim_lanes_floors_known_911a5014;
+
 -- Generated from a statement of the workers: worker_claim_lanes_handlers_961371cf;
 
 -- Generated from a statement of the workers: worker_claim_lanes_known_8b322d29;
@@ -2007,9 +2013,17 @@ REVOKE ALL ON FUNCTION webhook_take_ordinals() FROM PUBLIC;
 
 -- Generated from a statement of the workers: worker_end_hold_2a643132;
 
+-- Generated from a statement of the workers: worker_floors_de1617fa;
+
 -- Generated from a statement of the workers: worker_give_back_7b88b83a;
 
 -- Generated from a statement of the workers: worker_heads_0476a99e;
+
+-- Generated from a statement of the workers: worker_heads_floors_b4f7feda;
+
+-- Generated from a statement of the workers: worker_heads_floors_handlers_ddb1f466;
+
+-- Generated from a statement of the workers: worker_heads_floors_known_d135f495;
 
 -- Generated from a statement of the workers: worker_heads_handlers_64b49c89;
 

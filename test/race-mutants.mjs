@@ -85,6 +85,18 @@ export const mutants = [
     changes: [['found.fits AND', '']],
   },
   {
+    rule: 'A poll finds what lies below a floor',
+    file: 'libs/queue/src/worker/channel-worker.ts',
+    test: 'test/handlers/busy.slow.spec.ts',
+    changes: [["if (paths.includes('lane')) this.lanes.floors.expire();", '']],
+  },
+  {
+    rule: 'A late commit lowers the floors',
+    file: 'libs/queue/src/claim/floors.ts',
+    test: 'test/handlers/busy.slow.spec.ts',
+    changes: [['Math.min(lane.floor, this.lowerTo)', 'lane.floor']],
+  },
+  {
     rule: 'A lane on hold is not claimed by any replica',
     file: 'libs/queue/src/claim/scan.sql.ts',
     test: 'test/queue/lanes/lanes.slow.spec.ts',

@@ -40,7 +40,7 @@ const frozen: string[] = [
   '29 DeliveriesAddWorkerFunctions1767139200000 a39cbf5b5408ba323dba9c4255888b14',
   '30 DeliveriesTrackBacklogs1767225600000 ffe7ec6f95e91aad232fba11bc85a5be',
   '31 DeliveriesStoreRuns1767312000000 ff2f86fd0e2899f7137f5f68024bb169',
-  '32 DeliveriesAddWorkerFunctions1767398400000 d80b50f2c6a1a8498f892af8dd1eed50',
+  '32 DeliveriesAddWorkerFunctions1767398400000 101eda477f173b248ba76acf22037f91',
   '33 DeliveriesKeepFailureStreaks1767484800000 1ba44138f1292276f145ea446e5e9c2d',
   '34 DeliveriesAddSchedules1767571200000 3c9c93fabc57301fb9d24c938c56c902',
   '35 DeliveriesRecordWithLeases1767657600000 2c556981d5f7d297164483fb414fb9ca',

@@ -11,9 +11,9 @@ import { by, changes } from '../../handlers/replay/support';
 
 type Database = Pick<TestDatabase, 'url' | 'query' | 'drop'>;
 
-/** On a shared server, a long transaction in any database keeps old rows alive, and each claim of a backlog would read them. */
-async function startOwnServer(): Promise<Database> {
-  const server = await startPostgres();
+/** On a shared server, a long transaction in any database keeps old rows alive, and each poll would read them. */
+async function startOwnServer(autovacuum: string): Promise<Database> {
+  const server = await startPostgres({ settings: { autovacuum } });
   const client = new Client(server.url);
   await client.connect();
   return {
@@ -41,8 +41,8 @@ async function kill(child: ChildProcess): Promise<void> {
  * Replays events in a process that is killed in the middle of a turn, and checks that its successor gives each event one delivery.
  * @returns the buffers per event, including those of the handler's workers, and the successor's heap in MB
  */
-export async function replayWithKill(count: number): Promise<{ buffers: number; heaps: number[] }> {
-  const database = await startOwnServer();
+export async function replayWithKill(count: number, autovacuum = 'on'): Promise<{ buffers: number; heaps: number[] }> {
+  const database = await startOwnServer(autovacuum);
   const has = async (rows: string) => (await database.query(`SELECT FROM ${rows} LIMIT 1`)).length > 0;
   const startApi = () =>
     startDeliveriesApp(database.url, [handlerOf(orderPaid, { name: 'crm' })], { workers: 0, migrate: true });

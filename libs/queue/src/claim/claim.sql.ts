@@ -13,7 +13,17 @@ import { isAgeless, startAge } from '../order/subject-keys';
 import { channelPaused, everyChannel, inForce } from '../pause/channel-pauses';
 import { laneHeld, takeTurnsSql } from '../pause/lane-holds.sql';
 import { canRun, knowsLane, mayTake } from './known-work.sql';
-import { anyBecameDue, closedSql, isHeldLong, readyInKey, readyInLane, reportSql, scanSql, takenIds } from './scan.sql';
+import {
+  anyBecameDue,
+  closedSql,
+  isHeldLong,
+  readyInKey,
+  readyInLane,
+  reportSql,
+  scanIndex,
+  scanSql,
+  takenIds,
+} from './scan.sql';
 import { isBlocking } from './sleep.sql';
 import { isLatestOnly } from '../delivery/handler-rows';
 import { replaceOlderSql, replacesAllOlder } from '../order/latest-only.sql';
@@ -209,11 +219,17 @@ export const isNotOvertaken = (schema: string): string =>
  * Besides those of {@link scanSql}: $firstKeys the first key of some lanes · $lateAfter, $lateBefore and $waits from `Probing` ·
  * $readsHeld whether to look for heads that would expire
  */
-export function claimHeadsSql(schema: string, known: string | undefined, layout: ScanLayout): string {
+export function claimHeadsSql(
+  schema: string,
+  known: string | undefined,
+  layout: ScanLayout,
+  floors?: 'ordering_key',
+): string {
+  const index = scanIndex(schema, layout, readyInKey, floors);
   const replace = replacing(schema, layout);
   const closed = closedSql(layout, known, `NOT ${readsKeys(layout)}`);
   return `
-WITH RECURSIVE ${scanSql(schema, layout, readyInKey, headsInLane(schema, layout, known), closed)}${replace.tables}, head AS MATERIALIZED (
+WITH RECURSIVE ${scanSql(schema, layout, index, headsInLane(schema, layout, known), closed)}${replace.tables}, head AS MATERIALIZED (
   SELECT d.lane, ${laneHeld(schema, '$channel', 'd.lane')} AS held, ${late('d')} AS late, ${dueColumns}
     FROM (${takenIds}) found JOIN ${schema}.deliveries d ON ${byId('d', 'found.id')}
    WHERE ${stillPending('d')} AND ${claimable('d')}
@@ -227,7 +243,7 @@ WITH RECURSIVE ${scanSql(schema, layout, readyInKey, headsInLane(schema, layout,
 ), released AS (
   UPDATE ${schema}.deliveries d SET lease_expires_at = NULL, blocks_key = false FROM spent WHERE ${byId('d', 'spent.id')} RETURNING d.id
 ), ${takeTurnsSql(schema, 'head', '$waits')}, ${crashed(schema)}, claimed AS (${lease(schema, `${claimedColumns}, due.held`, [startAge])}
-)${reportSql(schema, layout, readyInKey, 'next_key AS "nextKey", is_glance AS "isGlance", blocking, unknown', `EXISTS (SELECT FROM released) OR ${replace.didAny} AS released`)}`;
+)${reportSql(index, 'next_key AS "nextKey", is_glance AS "isGlance", blocking, unknown', `EXISTS (SELECT FROM released) OR ${replace.didAny} AS released`)}`;
 }
 
 /**

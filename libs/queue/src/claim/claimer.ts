@@ -19,6 +19,8 @@ import {
 import type { Probing } from '../pause/lane-holds';
 import { areValidSql, giveBackSql, renewSql, uncountCrashSql, waitingSql } from './claim.sql';
 import { CopyCheck, RefusedClaims } from './copy-check';
+import type { Place } from './floor-ranges';
+import type { Measured, ScanFloors } from './floors';
 import { type Limits, noLimits, type QuickLimits } from './limits';
 import type { ScanCursor, ScanReport, ScanStart, Visit } from './scan-cursor';
 import {
@@ -177,8 +179,22 @@ export class Claimer {
    * Claims up to `slots` due deliveries lane by lane.
    * @param cursor position of the scan; this call advances it
    */
-  claimLanes(channel: string, slots: number, lease: number, cursor: ScanCursor, limits = noLimits): Promise<Scanned> {
-    return this.scan<never>(statements.lanes, cursor, limits, () => ({ channel, slots, lease }));
+  claimLanes(
+    channel: string,
+    slots: number,
+    lease: number,
+    cursor: ScanCursor,
+    limits = noLimits,
+    floors?: ScanFloors,
+  ): Promise<Scanned> {
+    const statement = floors ? statements.lanesFromFloors : statements.lanes;
+    return this.scan<never>(statement, cursor, limits, floors, () => ({ channel, slots, lease }));
+  }
+
+  async measureFloors(channel: string, busy: readonly Place[]): Promise<Measured> {
+    const [tenants, lanes] = [busy.map(({ tenant }) => tenant), busy.map(({ lane }) => lane)];
+    const [row]: Measured[] = await this.run(statements.floors, { channel, tenants, lanes });
+    return row!;
   }
 
   /**
@@ -240,8 +256,9 @@ export class Claimer {
     { waits, lateAfter, lateBefore }: Probing,
     limits = noLimits,
     readsHeld = true,
+    floors?: ScanFloors,
   ): Promise<Scanned> {
-    return this.scan(statements.heads, cursor, limits, ({ keys }) => ({
+    return this.scan(floors ? statements.headsFromFloors : statements.heads, cursor, limits, floors, ({ keys }) => ({
       channel,
       slots,
       lease,
@@ -255,9 +272,10 @@ export class Claimer {
 
   /** Runs a statement with `scanSql`. */
   private async scan<Own extends string>(
-    statement: Statement<ClaimParameter | ScanParameter | Own>,
+    statement: Statement<ClaimParameter | ScanParameter | keyof ScanFloors | Own>,
     cursor: ScanCursor,
     { members, groups, free, spare, anyGroup, anyMember, ownMember }: Limits,
+    floors: ScanFloors | undefined,
     values: (start: ScanStart) => Values<Asked | Own>,
   ): Promise<Scanned> {
     const start = cursor.start();
@@ -269,7 +287,9 @@ export class Claimer {
       firstMembers: JSON.stringify(start.members),
       limits: arrayOf([free, spare, anyGroup, anyMember, ownMember]),
     };
-    const { claims, scan } = await this.take<string>(statement, { ...values(start), ...ofScan });
+    const own = values(start);
+    const ranges = floors?.ranges(layoutOf(this.variantOf(own.channel)), start.keys);
+    const { claims, scan } = await this.take<string>(statement, { ...own, ...ofScan, ...floors, ranges });
     const report = reportOf(scan as ScanRow);
     cursor.advance(start, report, claims.length);
     // The successor of a released head is behind the cursor.
@@ -301,7 +321,9 @@ export class Claimer {
     statement: Statement<Name>,
     values: Values<Name>,
   ): Promise<Row[]> {
-    return this.refused.watch(statement.name, values.channel, () => this.run<Row, Name>(statement, values));
+    return this.refused.watch(statement.standsFor ?? statement.name, values.channel, () =>
+      this.run<Row, Name>(statement, values),
+    );
   }
 
   private run<Row extends object, Name extends string>(

@@ -2,32 +2,46 @@ import { byId, claimable, claimedColumns, laneConditions, stillPending, unleased
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
 import { seenLanes, takeTurnsSql } from '../pause/lane-holds.sql';
 import { crashed, dueColumns, lease, unsynced } from './claim.sql';
+import { floorOfPlace } from './floor-ranges.sql';
 import { canRun, knowsLane, mayTake } from './known-work.sql';
-import { closedSql, isHeldLong, readyInLane, reportSql, scanSql, takenIds } from './scan.sql';
+import {
+  closedSql,
+  firstBecameDue,
+  isHeldLong,
+  readyInLane,
+  reportSql,
+  scanIndex,
+  scanSql,
+  takenIds,
+} from './scan.sql';
 import { inPlace, type ScanLayout } from './scan-layout.sql';
 
 /** A visit costs as much as stepping over dozens of rows, so scans skip the lanes in which everything is being sent. */
 const waitsInLane = `${readyInLane} AND ${unleased('d')}`;
 
+const anyParked = (schema: string): string =>
+  `EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = $channel AND ${laneConditions('d').parked})`;
+
 /** The deliveries of a lane that have been due longest. */
-const longestDue = (schema: string, layout: ScanLayout, columns: string, and = 'true'): string => `
+const longestDue = (schema: string, inLane: string, columns: string, and = 'true'): string => `
                   SELECT ${columns} FROM ${schema}.deliveries d
-                   WHERE d.channel = $channel AND ${readyInLane} AND ${inPlace(layout)} AND ${claimable('d')} AND ${and}
+                   WHERE d.channel = $channel AND ${readyInLane} AND ${inLane} AND ${claimable('d')} AND ${and}
                    ORDER BY d.due_at LIMIT state.allowed + 1`;
 
 /** Their positions. Of an unknown lane it reads only the first ones, since a backlog for other processes can be long. */
-function dueInLane(schema: string, layout: ScanLayout, known: string | undefined): string {
+function dueInLane(schema: string, layout: ScanLayout, known: string | undefined, floors?: 'due_at'): string {
+  const inLane = `${inPlace(layout)}${floors ? ` AND d.due_at >= ${floorOfPlace(layout)}` : ''}`;
   const found = (query: string): string =>
     `1 AS lookups, CASE WHEN state.held_until IS NULL AND NOT state.paused THEN ARRAY (${query}) ELSE '{}' END AS found`;
-  if (known === undefined) return `SELECT ${found(longestDue(schema, layout, 'd.ctid'))}, NULL AS unknown`;
+  if (known === undefined) return `SELECT ${found(longestDue(schema, inLane, 'd.ctid'))}, NULL AS unknown`;
   const first = longestDue(
     schema,
-    layout,
+    inLane,
     `d.ctid, ${mayTake(known)} AS may`,
     `(${mayTake(known)} OR NOT ${knowsLane(known, `place.${layout.member}`)})`,
   );
   return `SELECT ${found(`SELECT ctid FROM (${first}) d WHERE may`)},
-         (SELECT min(destination) FROM (${longestDue(schema, layout, 'd.lane, d.destination')}) d WHERE NOT ${canRun(known)}) AS unknown`;
+         (SELECT min(destination) FROM (${longestDue(schema, inLane, 'd.lane, d.destination')}) d WHERE NOT ${canRun(known)}) AS unknown`;
 }
 
 /**
@@ -40,25 +54,44 @@ function dueInLane(schema: string, layout: ScanLayout, known: string | undefined
  * has changed since, both follow it to its newest version, or the lock skips it, depending on the release of PostgreSQL.
  *
  * @param known the parameter with `Channel.knownWork`, if any
+ * @param floors see `scanIndex`. It also adds $anyParked, because the index of parked deliveries can't have a floor
  */
-export const claimLanesSql = (schema: string, known: string | undefined, layout: ScanLayout): string => `
-WITH RECURSIVE ${scanSql(schema, layout, waitsInLane, dueInLane(schema, layout, known), closedSql(layout, known, `state.paused OR NOT ${isHeldLong}`), unsynced)}, due AS MATERIALIZED (
+export function claimLanesSql(
+  schema: string,
+  known: string | undefined,
+  layout: ScanLayout,
+  floors?: 'due_at',
+): string {
+  const index = scanIndex(schema, layout, waitsInLane, floors);
+  return `
+WITH RECURSIVE ${scanSql(schema, layout, index, dueInLane(schema, layout, known, floors), closedSql(layout, known, `state.paused OR NOT ${isHeldLong}`), unsynced)}, due AS MATERIALIZED (
   SELECT found.id AS position, ${dueColumns}
     FROM (${takenIds}) found JOIN ${schema}.deliveries d ON d.ctid = found.id
    WHERE ${stillPending('d')} AND ${claimable('d')}
      FOR UPDATE OF d SKIP LOCKED
 ), ${crashed(schema)}, claimed AS (${lease(schema, claimedColumns, [], 'd.ctid = due.position')}
 )${reportSql(
-  schema,
-  layout,
-  waitsInLane,
-  `NOT paused AND ${isHeldLong} AS "toPark", unknown`,
-  `EXISTS (SELECT FROM ${schema}.delivery_lanes h
+    index,
+    `NOT paused AND ${isHeldLong} AS "toPark", unknown`,
+    `EXISTS (SELECT FROM ${schema}.delivery_lanes h
             WHERE h.channel = $channel AND h.look_at <= now() AND h.held_until > now()) AS "probesDue",
    EXISTS (SELECT FROM ${schema}.delivery_lanes h
             WHERE h.channel = $channel AND h.look_at <= now() AND h.held_until <= now()) AS "holdsOver",
-   EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = $channel AND ${laneConditions('d').parked}) AS "anyParked"`,
-)}`;
+   ${floors ? '$anyParked::boolean' : anyParked(schema)} AS "anyParked"`,
+  )}`;
+}
+
+const atLatestNow = (time: string): string => `(extract(epoch FROM least(now(), ${time})) * 1000000)::float8`;
+
+/** Finds where the waiting deliveries of busy lanes begin, and returns a `Measured`. $tenants and $lanes have an entry for each */
+export const measureFloorsSql = (schema: string): string => `
+SELECT (SELECT coalesce(json_agg(${atLatestNow('first.due_at')} ORDER BY busy.nth), '[]')
+          FROM unnest($tenants::text[], $lanes::text[]) WITH ORDINALITY AS busy (tenant, lane, nth) LEFT JOIN LATERAL (
+            SELECT d.due_at FROM ${schema}.deliveries d
+             WHERE d.channel = $channel AND ${waitsInLane} AND d.tenant = busy.tenant AND d.lane = busy.lane
+             ORDER BY d.due_at LIMIT 1) first ON true) AS floors,
+       ${atLatestNow(firstBecameDue(schema))} AS "scheduledFrom", ${anyParked(schema)} AS "anyParked",
+       ${atLatestNow('NULL')} AS now, current_setting('server_encoding') = 'UTF8' AS "isUtf8"`;
 
 /**
  * Claims the parked deliveries that may be sent despite the hold of their lane. From each lane whose next probe is due, it takes

@@ -134,7 +134,7 @@ function passedOver<T extends Pick<Visit, 'taken' | 'hasMore'>>(all: readonly T[
 }
 
 /** The first text that sorts after a name. PostgreSQL's text can't contain a zero byte. */
-const after = (name: string): string => `${name}\u0001`;
+export const after = (name: string): string => `${name}\u0001`;
 
 /** Number of lists whose position is remembered. Others start at their beginning again. */
 const mostWalks = 1_000;

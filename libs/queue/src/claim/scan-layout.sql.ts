@@ -1,5 +1,13 @@
 import { afterTenantsOf } from '../delivery/handler-rows';
 
+/** SQL for the three ways in which a scan looks for its next member. */
+export interface Lookups {
+  /** @param position of a `ScanCursor` */
+  fromGroup(position: string): string;
+  afterGroup(group: string): string;
+  membersOf(group: string, side: '>' | '>=', member: string): string;
+}
+
 /**
  * Which columns a scan reads as group and member. Slots are shared among groups first, and then among the members of each. Usually a
  * group is a tenant, and its members are lanes. For handlers, a group is the handler's lane, and its members are tenants, so that a handler
@@ -9,14 +17,10 @@ import { afterTenantsOf } from '../delivery/handler-rows';
  *
  * The functions take SQL expressions, and return conditions on a delivery `d` that bound an index on `(channel, tenant, lane)`.
  */
-export interface ScanLayout {
+export interface ScanLayout extends Lookups {
   /** The column with the group. A swap is its own inverse, so this is also the column of `place` with the stored tenant. */
   readonly group: 'tenant' | 'lane';
   readonly member: 'tenant' | 'lane';
-  /** @param position of a `ScanCursor` */
-  fromGroup(position: string): string;
-  afterGroup(group: string): string;
-  membersOf(group: string, side: '>' | '>=', member: string): string;
 }
 
 export const tenantsFirst: ScanLayout = {

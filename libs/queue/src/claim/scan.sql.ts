@@ -1,8 +1,9 @@
 import { isLatestOnly } from '../delivery/handler-rows';
 import { byId, stillPending } from '../delivery/row';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
+import { type FloorColumn, lookupsInRanges, rangesSql, timeOf } from './floor-ranges.sql';
 import { knowsLane } from './known-work.sql';
-import { handlersFirst, type ScanLayout } from './scan-layout.sql';
+import { handlersFirst, type Lookups, type ScanLayout } from './scan-layout.sql';
 
 /*
  * Scans only read deliveries that are ready: they were due when they were recorded, or a worker has since found them due. Any
@@ -24,14 +25,17 @@ export const awaitsItsTime = `d.due_at > ${readyAt} AND ${stillPending('d')} AND
      AND (d.lane <> '' OR d.ordering_key IS NOT NULL)`;
 
 /** A query for the scheduled deliveries of a channel that have become due. */
-const becameDue = (schema: string, channel = '$channel', and = ''): string => `
-  SELECT d.id FROM ${schema}.deliveries d
+const becameDue = (schema: string, channel = '$channel', and = '', column = 'd.id'): string => `
+  SELECT ${column} FROM ${schema}.deliveries d
    WHERE d.channel = ${channel} AND ${awaitsItsTime} AND d.due_at <= now()${and}
    ORDER BY d.due_at`;
 
 /** SQL condition: {@link makeReadySql} has work. With EXISTS, a bitmap scan might collect all of it first. */
-export const anyBecameDue = (schema: string, channel?: string): string =>
-  `(${becameDue(schema, channel)} LIMIT 1) IS NOT NULL`;
+export const anyBecameDue = (schema: string, channel?: string, and?: string): string =>
+  `(${becameDue(schema, channel, and)} LIMIT 1) IS NOT NULL`;
+
+/** SQL for the earliest due time of that work; null for none. */
+export const firstBecameDue = (schema: string): string => `(${becameDue(schema, '$channel', '', 'd.due_at')} LIMIT 1)`;
 
 /** A query for the due deliveries of a channel that have a `latestOnly` key. It reads none that are scheduled for later. */
 export const dueLatestOnlySql = (schema: string, channel: string): string => `
@@ -47,11 +51,37 @@ WITH found AS MATERIALIZED (${becameDue(schema)} LIMIT $most FOR UPDATE SKIP LOC
 )
 SELECT count(*) FILTER (WHERE ordering_key IS NULL) > 0 AS lane, count(ordering_key) > 0 AS ordered FROM ready`;
 
-/** The first member with a ready delivery after a position, and its group. An index lookup, however many deliveries wait. */
-const firstMember = (schema: string, layout: ScanLayout, ready: string, where: string): string => `(
+/** How a scan reads its index. Each lookup is a query for the first member with a ready delivery, and its group. */
+export interface ScanIndex extends Lookups {
+  /** The common table expressions that the lookups need, each followed by a comma. */
+  readonly tables: string;
+  readonly anyBecameDue: string;
+}
+
+/**
+ * @param ready {@link readyInLane} or {@link readyInKey}
+ * @param floors for a scan from `Floors`, with the parameters $ranges and $scheduledFrom
+ */
+export function scanIndex(schema: string, layout: ScanLayout, ready: string, floors?: FloorColumn): ScanIndex {
+  const first = (where: string): string => `(
         SELECT d.${layout.group} AS tenant, d.${layout.member} AS lane FROM ${schema}.deliveries d
          WHERE d.channel = $channel AND ${ready} AND ${where}
          ORDER BY d.tenant, d.lane LIMIT 1)`;
+  if (floors) {
+    return {
+      ...lookupsInRanges(layout, floors, first),
+      tables: `${rangesSql(floors)}, `,
+      anyBecameDue: anyBecameDue(schema, '$channel', ` AND d.due_at >= ${timeOf('$scheduledFrom')}`),
+    };
+  }
+  return {
+    fromGroup: (position) => first(layout.fromGroup(position)),
+    afterGroup: (group) => first(layout.afterGroup(group)),
+    membersOf: (...position) => first(layout.membersOf(...position)),
+    tables: '',
+    anyBecameDue: anyBecameDue(schema),
+  };
+}
 
 /** The values of `Limits` that apply to the whole scan. */
 const [free, spare, anyGroup, anyMember, ownMember] = [1, 2, 3, 4, 5].map((index) => `($limits::integer[])[${index}]`);
@@ -64,7 +94,6 @@ const [free, spare, anyGroup, anyMember, ownMember] = [1, 2, 3, 4, 5].map((index
  * $firstGroup the first group · $maxLookups maximum number of lookups · $memberLimits `Limits.members` and $groupLimits `Limits.groups`,
  * as objects of pairs · $firstMembers the first member of some groups · $limits the other values of `Limits`
  *
- * @param ready {@link readyInLane} or {@link readyInKey}
  * @param contents a query for one row: `found`, up to `state.allowed + 1` ids or positions from the member `place`, and its number of `lookups`
  * @param closed from {@link closedSql}
  * @param and a condition that is checked once
@@ -72,18 +101,18 @@ const [free, spare, anyGroup, anyMember, ownMember] = [1, 2, 3, 4, 5].map((index
 export function scanSql(
   schema: string,
   layout: ScanLayout,
-  ready: string,
+  index: ScanIndex,
   contents: string,
   closed: string,
   and = 'true',
 ): string {
-  const nextGroup = (where: string, total: string): string => `(
+  const nextGroup = (first: string, total: string): string => `(
       SELECT first.tenant, coalesce(there.lane, first.lane) AS lane, coalesce(there.lane > first.lane, false) AS resumed,
              greatest(0, least(coalesce(($groupLimits::jsonb->first.tenant->>0)::integer, ${anyGroup}),
                                greatest(${spare} - ${total},
                                         (${free} - ${total} - coalesce(($groupLimits::jsonb->first.tenant->>1)::integer, 0) + 3) / 4))) AS room
-        FROM ${firstMember(schema, layout, ready, where)} first
-        LEFT JOIN LATERAL ${firstMember(schema, layout, ready, layout.membersOf('first.tenant', '>=', '$firstMembers::jsonb->>first.tenant'))} there ON true)`;
+        FROM ${first} first
+        LEFT JOIN LATERAL ${index.membersOf('first.tenant', '>=', '$firstMembers::jsonb->>first.tenant')} there ON true)`;
   // OFFSET 0 keeps the planner from copying a subquery to each place that uses its result.
   const visit = (total: string): string => `LATERAL (
       SELECT state.held_until, state.paused, contents.*, least(cardinality(contents.found), state.allowed) AS taken,
@@ -97,17 +126,17 @@ export function scanSql(
                 LEFT JOIN ${schema}.delivery_lanes h ON h.channel = $channel AND h.lane = place.${layout.member} AND h.held_until > now()
               OFFSET 0) state
        CROSS JOIN LATERAL (${contents} OFFSET 0) contents) visit`;
-  return `scan AS (
+  return `${index.tables}scan AS (
   SELECT place.*, visit.*, visit.lookups AS looked_up, visit.taken AS total
-    FROM ${nextGroup(layout.fromGroup('$firstGroup'), '0')} place CROSS JOIN ${visit('0')}
+    FROM ${nextGroup(index.fromGroup('$firstGroup'), '0')} place CROSS JOIN ${visit('0')}
    WHERE NOT ${channelPaused(schema, '$channel')} AND ${and}
   UNION ALL
   SELECT place.*, visit.*, scan.looked_up + visit.lookups, scan.total + visit.taken
     FROM scan CROSS JOIN LATERAL (
       (SELECT n.tenant, n.lane, scan.resumed, scan.room - scan.taken AS room
-         FROM ${firstMember(schema, layout, ready, layout.membersOf('scan.tenant', '>', 'scan.lane'))} n WHERE NOT ${isFull})
+         FROM ${index.membersOf('scan.tenant', '>', 'scan.lane')} n WHERE NOT ${isFull})
       UNION ALL
-      ${nextGroup(layout.afterGroup('scan.tenant'), 'scan.total')}
+      ${nextGroup(index.afterGroup('scan.tenant'), 'scan.total')}
       LIMIT 1) place CROSS JOIN ${visit('scan.total')}
    WHERE ${goesOn}
 )`;
@@ -137,22 +166,16 @@ export const takenIds = 'SELECT unnest(found[:taken]) AS id FROM scan';
  * @param perLane further columns of a `Visit`
  * @param others further columns of the report
  */
-export const reportSql = (
-  schema: string,
-  layout: ScanLayout,
-  ready: string,
-  perLane: string,
-  others: string,
-): string => `
+export const reportSql = (index: ScanIndex, perLane: string, others: string): string => `
 SELECT claimed.*, (SELECT to_json(r) FROM (
   SELECT (SELECT coalesce(json_agg(v ORDER BY v.lookups), '[]') FROM (
             SELECT tenant, lane, looked_up AS lookups, resumed, taken, has_more AS "hasMore", ${isFull} AS "isFull", ${perLane},
                    (${isFull} OR NOT ${goesOn})
-                     AND (SELECT true FROM ${firstMember(schema, layout, ready, layout.membersOf('scan.tenant', '>', 'scan.lane'))} n) IS NOT NULL AS "isCut"
+                     AND (SELECT true FROM ${index.membersOf('scan.tenant', '>', 'scan.lane')} n) IS NOT NULL AS "isCut"
               FROM scan) v) AS visits,
-         (SELECT true FROM scan CROSS JOIN LATERAL ${firstMember(schema, layout, ready, layout.afterGroup('scan.tenant'))} n
+         (SELECT true FROM scan CROSS JOIN LATERAL ${index.afterGroup('scan.tenant')} n
            WHERE NOT ${goesOn}) IS NOT NULL AS "isCut",
-         ${anyBecameDue(schema)} AS "becameDue", ${others}) r) AS report
+         ${index.anyBecameDue} AS "becameDue", ${others}) r) AS report
   FROM (SELECT) one LEFT JOIN claimed ON false
  UNION ALL
 SELECT *, NULL FROM claimed`;

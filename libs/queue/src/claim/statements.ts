@@ -3,7 +3,7 @@ import type { ClaimPath } from '../delivery/row';
 import { parkSql, wakeSql } from '../pause/lane-holds.sql';
 import { claimHeadsSql, claimSql } from './claim.sql';
 import { mayTake } from './known-work.sql';
-import { claimHeldSql, claimLanesSql } from './lanes.sql';
+import { claimHeldSql, claimLanesSql, measureFloorsSql } from './lanes.sql';
 import { claimRecordedSql } from './recorded.sql';
 import { handlersFirst, type ScanLayout, tenantsFirst } from './scan-layout.sql';
 import { makeReadySql } from './scan.sql';
@@ -17,6 +17,8 @@ export const layoutOf = (variant: Variant): ScanLayout => (variant === 'own' ? t
 /** A statement about one channel. Its text writes parameters by name, such as `$channel`. */
 export interface Statement<Parameter extends string = string> {
   readonly name: string;
+  /** The statement whose work it does, so that the success of one ends a reported refusal of the other. */
+  readonly standsFor?: string;
   /** In the order of their numbers. `$known`, which is `Channel.knownWork`, follows them in the variant that uses it. */
   readonly parameters: readonly Parameter[];
   readonly sql: (schema: string, known: string | undefined, layout: ScanLayout) => string;
@@ -28,6 +30,7 @@ export interface Statement<Parameter extends string = string> {
 const ofClaim = ['channel', 'slots', 'lease', 'token'] as const;
 /** See `scanSql`. */
 const ofScan = ['firstGroup', 'maxLookups', 'memberLimits', 'groupLimits', 'firstMembers', 'limits'] as const;
+const ofHeads = [...ofClaim, ...ofScan, 'firstKeys', 'lateAfter', 'lateBefore', 'waits', 'readsHeld'] as const;
 const ofRecorded = [...ofClaim, 'events', 'closedLanes', 'groupLimits', 'anyGroup'] as const;
 
 export type ClaimParameter = (typeof ofClaim)[number];
@@ -36,10 +39,25 @@ export type ScanParameter = (typeof ofScan)[number];
 export const statements = {
   plain: { name: 'deliveries_claim', parameters: [...ofClaim, 'dueFrom'], sql: claimSql, isUniform: true },
   lanes: { name: 'deliveries_claim_lanes', parameters: [...ofClaim, ...ofScan], sql: claimLanesSql },
-  heads: {
-    name: 'deliveries_heads',
-    parameters: [...ofClaim, ...ofScan, 'firstKeys', 'lateAfter', 'lateBefore', 'waits', 'readsHeld'],
-    sql: claimHeadsSql,
+  heads: { name: 'deliveries_heads', parameters: ofHeads, sql: claimHeadsSql },
+  // Separate statements, so that a channel without busy lanes doesn't pay for floors.
+  lanesFromFloors: {
+    name: 'deliveries_claim_lanes_floors',
+    standsFor: 'deliveries_claim_lanes',
+    parameters: [...ofClaim, ...ofScan, 'ranges', 'scheduledFrom', 'anyParked'],
+    sql: (schema, known, layout) => claimLanesSql(schema, known, layout, 'due_at'),
+  },
+  headsFromFloors: {
+    name: 'deliveries_heads_floors',
+    standsFor: 'deliveries_heads',
+    parameters: [...ofHeads, 'ranges', 'scheduledFrom'],
+    sql: (schema, known, layout) => claimHeadsSql(schema, known, layout, 'ordering_key'),
+  },
+  floors: {
+    name: 'deliveries_floors',
+    parameters: ['channel', 'tenants', 'lanes'],
+    sql: measureFloorsSql,
+    isUniform: true,
   },
   held: {
     name: 'deliveries_claim_held',

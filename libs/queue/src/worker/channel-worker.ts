@@ -61,6 +61,12 @@ export class ChannelWorker {
 
   /** Claims now, because deliveries may be due on these paths. */
   wake(paths: readonly ClaimPath[] = claimPaths): void {
+    if (paths.includes('lane')) this.lanes.floors.expire();
+    this.scan(paths);
+  }
+
+  /** Like {@link wake}, for deliveries that a worker of this channel already knows of. */
+  scan(paths: readonly ClaimPath[] = claimPaths): void {
     for (const path of paths) this.requestScan(path);
     this.refill();
   }
@@ -70,7 +76,9 @@ export class ChannelWorker {
    * @param isOfOthers another process has told all that listen
    */
   wakeFor(work: DueWork, isOfOthers = false): void {
-    if (!work.events || this.freeSlots === 0) return this.wake([work.path]);
+    if (!work.events) return this.wake([work.path]);
+    if (work.path === 'lane') this.lanes.floors.committed(work.events);
+    if (this.freeSlots === 0) return this.scan([work.path]);
     if (isOfOthers && this.contest.skips(work)) return;
     this.schedule.recorded.add([work]);
     this.refill();

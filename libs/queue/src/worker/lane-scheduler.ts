@@ -1,6 +1,7 @@
 import type { Channel } from '../channel/channel-registry';
 import { tuning } from '../channel/tuning';
 import type { Claimer, RecordedClaims, Scanned } from '../claim/claimer';
+import { Floors } from '../claim/floors';
 import type { Limits } from '../claim/limits';
 import { ScanCursor } from '../claim/scan-cursor';
 import type { DueWork } from '../delivery/due-work';
@@ -49,6 +50,7 @@ class Scans {
 
 /** Claims the deliveries of a channel that have a lane or an ordering key, within the {@link Shares} of their tenants and lanes. */
 export class LaneScheduler {
+  readonly floors = new Floors((busy) => this.claimer.measureFloors(this.channel.name, busy));
   private readonly shares: Shares;
   private readonly waiters: TurnWaiters;
   private readonly isOfHandlers: boolean;
@@ -156,6 +158,7 @@ export class LaneScheduler {
   /** Call after each send in the slot of a claim. @param took in ms */
   answered(claim: Claim, took: number): void {
     this.shares.answered(claim, took);
+    this.floors.sent(claim);
   }
 
   /** Call when a claim has freed its slot. @returns the paths on which deliveries may have waited for that */
@@ -197,6 +200,8 @@ export class LaneScheduler {
       { ...chores, holdsOver },
       () => undefined,
     );
+    if (readied.includes('lane')) this.floors.readied();
+    if (parked > 0 || woken) this.floors.expire();
     for (const each of readied) this.changed(each);
     if (woken) this.changed('lane');
     else if (woken === 0) this.nextWakeAt = performance.now() + wakeRest;
@@ -206,9 +211,10 @@ export class LaneScheduler {
   private async scan(path: ScanPath, slots: number): Promise<Pick<LaneClaims, 'claims' | 'lookups'>> {
     const { name, lease } = this.channel;
     const scans = this.scans[path];
+    const floors = await this.floors.forScan(path);
     const endedBefore = this.endedSends;
     const scanned = await (path === 'lane'
-      ? this.claimer.claimLanes(name, slots, lease, scans.cursor, this.limits())
+      ? this.claimer.claimLanes(name, slots, lease, scans.cursor, this.limits(), floors)
       : this.claimer.claimHeads(
           name,
           slots,
@@ -217,8 +223,10 @@ export class LaneScheduler {
           probingOf(this.channel),
           this.limits(),
           this.readsHeld(),
+          floors,
         ));
     const { claims, visits, becameDue, probesDue, holdsOver, anyParked } = scanned;
+    if (floors && path === 'lane') this.floors.raise(claims);
     this.started(claims, visits);
     for (const { unknown } of visits) if (unknown) this.channel.onUnknown?.(unknown);
 

@@ -36,7 +36,7 @@ export class WorkerSet {
     const contest = new Contest((work) => this.idlest(channel.name)?.wakeFor(work));
     const onFull = (): void => {
       const free = this.of(channel.name).filter((worker) => worker.freeSlots > 0);
-      for (const worker of free) worker.wake();
+      for (const worker of free) worker.scan();
       if (free.length === 0) this.onOverflow?.(channel.name);
     };
     const create = (): ChannelWorker =>

@@ -1,0 +1,17 @@
+import { handler, orderedHandler, useBacklogs } from './support/busy-lanes';
+
+const pagesOf = useBacklogs();
+
+it('a claim reads no more pages after its handler has run 3,000 times', async () => {
+  // A long name fills the index sooner.
+  const { first, later } = await pagesOf(handler('crm'.repeat(20)), 3_000);
+  expect(later.claims).toBeLessThan(first.claims * 1.3);
+});
+
+it.each([
+  ['a handler', handler('crm')],
+  ['an ordered handler', orderedHandler],
+])('beside a long transaction, a claim for %s reads no more pages after 1,500 deliveries', async (_, sender) => {
+  const { first, later } = await pagesOf(sender, 1_500, 'a long transaction');
+  expect(later.claims).toBeLessThan(first.claims * 1.3);
+});

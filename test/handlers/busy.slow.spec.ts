@@ -1,0 +1,95 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { watchStatements } from '../queue/wake-up/statements';
+import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
+import { idle } from '../support/idle';
+import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { until } from '../support/until';
+import { handlerOf, orderPaid, orders, record } from './support';
+
+let database: TestDatabase;
+let app: DeliveriesApp;
+let statements: ReturnType<typeof watchStatements>;
+let runs = 0;
+
+const ran = async (count: number): Promise<void> => {
+  await until(`${count} have run`, () => runs === count);
+  await idle(database);
+  await until('the workers rest', () => app.workers['workers'].of().every(({ isIdle }) => isIdle));
+  runs = 0;
+};
+
+/** Too many for a claim by id, so scans take them. */
+const burst = 30;
+
+async function raiseFloor(): Promise<void> {
+  await record(app, ...orders(burst));
+  await ran(burst);
+  expect(
+    statements
+      .scans()
+      .filter(({ name }) => name.includes('lanes'))
+      .at(-1)!.name,
+  ).toContain('floors');
+}
+
+beforeAll(async () => {
+  database = await createTestDatabase();
+  statements = watchStatements();
+  // Slows the clock, so that floors are not measured again merely because they are old.
+  const [real, start] = [performance.now.bind(performance), performance.now()];
+  jest.spyOn(performance, 'now').mockImplementation(() => start + (real() - start) / 4);
+  // With `recipient`, no delivery is recorded with its lease.
+  const crm = handlerOf(orderPaid, { name: 'crm', recipient: (order) => order }, () => void runs++);
+  app = await startDeliveriesApp(database.url, [crm], {
+    pollInterval: '1h',
+    wakeUps: true,
+    listen: false,
+    logAttempts: 'none',
+  });
+  await record(app, ...orders(1_000));
+  await ran(1_000);
+});
+
+afterAll(async () => {
+  jest.restoreAllMocks();
+  await app.close();
+  await database.drop();
+});
+
+const reviveOldest = (columns: string) =>
+  database.query(`UPDATE deliveries.deliveries SET status = 'pending', settled_at = NULL, ${columns}
+                   WHERE id = (SELECT id FROM deliveries.deliveries ORDER BY due_at LIMIT 1)`);
+
+const pending = () => database.query(`SELECT FROM deliveries.deliveries WHERE status = 'pending'`);
+
+describe('after a busy handler has run newer deliveries', () => {
+  it.each([
+    ['a retry', `due_at = created_at + interval '1 ms', ready_at = NULL`],
+    ['a delivery whose lease has expired', 'claim_token = gen_random_uuid(), lease_expires_at = now()'],
+    ['a late commit that woke no worker', 'attempts = 0'],
+  ])('one poll runs %s', async (_, columns) => {
+    await raiseFloor();
+    await reviveOldest(columns);
+    await app.workers['poll']('handlers');
+    await ran(1);
+    expect(await pending()).toEqual([]);
+  });
+
+  it.each([burst, 100])('a late commit of %i events needs no poll', async (count) => {
+    await app.dataSource.transaction(async (tx) => {
+      await app.recorder.record(tx, orders(count));
+      await sleep(200);
+      await raiseFloor();
+    });
+    await ran(count);
+    expect(await pending()).toEqual([]);
+  });
+
+  it('a retry that a scan finds due needs no poll', async () => {
+    await raiseFloor();
+    await reviveOldest('due_at = now(), ready_at = NULL');
+    await record(app, ...orders(burst));
+    await ran(burst + 1);
+    expect(await pending()).toEqual([]);
+  });
+});
