@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto';
+import { newClaimToken } from '../delivery/claim-token';
 import { handlersChannel } from '../delivery/handler-rows';
 import { arrayOf, type Claim, claimOf } from '../delivery/row';
 import { checkCounts, lapsesAfter } from './times';
@@ -20,7 +20,7 @@ const quoted = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&')}"
 
 /** An event whose deliveries are recorded with a lease, until each has started or was returned. Times are by `performance.now()`. */
 export class LeasedEvent {
-  readonly token = randomUUID();
+  readonly token = newClaimToken();
   readonly askedAt = performance.now();
   /** Before the statement that last checked the pauses. */
   checkedAt = this.askedAt;
