@@ -91,6 +91,17 @@ it('says which counts are capped, and leaves out those that it does not know', a
   expect((await open('handler=h1')).text).toContain('Scheduled 200 Failed 1 Succeeded Cancelled 0');
 });
 
+it('leads to the last success of a handler that rarely runs', async () => {
+  await database.query(`
+    WITH oldest AS (
+      UPDATE deliveries.deliveries SET destination = 'weekly (order_paid)', lane = 'weekly', tenant = 'weekly'
+       WHERE settled_at = (SELECT min(settled_at) FROM deliveries.deliveries) RETURNING *)
+    INSERT INTO deliveries.delivery_receivers (channel, lane, tenant, last_success_at) SELECT channel, lane, tenant, settled_at FROM oldest`);
+  const first = await open('handler=weekly');
+  expect(first.text).toContain('No match so far');
+  expect((await first.follow(/^Skip to its last success$/)).rows('Deliveries')).toHaveLength(1);
+});
+
 it('finds the few running deliveries beside a backlog, and pages through the backlog', async () => {
   await insert(5_100, 'pending', `now() - interval '1 minute'`);
   expect((await open('state=running')).headline).toBe('10 running deliveries');

@@ -22,6 +22,7 @@ export const configuredModules = () => [
     }),
     admin: { guards: [OperatorsGuard] },
   }),
+  DeliveriesModule.forRoot({ admin: { guards: [OperatorsGuard] } }),
 ];
 
 export async function erase(dataSource: DataSource, operations: DeliveryOperations, customerId: string): Promise<void> {

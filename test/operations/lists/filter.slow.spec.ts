@@ -1,5 +1,6 @@
 import type { DeliveryConditions, DeliverySummary } from 'nest-deliveries';
 import { changeAll } from '../../support/change-all';
+import { until } from '../../support/until';
 import { ada, filled, inDays, jobs, totalOf, useScene } from './scene';
 
 const scene = useScene();
@@ -94,6 +95,27 @@ test('leaves out of a change what has come into the state since the preview', as
     expected: 3,
     conditions,
   });
+});
+
+test.each([
+  ['running', 'hang'],
+  ['retrying', 'throw'],
+] as const)('leaves out what was due at the preview, and is %s now', async (state, does) => {
+  const target = { channel: 'handlers', lane: 'export' };
+  await scene.operations.pause(target, ada);
+  await scene.record(...jobs('export', 1, { does }));
+  const conditions = { handler: 'export', state };
+  const preview = await scene.operations.preview('cancel', conditions);
+  // A claim takes its time before its statement is sent.
+  await until('the preview is past', () => Date.now() > preview.asOf.getTime() + 1_000);
+  await scene.operations.resume(target, ada);
+  await until('it has moved on', async () => (await count(conditions)) > preview.count);
+  const { expected } = await scene.operations.begin('cancel', conditions, {
+    ...ada,
+    asOf: preview.asOf,
+    startIn: '1h',
+  });
+  expect(expected).toBe(preview.count);
 });
 
 test('finds a scheduled delivery among the running ones when an operator has started it early', async () => {

@@ -1,7 +1,10 @@
+import { type Delivery, DeliveryChannel, type DeliveryEvent, DeliveryRecorder, failed } from 'nest-deliveries';
+import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
+import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import { ServedPage, textOf } from '../admin/support/pages';
-import { totalOf, useScene } from './scene';
+import { inDays, type Job, totalOf, useScene } from './scene';
 
 const scene = useScene();
 
@@ -19,28 +22,29 @@ async function idsOn(page: ServedPage): Promise<string[]> {
 }
 
 /** Visits every page that links lead to. @returns the linked numbers of deliveries, each with the number of rows that it opens */
-async function followNumbers(): Promise<{ where: string; said: number; found: number }[]> {
+async function followNumbers(root: string, withTabs = /./): Promise<{ where: string; said: number; found: number }[]> {
   const opened = new Map<string, { page: ServedPage; rows?: number }>();
   const open = async (url: string) =>
     opened.get(url) ?? opened.set(url, { page: await ServedPage.open(url) }).get(url)!;
   const numbers = [];
-  const toVisit = new Set([`${scene.root}now`]);
+  const toVisit = new Set([`${root}now`]);
   for (const address of toVisit) {
     const { page } = await open(address);
     expect([address, page.status]).toEqual([address, 200]);
     for (const { text, url } of linksOf(page)) {
       url.searchParams.sort();
-      const path = url.href.replace(scene.root, '');
+      const path = url.href.replace(root, '');
       // Other periods and single deliveries have no further counts.
-      if (!url.href.startsWith(scene.root) || /^messages\/|#|[?&](window|after)=/.test(path)) continue;
+      if (!url.href.startsWith(root) || /^messages\/|#|[?&](window|after)=/.test(path)) continue;
       const said = /(?:^|\s)(\d+)(?:\s|$)/.exec(text)?.[1];
       if (!path.startsWith('messages?')) toVisit.add(url.href);
       if (!path.startsWith('messages') || said === undefined) continue;
-      toVisit.add(url.href);
+      // The tabs of a list lead to lists with the same tabs.
+      if (!address.startsWith(`${root}messages`) && withTabs.test(path)) toVisit.add(url.href);
       const list = await open(url.href);
       list.rows ??= (await idsOn(list.page)).length;
       numbers.push({
-        where: `${address.replace(scene.root, '')}: "${text}" opens ${path}`,
+        where: `${address.replace(root, '')}: "${text}" opens ${path}`,
         said: Number(said),
         found: list.rows,
       });
@@ -50,10 +54,53 @@ async function followNumbers(): Promise<{ where: string; said: number; found: nu
 }
 
 test('every linked number on every page opens exactly that many deliveries', async () => {
-  const numbers = await followNumbers();
+  const numbers = await followNumbers(scene.root);
   expect(numbers.filter(({ said, found }) => said !== found)).toEqual([]);
   const pages = new Set(numbers.map(({ where }) => /^\w+/.exec(where)![0]));
   expect([...pages]).toEqual(expect.arrayContaining(['now', 'handlers', 'handler', 'messages', 'failures']));
+}, 180_000);
+
+@DeliveryChannel({ name: 'partners', maxAge: '3d', retry: ['1h'] })
+class Partners {
+  deliveries({ payload }: DeliveryEvent) {
+    const { key: lane, at } = payload as Job;
+    return [{ destination: 'office', payload, lane, ...(at && { notBefore: new Date(at) }) }];
+  }
+
+  async send({ payload }: Delivery<Job>) {
+    if (payload.does === 'throw') throw new Error('Closed');
+    return failed('410');
+  }
+}
+
+test('so does each number beside a channel with and without lanes, once the first line reports late work', async () => {
+  const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
+  const app = (await compileDeliveriesApp(scene.database.url, [Partners], { admin })).createNestApplication({
+    logger: false,
+  });
+  try {
+    await app.listen(0, '127.0.0.1');
+    const events = ['hooli', undefined].flatMap((key) =>
+      [{ does: 'throw' }, { does: 'fail' }, { at: inDays(1) }].map((job) => ({
+        type: 'posted',
+        payload: { ...job, ...(key && { key }) },
+      })),
+    );
+    const recorder = app.get(DeliveryRecorder);
+    await recorder.transaction((tx) => recorder.record(tx, events));
+    await scene.reach(4, `channel = 'partners' AND last_error IS NOT NULL`);
+    await app.get(ReceiverReports).flush();
+    await scene.database.query(`
+      UPDATE deliveries.deliveries SET created_at = created_at - interval '40 min', waiting_since = waiting_since - interval '40 min',
+             due_at = due_at - interval '40 min' WHERE last_error IS NULL`);
+    const root = `${await app.getUrl()}/admin/deliveries/`;
+    const numbers = await followNumbers(root, /partners/);
+    expect(numbers.filter(({ said, found }) => said !== found)).toEqual([]);
+    expect(numbers.map(({ where }) => where)).toContainEqual(expect.stringMatching(/^receivers: .*lane=hooli/));
+  } finally {
+    await app.close();
+    await scene.database.query(`DELETE FROM deliveries.deliveries WHERE channel = 'partners'`);
+  }
 }, 180_000);
 
 describe('a bulk action', () => {

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { everyChannel, InvalidRequestError } from '../../../queue/src';
+import { everyChannel, handlersChannel, InvalidRequestError } from '../../../queue/src';
 import {
   ChannelList,
   type DeliveryConditions,
@@ -21,7 +21,7 @@ import {
 import type { Answer } from './answer';
 import { recentOperations, SlowParts } from './page-data';
 import { refusedFilterPage } from './pages/filter-form';
-import { tabCount } from './pages/list-tabs';
+import { statesIn, tabCount } from './pages/list-tabs';
 import { logPage, placeOf } from './pages/log-page';
 import { messagePage } from './pages/message-page';
 import { messagesPage } from './pages/messages-page';
@@ -87,10 +87,10 @@ export class DashboardPages {
     const found = await this.operations.show(id);
     const delivery = view.canSeePayload ? found : withoutPayload(found);
     const { channel, lane, status } = delivery;
-    const [pauses, operations, blocked] = await Promise.all([
+    const [pauses, operations, hindrances] = await Promise.all([
       status === 'pending' ? this.operations.pauses() : [],
       this.operations.operationList({ deliveryId: delivery.id }),
-      this.finder.blockedOf(delivery.message?.deliveries ?? [delivery]),
+      this.finder.hindrancesOf(delivery.message?.deliveries ?? [delivery]),
     ]);
     const pause = pauses.find(
       (each) =>
@@ -99,7 +99,13 @@ export class DashboardPages {
     const name = handlerOf(delivery) ?? (lane === null ? delivery.destination : (delivery.receiverName ?? lane));
     const stopped = pause && (pause.channel === everyChannel ? 'everything' : pause.lane === null ? channel : name);
     return {
-      page: messagePage(view, { delivery, blocked, name, paused: pause && { ...pause, name: stopped! }, operations }),
+      page: messagePage(view, {
+        delivery,
+        hindrances,
+        name,
+        paused: pause && { ...pause, name: stopped! },
+        operations,
+      }),
     };
   }
 
@@ -133,11 +139,11 @@ export class DashboardPages {
     const only = after === undefined ? onlyPlaceOf(all, story) : undefined;
     if (only !== undefined) return { goTo: only };
     const hits = story ? hitsBeside(story, all) : all;
-    const blocked = await this.finder.blockedOf([
+    const hindrances = await this.finder.hindrancesOf([
       ...hits.flatMap((hit) => ('message' in hit ? hit.message.deliveries : [])),
       ...(story ? deliveriesIn(story) : []),
     ]);
-    return { page: searchPage(view, { text: story?.text ?? text.trim(), customer, story, hits, blocked }) };
+    return { page: searchPage(view, { text: story?.text ?? text.trim(), customer, story, hits, hindrances }) };
   }
 
   /** The handlers with this name that the search lacks: it only knows those that have a lane and have run. */
@@ -164,14 +170,34 @@ export class DashboardPages {
     const known = isWhole ? { count: page.deliveries.length, capped: false } : counts && tabCount(conditions, counts);
     const count = known?.capped === false ? known : await this.finder.countUpTo(mostCounted, conditions);
     const { channel = page.deliveries[0]?.channel, lane } = conditions;
-    const place = channel === undefined || lane === undefined ? undefined : { channel, lane };
+    const place = channel === undefined || lane === undefined ? undefined : { channel, lane: lane || null };
     const receiverName = place && (await this.names.of([place])).named(place).name;
-    const blocked = await this.finder.blockedOf(page.deliveries);
+    const hindrances = await this.finder.hindrancesOf(page.deliveries);
+    const lastSuccessAt = await slow.unlessSlow('the last success', this.successBeyond(page, conditions), undefined);
     return {
       page: slow.notedOn(
-        messagesPage(view, { conditions, receiverName, page, blocked, count, counts, isLater, channels, operations }),
+        messagesPage(view, {
+          conditions,
+          receiverName,
+          page,
+          hindrances,
+          count,
+          counts,
+          lastSuccessAt,
+          isLater,
+          channels,
+          operations,
+        }),
       ),
     };
+  }
+
+  /** No index has the successes of one handler, so the last one of a daily job may be many empty pages away. */
+  private async successBeyond({ searchedTo }: DeliveryPage, conditions: DeliveryConditions): Promise<Date | undefined> {
+    const { handler, channel = handlersChannel } = conditions;
+    if (!searchedTo || handler === undefined || !statesIn(conditions).includes('succeeded')) return undefined;
+    const { lastSuccessAt } = await this.operations.receiver({ channel, lane: handler });
+    return lastSuccessAt && lastSuccessAt < searchedTo ? lastSuccessAt : undefined;
   }
 
   /**

@@ -109,7 +109,7 @@ export class HandlerPages {
         processes,
         listed: listed.find((each) => each.channel === channel && each.name === name),
         latest,
-        blocked: await this.finder.blockedOf(latest ?? []),
+        hindrances: await this.finder.hindrancesOf(latest ?? []),
         operations: recent.filter(
           ({ conditions }) =>
             (conditions.channel ?? channel) === channel && (conditions.handler ?? conditions.lane) === name,

@@ -14,11 +14,15 @@ export function conditionsOf(
   { clock, canSeePayload }: View,
   others: readonly string[] = [],
 ): DeliveryConditions {
-  const kinds = { ...conditionKinds, ...Object.fromEntries(others.map((name) => [name, 'any' as const])) };
+  const kinds = {
+    ...conditionKinds,
+    withoutLane: 'flag' as const,
+    ...Object.fromEntries(others.map((name) => [name, 'any' as const])),
+  };
   const fields = Object.entries(read.fields(query, kinds, { zone: clock.zone ?? 'UTC' }));
-  const conditions = Object.fromEntries(fields.filter(([name]) => !others.includes(name)));
+  const { withoutLane, ...conditions } = Object.fromEntries(fields.filter(([name]) => !others.includes(name)));
   requireOwnRights(conditions, canSeePayload);
-  return conditions;
+  return withoutLane ? { lane: '', ...conditions } : conditions;
 }
 
 /** Returns the value of a key that can't be repeated, or an empty string if it is missing. @throws InvalidRequestError */

@@ -80,12 +80,12 @@ export class ReceiverPages {
       isOfHandlers ? slow.unlessSlow('the handlers', this.operations.handlers(), []) : [],
     ]);
     const operations = recent.filter(
-      ({ conditions }) => conditions.channel === own.channel && conditions.lane === own.lane,
+      ({ conditions }) => conditions.channel === own.channel && (conditions.lane || undefined) === own.lane,
     );
     const latest = page?.deliveries ?? [];
-    const blocked = await this.finder.blockedOf(latest);
+    const hindrances = await this.finder.hindrancesOf(latest);
     const handlers = all.filter((each) => each.channel === receiver.channel);
-    const facts = { receiver, others, chart, window, situation, latest, blocked, operations, failures, handlers };
+    const facts = { receiver, others, chart, window, situation, latest, hindrances, operations, failures, handlers };
     return { page: slow.notedOn(receiverPage(view, facts), situation) };
   }
 

@@ -144,7 +144,7 @@ export class DeliveryFinder {
   }
 
   /** What keeps these deliveries from running, by id. Has no entry for those that have ended without an error. */
-  async blockedOf(
+  async hindrancesOf(
     deliveries: readonly Pick<DeliverySummary, 'id' | 'status' | 'lastError'>[],
   ): Promise<ReadonlyMap<string, Hindrance>> {
     const ids = deliveries

@@ -120,7 +120,8 @@ export class Selection extends Parameters {
     return (
       this.statuses.includes('pending') &&
       ['none', 'destination', 'lane'].includes(this.narrowing) &&
-      (lane ?? handler) === undefined
+      !lane &&
+      handler === undefined
     );
   }
 

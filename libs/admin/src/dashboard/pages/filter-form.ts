@@ -55,6 +55,7 @@ export function filterForm(view: View, { values, channels, error }: Filter): Htm
     <form action="${view.root}messages">
       ${always.map((name) => (name === 'channel' ? select : field(name)))}
       ${others.map((name) => (error ? field(name) : hidden({ [name]: values[name] })))}
+      ${hidden({ withoutLane: values.withoutLane })}
       <button class="key">Apply</button>
     </form>
   </details>`;

@@ -23,7 +23,7 @@ import { handlerButtons } from './handler-buttons';
 import { settingsCard } from './handler-settings';
 import { deliveriesOf, handlerBadge, soonText, sourcesView, stateStats, takesText } from './handler-table';
 import { messageTable, rowOf } from './message-table';
-import type { Blocked } from './message-words';
+import type { Hindrances } from './message-words';
 import { isActive, operationsView } from './operation-view';
 import { replayLink } from './processes-page';
 import { replaysView } from './replay-page';
@@ -39,7 +39,7 @@ export interface HandlerFacts {
   readonly latest: readonly DeliverySummary[] | undefined;
   readonly processes: readonly ProcessView[] | undefined;
   readonly window: Window;
-  readonly blocked: Blocked;
+  readonly hindrances: Hindrances;
   readonly operations: readonly Operation[];
   readonly failures: readonly FailureGroup[];
   readonly replays: readonly Replay[];
@@ -103,9 +103,9 @@ const troubleOf = ({ handler, situation }: HandlerFacts): Sentence[] => [
   ...handler.pauses.map(pauseSentence),
 ];
 
-function latestCard(view: View, { handler, latest, blocked }: HandlerFacts): HtmlValue {
+function latestCard(view: View, { handler, latest, hindrances }: HandlerFacts): HtmlValue {
   if (!latest) return false;
-  const rows = latest.map((each) => rowOf(each, blocked));
+  const rows = latest.map((each) => rowOf(each, hindrances));
   const beside = html`<a class="button slim" href="${view.root}${messagesHref(deliveriesOf(handler))}">All deliveries</a>`;
   return card(
     { title: 'Latest deliveries', beside, isFlush: true },

@@ -117,7 +117,7 @@ function ofMany(view: View, { operation, deliveries, conditions }: Record<string
     return name === 'lane' ? (receiver?.name ?? value) : value;
   });
   const text = `${begun[String(operation)]} ${deliveriesText(Number(deliveries))}`;
-  return html`${text} <span class="dim">${isolated([state, ...which].filter(Boolean).join(', '))}</span>
+  return html`${text} <span class="dim">${isolated([state?.replaceAll(',', ' or '), ...which].filter(Boolean).join(', '))}</span>
     <small>${link(view, withQuery('messages', ids === undefined ? others : { ids }), 'See what matches now')}</small>`;
 }
 

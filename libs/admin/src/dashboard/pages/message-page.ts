@@ -23,13 +23,13 @@ import { durationText, isolated } from '../view/words';
 import { contentView } from './content-view';
 import { errorCard } from './failure-view';
 import { stateView } from './message-table';
-import { answerOf, type Blocked, orderOf, stateOf } from './message-words';
+import { answerOf, type Hindrances, orderOf, stateOf } from './message-words';
 import { progressOf } from './operation-view';
 import { timelineView } from './timeline';
 
 export interface MessageFacts {
   readonly delivery: DeliveryDetail;
-  readonly blocked: Blocked;
+  readonly hindrances: Hindrances;
   /** The receiver, as operators know it. */
   readonly name: string;
   /** The paused channel or receiver that keeps it from being sent. */
@@ -40,10 +40,10 @@ export interface MessageFacts {
 
 /** A message with its state at each receiver, and the attempts of one of its deliveries. */
 export function messagePage(view: View, facts: MessageFacts): PageContent {
-  const { delivery, name, paused, operations, blocked } = facts;
+  const { delivery, name, paused, operations, hindrances } = facts;
   const all = delivery.message?.deliveries ?? [];
   const own = answerOf(delivery, name, paused?.name, view.clock.now);
-  const { tone, label } = stateOf({ ...delivery, nextAttemptAt: null }, blocked);
+  const { tone, label } = stateOf({ ...delivery, nextAttemptAt: null }, hindrances);
   // The page of a handler's delivery is about that run, regardless of what else its event caused.
   const isAlone = all.length <= 1 || hasHandlers(delivery.channel);
   const title = isAlone ? own.headline : [reachOf(all)];
@@ -104,7 +104,7 @@ function reachOf(all: readonly MessageDelivery[]): string {
   return `Delivered to ${reached} of ${receivers} receivers`;
 }
 
-function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, blocked }: MessageFacts): Html {
+function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, hindrances }: MessageFacts): Html {
   const ofHandlers = all.every(({ receiver }) => hasHandlers(receiver.channel));
   return table(
     'Deliveries',
@@ -121,7 +121,7 @@ function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, 
         cells: [
           html`${each.isDeleted ? name : link(view, messageHref(each.id), name)}
           ${!each.isLatest && html`<small>${hasHandlers(each.receiver.channel) ? 'Replayed later' : 'Sent again later'}</small>`} ${each.id === delivery.id && html`<small>Shown ${hasHandlers(delivery.channel) ? 'above' : 'below'}</small>`}`,
-          stateView(view, stateOf(each, blocked)),
+          stateView(view, stateOf(each, hindrances)),
           ...(ofHandlers ? [] : [html`<span class="dim">${each.receiver.channel}</span>`]),
           each.attempts,
           each.settledAt && view.clock.precise(each.settledAt),

@@ -9,7 +9,7 @@ import {
 import { handlerHref, messageHref, receiverHref } from '../view/links';
 import { link, type View } from '../view/view';
 import { durationText, isolated, spanText } from '../view/words';
-import { type Blocked, type State, stateOf } from './message-words';
+import { type Hindrances, type State, stateOf } from './message-words';
 
 /** A delivery in a table, from a list or from a search. */
 export interface MessageRow {
@@ -28,7 +28,7 @@ export interface MessageRow {
   readonly progress?: Pick<DeliverySummary, 'state' | 'dueAt' | 'startedAt' | 'durationMs'>;
 }
 
-export function rowOf(delivery: DeliverySummary, blocked: Blocked): MessageRow {
+export function rowOf(delivery: DeliverySummary, hindrances: Hindrances): MessageRow {
   const { id, title, subject = null, customer = null, receiverName, destination, channel, lane } = delivery;
   return {
     id,
@@ -38,7 +38,7 @@ export function rowOf(delivery: DeliverySummary, blocked: Blocked): MessageRow {
     customer,
     receiver: { channel, lane, name: receiverName ?? lane ?? channel },
     destination,
-    state: stateOf({ ...delivery, nextAttemptAt: null }, blocked),
+    state: stateOf({ ...delivery, nextAttemptAt: null }, hindrances),
     at: delivery.settledAt ?? delivery.createdAt,
     progress: delivery,
   };
@@ -47,7 +47,7 @@ export function rowOf(delivery: DeliverySummary, blocked: Blocked): MessageRow {
 /** A row for each receiver of a message. Only the last delivery to a receiver says whether it has the message. */
 export const rowsOf = (
   { id, title, subject, customer, createdAt, deliveries }: MessageView,
-  blocked: Blocked,
+  hindrances: Hindrances,
 ): MessageRow[] =>
   deliveries
     .filter(({ isLatest }) => isLatest)
@@ -59,7 +59,7 @@ export const rowsOf = (
       customer,
       receiver: delivery.receiver,
       destination: delivery.destination,
-      state: stateOf(delivery, blocked),
+      state: stateOf(delivery, hindrances),
       at: delivery.settledAt ?? createdAt,
     }));
 

@@ -31,7 +31,7 @@ export interface State {
 }
 
 /** What keeps the deliveries on a page from running, by id. */
-export type Blocked = ReadonlyMap<string, Hindrance>;
+export type Hindrances = ReadonlyMap<string, Hindrance>;
 
 type Progress = Pick<MessageDelivery, 'id' | 'status' | 'lastError' | 'nextAttemptAt' | 'scheduledFor'>;
 
@@ -43,9 +43,9 @@ const replacementOf = ({ id, message }: DeliveryDetail): string | undefined =>
 export const wasSkipped = ({ status, lastError }: Pick<Progress, 'status' | 'lastError'>): boolean =>
   status === 'cancelled' && lastError === skippedError;
 
-export function stateOf(delivery: Progress, blocked: Blocked): State {
+export function stateOf(delivery: Progress, hindrances: Hindrances): State {
   const { id, status, lastError, nextAttemptAt, scheduledFor } = delivery;
-  const { state, isBlocked, isPaused, isHeld, replacedBy } = blocked.get(id) ?? {};
+  const { state, isBlocked, isPaused, isHeld, replacedBy } = hindrances.get(id) ?? {};
   if (replacedBy) return { tone: 'plain', label: 'Replaced', detail: ['by '], newer: replacedBy };
   const detail = lastError === null ? [] : [lastError];
   if (status === 'succeeded') {

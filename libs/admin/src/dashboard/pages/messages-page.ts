@@ -8,6 +8,7 @@ import {
   type Operation,
   type StateCounts,
 } from '../../../../operations/src';
+import { hasHandlers } from '../../../../queue/src';
 import { messagesHref } from '../view/links';
 import { empty, hidden, type PageContent, type View } from '../view/view';
 import { capitalized, isolated, numberText } from '../view/words';
@@ -15,7 +16,7 @@ import { filterForm, filterValues, labelOf } from './filter-form';
 import { isOfHandlers, listActions } from './list-actions';
 import { listTabs, tabName } from './list-tabs';
 import { messageTable, rowOf } from './message-table';
-import type { Blocked } from './message-words';
+import type { Hindrances } from './message-words';
 import { isActive, operationsView } from './operation-view';
 
 export interface MessagesFacts {
@@ -23,11 +24,13 @@ export interface MessagesFacts {
   /** The name of the receiver that the conditions select. */
   readonly receiverName: string | undefined;
   readonly page: DeliveryPage;
-  readonly blocked: Blocked;
+  readonly hindrances: Hindrances;
   /** Of all pages. Undefined if counting could take long. */
   readonly count: CappedCount | undefined;
   /** For the tabs. Undefined if counting took too long. */
   readonly counts: StateCounts | undefined;
+  /** Of the selected handler, if the search has stopped before it. */
+  readonly lastSuccessAt: Date | undefined;
   /** Whether this is not the first page. */
   readonly isLater: boolean;
   readonly channels: readonly string[];
@@ -67,11 +70,21 @@ const nothing = ({ conditions, page }: MessagesFacts): Html =>
       ? empty('Nothing matches', 'Remove a filter to see more.')
       : empty('Nothing here', 'Deliveries are listed until clean-up deletes them.');
 
-const footer = (view: View, { conditions, page: { next, searchedTo }, isLater }: MessagesFacts): Html | false =>
+/** Workers report a success a moment before or after they store it. */
+function skipLink(view: View, conditions: DeliveryConditions, at: Date): Html {
+  const href = messagesHref({ ...conditions, status: 'succeeded', until: new Date(at.getTime() + 2_000) });
+  return html`<a class="button slim" href="${view.root}${href}">Skip to its last success</a>`;
+}
+
+const footer = (
+  view: View,
+  { conditions, page: { next, searchedTo }, isLater, lastSuccessAt }: MessagesFacts,
+): Html | false =>
   (isLater || next !== undefined) &&
   html`<footer>
     <span>${searchedTo && html`Searched back to ${view.clock.time(searchedTo)}.`}</span>
     <div class="buttons">
+      ${lastSuccessAt && skipLink(view, conditions, lastSuccessAt)}
       ${isLater && html`<a class="button slim" href="${view.root}${messagesHref(conditions)}">${conditions.state === 'scheduled' ? 'Soonest' : 'Newest'}</a>`}
       ${
         next !== undefined &&
@@ -92,7 +105,9 @@ function titleOf(count: CappedCount | undefined, tab: string): string {
 
 /** The conditions, each with a link that removes it. */
 function chips(view: View, { conditions, receiverName }: MessagesFacts): Html | false {
-  const shown = filtersIn(conditions);
+  // The channel of a handler only tells it from an email handler of the same name, so the two share a chip.
+  const isPair = conditions.handler !== undefined && hasHandlers(conditions.channel ?? '');
+  const shown = filtersIn(conditions).filter((name) => !isPair || name !== 'channel');
   return (
     shown.length > 0 &&
     html`<ul class="chips">
@@ -106,7 +121,7 @@ function chips(view: View, { conditions, receiverName }: MessagesFacts): Html | 
               : isolated(name === 'lane' ? (receiverName ?? String(value)) : String(value));
         return html`<li>
           <span class="dim">${labelOf(view, name)}</span> ${text}
-          <a href="${view.root}${messagesHref(others)}" aria-label="Remove the filter ${labelOf(view, name)}"
+          <a href="${view.root}${messagesHref(isPair && name === 'handler' ? { ...others, channel: undefined } : others)}" aria-label="Remove the filter ${labelOf(view, name)}"
             >×</a
           >
         </li>`;
@@ -115,10 +130,10 @@ function chips(view: View, { conditions, receiverName }: MessagesFacts): Html | 
   );
 }
 
-const list = (view: View, { conditions, page, blocked }: MessagesFacts): Html =>
+const list = (view: View, { conditions, page, hindrances }: MessagesFacts): Html =>
   html`${messageTable(
     view,
-    page.deliveries.map((each) => rowOf(each, blocked)),
+    page.deliveries.map((each) => rowOf(each, hindrances)),
     { canSelect: view.canAct },
   )}
   ${

@@ -31,7 +31,7 @@ import {
 import { groupList } from './failure-view';
 import { handlersCard } from './handlers-page';
 import { messageTable, rowOf } from './message-table';
-import type { Blocked } from './message-words';
+import type { Hindrances } from './message-words';
 import { isActive, operationsView } from './operation-view';
 import { healthOf, problemsOf, receiverTable } from './receiver-table';
 import { oneFirstText, pauseMenu, pauseSentence, sendAllLabel, spreads } from './situation-view';
@@ -43,7 +43,7 @@ export interface ReceiverFacts {
   readonly chart: Chart | undefined;
   readonly window: Window;
   readonly latest: readonly DeliverySummary[];
-  readonly blocked: Blocked;
+  readonly hindrances: Hindrances;
   readonly operations: readonly Operation[];
   readonly failures: readonly FailureGroup[];
   /** Of a channel of handlers. */
@@ -69,7 +69,7 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
   const name = isOfHandlers ? capitalized(channelText(channel)) : receiver.name;
   const hasSeveral = isOfHandlers || others.length > 0;
   const own = conditionsOf(receiver);
-  const rows = latest.map((each) => rowOf(each, facts.blocked));
+  const rows = latest.map((each) => rowOf(each, facts.hindrances));
   const { tone, label } = healthOf(receiver, situation);
   const all = (href: string, text: string): Html => html`<a class="button slim" href="${view.root}${href}">${text}</a>`;
   return {

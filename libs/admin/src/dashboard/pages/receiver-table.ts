@@ -1,7 +1,7 @@
 import { html, type Html, table } from '../../../../pages/src';
 import { pendingText, type ReceiverHealth, type Situation } from '../../../../operations/src';
 import { isHold } from '../../../../queue/src';
-import { messagesHref, receiverHref, waitingOnes } from '../view/links';
+import { messagesHref, ofReceiver, receiverHref, waitingOnes } from '../view/links';
 import { link, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
 import { stateView } from './message-table';
@@ -48,8 +48,7 @@ export function receiverTable(view: View, receivers: readonly ReceiverHealth[], 
           view,
           messagesHref({
             ...(status === 'pending' ? waitingOnes : { status }),
-            channel,
-            ...(lane !== null && { lane }),
+            ...ofReceiver({ channel, lane }),
           }),
           (status === 'pending' ? pendingText : numberText)(value),
         );

@@ -5,7 +5,7 @@ import { messageHref, messagesHref, receiverHref, withQuery } from '../view/link
 import { empty, link, type PageContent, type View } from '../view/view';
 import { isolated, deliveriesText } from '../view/words';
 import { type MessageRow, messageTable, rowsOf } from './message-table';
-import type { Blocked } from './message-words';
+import type { Hindrances } from './message-words';
 import { storySummary, storyView } from './story-view';
 
 type MessageHit = Extract<SearchHit, { kind: 'message' }>;
@@ -18,7 +18,7 @@ export interface SearchFacts {
   readonly story: Story | undefined;
   /** What the story doesn't show. */
   readonly hits: readonly SearchHit[];
-  readonly blocked: Blocked;
+  readonly hindrances: Hindrances;
 }
 
 const kinds: Readonly<Record<OtherHit['kind'], string>> = {
@@ -57,7 +57,7 @@ const isOneDelivery = (story: Story): boolean =>
 
 /** A story, messages with their state at each receiver, and everything else that the text can mean. */
 export function searchPage(view: View, facts: SearchFacts): PageContent {
-  const { text, customer, story, hits, blocked } = facts;
+  const { text, customer, story, hits, hindrances } = facts;
   const messages = hits.filter((hit) => hit.kind === 'message');
   const others = hits.filter((hit) => hit.kind !== 'message');
   const parts = [
@@ -69,8 +69,8 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
     return {
       title: `The story of ${text}`,
       refresh: deliveriesIn(story).some(({ status }) => status === 'pending') ? 5_000 : 0,
-      main: html`${heading({ title, details: [storySummary(story, blocked)], isLive: true })}
-      ${storyView(view, story, blocked)} ${parts.toReversed()}`,
+      main: html`${heading({ title, details: [storySummary(story, hindrances)], isLive: true })}
+      ${storyView(view, story, hindrances)} ${parts.toReversed()}`,
     };
   }
   // The receivers of a customer are a better start than its latest messages.
@@ -101,11 +101,11 @@ const adviceForHandlers = empty(
     'Each is found until clean-up deletes it.',
 );
 
-function messageCard(view: View, { text, customer, blocked }: SearchFacts, hits: readonly MessageHit[]): Html {
+function messageCard(view: View, { text, customer, hindrances }: SearchFacts, hits: readonly MessageHit[]): Html {
   const last = hits.at(-1)!;
   const isCut = hits.some(({ more, next }) => more === true || next !== undefined);
   const rows = hits.flatMap(({ message }): MessageRow[] => {
-    const own = rowsOf(message, blocked);
+    const own = rowsOf(message, hindrances);
     return own.length > 0 ? own : [unsent(message)];
   });
   const query = { q: text, ...(customer !== undefined && { customer }) };

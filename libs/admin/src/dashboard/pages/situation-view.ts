@@ -8,7 +8,7 @@ import {
 } from '../../../../operations/src';
 import { handlersChannel, hasHandlers } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { failingReceiversHref, handlerHref, messagesHref, queryOf, receiverHref } from '../view/links';
+import { failingReceiversHref, handlerHref, messagesHref, ofReceiver, queryOf, receiverHref } from '../view/links';
 import { form, link, live, menu, type View } from '../view/view';
 import { channelText, deliveriesText, numberText } from '../view/words';
 
@@ -83,7 +83,15 @@ function furtherLine(view: View, situation: Situation): Html {
   </li>`;
 }
 
-function hrefOf({ kind, actions, receiver, handler, messages, channel }: Situation): string | undefined {
+/** Lost work of a channel is counted without the failures in its lanes, which belong to customers. */
+function messagesOf({ messages, harm, handler }: Situation): Situation['messages'] {
+  if (harm !== 'lost' || handler || messages?.channel === undefined) return messages;
+  return { ...ofReceiver({ channel: messages.channel, lane: null }), ...messages };
+}
+
+function hrefOf(situation: Situation): string | undefined {
+  const { kind, actions, receiver, handler, channel } = situation;
+  const messages = messagesOf(situation);
   // The receiver works again. What is left to do is in the list.
   if (kind === 'recovered') return messagesHref(messages!);
   if (actions.includes('see_receivers')) return failingReceiversHref(channel);
@@ -94,7 +102,8 @@ function hrefOf({ kind, actions, receiver, handler, messages, channel }: Situati
 }
 
 function situationButton(view: View, situation: Situation, action: SituationAction, isKey: boolean): Html | false {
-  const { receiver, messages, kind, waiting, failed, at } = situation;
+  const { receiver, kind, waiting, failed, at } = situation;
+  const messages = messagesOf(situation);
   const channel = receiver?.channel ?? situation.channel;
   const target = { channel, lane: receiver?.lane };
   const noun = hasHandlers(channel ?? '') ? 'handler' : 'receiver';

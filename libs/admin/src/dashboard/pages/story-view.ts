@@ -13,20 +13,20 @@ import { messageHref, withQuery } from '../view/links';
 import { link, live, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
 import { stateView } from './message-table';
-import { type Blocked, type State, stateOf } from './message-words';
+import { type Hindrances, type State, stateOf } from './message-words';
 
 /** The worst first. */
 const tones: readonly State['tone'][] = ['bad', 'warn', 'info', 'plain', 'good'];
 
-const statesOf = (deliveries: readonly MessageDelivery[], blocked: Blocked): State[] =>
+const statesOf = (deliveries: readonly MessageDelivery[], hindrances: Hindrances): State[] =>
   deliveries
     .filter(({ isLatest }) => isLatest)
-    .map((each) => stateOf(each, blocked))
+    .map((each) => stateOf(each, hindrances))
     .toSorted((a, b) => tones.indexOf(a.tone) - tones.indexOf(b.tone));
 
 /** Such as `8 deliveries: 1 retrying, 7 succeeded.` */
-export function storySummary(story: Story, blocked: Blocked): string | false {
-  const labels = statesOf(deliveriesIn(story), blocked).map(({ label }) => label.toLowerCase());
+export function storySummary(story: Story, hindrances: Hindrances): string | false {
+  const labels = statesOf(deliveriesIn(story), hindrances).map(({ label }) => label.toLowerCase());
   const counts = [...new Set(labels)].map((label) => `${labels.filter((each) => each === label).length} ${label}`);
   const isPart = story.next !== null || story.isCut || story.entries.some(({ omitted }) => omitted > 0);
   const all = `${numberText(labels.length)} ${labels.length === 1 ? 'delivery' : 'deliveries'}${isPart ? ' on this page' : ''}`;
@@ -34,13 +34,13 @@ export function storySummary(story: Story, blocked: Blocked): string | false {
 }
 
 /** One timeline: each event and message, with the state of its deliveries below it. */
-export const storyView = (view: View, story: Story, blocked: Blocked): Html =>
+export const storyView = (view: View, story: Story, hindrances: Hindrances): Html =>
   live(
     'story',
     card(
       { isFlush: true },
       html`<ol class="story" aria-label="Story">
-        ${story.entries.map((entry) => stepView(view, story, entry, blocked))}
+        ${story.entries.map((entry) => stepView(view, story, entry, hindrances))}
       </ol>`,
       story.isCut && html`<footer>${cutWords}</footer>`,
       story.next !== null &&
@@ -51,10 +51,10 @@ export const storyView = (view: View, story: Story, blocked: Blocked): Html =>
     ),
   );
 
-function stepView(view: View, story: Story, entry: StoryEntry, blocked: Blocked): Html {
+function stepView(view: View, story: Story, entry: StoryEntry, hindrances: Hindrances): Html {
   const { verb, title, origin, note } = entryWords(entry, story);
   const unlisted = unlistedWords(entry);
-  return html`<li class="step ${statesOf(entry.deliveries, blocked)[0]?.tone ?? 'plain'}">
+  return html`<li class="step ${statesOf(entry.deliveries, hindrances)[0]?.tone ?? 'plain'}">
     <div class="what">
       <span>
         ${verb} ${title !== null && html`<b><bdi>${title}</bdi></b>`} ${origin !== null && isolated(origin)}
@@ -63,19 +63,19 @@ function stepView(view: View, story: Story, entry: StoryEntry, blocked: Blocked)
       <small class="dim">${view.clock.precise(entry.at)}</small>
     </div>
     <ul>
-      ${entry.deliveries.map((each) => deliveryView(view, each, blocked))}
+      ${entry.deliveries.map((each) => deliveryView(view, each, hindrances))}
       ${unlisted !== '' && html`<li class="dim">${unlisted}</li>`}
     </ul>
   </li>`;
 }
 
-function deliveryView(view: View, delivery: MessageDelivery, blocked: Blocked): Html {
+function deliveryView(view: View, delivery: MessageDelivery, hindrances: Hindrances): Html {
   const { name, channel } = recipientWords(delivery);
   return html`<li>
     <span>
       ${delivery.isDeleted ? isolated(name) : link(view, messageHref(delivery.id), isolated(name))}
       <small class="dim">${channel}${!delivery.isLatest && ', sent again later'}</small>
     </span>
-    <span>${stateView(view, stateOf(delivery, blocked))}</span>
+    <span>${stateView(view, stateOf(delivery, hindrances))}</span>
   </li>`;
 }

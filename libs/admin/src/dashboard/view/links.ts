@@ -6,6 +6,8 @@ export function queryOf(conditions: DeliveryConditions): Record<string, string> 
   const entries = conditionNames.flatMap((name): [string, string][] => {
     const value = conditions[name];
     if (value === undefined) return [];
+    // Empty fields are ignored.
+    if (name === 'lane' && value === '') return [['withoutLane', 'true']];
     return [[name, isInstant(name) ? (value as Date).toISOString() : String(value)]];
   });
   return Object.fromEntries(entries);
@@ -19,6 +21,10 @@ export const messagesHref = (conditions: DeliveryConditions, more: Readonly<Reco
 
 /** The deliveries that count as waiting: all pending ones but the scheduled. */
 export const waitingOnes = { state: ['running', 'due', 'retrying'] } as const;
+
+/** Selects the deliveries of one receiver. Those without a lane are a receiver too, which may share its channel with others. */
+export const ofReceiver = ({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): DeliveryConditions =>
+  lane === null && handlerChannels.includes(channel) ? { channel } : { channel, lane: lane ?? '' };
 
 export const messageHref = (id: string): string => `messages/${encodeURIComponent(id)}`;
 

@@ -68,6 +68,12 @@ export const script = String.raw`
     const fresh = all('[data-row]', next).filter(({ dataset }) => !rows.includes(dataset.row));
     const isFull = fresh.length > 0 && fresh.length === all('[data-row]', next).length;
     const link = one('[data-new]');
+    // A row that has left the list stays in its place, but must not go on saying "Running".
+    const gone = link && !one('[rel=next]', next) ? rows.filter((id) => !one('[data-row="' + id + '"]', next)) : [];
+    for (const id of gone) {
+      one('[data-live="state-' + id + '"]').textContent = 'No longer in this list';
+      one('[data-live="time-' + id + '"]').textContent = '';
+    }
     // After an empty list, the first rows also need the page again.
     if (link) link.hidden = fresh.length === 0;
     if (link) link.textContent = (isFull && rows.length ? fresh.length + ' or more' : fresh.length) + ' new';
