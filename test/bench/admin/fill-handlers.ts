@@ -25,7 +25,6 @@ const kindSql = `CASE WHEN n % 1101 = 1100 THEN (ARRAY['running', 'due', 'retryi
  */
 export const fillHandlers = (url: string): Promise<void> =>
   withClient(url, async (client) => {
-    await client.query('SET synchronous_commit = off');
     // The rows are valid, and checking them takes time.
     await client.query('ALTER TABLE deliveries.deliveries DISABLE TRIGGER USER');
     await client.query(
@@ -54,6 +53,9 @@ export const fillHandlers = (url: string): Promise<void> =>
     );
     await client.query('ALTER TABLE deliveries.deliveries ENABLE TRIGGER USER');
     await client.query('VACUUM ANALYZE');
+    // VACUUM marks no page as visible to all while an older snapshot is open. Index-only scans would then read the table.
+    const isVacuumed = `SELECT FROM pg_class WHERE oid = 'deliveries.deliveries'::regclass AND relallvisible > 0.99 * relpages`;
+    while ((await client.query(isVacuumed)).rowCount === 0) await client.query('VACUUM deliveries.deliveries');
     await client.query('CHECKPOINT');
   });
 
