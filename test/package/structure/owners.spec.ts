@@ -109,7 +109,9 @@ test.each([
 
 /** The word `handlers` where it names no channel. */
 const otherMeanings: Record<string, string> = {
-  'admin/src/dashboard/pages/processes-page.ts': `  'handlers',`,
+  'admin/src/api/admin.controller.ts': `@Get('handlers')`,
+  'admin/src/dashboard/view/links.ts': `handlersPath = 'handlers'`,
+  'commands/src/handlers.command.ts': `usage = 'handlers'`,
   'handlers/src/handler-runner.ts': `ResolvedOptions['handlers']`,
   'handlers/src/handler.decorator.ts': `'handlers' : kind.decorator`,
   'queue/src/channel/unwanted-events.ts': `'channels and handlers' : 'handlers'`,

@@ -21,6 +21,7 @@ import { HandlerPages } from './handler-pages';
 import { HeadersGuard } from './headers.guard';
 import { ReceiverPages } from './receiver-pages';
 import { SignInFilter } from './sign-in';
+import { handlersPath } from './view/links';
 
 /** The routes of the dashboard. They use `@Res()`, so that the application's interceptors can't wrap the pages. */
 abstract class DashboardRoutes extends DeprecatedPages {
@@ -44,7 +45,7 @@ abstract class DashboardRoutes extends DeprecatedPages {
     return this.responder.page(request, response, 1, (view, query) => this.pages.now(view, query));
   }
 
-  @Get('handlers')
+  @Get(handlersPath)
   handlers(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
     return this.responder.page(request, response, 1, (view, query) => this.handlerPages.all(view, query));
   }

@@ -21,7 +21,7 @@ import { deliveriesOf } from './pages/handler-table';
 import { handlersPage } from './pages/handlers-page';
 import { processesPage } from './pages/processes-page';
 import { replayPage } from './pages/replay-page';
-import { handlerHref } from './view/links';
+import { handlerHref, handlersPath } from './view/links';
 import type { View } from './view/view';
 
 const replayFields = {
@@ -71,7 +71,7 @@ export class HandlerPages {
 
   async one(view: View, query: URLSearchParams): Promise<Answer> {
     const given = read.fields(query, { name: 'text', channel: handlerChannels, window: handlerWindows });
-    if (given.name === undefined) return { goTo: 'handlers' };
+    if (given.name === undefined) return { goTo: handlersPath };
     const all = await this.table.list();
     const name = choiceIn(given.name, [...new Set(all.map((each) => each.name))]) ?? given.name;
     const named = all.filter((each) => each.name === name);

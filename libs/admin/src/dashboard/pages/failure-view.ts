@@ -8,7 +8,7 @@ import {
   type Operation,
 } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
-import { handlerHref, messageHref, messagesHref, queryOf, receiverHref } from '../view/links';
+import { handlerHref, handlersPath, messageHref, messagesHref, queryOf, receiverHref } from '../view/links';
 import { empty, form, link, live, type PageContent, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
 import { isActive, operationsView } from './operation-view';
@@ -61,7 +61,7 @@ function ownerLink(view: View, { receiver, handler }: FailureGroup): Html {
   const { channel, name } = receiver;
   if (handler) return link(view, handlerHref({ channel, name: handler }), handler);
   return hasHandlers(channel)
-    ? link(view, 'handlers', 'Several handlers')
+    ? link(view, handlersPath, 'Several handlers')
     : link(view, receiverHref(receiver), isolated(name));
 }
 

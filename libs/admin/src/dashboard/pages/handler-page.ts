@@ -14,7 +14,7 @@ import {
 } from '../../../../operations/src';
 import { card, heading, html, type Html, type HtmlValue, stats } from '../../../../pages/src';
 import type { Sentence } from '../view/clock';
-import { messagesHref } from '../view/links';
+import { handlersPath, messagesHref } from '../view/links';
 import { empty, link, live, type PageContent, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
 import { attemptsChart, latencyChart, type Window, windowTabs } from './chart-view';
@@ -56,10 +56,10 @@ export function handlerPage(view: View, facts: HandlerFacts): PageContent {
   const takes = { label: 'Takes', value: takesText(handler) ?? '–', note: 'per run, on average' };
   return {
     title: handler.name,
-    nav: 'handlers',
+    nav: handlersPath,
     refresh: operations.some(isActive) ? 1_000 : 5_000,
     main: html`${heading({
-      above: link(view, 'handlers', 'Handlers'),
+      above: link(view, handlersPath, 'Handlers'),
       title: isolated(handler.name),
       badge: handlerBadge(handler),
       details: [runsOn(view, handler), ...troubleOf(facts).map((text) => view.clock.sentence(text))],

@@ -8,7 +8,7 @@ import {
 } from '../../../../operations/src';
 import { badge, type Column, html, type Html, type HtmlValue, type Stat, table } from '../../../../pages/src';
 import { emailHandlersChannel, pendingStates } from '../../../../queue/src';
-import { handlerHref, messagesHref, withQuery } from '../view/links';
+import { handlerHref, handlersPath, messagesHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
 import { durationText, isolated, numberText, spanText } from '../view/words';
 
@@ -67,7 +67,7 @@ export function handlerBadge({ severity, label }: HandlerView): Html {
 /** Each event leads to all handlers that run on it. */
 export function sourcesView(view: View, handler: HandlerView): HtmlValue {
   const events = handler.events.map((event) =>
-    link(view, withQuery('handlers', { event }), isolated(eventText(event))),
+    link(view, withQuery(handlersPath, { event }), isolated(eventText(event))),
   );
   const all = [...events, ...otherSourcesOf(handler)];
   return all.length === 0 ? 'unknown' : all.map((source, nth) => html`${nth > 0 && ', '}${source}`);
@@ -98,7 +98,7 @@ export function handlerTable(view: View, handlers: readonly HandlerView[]): Html
       ],
     };
   });
-  return html`<div class="handlers">${table('Handlers', columns, rows)}</div>`;
+  return html`<div class="handler-table">${table('Handlers', columns, rows)}</div>`;
 }
 
 export const takesText = ({ averageMs }: HandlerView): string | undefined =>

@@ -1,7 +1,7 @@
 import { eventText, type HandlerView } from '../../../../operations/src';
 import { card, heading, html, type Html, type HtmlValue } from '../../../../pages/src';
 import { handlerChannels } from '../../../../queue/src';
-import { receiverHref } from '../view/links';
+import { handlersPath, receiverHref } from '../view/links';
 import { empty, link, live, type PageContent, type View } from '../view/view';
 import { channelText, isolated, numberText } from '../view/words';
 import { handlerTable } from './handler-table';
@@ -24,7 +24,7 @@ export function handlersPage(view: View, facts: HandlersFacts): PageContent {
   const title = event === undefined ? count : `${count} for ${eventText(event)}`;
   return {
     title,
-    nav: 'handlers',
+    nav: handlersPath,
     refresh: 5_000,
     main: html`${heading({
       title: isolated(title),
@@ -33,13 +33,16 @@ export function handlersPage(view: View, facts: HandlersFacts): PageContent {
       ],
       actions: events.length > 0 && eventFilter(view, facts),
     })}
-    ${live('handlers', handlers.length === 0 && event === undefined ? firstHandler : list(view, facts))}`,
+    ${live('handler-table', handlers.length === 0 && event === undefined ? firstHandler : list(view, facts))}`,
   };
 }
 
 function list(view: View, { handlers, event }: HandlersFacts): Html {
   if (handlers.length === 0)
-    return card({ isFlush: true }, empty('No handler runs on this event', link(view, 'handlers', 'Show all handlers')));
+    return card(
+      { isFlush: true },
+      empty('No handler runs on this event', link(view, handlersPath, 'Show all handlers')),
+    );
   const groups = handlerChannels
     .filter((name) => handlers.some(({ channel }) => channel === name))
     .map(
@@ -54,7 +57,7 @@ function list(view: View, { handlers, event }: HandlersFacts): Html {
 }
 
 const eventFilter = (view: View, { event, events }: HandlersFacts): Html =>
-  html`<form class="by-event" action="${view.root}handlers">
+  html`<form class="by-event" action="${view.root}${handlersPath}">
     <label for="event">Runs on</label>
     <select id="event" name="event">
       <option value="">Any event</option>
@@ -69,7 +72,7 @@ export const handlersCard = (view: View, handlers: readonly HandlerView[]): Html
   card(
     {
       title: 'Handlers',
-      beside: html`<a class="button slim" href="${view.root}handlers">All handlers</a>`,
+      beside: html`<a class="button slim" href="${view.root}${handlersPath}">All handlers</a>`,
       isFlush: true,
     },
     handlerTable(view, handlers.slice(0, mostInCard)),

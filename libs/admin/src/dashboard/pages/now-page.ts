@@ -51,7 +51,7 @@ export function nowPage(view: View, facts: NowFacts): PageContent {
     ...page,
     main: html`${situationView(view, situation)} ${operationsView(view, operations)}
     ${live('numbers', situation.kind === 'nothing_yet' ? firstSteps : numbers(view, facts))}
-    ${live('handlers', handlers && handlersCard(view, handlers))}
+    ${live('handler-table', handlers && handlersCard(view, handlers))}
     ${live('chart', situation.kind !== 'nothing_yet' && chartCard(view, facts))} ${live('outages', outagesView(view, outages))}
     ${live('channels', channels.length > 0 && card({ title: 'Channels', isFlush: true }, channelTable(view, situation, channels)))}`,
   };

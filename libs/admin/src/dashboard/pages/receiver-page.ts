@@ -15,7 +15,7 @@ import {
 } from '../../../../operations/src';
 import { hasHandlers, isHold } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { messagesHref, queryOf, waitingOnes, withQuery } from '../view/links';
+import { handlersPath, messagesHref, queryOf, waitingOnes, withQuery } from '../view/links';
 import { form, link, live, menu, type PageContent, type View } from '../view/view';
 import { capitalized, channelText, isolated, numberText } from '../view/words';
 import {
@@ -74,11 +74,11 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
   const all = (href: string, text: string): Html => html`<a class="button slim" href="${view.root}${href}">${text}</a>`;
   return {
     title: name,
-    nav: isOfHandlers ? 'handlers' : 'receivers',
+    nav: isOfHandlers ? handlersPath : 'receivers',
     refresh: operations.some(isActive) ? 1_000 : 5_000,
     main: html`${heading({
       above: isOfHandlers
-        ? link(view, 'handlers', 'Handlers')
+        ? link(view, handlersPath, 'Handlers')
         : html`${link(view, 'receivers', 'Receivers')}${lane !== null && html` / ${link(view, withQuery('receiver', { channel }), channel)}`}`,
       title: isolated(name),
       badge: (!hasSeveral || label === 'Paused') && badge(tone, label),

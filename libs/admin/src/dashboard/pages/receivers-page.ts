@@ -1,7 +1,7 @@
 import { card, heading, html, tabs } from '../../../../pages/src';
 import type { ReceiverHealth, Situation } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
-import { withQuery } from '../view/links';
+import { handlersPath, withQuery } from '../view/links';
 import { empty, link, live, type PageContent, type View } from '../view/view';
 import { numberText } from '../view/words';
 import { receiverTable } from './receiver-table';
@@ -61,7 +61,7 @@ export function receiversPage(
         isFailing
           ? 'The longest outage comes first.'
           : 'Those that fail come first, then those with the latest attempt.',
-        receivers.length < all.length && html`Handlers have ${link(view, 'handlers', 'their own page')}.`,
+        receivers.length < all.length && html`Handlers have ${link(view, handlersPath, 'their own page')}.`,
       ],
       isLive: true,
     })}

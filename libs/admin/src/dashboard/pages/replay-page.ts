@@ -7,7 +7,7 @@ import {
   replayText,
 } from '../../../../operations/src';
 import { card, heading, html, type Html } from '../../../../pages/src';
-import { handlerHref, replayHref } from '../view/links';
+import { handlerHref, handlersPath, replayHref } from '../view/links';
 import { form, hidden, link, live, type PageContent, type View } from '../view/view';
 import { isolated } from '../view/words';
 import { spreads } from './situation-view';
@@ -36,10 +36,10 @@ export function replayPage(view: View, facts: ReplayFacts): PageContent {
   const plain = { ...view, here: replayHref(handler) };
   return {
     title,
-    nav: 'handlers',
+    nav: handlersPath,
     refresh: !planned && !error && replays.some(isRunning) ? 1_000 : undefined,
     main: html`${heading({
-      above: html`${link(view, 'handlers', 'Handlers')} / ${link(view, handlerHref(handler), handler.name)}`,
+      above: html`${link(view, handlersPath, 'Handlers')} / ${link(view, handlerHref(handler), handler.name)}`,
       title: isolated(title),
       details: ['Gives the handler stored events, oldest first. Leave the fields empty for all that it never got.'],
     })}

@@ -2,6 +2,7 @@ import { type Asset, asset, documentOf, type Html, html, raw, theme } from '../.
 import { script } from './script';
 import { style } from './style';
 import type { PageContent, View } from './view';
+import { handlersPath } from './links';
 
 const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32" aria-hidden="true"><rect width="32" height="32" rx="8" fill="#2f54c9"/><path d="M7 11h7M5 16h6M7 21h7M17 9.5 24 16l-7 6.5" fill="none" stroke="#fff" stroke-width="2.75" stroke-linecap="round" stroke-linejoin="round"/></svg>`;
 
@@ -19,7 +20,7 @@ export const assetOf = (name: string): Asset | undefined => Object.values(files)
 
 const entries = [
   ['now', 'Now'],
-  ['handlers', 'Handlers'],
+  [handlersPath, 'Handlers'],
   ['messages', 'Deliveries'],
   ['failures', 'Failures'],
   ['receivers', 'Receivers'],

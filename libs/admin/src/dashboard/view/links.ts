@@ -35,6 +35,9 @@ export function receiverHref({ channel, lane }: Pick<Receiver, 'channel' | 'lane
     : withQuery('receiver', { channel, lane });
 }
 
+/** The page with the table of all handlers. */
+export const handlersPath = 'handlers';
+
 type Handler = Pick<Receiver, 'channel' | 'name'>;
 
 export const handlerHref = ({ channel, name }: Handler): string =>

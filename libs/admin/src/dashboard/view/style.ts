@@ -71,12 +71,12 @@ main { padding-top: 1.75rem }
 .card > footer { display: flex; flex-wrap: wrap; align-items: center; justify-content: space-between; gap: .5rem 1rem; color: var(--dim) }
 .toolbar + .empty, .new + .empty, header + .empty { border-top: 1px solid var(--border) }
 
-.handlers .table :is(th, td):not(:first-child, :last-child) { padding-inline: .55rem }
-.handlers .table .fit:not(:first-child, :last-child) { padding-inline-start: 1.25rem }
-.handlers .table td.status { min-width: 0 }
-.handlers td.number > a { padding: .3rem .5rem; margin-inline: -.5rem; font-weight: 600 }
-.handlers td:empty::after { content: "–" / ""; color: var(--control) }
-.handlers:first-child thead th { border-top: 0 }
+.handler-table .table :is(th, td):not(:first-child, :last-child) { padding-inline: .55rem }
+.handler-table .table .fit:not(:first-child, :last-child) { padding-inline-start: 1.25rem }
+.handler-table .table td.status { min-width: 0 }
+.handler-table td.number > a { padding: .3rem .5rem; margin-inline: -.5rem; font-weight: 600 }
+.handler-table td:empty::after { content: "–" / ""; color: var(--control) }
+.handler-table:first-child thead th { border-top: 0 }
 .spark { width: 34px; height: 16px; margin-inline-end: .3rem; vertical-align: -1px }
 .spark path { fill: var(--tone) }
 .buttons > .by-event { display: flex; align-items: center; gap: .5rem; max-width: 100%; white-space: nowrap }
@@ -141,19 +141,19 @@ main { padding-top: 1.75rem }
 }
 @media (max-width: 64rem) {
   .clipped { max-width: 9rem }
-  .handlers { overflow-x: auto }
+  .handler-table { overflow-x: auto }
 }
 @media (52rem < width <= 64rem) { .top, .top nav { column-gap: 1rem } }
 @media (max-width: 48rem) {
   .table tbody tr td.main { min-width: 0 }
   .table .status .detail { display: block; margin: 0 }
-  .handlers .table tbody tr :is(td, .fit):not(:first-child, :last-child) { padding-inline: 0 }
-  .handlers .table td { line-height: 1.9 }
-  .handlers .table td:nth-child(3) { flex-basis: 100% }
-  .handlers .table td > small { display: inline }
-  .handlers td > small::before { content: "(" }
-  .handlers td > small::after { content: ")" }
-  .handlers:first-child .table tbody tr:first-child { border-top: 0 }
+  .handler-table .table tbody tr :is(td, .fit):not(:first-child, :last-child) { padding-inline: 0 }
+  .handler-table .table td { line-height: 1.9 }
+  .handler-table .table td:nth-child(3) { flex-basis: 100% }
+  .handler-table .table td > small { display: inline }
+  .handler-table td > small::before { content: "(" }
+  .handler-table td > small::after { content: ")" }
+  .handler-table:first-child .table tbody tr:first-child { border-top: 0 }
   .step .what { flex-direction: column }
   .story ul li { display: flex; flex-wrap: wrap; justify-content: space-between }
   .rows > li { flex-direction: column; align-items: start }

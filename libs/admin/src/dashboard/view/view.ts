@@ -1,5 +1,6 @@
 import { type Html, html, type HtmlValue } from '../../../../pages/src';
 import type { Clock, Sentence } from './clock';
+import type { handlersPath } from './links';
 
 /** The result of an action, shown once at the top of the next page. */
 export interface Notice {
@@ -30,7 +31,7 @@ export interface View {
 
 export interface PageContent {
   readonly title: string;
-  readonly nav?: 'now' | 'handlers' | 'messages' | 'failures' | 'receivers' | 'processes' | 'log';
+  readonly nav?: 'now' | typeof handlersPath | 'messages' | 'failures' | 'receivers' | 'processes' | 'log';
   /** Whether to leave out the navigation, for users who are not signed in. */
   readonly isBare?: boolean;
   /** The text of the search box. */
