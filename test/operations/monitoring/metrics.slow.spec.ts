@@ -11,6 +11,7 @@ import {
   succeeded,
 } from 'nest-deliveries';
 import { Registry } from 'prom-client';
+import { situationKinds } from '../../../libs/operations/src/situation/situation';
 import { OwnDatabase } from '../../../libs/queue/src/database/own-database';
 import { enqueue, enqueueOne } from '../../queue/faults/support/enqueue';
 import { gate, until } from '../../support/until';
@@ -318,8 +319,10 @@ it('exports exactly the metrics that the dashboard, the alert rules and the guid
   const alerted = named('observability/alert-rules.yml');
   expect(alerted.filter((name) => !exported.includes(name))).toEqual([]);
 
-  // The label values must be exported too.
-  const samples = Object.keys(await samplesOf(registry)).join('\n');
+  // The label values must be exported too. A kind of situation is only exported while it lasts.
+  const samples = [...Object.keys(await samplesOf(registry)), ...situationKinds.map((kind) => `kind="${kind}"`)].join(
+    '\n',
+  );
   const exact =
     text('observability/alert-rules.yml') + text('observability/grafana-dashboard.json').replaceAll('\\"', '"');
   const asked = [...exact.matchAll(/\b(outcome|state|kind)=~?"([a-z_|]+)"/g)];
