@@ -65,7 +65,8 @@ test('a job is added once per id, with TypeORM and with pg', async () => {
   await database.query('CREATE TABLE refunds (order_id text PRIMARY KEY)');
   const withPg = await startApp({ imports: [DeliveriesModule.forRoot({ connection: database.url, metrics: false })] });
   const refund = () => [refundWithTypeOrm(app.recorder, 'a'), refundWithPg(withPg.get(DeliveryRecorder), 'b')];
-  await Promise.all([...refund(), ...refund()]).finally(() => withPg.close());
+  await Promise.all([...refund(), ...refund()]);
+  await withPg.close();
   const events = await database.query(`SELECT payload->>'orderId' AS id FROM deliveries.events ORDER BY 1`);
   expect(events).toEqual([{ id: 'a' }, { id: 'b' }]);
 });

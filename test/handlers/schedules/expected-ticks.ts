@@ -10,7 +10,7 @@ export const zones = ['Europe/Berlin', 'America/New_York', 'America/Santiago', '
 const halfHour = 1_800_000;
 
 /** A pattern for the local `DD HH24:MI` of each expression. Between them, they hit the skipped and the repeated times of all four zones. */
-export const fixedTimes = {
+const fixedTimes = {
   '0 0 * * *': / 00:00/,
   '30 1 * * *': / 01:30/,
   '0 2 * * *': / 02:00/,
@@ -19,10 +19,10 @@ export const fixedTimes = {
   '0 0 1 * *': /01 00:00/,
   '30 2 31 * *': /31 02:30/,
 };
-export const hourly = { '0 * * * *': /:00/, '30 0-23/1 * * *': /:30/ };
+const hourly = { '0 * * * *': /:00/, '30 0-23/1 * * *': /:30/ };
 
 /** Reads a zone's clocks at each half hour. */
-export async function clocksOf(database: TestDatabase, zone: string) {
+async function clocksOf(database: TestDatabase, zone: string) {
   const readings = await database.query<{ time: number; wall: number }>(
     `SELECT time::float8, date_part('epoch', to_timestamp(time / 1000) AT TIME ZONE $1) * 1000 AS wall
        FROM generate_series($2::bigint, $3::bigint, ${halfHour}) time`,
@@ -46,3 +46,16 @@ export async function clocksOf(database: TestDatabase, zone: string) {
     },
   };
 }
+
+/** When the clocks of a zone change, and each expression with its ticks. */
+export async function ticksIn(database: TestDatabase, zone: string) {
+  const clocks = await clocksOf(database, zone);
+  const expected = [
+    ...Object.entries(fixedTimes).map(([expression, pattern]) => [expression, clocks.once(pattern)] as const),
+    ...Object.entries(hourly).map(([expression, pattern]) => [expression, clocks.each(pattern)] as const),
+  ];
+  return { changes: clocks.changes, expected };
+}
+
+export const between = (ticks: readonly number[], from: number, until: number): number[] =>
+  ticks.filter((at) => at > from && at <= until);

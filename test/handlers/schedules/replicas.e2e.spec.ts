@@ -45,67 +45,69 @@ async function twoMoreTicks(): Promise<void> {
 
 const steps = (ticks: number[]) => [...new Set(ticks.slice(1).map((at, n) => at - ticks[n]!))];
 
+async function playKills(): Promise<void> {
+  const direct = await restrictedUrl();
+  const pooler = await startPgBouncer(direct, { serverConnections: 6 });
+  stage.afterwards(() => pooler.close());
+  const old = releaseProcess('1.1.0', 'reminders.child.ts', [stage.database.url]);
+  stage.afterwards(old.stop);
+  const [, last, ...replicas] = await Promise.all([
+    old.started(),
+    load(pooler.url, -90_000),
+    load(direct, 0),
+    load(pooler.url, -90_000),
+    load(pooler.url, 90_000),
+  ]);
+  await Promise.all(replicas.map(({ start }) => start()));
+  const from = Date.now() / 1_000;
+  await until(
+    'slow runs have followed each other',
+    async () => (await query(`SELECT FROM runs WHERE handler = 'slow'`)).length >= 3,
+  );
+
+  // The first is killed in the middle of the statement that records a tick, and the others just after a full second.
+  await query('BEGIN; SELECT FROM deliveries.delivery_schedules ORDER BY name FOR UPDATE');
+  const writers = `SELECT FROM pg_locks WHERE relation = 'deliveries.delivery_schedules'::regclass AND mode = 'RowExclusiveLock'
+    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`;
+  await until('all three are recording', async () => (await query(writers)).length >= 3);
+  await replicas[0].kill();
+  await query('COMMIT');
+  for (const [nth, { kill }] of replicas.slice(1).entries()) {
+    await Promise.all([twoMoreTicks(), old.ask('drain')]);
+    await sleep(1_003 + nth * 10 - (Date.now() % 1_000));
+    await kill();
+  }
+
+  const downFrom = Date.now() / 1_000;
+  await old.ask([reminderSet({ id: 'own work', at: 0 })]);
+  expect((await Promise.all([old.ask('drain'), sleep(3_000)]))[0]).toEqual(['own work']);
+  // Instead of waiting for the leases of the killed processes.
+  await query(
+    `UPDATE deliveries.deliveries SET lease_expires_at = now(), due_at = now() WHERE status = 'pending' AND claim_token IS NOT NULL`,
+  );
+  const downUntil = Date.now() / 1_000;
+  await last.start();
+  await twoMoreTicks();
+  const recorded = await ticksOf('every');
+  const done = `SELECT DISTINCT date_part('epoch', at) AS at FROM runs WHERE handler = 'every' AND ended IS NOT NULL ORDER BY 1`;
+  await until('all ordered ticks have run', async () => (await query(done)).length >= recorded.length);
+  await last.kill();
+
+  expect((await query<{ at: number }>(done)).slice(0, recorded.length).map(({ at }) => at)).toEqual(recorded);
+  for (const ticks of [await ticksOf('every'), await ticksOf('slow')]) {
+    expect(steps(ticks)).not.toContain(0);
+    expect(steps(ticks.filter((at) => at > from && at <= downFrom))).toEqual([1]);
+    expect(ticks.filter((at) => at > downFrom && at < Math.floor(downUntil))).toEqual([]);
+    expect(steps(ticks.filter((at) => at > downFrom))).toEqual([1]);
+  }
+  expect(await query(`SELECT * FROM runs WHERE began < at OR began > at + interval '80 s'`)).toEqual([]);
+  expect(
+    await query('SELECT * FROM runs a JOIN runs b USING (handler) WHERE b.began > a.began AND b.began < a.ended'),
+  ).toEqual([]);
+  expect(await stage.rows(`status IN ('failed', 'cancelled')`)).toEqual([]);
+}
+
 testWithPgBouncer(
   'replicas with skewed clocks record each tick once through kills, beside a process of 1.1.0',
-  async () => {
-    const direct = await restrictedUrl();
-    const pooler = await startPgBouncer(direct, { serverConnections: 6 });
-    stage.afterwards(() => pooler.close());
-    const old = releaseProcess('1.1.0', 'reminders.child.ts', [stage.database.url]);
-    stage.afterwards(old.stop);
-    const [, last, ...replicas] = await Promise.all([
-      old.started(),
-      load(pooler.url, -90_000),
-      load(direct, 0),
-      load(pooler.url, -90_000),
-      load(pooler.url, 90_000),
-    ]);
-    await Promise.all(replicas.map(({ start }) => start()));
-    const from = Date.now() / 1_000;
-    await until(
-      'slow runs have followed each other',
-      async () => (await query(`SELECT FROM runs WHERE handler = 'slow'`)).length >= 3,
-    );
-
-    // The first is killed in the middle of the statement that records a tick, and the others just after a full second.
-    await query('BEGIN; SELECT FROM deliveries.delivery_schedules ORDER BY name FOR UPDATE');
-    const writers = `SELECT FROM pg_locks WHERE relation = 'deliveries.delivery_schedules'::regclass AND mode = 'RowExclusiveLock'
-    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`;
-    await until('all three are recording', async () => (await query(writers)).length >= 3);
-    await replicas[0].kill();
-    await query('COMMIT');
-    for (const [nth, { kill }] of replicas.slice(1).entries()) {
-      await Promise.all([twoMoreTicks(), old.ask('drain')]);
-      await sleep(1_003 + nth * 10 - (Date.now() % 1_000));
-      await kill();
-    }
-
-    const downFrom = Date.now() / 1_000;
-    await old.ask([reminderSet({ id: 'own work', at: 0 })]);
-    expect((await Promise.all([old.ask('drain'), sleep(3_000)]))[0]).toEqual(['own work']);
-    // Instead of waiting for the leases of the killed processes.
-    await query(
-      `UPDATE deliveries.deliveries SET lease_expires_at = now(), due_at = now() WHERE status = 'pending' AND claim_token IS NOT NULL`,
-    );
-    const downUntil = Date.now() / 1_000;
-    await last.start();
-    await twoMoreTicks();
-    const recorded = await ticksOf('every');
-    const done = `SELECT DISTINCT date_part('epoch', at) AS at FROM runs WHERE handler = 'every' AND ended IS NOT NULL ORDER BY 1`;
-    await until('all ordered ticks have run', async () => (await query(done)).length >= recorded.length);
-    await last.kill();
-
-    expect((await query<{ at: number }>(done)).slice(0, recorded.length).map(({ at }) => at)).toEqual(recorded);
-    for (const ticks of [await ticksOf('every'), await ticksOf('slow')]) {
-      expect(steps(ticks)).not.toContain(0);
-      expect(steps(ticks.filter((at) => at > from && at <= downFrom))).toEqual([1]);
-      expect(ticks.filter((at) => at > downFrom && at < Math.floor(downUntil))).toEqual([]);
-      expect(steps(ticks.filter((at) => at > downFrom))).toEqual([1]);
-    }
-    expect(await query(`SELECT * FROM runs WHERE began < at OR began > at + interval '80 s'`)).toEqual([]);
-    expect(
-      await query('SELECT * FROM runs a JOIN runs b USING (handler) WHERE b.began > a.began AND b.began < a.ended'),
-    ).toEqual([]);
-    expect(await stage.rows(`status IN ('failed', 'cancelled')`)).toEqual([]);
-  },
+  playKills,
 );

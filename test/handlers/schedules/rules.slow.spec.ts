@@ -79,13 +79,21 @@ describe('a tick', () => {
     expect(await recorded()).toEqual([tick(0)]);
   });
 
-  it('is not lost while PostgreSQL refuses to store it', async () => {
+  it('is not lost while PostgreSQL refuses to store it, or when the process then loses a race', async () => {
     await stage.database.query(`ALTER TABLE deliveries.events ADD CONSTRAINT no_ticks CHECK (type <> 'delivery_tick')`);
     const { operations } = await stage.start([report(ordered, undefined, everySecond)]);
     const { nextAt } = (await operations.schedules())[0]!;
     await until('two ticks are due', () => Date.now() > nextAt.getTime() + 1_100);
     await until('it says so', async () => (await operations.situation()).problem?.includes('get no ticks'));
-    await stage.database.query('ALTER TABLE deliveries.events DROP CONSTRAINT no_ticks');
+    await stage.database.query(`BEGIN; ALTER TABLE deliveries.events DROP CONSTRAINT no_ticks;
+      UPDATE deliveries.delivery_schedules SET version = version + 1`);
+    await until('it tries again', async () => {
+      await stage.database.query('SELECT pg_stat_clear_snapshot()');
+      const waiting = await stage.database.query(`SELECT FROM pg_stat_activity
+        WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE '%save_schedules%'`);
+      return waiting.length > 0;
+    });
+    await stage.database.query('COMMIT');
     await ran(2);
     expect(runs.slice(0, 2).map(Date.parse)).toEqual([nextAt.getTime(), nextAt.getTime() + 1_000]);
   });

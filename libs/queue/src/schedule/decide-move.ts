@@ -32,14 +32,14 @@ export function begin({ channel, name, schedule }: OwnSchedule, clock: Clock, st
 }
 
 /**
- * @param watchedAt when the workers of this process last looked at the cursor
+ * @param watchedSince since when the workers of this process have run the handler without a pause
  * @returns undefined if the cursor stays
  */
 export function decideMove(
   own: OwnSchedule,
   stored: StoredCursor | undefined,
   clock: Clock,
-  watchedAt: number,
+  watchedSince: number,
 ): Move | undefined {
   if (!stored || stored.isOutdated) return begin(own, clock, stored);
   if (stored.nextAt > clock.now || stored.isPaused) return undefined;
@@ -47,7 +47,7 @@ export function decideMove(
   if (!schedule) return undefined;
   const { clockAhead } = stored;
   const [first, now] = [stored.nextAt + clockAhead, clock.now + clockAhead];
-  const wasWatching = stored.nextAt > Math.max(watchedAt, clock.now - catchesUpFor);
+  const wasWatching = stored.nextAt > Math.max(watchedSince, clock.now - catchesUpFor);
   const ticks = wasWatching ? schedule.all(first, now) : [schedule.newest(first, now)];
   const newest = ticks.at(-1)!;
   const cursor = { ...stored, version: stored.version + 1, nextAt: schedule.after(newest) - clockAhead };

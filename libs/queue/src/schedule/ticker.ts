@@ -36,8 +36,9 @@ export class Ticker {
   private readonly loop = new Loop(() => this.pass());
   /** Those for which this process has workers. */
   private running: readonly OwnSchedule[] = [];
-  /** The time of the last pass, by the database's clock and by `performance.now()`. */
-  private watchedAt = Infinity;
+  /** For each of them, when the first pass ran, or the last that found it paused. By the database's clock. */
+  private readonly watchedSince = new Map<OwnSchedule, number>();
+  /** By `performance.now()`. */
   private lookedAt = -Infinity;
   private hasDueTick = false;
   /** Reads the cursors at every poll, because a test may have moved the clock. */
@@ -90,7 +91,7 @@ export class Ticker {
    * @returns the ms until the next tick; Infinity without one
    */
   async recordDue(channels: readonly string[]): Promise<number> {
-    return (await this.advance(this.schedulesOf(channels), Infinity)).untilNext;
+    return (await this.advance(this.schedulesOf(channels), new Map())).untilNext;
   }
 
   /** Whether this process has a scheduled handler in one of the channels. */
@@ -110,8 +111,7 @@ export class Ticker {
     const { obstacles } = this.database;
     this.lookedAt = performance.now();
     try {
-      const { now, untilNext, hasMoved, hasDueTick } = await this.advance(this.running, this.watchedAt);
-      this.watchedAt = now;
+      const { untilNext, hasMoved, hasDueTick } = await this.advance(this.running, this.watchedSince);
       this.hasDueTick = hasDueTick;
       this.loop.wake(Math.min(untilNext, hasMoved ? afterMove : longestSleep));
       obstacles.clear('schedules');
@@ -128,16 +128,19 @@ export class Ticker {
 
   private async advance(
     own: readonly OwnSchedule[],
-    watchedAt: number,
-  ): Promise<{ now: number; untilNext: number; hasMoved: boolean; hasDueTick: boolean }> {
+    watchedSince: Map<OwnSchedule, number>,
+  ): Promise<{ untilNext: number; hasMoved: boolean; hasDueTick: boolean }> {
     const { cursors, ...clock } = await this.read(own);
     const stored = new Map(cursors.map((cursor) => [keyOf(cursor), cursor]));
-    const decided = own.map((each) => decideMove(each, stored.get(keyOf(each)), clock, watchedAt));
+    const decided = own.map((each) => {
+      const cursor = stored.get(keyOf(each));
+      if (!watchedSince.has(each) || cursor?.isPaused) watchedSince.set(each, clock.now);
+      return decideMove(each, cursor, clock, watchedSince.get(each)!);
+    });
     const moves = decided.filter((move) => move !== undefined);
     if (moves.length > 0) await this.save(moves);
     const waits = own.map((each, index) => (decided[index]?.cursor ?? stored.get(keyOf(each))!).nextAt - clock.now);
     return {
-      now: clock.now,
       untilNext: Math.min(...waits.filter((ms) => ms > 0)),
       hasMoved: moves.length > 0,
       hasDueTick: waits.some((ms) => ms <= 0),

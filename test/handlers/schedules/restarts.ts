@@ -1,0 +1,30 @@
+import { scheduled } from 'nest-deliveries';
+import { handlerOf } from '../support';
+import { between, ticksIn } from './expected-ticks';
+import { hour, type useSchedules } from './support';
+
+/** Plays three hours around both changes of each zone's clocks, with restarts 15 and 45 minutes after the change. */
+export function testRestartsIn(zones: readonly string[], { stage, start }: ReturnType<typeof useSchedules>): void {
+  it.each(zones)('restarts inside the changed hours of %s neither repeat nor skip a tick', async (timeZone) => {
+    const { changes, expected } = await ticksIn(stage.database, timeZone);
+    const providers = expected.map(([text], n) => handlerOf(scheduled(text, { timeZone }), { name: String(n) }));
+    let app = await start(providers);
+    for (const change of changes) {
+      const from = change - 1.25 * hour;
+      await app.tester.reset();
+      await app.clock.advance(from - Date.now());
+      await app.tester.drain({ until: '1h' });
+      for (let restarts = 0; restarts < 2; restarts += 1) {
+        await app.clock.advance('30m');
+        await app.close();
+        app = await start(providers);
+      }
+      await app.tester.drain({ until: '1h' });
+      for (const [n, [expression, ticks]] of expected.entries()) {
+        const all = (await app.tester.recordedFor(String(n))).map(({ payload }) => Date.parse(Object(payload).at));
+        const found = between(all, from, Infinity);
+        expect({ expression, found }).toEqual({ expression, found: between(ticks, from, from + 3 * hour) });
+      }
+    }
+  });
+}
