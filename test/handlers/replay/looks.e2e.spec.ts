@@ -43,6 +43,8 @@ describeInBrowser('the pages of processes and replays', () => {
 
     await page.goto(`${url}processes`);
     await look('processes', 'Earlier processes');
+    await page.getByRole('link', { name: 'Handlers', exact: true }).click();
+    await page.getByRole('link', { name: 'index', exact: true }).click();
     await page.getByRole('link', { name: 'Replay events for index' }).click();
     await page.getByLabel('Recorded from').fill('2020-03-01T08:30');
     await page.getByLabel('Also events that the handler already got').check();
