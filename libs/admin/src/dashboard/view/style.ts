@@ -71,6 +71,7 @@ main { padding-top: 1.75rem }
 .card > footer { display: flex; flex-wrap: wrap; align-items: center; justify-content: space-between; gap: .5rem 1rem; color: var(--dim) }
 .toolbar + .empty, .new + .empty, header + .empty { border-top: 1px solid var(--border) }
 
+.handler-table, [data-live=latest] > .card { overflow-x: auto }
 .handler-table .table :is(th, td):not(:first-child, :last-child) { padding-inline: .55rem }
 .handler-table .table .fit:not(:first-child, :last-child) { padding-inline-start: 1.25rem }
 .handler-table .table td.status { min-width: 0 }
@@ -139,9 +140,13 @@ main { padding-top: 1.75rem }
   .filter:not([open]) { margin-top: 0 }
   .filter[open] > summary { margin-bottom: .5rem }
 }
-@media (max-width: 64rem) {
-  .clipped { max-width: 9rem }
-  .handler-table { overflow-x: auto }
+@media (max-width: 64rem) { .clipped { max-width: 9rem } }
+@media (48rem < width <= 75rem) {
+  .handler-table { --inset: .75rem; font-size: var(--text-s) }
+  .handler-table .table tr :is(th, td, .fit):not(:first-child, :last-child) { padding-inline: .35rem }
+  .handler-table .table :is(td.main, td.fit, small) { min-width: 0; white-space: normal }
+  .handler-table td { overflow-wrap: break-word }
+  .spark { display: none }
 }
 @media (52rem < width <= 64rem) { .top, .top nav { column-gap: 1rem } }
 @media (max-width: 48rem) {
