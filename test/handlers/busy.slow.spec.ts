@@ -35,9 +35,6 @@ async function raiseFloor(): Promise<void> {
 beforeAll(async () => {
   database = await createTestDatabase();
   statements = watchStatements();
-  // Slows the clock, so that floors are not measured again merely because they are old.
-  const [real, start] = [performance.now.bind(performance), performance.now()];
-  jest.spyOn(performance, 'now').mockImplementation(() => start + (real() - start) / 4);
   // With `recipient`, no delivery is recorded with its lease.
   const crm = handlerOf(orderPaid, { name: 'crm', recipient: (order) => order }, () => void runs++);
   app = await startDeliveriesApp(database.url, [crm], {
