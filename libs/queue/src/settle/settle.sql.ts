@@ -122,7 +122,7 @@ export const settleUncountedSql = (schema: string): string =>
   settleSql(schema, '_detailed', `${isExtra} OR ($14::boolean[])[l.n]`);
 
 /** The assignments of a plain success. */
-export const succeeded = `status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false`;
+const succeeded = `status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false`;
 
 const lockClaimed = (schema: string): string => `CROSS JOIN LATERAL (
       SELECT d.ctid FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token FOR UPDATE SKIP LOCKED) d`;

@@ -11,7 +11,6 @@ import { byId, stillPending } from '../delivery/row';
 import { within } from '../process/within';
 import { Queue } from '../queue';
 import { claimOfAttempt, leaseOfAttempt } from '../send/send';
-import { succeeded } from '../settle/settle.sql';
 import type { Isolation } from './application-transactions';
 import { queryAs } from './own-role';
 import { textColumns } from './reshaped-results';
@@ -27,7 +26,7 @@ import { beginGuard, endPatience, serverMargin, TransactionGuard } from './trans
  */
 const succeed = (schema: string): string => `settled AS (
   UPDATE ${schema}.deliveries d
-     SET ${succeeded},${storeRun('clock_timestamp()', '$5::text::float8', '$6::text')}
+     SET status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false,${storeRun('clock_timestamp()', '$5::text::float8', '$6::text')}
    WHERE ${byId('d', '$2::text::uuid')} AND d.claim_token = $3::text::uuid AND ${stillPending('d')}
      AND d.lease_expires_at > clock_timestamp() AND ${isOpen()} AND pg_current_xact_id() = $4::text::xid8
   RETURNING d.id, d.attempts, d.run_started_at
