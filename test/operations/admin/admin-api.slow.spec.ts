@@ -208,7 +208,7 @@ describe.each([
       expect([path, status, headers.get('cache-control'), headers.get('x-content-type-options')]).toEqual([
         path,
         // There is no handler, and no operation or replay with the id of a delivery.
-        /^(operations\/|replays\/|unsubscribe)/.test(path) ? 400 : 200,
+        /^(operations\/|replays\/|unsubscribe|run-now)/.test(path) ? 400 : 200,
         'no-store',
         'nosniff',
       ]);
