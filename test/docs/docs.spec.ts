@@ -4,6 +4,7 @@ import { checkTemplateFolder } from 'nest-deliveries/email';
 import { contractRules } from 'nest-deliveries/testing';
 import packageJson from '../../package.json';
 import { messageKinds } from './email/message-kinds';
+import { handlerOptionCells } from './handler-options';
 import { cellsOf, headlineFigures } from './headline-figures';
 import { documentedOptions, optionRows, uncommented } from './option-tables';
 
@@ -70,7 +71,7 @@ const leadsNowhere = (link: string): boolean => {
   return !existsSync(join(root, page)) || (anchor !== undefined && !anchorsOf(page).includes(anchor));
 };
 
-test('the pages of earlier releases exist, and the sections that their messages and alerts link to', () => {
+test('the pages of earlier releases exist, and the sections that their README, messages and alerts link to', () => {
   const lines = read('test/docs/released-links.txt').trim().split('\n');
   const links = lines.flatMap((line) => {
     const [file, ...anchors] = line.split(' ');
@@ -88,7 +89,7 @@ test('the pages and sections that messages, comments and alerts name exist', () 
       .map((name) => read(join(folder, name))),
   );
   const links = sources.flatMap((text) => text.match(/docs\/[a-z-]+\.md(#[a-z0-9-]+)?/g) ?? []);
-  expect(links).toContain('docs/running.md');
+  expect(links).toContain('docs/rights.md');
   expect(links.filter(leadsNowhere)).toEqual([]);
 });
 
@@ -110,6 +111,11 @@ test.each(documentedOptions)('the options table of $page ($name) is generated fr
   expect(generatedTable(options.page, options.marker, cells)).toEqual(cells);
 });
 
+test('the table of handler options is generated from the code', () => {
+  const cells = handlerOptionCells();
+  expect(generatedTable('docs/handler-reference.md', 'handler-options', cells)).toEqual(cells);
+});
+
 test('the table of figures in the README is generated from the benchmark', () => {
   const cells = headlineFigures(read('docs/performance.md'));
   expect(generatedTable('README.md', 'figures', cells)).toEqual(cells);
@@ -120,7 +126,7 @@ test.each(documentedOptions)('editors show a comment for each option of $name', 
 });
 
 test('the table of contract rules matches the code', () => {
-  const documented = table('docs/testing.md', 'contract')
+  const documented = table('docs/testing-reference.md', 'contract')
     .slice(1)
     .map(([name, rule]) => [name!.replaceAll('`', ''), rule]);
   expect(documented).toEqual(Object.entries(contractRules));

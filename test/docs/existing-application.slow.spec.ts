@@ -205,7 +205,7 @@ test('MikroORM’s injected entity manager works in a request context, and joins
   }
 });
 
-test('the cron route of docs/running.md drains for GET and POST, and only with its secret', async () => {
+test('the cron route of docs/processes.md drains for GET and POST, and only with its secret', async () => {
   const module = await compileApp({
     imports: [DeliveriesModule.forRoot({ connection: database.url, workers: 0 })],
     controllers: [CronController],

@@ -101,6 +101,6 @@ describeInBrowser('the docs site in a browser', () => {
     await page.getByRole('button', { name: 'Search' }).click();
     await page.getByRole('searchbox').fill('orderingKey');
     await page.locator('.results a').first().click();
-    await expect(page.waitForURL(/\/(guarantees|channels|options|api)/)).resolves.toBeUndefined();
+    await expect(page.waitForURL(/\/(handler|schedules|guarantees|channels|options|api)/)).resolves.toBeUndefined();
   });
 });

@@ -104,8 +104,8 @@ const oauth2 = secretLike<OAuth2Login>(
 
 const moduleOptions = {
   /**
-   * URL of the relay: `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`, without a path or query. Default: none, and
-   * every delivery is cancelled.
+   * URL of the relay: `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`, without a path or query. Without it or
+   * `transport`, emails of your `kinds` are cancelled, while your mailer still sends the others. Default: none.
    */
   url: relayUrl,
   /** Sends instead of a relay: `nestMail(mailer)`, `nodemailerTransport(transporter)` or your own. Default: the relay in `url`. */

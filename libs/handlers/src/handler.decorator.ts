@@ -41,7 +41,7 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
   readonly name: string;
   /** Runs the handler in a transaction that commits together with its success, so that its writes happen exactly once. Default: false. */
   readonly transactional?: boolean;
-  /** Of a transactional handler's transaction. Default: `READ COMMITTED`, or that of the option `transaction` or your `TransactionHost`. */
+  /** Isolation level of a transactional handler's transaction. Default: `READ COMMITTED`, or that of the option `transaction` or your `TransactionHost`. */
   readonly isolation?: Isolation;
   /** The handler gets events with the same key one at a time, in the order of their commits. Return null for no order. */
   readonly orderingKey?: (payload: Payload) => string | number | null | undefined;
@@ -65,13 +65,16 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
   readonly lateAfter?: Duration;
   /** Who an event is about, such as `{ accountId }`, so that `purge` finds its delivery. Not for received webhooks. */
   readonly recipient?: (payload: Payload) => unknown;
-  /** Time limit for one attempt. Default: that in the module's option `handlers`, like the next three. */
+  /** Time limit for one attempt, up to a day. Default: the module's, normally `'10s'`. */
   readonly sendTimeout?: ChannelSettings['sendTimeout'];
-  /** Maximum number of attempts. Then the delivery fails. */
+  /** Maximum number of attempts. Then the delivery fails. Default: the module's, normally no limit. */
   readonly maxAttempts?: ChannelSettings['maxAttempts'];
-  /** The waits between attempts: limits such as `{ first: '10s', max: '1h' }`, or a list such as `['5s', '5m', '2h']`. */
+  /**
+   * The waits between attempts: limits such as `{ first: '10s', max: '1h' }`, or a list such as `['5s', '5m', '2h']`.
+   * Default: the module's, normally from 10 seconds up to an hour.
+   */
   readonly retry?: ChannelSettings['retry'];
-  /** How long after the event, or after its scheduled time, the handler is still retried. */
+  /** How long after the event, or after its scheduled time, the handler is still retried. Default: the module's, normally `'3d'`. */
   readonly maxAge?: ChannelSettings['maxAge'];
   /** Maximum number of its attempts that one process runs at once. Default: its fair share of what all handlers may use. */
   readonly concurrency?: number;

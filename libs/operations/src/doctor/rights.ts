@@ -2,7 +2,7 @@ import type { OwnDatabase } from '../../../queue/src';
 
 const all = 'SELECT, INSERT, UPDATE, DELETE';
 
-/** What a process that sends needs on each table. A test compares it with the grants in docs/running.md. */
+/** What a process that sends needs on each table. A test compares it with the grants in docs/rights.md. */
 export const neededRights: Readonly<Record<string, string>> = {
   schema_migrations: 'SELECT',
   deliveries: all,

@@ -209,7 +209,7 @@ const obstacles: Record<string, ((error: unknown) => Obstacle) | undefined> = {
   // insufficient_privilege: the message names a table, a schema or a function, never values.
   '42501': (error) => ({
     problem: `Deliveries are not sent: ${String(propertyOf(error, 'message'))}.`,
-    action: 'Grant the privileges listed in docs/running.md to the role of the workers.',
+    action: 'Grant the privileges listed in docs/rights.md to the role of the workers.',
   }),
   // undefined_table, invalid_schema_name, undefined_column
   '42P01': tablesMissing,

@@ -1,0 +1,80 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { DiscoveryService } from '@nestjs/core';
+import { DeliveryHandler, type DeliveryHandlerOptions, type Handled, scheduled } from 'nest-deliveries';
+import { received } from 'nest-deliveries/webhooks';
+import * as ts from 'typescript';
+import { HandlerDefinitionError } from '../../libs/handlers/src/errors';
+import { findHandlers } from '../../libs/handlers/src/find-handlers';
+import { moduleNameToken } from '../../libs/queue/src';
+
+type Option = keyof DeliveryHandlerOptions;
+
+const validValues: Required<DeliveryHandlerOptions> = {
+  name: 'example',
+  transactional: true,
+  isolation: 'SERIALIZABLE',
+  orderingKey: () => null,
+  latestOnly: () => null,
+  delay: '1m',
+  notBefore: () => null,
+  tenant: () => null,
+  perSecond: 1,
+  lateAfter: '1h',
+  recipient: () => null,
+  sendTimeout: '1m',
+  maxAttempts: 2,
+  retry: ['1m'],
+  maxAge: '1d',
+  concurrency: 1,
+  module: 'billing',
+};
+
+/** Whether the check at startup accepts the option on a handler of this event. */
+function isAccepted(event: Handled, option: Option): boolean {
+  const options: DeliveryHandlerOptions = { name: 'example', transactional: true, [option]: validValues[option] };
+  class Example {
+    @DeliveryHandler(event, options)
+    handle(): void {}
+  }
+  const providers = [
+    { token: moduleNameToken, instance: options.module },
+    { instance: new Example(), isDependencyTreeStatic: () => true },
+  ];
+  const discovery = { getProviders: () => providers, getControllers: () => [] } as unknown as DiscoveryService;
+  try {
+    return findHandlers(discovery, options.module).has('example');
+  } catch (error) {
+    if (error instanceof HandlerDefinitionError && error.message.includes(option)) return false;
+    throw error;
+  }
+}
+
+function statementsOf(file: string): readonly ts.Statement[] {
+  const text = readFileSync(join(__dirname, '../..', file), 'utf8');
+  return ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true).statements;
+}
+
+/** The table of handler options with its head, from the comments of `DeliveryHandlerOptions`. */
+export function handlerOptionCells(): string[][] {
+  const { members } = statementsOf('libs/handlers/src/handler.decorator.ts')
+    .filter(ts.isInterfaceDeclaration)
+    .find(({ name }) => name.text === 'DeliveryHandlerOptions')!;
+  const pickedForEmails = statementsOf('libs/email/src/channel/email-handler.decorator.ts')
+    .filter(ts.isTypeAliasDeclaration)
+    .find(({ name }) => name.text === 'Options')!
+    .getText();
+  const rows = members.map((member) => {
+    const option = member.name!.getText() as Option;
+    const comment = ts.getTextOfJSDocComment(ts.getJSDocCommentsAndTags(member)[0]!.comment)!.replaceAll(/\s+/g, ' ');
+    const [text, stated] = comment.split(' Default: ').map((part) => part.replace(/\.$/, ''));
+    const applies = {
+      emails: pickedForEmails.includes(`'${option}'`),
+      inbox: isAccepted(received('stripe'), option),
+      schedules: isAccepted(scheduled('@daily'), option),
+    };
+    const notFor = Object.entries(applies).flatMap(([kind, does]) => (does ? [] : [kind]));
+    return [`\`${option}\``, stated ?? (member.questionToken ? 'none' : 'required'), text!, notFor.join(', ') || '–'];
+  });
+  return [['Option', 'Default', 'What it does', 'Not for'], ...rows];
+}
