@@ -176,11 +176,11 @@ it('does not take the slot that a claim on its way was promised, and does not wa
   const other = await stage.start([handler()], { workers: 0, listen: false });
   const [tx, blocker] = [await app.begin(), await connect()];
   await other.recorder.emit(order('claimed'));
+  expect(await app.record(tx, order('leased'))).toBe(true);
   await blocker.query('BEGIN; LOCK deliveries.delivery_attempts');
   app.workers['workers'].idlest('handlers')!.wake(['lane']);
   const waiting = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`;
   await until('the claim waits', async () => (await stage.database.query(waiting)).length);
-  expect(await app.record(tx, order('leased'))).toBe(true);
   await tx.query('COMMIT');
   await until('the lease is returned', async () => (await rows()).every(({ isLeased }) => !isLeased));
   await blocker.query('COMMIT');
@@ -229,6 +229,7 @@ it('leaves the shares to the scans while another handler has a backlog', async (
   const app = await start([handler({ concurrency: 1 }, () => done.passed), handlerOf(viewed, { name: 'views' })]);
   const isLeased = () => app.dataSource.transaction((tx) => app.record(tx, viewed()));
   expect(await isLeased()).toBe(true);
+  await stage.ended();
   await app.recorder.emit(orders(50));
   await until('the backlog runs', () => ran.length === 1);
   expect(await isLeased()).toBe(false);

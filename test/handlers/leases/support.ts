@@ -9,10 +9,13 @@ export function skipWarmUp(app: Application): void {
   app.get(RecordedLeases).warmUp = 0;
 }
 
-/** Waits until no scan is due, and every lease has started or was given up. A test can then say that a handler did not run. */
+/** Waits until no claim is due or on its way, and every lease has started or was given up. A test can then say that a handler did not run. */
 export async function leasesDecided(app: Application): Promise<void> {
   const leases = app.get(RecordedLeases);
-  await until('all leases are decided', () => leases['events'].size === 0 && !leases['slots'].isBehind());
+  await until(
+    'all leases are decided',
+    () => leases['events'].size === 0 && !leases['slots'].isBehind() && leases['slots'].claimingFor() === 0,
+  );
 }
 
 /** Counts the deliveries that start without a claim. @param onStart gets the name of the handler */

@@ -1,5 +1,6 @@
 import { type Delivery, DeliveryChannel, type Outcome, succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
+import { countStarts, leasesDecided, skipWarmUp } from '../../handlers/leases/support';
 import { handlerOf, orderPaid, orders, record } from '../../handlers/support';
 import { poolerLineTo } from '../pooler/pooler-line';
 import { kindOf, watchRoundTrips } from '../pooler/round-trips';
@@ -69,6 +70,32 @@ class CrmChannel {
       await pooled.close();
       await line.close();
       await app.dataSource.query('DROP SCHEMA pooled_on_citus CASCADE');
+    }
+  });
+
+  it('starts a handler without a claim after a distributed commit, and not after a rollback', async () => {
+    const ran: string[] = [];
+    const handler = handlerOf(orderPaid, { name: 'leased' }, ({ orderId }) => void ran.push(orderId));
+    const leasing = await startDeliveriesApp(url!, [handler], { schema: 'leases_on_citus', migrate: true });
+    try {
+      skipWarmUp(leasing.module);
+      const starts = countStarts(leasing.module);
+      for (const [n, event] of orders(10).entries()) {
+        const placed = leasing.dataSource.transaction(async (tx) => {
+          await tx.query('INSERT INTO citus_accounts VALUES ($1, -1)', [n]);
+          await leasing.recorder.record(tx, event);
+          if (n % 2 === 1) throw new Error('undone');
+        });
+        await placed.catch(() => undefined);
+        await leasesDecided(leasing.module);
+      }
+      await until('the committed ones have run', () => ran.length >= 5);
+      expect(ran.toSorted()).toEqual(['0', '2', '4', '6', '8']);
+      expect(starts.count).toBeGreaterThan(0);
+    } finally {
+      await leasing.close();
+      await app.dataSource.query('DELETE FROM citus_accounts WHERE id = -1');
+      await app.dataSource.query('DROP SCHEMA leases_on_citus CASCADE');
     }
   });
 
