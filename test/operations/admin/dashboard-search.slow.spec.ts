@@ -37,7 +37,7 @@ describe('finding a webhook in the dashboard', () => {
       const page = await search(text === 'its id' ? id : text);
       expect(page.headline).toBe('Delivered to 1 of 2 receivers');
       expect(page.rows('Deliveries')).toEqual([
-        expect.stringMatching(/^cust-1: ERP Shown below Retrying 500 again in /),
+        expect.stringMatching(/^cust-1: ERP Shown below Retrying 500, next at /),
         expect.stringMatching(/^cust-1: Shop Succeeded /),
       ]);
       expect(page.text).toContain('cust-1: ERP answered 500');
