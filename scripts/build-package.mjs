@@ -23,9 +23,11 @@ const names = [...Object.keys(peerDependenciesMeta), 'pg'].join('|');
 const optional = new RegExp(`^(?=import .* from '(${names})(/.*)?';$|.*import\\(["'](${names})["'/])`, 'gm');
 // TypeScript 6 loads Node's types only where they are referenced.
 const nodeTypes = '/// <reference types="node" />\n';
+// The compiler adds this to inferred types of NestJS 12. Before TypeScript 5.3, it is a syntax error.
+const importAttributes = ', { with: { "resolution-mode": "import" } }';
 for (const file of readdirSync(build, { recursive: true })) {
   if (!file.endsWith('.d.ts')) continue;
-  const types = readFileSync(join(build, file), 'utf8');
+  const types = readFileSync(join(build, file), 'utf8').replaceAll(importAttributes, '');
   const head = /\bBuffer\b|'node:/.test(types) ? nodeTypes : '';
   writeFileSync(join(build, file), head + types.replace(optional, '// @ts-ignore: optional\n'));
 }

@@ -259,14 +259,14 @@ it.each([
   ['a route', OneOfManyController],
   ['a controller', AllController],
 ])('an application does not start if %s names an unknown sender [HOOK-61]', async (_, controller) => {
-  const module = await compile([controller]);
-  await expect(module.init()).rejects.toMatchObject({
+  const app = (await compile([controller])).createNestApplication({ logger: false });
+  await expect(app.init()).rejects.toMatchObject({
     code: 'WEBHOOK_CONFIGURATION',
     message: expect.stringMatching(
       /^@VerifyWebhook\("stranger"\) .* known senders: partner\. Add it to the option receive\.$/,
     ),
   });
-  await module.close();
+  await app.close();
 });
 
 it('refuses every message whose body was discarded before the application got it, and logs how to fix it [HOOK-58]', async () => {

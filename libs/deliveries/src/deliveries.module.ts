@@ -23,7 +23,7 @@ import {
   CommitWatch,
   dataSourceClass,
   deliveriesToken,
-  FirstToStopModule,
+  LifecycleModule,
   followTransactions,
   guardHostConnections,
   moduleNameToken,
@@ -145,7 +145,7 @@ function build(
   return {
     module: DeliveriesModule,
     global: true,
-    imports: [DiscoveryModule, FirstToStopModule, ...imports, ...(admin.imports ?? [])],
+    imports: [DiscoveryModule, LifecycleModule, ...imports, ...(admin.imports ?? [])],
     controllers: admin.controllers ?? [],
     providers: [
       queue,

@@ -12,7 +12,7 @@ import {
 } from '@nestjs/common';
 import { ChannelPauses, deliveriesToken, DeliveryOperations, Obstacles } from 'nest-deliveries';
 import { DeliveryHandlers } from '../../handlers/src';
-import { Pacer, QueueSeam } from '../../queue/src';
+import { LifecycleModule, Pacer, QueueSeam } from '../../queue/src';
 import { Dispatcher } from './channel/dispatcher';
 import { emailHandlerKind } from './channel/email-handler.decorator';
 import { EmailHandlersChannel, emailHandlersOptions } from './channel/email-handlers.channel';
@@ -110,7 +110,7 @@ function build(imports: ModuleMetadata['imports'], deliveries: string | undefine
   return {
     module: EmailModule,
     global: true,
-    imports: imports ?? [],
+    imports: [LifecycleModule, ...(imports ?? [])],
     providers: [
       options,
       {

@@ -40,12 +40,22 @@ export class OutboundHttpModule implements OnApplicationShutdown {
   }
 }
 
+let registrations = 0;
+
 function wired(
   global: boolean,
   imports: ModuleMetadata['imports'],
   client: FactoryProvider<OutboundHttp>,
 ): DynamicModule {
-  return { module: OutboundHttpModule, global, imports: imports ?? [], providers: [client], exports: [OutboundHttp] };
+  // NestJS 10 merges dynamic modules that serialize alike, and can't see the options in a factory. Their address policies must stay apart.
+  const identity = { provide: 'nest-deliveries: OutboundHttpModule', useValue: ++registrations };
+  return {
+    module: OutboundHttpModule,
+    global,
+    imports: imports ?? [],
+    providers: [client, identity],
+    exports: [OutboundHttp],
+  };
 }
 
 function withLog(options: OutboundHttpOptions): OutboundHttp {

@@ -272,7 +272,7 @@ export { queueProviders } from './providers';
 export { purgeHook } from './channel/channel.decorator';
 export { readWithClaim, type Tuning, tuning } from './channel/tuning';
 export { migrateSchema, schemaStatus, type SchemaStatus } from './deprecated';
-export { FirstToStopModule } from './worker/first-to-stop.module';
+export { LifecycleModule } from './worker/lifecycle.module';
 
 keepNames(module.exports as object);
 export { channelInWords, deliveriesInWords, durationText } from './delivery/in-words';

@@ -13,7 +13,7 @@ import {
 import { DiscoveryModule, DiscoveryService } from '@nestjs/core';
 import { DeliveriesMetrics, deliveriesToken, DeliveryCleaner, DeliveryOperations, Obstacles } from 'nest-deliveries';
 import { DeliveryHandlers } from '../../handlers/src';
-import { QueueSeam } from '../../queue/src';
+import { LifecycleModule, QueueSeam } from '../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { endpointHttp } from './send/endpoint-http';
 import { apiParts } from './api/api-parts';
@@ -131,7 +131,7 @@ function build(
   return {
     module: WebhooksModule,
     global: true,
-    imports: [DiscoveryModule, ...(imports ?? []), ...(routes?.imports ?? [])],
+    imports: [DiscoveryModule, LifecycleModule, ...(imports ?? []), ...(routes?.imports ?? [])],
     controllers: routes?.controllers ?? [],
     providers: [
       options,

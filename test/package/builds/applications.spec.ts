@@ -1,7 +1,14 @@
 import { type DynamicModule, Injectable, Module, type Provider } from '@nestjs/common';
 import { Interval, ScheduleModule, SchedulerRegistry } from '@nestjs/schedule';
 import type { TestingModule } from '@nestjs/testing';
-import { DeliveriesModule, type DeliveriesOptions, DeliveryRecorder, succeeded } from 'nest-deliveries';
+import {
+  DeliveriesModule,
+  type DeliveriesOptions,
+  DeliveryOperations,
+  DeliveryRecorder,
+  succeeded,
+} from 'nest-deliveries';
+import { OutboundHttp, OutboundHttpModule } from 'nest-deliveries/outbound-http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ProcessReports } from '../../../libs/queue/src/applications/process-reports';
 import { captureLog } from '../../queue/faults/support/captured-log';
@@ -86,6 +93,56 @@ it.each(['root', 'feature', 'global'])(
     expect([channel.calls.length, inFlightAtDestroy[0]]).toEqual([2, 0]);
   },
 );
+
+it.each(['root', 'nested'])(
+  'records in every lifecycle hook of a %s module, and sends only after the start',
+  async (place) => {
+    const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
+    const hooks = [
+      'onModuleInit',
+      'onApplicationBootstrap',
+      'onModuleDestroy',
+      'beforeApplicationShutdown',
+      'onApplicationShutdown',
+    ];
+    const seen: [stored: number, sent: number][] = [];
+    const useFactory = (recorder: DeliveryRecorder, operations: DeliveryOperations): object => {
+      const hook = async (): Promise<void> => {
+        await recorder.transaction((tx) =>
+          recorder.enqueue(tx, channel.type, [{ destination: 'a reader', payload: {} }]),
+        );
+        seen.push([(await operations.count({ channel: 'mail' })).count, channel.calls.length]);
+      };
+      return Object.fromEntries(hooks.map((name) => [name, hook]));
+    };
+    const user = { provide: 'user', inject: [DeliveryRecorder, DeliveryOperations], useFactory };
+    const nested = { module: Feature, imports: [{ module: Feature, providers: [user] }] };
+    const options = { schema: 'created_at_start' };
+    await (place === 'root' ? start([channel.type, user], [], options) : start([channel.type], [nested], options));
+    await until('those of the start are sent', () => channel.calls.length === 2);
+    const closed = app;
+    app = await startApp({});
+    await closed.close();
+    expect(seen).toEqual([
+      [1, 0],
+      [2, 0],
+      [3, 2],
+      [4, 2],
+      [5, 2],
+    ]);
+    await expect(closed.get(DeliveryOperations).count({ channel: 'mail' })).rejects.toThrow('pool');
+  },
+);
+
+it('gives each OutboundHttpModule its own client, since their address policies can differ', async () => {
+  const feature = (name: string): DynamicModule => ({
+    module: Feature,
+    imports: [OutboundHttpModule.forRoot()],
+    providers: [{ provide: name, useExisting: OutboundHttp }],
+  });
+  app = await startApp({ imports: [feature('partners'), feature('customers')] });
+  expect(app.get('partners') === app.get('customers')).toBe(false);
+});
 
 describe('an event without deliveries', () => {
   const warnings = async (providers: Provider[], options: DeliveriesOptions) => {

@@ -9,7 +9,7 @@ import packageJson from '../../../package.json';
 import { startRelay, type TestRelay } from '../../channels/email/support/relay';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { patient } from '../../support/until';
-import { lowest, testedPeers } from './support/combinations';
+import { lowestOf11, testedPeers } from './support/combinations';
 import { packPackage, root, type Tarball } from './support/tarball';
 
 const run = promisify(execFile);
@@ -34,11 +34,11 @@ afterAll(async () => {
 
 /** Without TypeORM, so that these tests also show that it is optional. */
 const { typeorm: _, 'typeorm-transactional': __, ...peers } = testedPeers;
-const oldest = Object.fromEntries(Object.entries(peers).map(([name, range]) => [name, lowest(range)]));
+const oldest = Object.fromEntries(Object.keys(peers).map((name) => [name, lowestOf11[name]!]));
 const newest = peers;
 
 test.each<[name: string, versions: Record<string, string>]>([
-  ['the oldest version of each peer', oldest],
+  ['the oldest version of each peer beside NestJS 11', oldest],
   ['nodemailer 7, jose 5 and mailer 2.0', { ...oldest, nodemailer: '7', jose: '5', '@nestjs-modules/mailer': '2.0.2' }],
   ['nodemailer 8 and jose 6', { ...newest, nodemailer: '8', jose: '6' }],
   ['nodemailer 9', { ...newest, nodemailer: '9' }],

@@ -33,6 +33,8 @@ export async function serve(url: string, platform: Platform, setup: Setup): Prom
       ? module.createNestApplication({ logger: false })
       : module.createNestApplication(new FastifyAdapter(), { logger: false });
   try {
+    // `NestFactory` does this. Without it, `app.use` is missing on Fastify in NestJS 10.
+    await app.getHttpAdapter().init?.();
     await main?.(app);
     await app.listen(0, '127.0.0.1');
   } catch (error) {

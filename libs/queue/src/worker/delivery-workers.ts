@@ -331,7 +331,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     }));
   }
 
-  /** `FirstToStopModule` calls it before the application's own shutdown hooks. */
+  /** `LifecycleModule` calls it before the application's own shutdown hooks. */
   beforeApplicationShutdown(): Promise<void> {
     this.stopping ??= this.stop();
     return this.stopping;

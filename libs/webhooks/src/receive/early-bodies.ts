@@ -16,9 +16,14 @@ export interface EarlyRoute {
 const configKey = '__fastify_route_config__';
 const field = 'nestDeliveriesWebhook';
 
+export const withRoute = (config: object | undefined, route: EarlyRoute | undefined): object => ({
+  ...config,
+  [field]: route,
+});
+
 export function markRoute(handler: object, route: EarlyRoute | undefined): void {
   const config = Reflect.getMetadata(configKey, handler) as object | undefined;
-  Reflect.defineMetadata(configKey, { ...config, [field]: route }, handler);
+  Reflect.defineMetadata(configKey, withRoute(config, route), handler);
 }
 
 export const routeIn = (config: unknown): EarlyRoute | undefined => Object(config)[field] as EarlyRoute | undefined;

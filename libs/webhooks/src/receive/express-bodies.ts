@@ -21,12 +21,14 @@ interface Layer {
 
 export interface ExpressApp extends Handler {
   readonly router: { readonly stack: Layer[] };
+  /** Express 4, where reading `router` throws. */
+  readonly _router?: { readonly stack: Layer[] };
   use(middleware: Handler | ((error: unknown, ...rest: Parameters<Handler>) => unknown)): void;
 }
 
 /** The `type` of body-parser's errors that say nothing against a request whose signature is right. */
 const parserRefusals =
-  /^(entity\.(too\.large|parse\.failed)|parameters\.too\.many|(charset|encoding)\.unsupported|querystring\.)/;
+  /^(entity\.(too\.large|parse\.failed)|parameters\.too\.many|(charset|encoding)\.unsupported|querystring\.|stream\.not\.readable)/;
 
 /** The functions of body-parser. Nest recognises them by these names too. */
 const parserNames = /^(json|urlencoded|raw|text)Parser$/;
@@ -47,23 +49,31 @@ export class ExpressBodies {
 
   /** Call it when all routes exist, and before Nest adds its error handler. */
   install(): void {
-    const { stack } = this.app.router;
+    const { stack } = this;
     this.marked = stack.filter((layer) => layer.route && routeOf(handlerOf(layer)));
     for (const layer of stack.filter(({ name }) => parserNames.test(name))) {
       layer.handle = new Proxy(layer.handle, {
-        apply: (parse, _, [request, response, next]: Parameters<Handler>) =>
-          this.own.has(request) ? next() : parse(request, response, next),
+        apply: (parse, _, [request, response, next]: Parameters<Handler>) => {
+          if (request.readableEnded && earlyBodies.has(request)) markAsRead(request);
+          return this.own.has(request) ? next() : parse(request, response, next);
+        },
       });
     }
     this.app.use((request: ExpressRequest, response: ServerResponse, next: Next) => {
       const handler = this.markedHandler(request);
-      // Express passes a rejection to its error handlers.
-      return handler ? this.read(handler, routeOf(handler)!, request, response, next) : next();
+      // Express 4 doesn't pass a rejection to its error handlers.
+      // oxlint-disable-next-line promise/no-callback-in-promise
+      return handler ? this.read(handler, routeOf(handler)!, request, response, next).catch(next) : next();
     });
-    stack.unshift(stack.pop()!);
+    // In Express 4, a middleware adds the methods of requests and responses.
+    stack.splice(stack.findIndex(({ name }) => name === 'expressInit') + 1, 0, stack.pop()!);
     this.app.use((error: unknown, request: ExpressRequest, response: ServerResponse, next: Next) =>
       this.afterParserError(error, request, response, next),
     );
+  }
+
+  private get stack(): Layer[] {
+    return (this.app['_router'] ?? this.app.router).stack;
   }
 
   private markedHandler(request: ExpressRequest): Handler | undefined {
@@ -74,7 +84,7 @@ export class ExpressBodies {
       );
     };
     if (!this.marked.some(takes) || earlyBodies.has(request)) return undefined;
-    const first = this.app.router.stack.find(takes)!;
+    const first = this.stack.find(takes)!;
     return this.marked.includes(first) ? handlerOf(first) : undefined;
   }
 
@@ -111,5 +121,5 @@ function parseInstead(request: ExpressRequest): void {
   markAsRead(request);
 }
 
-/** For body-parser 1. Version 2 looks at the stream. */
+/** For body-parser 1, which fails on a stream that has ended. Version 2 looks at the stream. */
 const markAsRead = (request: ExpressRequest): ExpressRequest => Object.assign(request, { _body: true });

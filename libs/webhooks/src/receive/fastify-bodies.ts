@@ -1,14 +1,25 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { callbackify } from 'node:util';
 import { isJson } from '../sign/values';
-import { type EarlyRoute, isJsonType, mayPoison, parsedBody, readEarly, routeIn } from './early-bodies';
+import {
+  type EarlyRoute,
+  isJsonType,
+  mayPoison,
+  parsedBody,
+  readEarly,
+  routeIn,
+  routeOf,
+  withRoute,
+} from './early-bodies';
 import { isCompressed } from './read-body';
 import { Refusal } from './refusal';
 
 interface FastifyRequest {
   readonly raw: IncomingMessage;
-  readonly server: object;
+  readonly server: { readonly version?: string };
   readonly routeOptions: { readonly config?: unknown };
+  /** Early versions of Fastify 4 have it only here. */
+  readonly routeConfig?: unknown;
   /** What the getter `headers` lays over those of `raw`. */
   additionalHeaders?: object | undefined;
   body?: unknown;
@@ -22,7 +33,8 @@ interface FastifyReply {
 type Hook = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
 
 interface RouteOptions {
-  readonly config?: unknown;
+  readonly handler: object;
+  config?: object;
   bodyLimit?: number;
   onRequest?: Hook | Hook[];
   preValidation?: Hook | Hook[];
@@ -48,8 +60,10 @@ export function readFastifyBodies(app: FastifyApp): void {
   // `addHook` would put it behind the application's middleware, which may consume the stream.
   internal(app, 'fastify.hooks')?.onRequest?.unshift(readFirst);
   app.addHook('onRoute', (options) => {
-    const route = routeIn(options.config);
+    // Early versions of NestJS 10 don't copy the handler's mark to `config`.
+    const route = routeIn(options.config) ?? routeOf(options.handler);
     if (!route) return;
+    options.config = withRoute(options.config, route);
     options.bodyLimit = route.limit;
     const read: Hook = (request, reply) => readOrHide(request, reply, route);
     options.onRequest = [options.onRequest ?? [], read].flat();
@@ -61,7 +75,7 @@ export function readFastifyBodies(app: FastifyApp): void {
 }
 
 function readFirst(request: FastifyRequest, reply: FastifyReply, done: (error?: unknown) => void): void {
-  const route = routeIn(request.routeOptions.config);
+  const route = routeIn(request.routeOptions.config ?? request.routeConfig);
   if (route) callbackify(readOrEmpty)(request.raw, reply.raw, route, done);
   else done();
 }
@@ -93,6 +107,8 @@ async function readOrHide(request: FastifyRequest, reply: FastifyReply, route: E
 function isParsable({ raw, server }: FastifyRequest, body: Buffer): boolean {
   const type = raw.headers['content-type'] ?? '';
   if (body.length === 0 || isCompressed(raw) || !/^[\w.+-]+\/[\w.+-]+\s*(;|$)/.test(type)) return false;
+  // Fastify 4 counts characters instead of bytes after a middleware has called `setEncoding`.
+  if (raw.readableEncoding && server.version?.startsWith('4.')) return false;
   return hasParser(server, type) && (!isJsonType(raw) || (isJson(body) && !mayPoison(body)));
 }
 

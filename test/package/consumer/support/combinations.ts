@@ -29,21 +29,21 @@ export const nest12 = (modules: Combination['modules']): Combination => ({
   locked: true,
 });
 
-/** The peer ranges of package.json. Change them here, too, after `peers.long.spec.ts` has passed with them. */
+/** The peer ranges of package.json. Change them here, too, after `peers.long.spec.ts` and `nest-10.long.spec.ts` have passed with them. */
 export const testedPeers = {
   '@nats-io/jetstream': '>=3.0.0',
   '@nats-io/transport-node': '>=3.0.0',
-  '@nestjs-modules/mailer': '>=1.11.0',
-  '@nestjs/common': '^11.0.1 || ^12.0.0',
-  '@nestjs/core': '^11.0.1 || ^12.0.0',
+  '@nestjs-modules/mailer': '>=1.9.1',
+  '@nestjs/common': '^10.0.0 || ^11.0.1 || ^12.0.0',
+  '@nestjs/core': '^10.0.0 || ^11.0.1 || ^12.0.0',
   '@nestjs/mail': '>=0.0.1',
-  '@nestjs/schedule': '^5.0.0 || ^6.0.0 || ^12.0.0',
-  '@nestjs/swagger': '>=11.0.0',
+  '@nestjs/schedule': '^3.0.0 || ^4.0.0 || ^5.0.0 || ^6.0.0 || ^12.0.0',
+  '@nestjs/swagger': '>=7.0.0',
   '@opentelemetry/api': '>=1.0.0',
   amqplib: '>=0.10.0',
   jose: '>=4.15.0',
-  'nest-commander': '>=3.16.0',
-  nodemailer: '>=6.10.0',
+  'nest-commander': '>=3.9.0',
+  nodemailer: '>=6.9.0',
   pg: '^8.11.0',
   'prom-client': '>=14.0.0',
   rxjs: '^7.1.0',
@@ -54,13 +54,25 @@ export const testedPeers = {
 /** The lowest version that a range allows, which is the first one in it. */
 export const lowest = (range: string): string => /\d+\.\d+\.\d+/.exec(range)![0];
 
-/** Each peer at its lowest supported version, which means NestJS 11, with a compiler of that time that doesn't support `exports`. */
+/** Each peer at its lowest version beside NestJS 11, which `@nestjs/mail` needs. `nest-10.long.spec.ts` has the lower ones. */
+export const lowestOf11: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(Object.entries(testedPeers).map(([name, range]) => [name, lowest(range)])),
+  '@nestjs-modules/mailer': '1.11.0',
+  '@nestjs/common': '11.0.1',
+  '@nestjs/core': '11.0.1',
+  '@nestjs/schedule': '5.0.0',
+  '@nestjs/swagger': '11.0.0',
+  'nest-commander': '3.16.0',
+  nodemailer: '6.10.0',
+};
+
+/** Those versions, with a compiler of that time that doesn't support `exports`. */
 export const oldest: Combination = {
   name: 'nest-11-commonjs',
   modules: 'commonjs',
   versions: {
-    ...Object.fromEntries(Object.entries(testedPeers).map(([name, range]) => [name, lowest(range)])),
-    '@nestjs/platform-express': lowest(testedPeers['@nestjs/core']),
+    ...lowestOf11,
+    '@nestjs/platform-express': '11.0.1',
     '@nestjs/terminus': '11.0.0',
     '@nestjs/typeorm': '11.0.3',
     '@types/node': devDependencies['@types/node'],
