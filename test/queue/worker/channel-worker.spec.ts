@@ -1,5 +1,6 @@
 import type { Channel } from '../../../libs/queue/src/channel/channel-registry';
 import type { Claimer } from '../../../libs/queue/src/claim/claimer';
+import { Floors } from '../../../libs/queue/src/claim/floors';
 import { ChannelWorker } from '../../../libs/queue/src/worker/channel-worker';
 import type { AttemptRunner } from '../../../libs/queue/src/worker/attempt-runner';
 import type { LaneScheduler } from '../../../libs/queue/src/worker/lane-scheduler';
@@ -11,7 +12,8 @@ afterEach(() => jest.useRealTimers());
 /** A worker whose scans of the ordering keys find nothing and take the given time. */
 function workerOf(takes: () => number, lookups = 1_000): { worker: ChannelWorker; scans: () => number } {
   let scans = 0;
-  const lanes: Pick<LaneScheduler, 'claim' | 'changed'> = {
+  const lanes: Pick<LaneScheduler, 'claim' | 'changed' | 'floors'> = {
+    floors: new Floors(jest.fn()),
     changed: () => undefined,
     claim: async (path) => {
       if (path === 'lane') return { claims: [], more: [], lookups: 0 };
