@@ -139,7 +139,7 @@ export interface Situation {
   /** The problem and what to do, as sentences, where the other fields don't tell. */
   readonly problem: string | null;
   readonly advice: string | null;
-  /** Selects the messages that `waiting` or `failed` counts, for the list and for `begin`. */
+  /** Selects the messages that `waiting` or `failed` counts, for the list and for `begin`. For stuck deliveries, several receivers and a channel's backlog, it is approximate. */
   readonly messages: DeliveryConditions | null;
   readonly actions: readonly SituationAction[];
   /** Whether there is no other problem, and no other receiver has begun to fail. */

@@ -8,7 +8,15 @@ import {
 } from '../../../../operations/src';
 import { handlersChannel, hasHandlers } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { failingReceiversHref, handlerHref, messagesHref, ofReceiver, queryOf, receiverHref } from '../view/links';
+import {
+  failingReceiversHref,
+  handlerHref,
+  messagesHref,
+  ofReceiver,
+  queryOf,
+  receiverHref,
+  waitingOnes,
+} from '../view/links';
 import { form, link, live, menu, type View } from '../view/view';
 import { channelText, deliveriesText, numberText } from '../view/words';
 
@@ -77,9 +85,10 @@ export function situationView(view: View, situation: Situation): Html {
 function furtherLine(view: View, situation: Situation): Html {
   const { headline, details } = explain(situation);
   const [href, text] = [hrefOf(situation), view.clock.sentence(headline)];
+  const linksApart = selectsMore(situation) && href === listHref(situation);
   return html`<li>
     ${severityBadge(situation)}
-    <span>${href === undefined ? text : link(view, href, text)}. <span class="dim">${view.clock.sentence(details)}</span></span>
+    <span>${href === undefined || linksApart ? text : link(view, href, text)}. <span class="dim">${view.clock.sentence(details)}</span> ${linksApart && link(view, href, seeLabel(situation))}</span>
   </li>`;
 }
 
@@ -89,15 +98,31 @@ function messagesOf({ messages, harm, handler }: Situation): Situation['messages
   return { ...ofReceiver({ channel: messages.channel, lane: null }), ...messages };
 }
 
+/** No condition means "stuck", "due, also for a retry" or "of these five handlers". Links and buttons then promise no number. */
+function selectsMore({ messages, receiver, receivers, handler, kind }: Situation): boolean {
+  if (messages === null || messages.ids) return false;
+  const isAboutOne = Boolean(receiver ?? handler);
+  if (messages.status !== 'pending') return !isAboutOne && receivers !== null;
+  return !isAboutOne || kind === 'stuck' || kind === 'receiver_rejects';
+}
+
+/** The list with all deliveries that a situation counts. It must have `messages`. */
+function listHref(situation: Situation): string {
+  const messages = messagesOf(situation)!;
+  if (messages.status !== 'pending') return messagesHref(messages);
+  // What waits behind stuck deliveries has no error.
+  const { error: _error, ...all } = messages;
+  return messagesHref({ ...(situation.blocked ? all : messages), ...(selectsMore(situation) && waitingOnes) });
+}
+
 function hrefOf(situation: Situation): string | undefined {
-  const { kind, actions, receiver, handler, channel } = situation;
-  const messages = messagesOf(situation);
+  const { kind, actions, receiver, handler, channel, messages } = situation;
   // The receiver works again. What is left to do is in the list.
-  if (kind === 'recovered') return messagesHref(messages!);
+  if (kind === 'recovered') return listHref(situation);
   if (actions.includes('see_receivers')) return failingReceiversHref(channel);
   if (handler && channel) return handlerHref({ channel, name: handler });
   if (receiver) return receiverHref(receiver);
-  if (messages) return messagesHref(messages);
+  if (messages) return listHref(situation);
   return channel === null ? undefined : receiverHref({ channel, lane: null });
 }
 
@@ -113,12 +138,8 @@ function situationButton(view: View, situation: Situation, action: SituationActi
   switch (action) {
     case 'reload':
       return html`<a class="button key" href="">Try again</a>`;
-    case 'see': {
-      if (messages === null) return false;
-      // What waits behind stuck deliveries has no error.
-      const { error: _error, ...all } = messages;
-      return goTo(messagesHref(situation.blocked && all.status === 'pending' ? all : messages), seeLabel(situation));
-    }
+    case 'see':
+      return messages !== null && goTo(listHref(situation), seeLabel(situation));
     case 'see_receiver':
       return receiver !== null && goTo(receiverHref(receiver), `See the ${noun}`);
     case 'see_receivers':
@@ -133,11 +154,16 @@ function situationButton(view: View, situation: Situation, action: SituationActi
     case 'send_all':
     case 'retry_all':
       return menu(view, {
-        label: action === 'send_all' ? sendAllLabel(channel) : `Retry ${deliveriesText(failed)}`,
+        label:
+          action === 'send_all'
+            ? sendAllLabel(channel)
+            : `Retry ${selectsMore(situation) ? 'all' : deliveriesText(failed)}`,
         isKey,
         action: 'begin',
         fields: { ...(messages && queryOf(messages)), asOf: at, kind: action === 'send_all' ? 'send' : 'retry' },
-        explanation: oneFirstText(action === 'send_all' ? waiting : failed),
+        explanation: selectsMore(situation)
+          ? `This may include more deliveries than are counted here. ${oneFirst}`
+          : oneFirstText(action === 'send_all' ? waiting : failed),
         name: 'over',
         choices: spreads,
       });
@@ -150,8 +176,9 @@ function situationButton(view: View, situation: Situation, action: SituationActi
 
 export const sendAllLabel = (channel: string | null): string => (hasHandlers(channel ?? '') ? 'Run all' : 'Send all');
 
-export const oneFirstText = (count: number): string =>
-  `${deliveriesText(count)}.${count > 1 ? ' One goes first; the others follow when it has succeeded.' : ''}`;
+const oneFirst = 'One goes first; the others follow when it has succeeded.';
+
+export const oneFirstText = (count: number): string => `${deliveriesText(count)}.${count > 1 ? ` ${oneFirst}` : ''}`;
 
 export const pauseSentence = ({ actor, reason, since, until }: PauseView): Sentence => [
   'Paused since ',
@@ -176,7 +203,9 @@ export const pauseMenu = (view: View, channel: string, lane: string | null, name
     choices: pauseLengths,
   });
 
-function seeLabel({ kind, failed, messages }: Situation): string {
+function seeLabel(situation: Situation): string {
+  const { kind, failed, messages } = situation;
+  if (selectsMore(situation)) return `See all that ${messages!.status === 'pending' ? 'wait' : 'failed'}`;
   if (messages?.status === 'pending') return 'See what waits';
   return failed > 0 && kind !== 'behind' ? 'See what failed' : 'See the deliveries';
 }
