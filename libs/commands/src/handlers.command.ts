@@ -13,7 +13,7 @@ const headings = [
   'SCHEDULED',
   'FAILED',
   'LAST HOUR',
-  'TAKES',
+  'AVERAGE',
   'RUNS ON',
 ];
 

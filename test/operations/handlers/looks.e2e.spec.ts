@@ -50,7 +50,7 @@ describeInBrowser('the pages of handlers', () => {
     [360, 'light', 'handler?name=daily-report', null],
   ] as const)('fit %d px in %s mode, and are accessible: %s', async (width, colorScheme, path, image) => {
     const context = await browser.context({
-      viewport: { width, height: 980 },
+      viewport: { width, height: 1000 },
       deviceScaleFactor: images ? 2 : 1,
       colorScheme,
       timezoneId: 'UTC',

@@ -47,8 +47,8 @@ describe('the table of handlers', () => {
     async (path) => {
       expect((await open(path)).rows('Handlers')).toEqual(
         [
-          /^ledger Gave up order_refunded in order 2 2 blocked 1 1 of 1 failed /,
-          /^crm Retrying order_paid at most 50\/s 2 next in .* 2 of 2 failed /,
+          /^ledger Gave up order_refunded in order 2 all blocked 1 1 of 1 run failed /,
+          /^crm Retrying order_paid at most 50\/s 2 next in .* 2 of 2 runs failed /,
           /^daily-report Idle daily at \d\d:00 UTC next in [56] h no runs$/,
           /^export Running export_asked 1 for \d+ \w+ 1 none finished$/,
           /^export-failed Idle export giving up on export_asked no runs$/,
@@ -69,6 +69,10 @@ describe('the table of handlers', () => {
       }
     }
     expect((await (await open('handlers')).follow(/^5$/)).rows('Deliveries')).toHaveLength(5);
+  });
+
+  it('names the next schedule beside the scheduled deliveries', async () => {
+    expect((await open('now')).text).toMatch(/Scheduled 205 next in 24 h daily-report in [56] h Failed/);
   });
 
   it('says who reacts to an event', async () => {
@@ -94,7 +98,9 @@ describe('the table of handlers', () => {
     expect(stable(JSON.parse((await command('handlers', '--event', 'order_shipped', '--json')).stdout))).toEqual(own);
     const lines = (await command('handlers')).stdout.trim().split('\n').slice(1);
     expect(lines.map((line) => line.split(' ')[0])).toEqual(namesOn(await open('handlers')));
-    expect(lines[0]).toMatch(/^ledger +Gave up +0 +2 +0 +0 +1 +1 of 1 failed +[\d.]+ m?s +order_refunded, in order$/);
+    expect(lines[0]).toMatch(
+      /^ledger +Gave up +0 +2 +0 +0 +1 +1 of 1 run failed +[\d.]+ m?s +order_refunded, in order$/,
+    );
   });
 
   it('keeps the duration of a handler that has not run for days', async () => {
@@ -112,7 +118,7 @@ describe('the page of a handler', () => {
     async (path) => {
       const page = await open(path);
       expect(page.text).toMatch(
-        /Method Shop\.sync .* perSecond 50\/s .* sendTimeout 10 s maxAttempts 3 retry After 1 h, 2 h maxAge 3 d lateAfter 30 min/,
+        /Method Shop\.sync .* perSecond 50\/s .* sendTimeout 10 s maxAttempts 3 retry After 1 h, 2 h maxAge Gives up after 3 d lateAfter Warns after 30 min/,
       );
       expect(page.text).toMatch(new RegExp(`All processes \\S+:${process.pid} `));
       expect(page.html).toMatch(/aria-current="true"\s*>Hour</);
@@ -152,6 +158,19 @@ describe('the page of a handler', () => {
     );
     expect((await rowOf('daily-report')).schedule).toEqual(schedule);
     expect((await operations.audit({ type: 'handler_run_now' })).events).toMatchObject([{ actor: 'grace' }]);
+  });
+
+  it('says where a scheduled run took place, and leads to a page that can start another', async () => {
+    const handler = await open('handler?name=daily-report');
+    expect(handler.rows('Deliveries')).toEqual([
+      expect.stringMatching(`^Scheduled run Succeeded \\S+:${process.pid} `),
+    ]);
+    const run = await handler.follow(/^Scheduled run$/);
+    expect(run.text).toContain('grace asked for an extra run');
+    expect(run.text).not.toMatch(/delivery_tick|handler_run_now|latest only|Subject/);
+    expect(run.heading).toContain('A scheduled run can’t be repeated');
+    expect((await ServedPage.open(run.url, 'operator=guest')).text).not.toContain('Run now');
+    expect((await run.click('Run now')).rows('Deliveries')).toHaveLength(2);
   });
 
   it('pauses and resumes only that handler', async () => {

@@ -156,6 +156,11 @@ describe('Run again', () => {
     expect(page.html).not.toContain('method="post"');
   });
 
+  test('is replaced by the reason on the page of a success that can’t be repeated', async () => {
+    const page = await scene.page(`messages/${await idOf('payments')}`);
+    expect(page.heading).toContain('A message of the inbox can’t be replayed.');
+  });
+
   test('is not offered to users who may not act', async () => {
     const id = await idOf('export');
     for (const path of [`messages/${id}`, `run-again?id=${id}`])

@@ -46,11 +46,11 @@ export function timingWords({ settings }: HandlerView): string[] {
   ].filter((each) => typeof each === 'string');
 }
 
-/** Such as `8 runs` or `2 of 8 failed`. Undefined without runs. */
+/** Such as `8 runs` or `2 of 8 runs failed`. Undefined without runs. */
 export function lastHourText({ lastHour }: HandlerView): string | undefined {
   const failed = lastHour.reduce((sum, step) => sum + step.failed, 0);
   const runs = lastHour.reduce((sum, step) => sum + step.succeeded, failed);
   if (runs === 0) return undefined;
-  const all = runs.toLocaleString('en-GB');
-  return failed > 0 ? `${failed.toLocaleString('en-GB')} of ${all} failed` : `${all} ${runs === 1 ? 'run' : 'runs'}`;
+  const all = `${runs.toLocaleString('en-GB')} ${runs === 1 ? 'run' : 'runs'}`;
+  return failed > 0 ? `${failed.toLocaleString('en-GB')} of ${all} failed` : all;
 }

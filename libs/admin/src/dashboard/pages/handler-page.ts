@@ -53,7 +53,7 @@ const mostProcesses = 10;
 /** One handler: its deliveries, settings and processes. */
 export function handlerPage(view: View, facts: HandlerFacts): PageContent {
   const { handler, listed, operations, failures, processes } = facts;
-  const takes = { label: 'Takes', value: takesText(handler) ?? '–', note: 'per run, on average' };
+  const takes = { label: 'Average', value: takesText(handler) ?? '–', note: 'per run' };
   return {
     title: handler.name,
     nav: handlersPath,
@@ -69,11 +69,12 @@ export function handlerPage(view: View, facts: HandlerFacts): PageContent {
     ${operationsView(view, operations)} ${replaysView(view, facts.replays)}
     ${live('numbers', stats([...stateStats(view, [handler], deliveriesOf(handler)), takes]))}
     ${live('failures', failures.length > 0 && card({ title: 'Failures', isFlush: true }, groupList(view, failures)))}
-    <div class="with-aside">
-      <div class="stack">${live('latest', latestCard(view, facts))} ${live('chart', charts(view, facts))}</div>
+    <div class="with-aside around">
+      <div class="stack">${live('latest', latestCard(view, facts))}</div>
       <div class="stack">
         ${live('settings', settingsCard(handler))} ${live('processes', processes && processesCard(view, handler, processes))}
       </div>
+      <div class="stack">${live('chart', charts(view, facts))}</div>
     </div>`,
   };
 }
@@ -110,7 +111,7 @@ function latestCard(view: View, { handler, latest, hindrances }: HandlerFacts): 
   return card(
     { title: 'Latest deliveries', beside, isFlush: true },
     rows.length > 0
-      ? messageTable(view, rows, { isOfOneReceiver: true })
+      ? messageTable(view, rows, { isOfOneReceiver: true, showsProcess: true })
       : empty('No recent deliveries', 'Each run of this handler is listed here as a delivery.'),
   );
 }

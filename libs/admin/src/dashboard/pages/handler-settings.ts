@@ -6,7 +6,7 @@ const retryText = (retry: NonNullable<HandlerSettings['retry']>): string =>
   'first' in retry
     ? `Within ${settingText(retry.first)}, doubling up to ${settingText(retry.max)}`
     : retry.length > 0
-      ? `After ${retry.map(settingText).join(', ')}`
+      ? `After ${retry.map((ms) => settingText(ms).replace(' ', '\u00a0')).join(', ')}`
       : 'Never';
 
 function attemptsText({ maxAttempts = Infinity, retry }: HandlerSettings): string {
@@ -32,8 +32,8 @@ export function settingsCard({ application, schedule, subscribed, settings }: Ha
     sendTimeout: sendTimeout && settingText(sendTimeout),
     maxAttempts: isComplete && attemptsText(settings),
     retry: retry && settings.maxAttempts !== 1 && retryText(retry),
-    maxAge: maxAge && settingText(maxAge),
-    lateAfter: lateAfter && settingText(lateAfter),
+    maxAge: maxAge && `Gives up after ${settingText(maxAge)}`,
+    lateAfter: lateAfter && `Warns after ${settingText(lateAfter)}`,
     subscribe: subscribed && 'Gets the events of all applications',
   };
   return card(

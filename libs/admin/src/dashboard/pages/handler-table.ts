@@ -35,12 +35,19 @@ export function soonText({ clock }: View, at: Date): string {
   return left < 1_000 ? 'now' : `in ${spanText(clock.now, at)}`;
 }
 
+function blockedText(handlers: readonly HandlerView[]): string | undefined {
+  const blocked = sumOf(handlers, 'blocked');
+  if (blocked === 0) return undefined;
+  if (blocked < sumOf(handlers, 'due')) return `${countText(handlers, 'blocked')} of them blocked`;
+  return blocked === 1 ? 'blocked' : 'all blocked';
+}
+
 /** The time that matters in a state, or why its deliveries wait. */
 function noteOf(view: View, handlers: readonly HandlerView[], state: Counted): string | undefined {
   const first = (of: 'runningSince' | 'nextRetryAt' | 'nextScheduledAt'): Date | undefined =>
     handlers.flatMap((each) => each[of] ?? []).toSorted((a, b) => a.getTime() - b.getTime())[0];
   if (state === 'failed') return undefined;
-  if (state === 'due') return sumOf(handlers, 'blocked') > 0 ? `${countText(handlers, 'blocked')} blocked` : undefined;
+  if (state === 'due') return blockedText(handlers);
   if (state === 'running') {
     const since = first('runningSince');
     return since && `for ${spanText(since, view.clock.now)}`;
@@ -49,13 +56,27 @@ function noteOf(view: View, handlers: readonly HandlerView[], state: Counted): s
   return next && (soonText(view, next) === 'now' ? 'due now' : `next ${soonText(view, next)}`);
 }
 
+/** A schedule has no delivery until its time has come, so no count includes its next run. */
+function nextTick(view: View, handlers: readonly HandlerView[]): Html | undefined {
+  const [next] = handlers
+    .flatMap(({ name, schedule }) => (schedule && !schedule.paused ? { name, at: schedule.nextAt } : []))
+    .toSorted((a, b) => a.at.getTime() - b.at.getTime());
+  return next && html`<span class="own-line">${isolated(next.name)} ${soonText(view, next.at)}</span>`;
+}
+
+function statNote(view: View, handlers: readonly HandlerView[], state: Counted): HtmlValue {
+  if (state === 'failed') return sumOf(handlers, state) > 0 && 'and given up';
+  const [note, tick] = [noteOf(view, handlers, state), state === 'scheduled' && nextTick(view, handlers)];
+  return tick ? html`${note} ${tick}` : note;
+}
+
 /** A key figure for each state. @param of selects the deliveries of exactly these handlers */
 export const stateStats = (view: View, handlers: readonly HandlerView[], of: DeliveryConditions): Stat[] =>
   counted.map((state) => ({
     label: labels[state],
     value: countText(handlers, state),
     href: view.root + listHref(of, state),
-    note: state === 'failed' ? 'and given up' : noteOf(view, handlers, state),
+    note: statNote(view, handlers, state),
   }));
 
 export function handlerBadge({ severity, label }: HandlerView): Html {
@@ -79,7 +100,7 @@ const columns: readonly Column[] = [
   { label: 'Runs on' },
   ...counted.map((state): Column => ({ label: labels[state], kind: 'number' })),
   { label: 'Last hour', kind: 'fit', isLabelled: true },
-  { label: 'Takes', kind: 'number' },
+  { label: 'Average', kind: 'number' },
 ];
 
 export function handlerTable(view: View, handlers: readonly HandlerView[]): Html {

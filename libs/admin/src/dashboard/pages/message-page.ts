@@ -25,6 +25,7 @@ import { errorCard } from './failure-view';
 import { stateView } from './message-table';
 import { answerOf, type Hindrances, orderOf, stateOf } from './message-words';
 import { progressOf } from './operation-view';
+import { isTick, withTickNamed } from './ticks';
 import { timelineView } from './timeline';
 
 export interface MessageFacts {
@@ -47,7 +48,8 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
   // The page of a handler's delivery is about that run, regardless of what else its event caused.
   const isAlone = all.length <= 1 || hasHandlers(delivery.channel);
   const title = isAlone ? own.headline : [reachOf(all)];
-  const about = [delivery.title, delivery.subject, delivery.customer].filter((each) => typeof each === 'string');
+  const named = withTickNamed(delivery);
+  const about = [named.title, named.subject, named.customer].filter((each) => typeof each === 'string');
   const details = own.details.length > 0 && view.clock.sentence(own.details);
   const history = [
     timelineView(view, delivery),
@@ -58,7 +60,11 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
   const top = heading({
     above: html`${link(view, 'messages', 'Deliveries')}${about.map((each) => html` / <bdi>${each}</bdi>`)}`,
     title: view.clock.sentence(title),
-    ...(isAlone && { badge: badge(tone, label), details: [details], actions: buttons(view, facts) }),
+    ...(isAlone && {
+      badge: badge(tone, label),
+      details: [details, view.canAct && delivery.status === 'succeeded' && whyNotAgain(delivery)],
+      actions: buttons(view, facts),
+    }),
     isLive: true,
   });
   const attempts = isAlone
@@ -132,7 +138,30 @@ function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, 
   );
 }
 
-function buttons(view: View, { delivery, paused }: MessageFacts): HtmlValue[] {
+function whyNotAgain(delivery: DeliveryDetail): string | undefined {
+  if (!hasHandlers(delivery.channel)) return undefined;
+  if (isTick(delivery))
+    return 'A scheduled run can’t be repeated, but you can start an extra one for the current time.';
+  if (inboxSenderOf(delivery.destination) !== undefined) return 'A message of the inbox can’t be replayed.';
+  return hasLatestOnlyKey(delivery)
+    ? 'With latestOnly, an event can’t be replayed: it could replace a newer one.'
+    : undefined;
+}
+
+function againButton(view: View, { delivery, name }: MessageFacts): HtmlValue {
+  const { id, channel } = delivery;
+  if (!view.canAct || !hasHandlers(channel)) return false;
+  if (isTick(delivery)) {
+    const here = handlerHref({ channel, name });
+    return form({ ...view, here }, 'run-now', { channel, handler: name }, html`<button>Run now</button>`);
+  }
+  return (
+    !whyNotAgain(delivery) && html`<a class="button" href="${view.root}${withQuery('run-again', { id })}">Run again</a>`
+  );
+}
+
+function buttons(view: View, facts: MessageFacts): HtmlValue[] {
+  const { delivery, paused } = facts;
   const { id, status, orderingKey, blockedBy, inFlight } = delivery;
   const ofHandler = hasHandlers(delivery.channel);
   const cancel =
@@ -150,11 +179,7 @@ function buttons(view: View, { delivery, paused }: MessageFacts): HtmlValue[] {
   if (status === 'failed' || (status === 'cancelled' && orderingKey === null)) {
     return [form(view, 'retry', { id }, html`<button class="key">Retry now</button>`), cancel];
   }
-  if (status !== 'pending') {
-    const canRepeat =
-      view.canAct && ofHandler && !hasLatestOnlyKey(delivery) && inboxSenderOf(delivery.destination) === undefined;
-    return [canRepeat && html`<a class="button" href="${view.root}${withQuery('run-again', { id })}">Run again</a>`];
-  }
+  if (status !== 'pending') return [againButton(view, facts)];
   if (inFlight) return [cancel];
   if (blockedBy) {
     const free =
@@ -212,12 +237,12 @@ function detailsOf(view: View, facts: MessageFacts): Fact[] {
   return [
     ...(hasHandlers(channel) ? runFacts(view, facts) : []),
     ['Customer', found(delivery.customer)],
-    ['Event type', found(delivery.title)],
-    ['Subject', found(delivery.subject)],
+    ['Event type', !isTick(delivery) && found(delivery.title)],
+    ['Subject', !isTick(delivery) && found(delivery.subject)],
     ['Key', found(message?.key)],
     ...(hasHandlers(channel) ? [] : receiverFacts(view, facts)),
     ...customers.map(([key, value]): Fact => [key, all(value, { customer: value })]),
-    ['Ordering key', orderingKey !== null && all(orderingKey, { channel, orderingKey })],
+    ['Ordering key', orderingKey !== null && !isTick(delivery) && all(orderingKey, { channel, orderingKey })],
     ['Last error', lastError !== null && all(lastError, { channel, error: lastError })],
     [hasHandlers(channel) ? 'Run before' : 'Send before', deadline && view.clock.time(deadline)],
     ['Message id', message && message.id !== id && html`<code>${message.id}</code>`],

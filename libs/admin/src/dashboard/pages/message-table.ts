@@ -10,6 +10,7 @@ import { handlerHref, messageHref, receiverHref } from '../view/links';
 import { link, type View } from '../view/view';
 import { durationText, isolated, spanText } from '../view/words';
 import { type Hindrances, type State, stateOf } from './message-words';
+import { withTickNamed } from './ticks';
 
 /** A delivery in a table, from a list or from a search. */
 export interface MessageRow {
@@ -25,7 +26,7 @@ export interface MessageRow {
   readonly state: State;
   readonly at: Date;
   /** Only in lists. */
-  readonly progress?: Pick<DeliverySummary, 'state' | 'dueAt' | 'startedAt' | 'durationMs'>;
+  readonly progress?: Pick<DeliverySummary, 'state' | 'dueAt' | 'startedAt' | 'durationMs' | 'process'>;
 }
 
 export function rowOf(delivery: DeliverySummary, hindrances: Hindrances): MessageRow {
@@ -71,10 +72,12 @@ interface TableOptions {
   readonly canSelect?: boolean;
   /** Leaves out what is the same in all rows of a receiver. */
   readonly isOfOneReceiver?: boolean;
+  readonly showsProcess?: boolean;
 }
 
-export function messageTable(view: View, rows: readonly MessageRow[], options: TableOptions = {}): Html {
-  const { canSelect = false, isOfOneReceiver = false } = options;
+export function messageTable(view: View, given: readonly MessageRow[], options: TableOptions = {}): Html {
+  const { canSelect = false, isOfOneReceiver = false, showsProcess = false } = options;
+  const rows = given.map(withTickNamed);
   const has = (name: 'subject' | 'customer'): boolean => rows.some((row) => row[name] !== null);
   const all: readonly [boolean, Column, (row: MessageRow) => HtmlValue][] = [
     [canSelect, { label: 'Select', kind: 'control' }, checkbox],
@@ -91,6 +94,7 @@ export function messageTable(view: View, rows: readonly MessageRow[], options: T
       { label: 'Status', kind: 'status' },
       ({ id, state }) => html`<span data-live="state-${id}">${stateView(view, state)}</span>`,
     ],
+    [showsProcess && rows.some(processOf), { label: 'Process' }, processOf],
     [rows.some(tookOf), { label: 'Took', kind: 'number' }, tookOf],
     [
       true,
@@ -111,6 +115,9 @@ export function messageTable(view: View, rows: readonly MessageRow[], options: T
 
 const handlerIn = ({ receiver: { channel }, destination }: MessageRow): string | undefined =>
   handlerOf({ channel, destination });
+
+const processOf = ({ progress }: MessageRow): HtmlValue =>
+  progress?.process && html`<span class="own-line">${progress.process}</span>`;
 
 const tookOf = ({ progress }: MessageRow): string | false =>
   typeof progress?.durationMs === 'number' && durationText(progress.durationMs);

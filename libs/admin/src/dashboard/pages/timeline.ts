@@ -5,6 +5,7 @@ import type { View } from '../view/view';
 import { durationText, isolated } from '../view/words';
 import { errorName } from './failure-view';
 import { wasSkipped } from './message-words';
+import { isTick } from './ticks';
 
 /** Maximum number of attempts in the timeline. The newest are shown. */
 const mostAttempts = 100;
@@ -23,6 +24,7 @@ const operations: Readonly<Record<string, string>> = {
   delivery_retried: 'retried it',
   delivery_cancelled: 'cancelled it',
   delivery_sent_now: 'asked for an extra attempt',
+  handler_run_now: 'asked for an extra run',
 };
 
 function momentsOf(delivery: DeliveryDetail): Moment[] {
@@ -32,7 +34,7 @@ function momentsOf(delivery: DeliveryDetail): Moment[] {
     ? ['running', 'running; it may have finished']
     : ['sending', 'being sent; it may have arrived'];
   const last = attemptRows.at(-1);
-  const cause = delivery.title ?? event?.type;
+  const cause = isTick(delivery) ? !event?.actor && 'its schedule' : (delivery.title ?? event?.type);
   const because = `Recorded${cause ? ` because of ${cause}` : ''}${event?.actor ? `, by ${event.actor}` : ''}`;
   const tried = attemptRows.slice(-mostAttempts).map((attempt): Moment => {
     const { startedAt, endedAt, outcome, error, place, message } = attempt;

@@ -11,7 +11,7 @@ main { padding-top: 1.75rem }
 .top nav a { display: flex; align-items: center }
 .top [role=search] { position: relative; flex: 0 1 24rem; margin-inline-start: auto }
 .top [role=search] svg { position: absolute; top: calc(50% - .5rem); inset-inline-start: .7rem; width: 1rem; height: 1rem; fill: none; stroke: var(--dim); stroke-width: 1.5; stroke-linecap: round }
-.top [role=search] input { padding-inline-start: 2.2rem }
+.top [role=search] input { padding-inline-start: 2.2rem; text-overflow: ellipsis }
 .sign-out { margin-inline-start: -1rem }
 /* Holds a part that may appear later. It must not leave a gap. */
 .slot { display: contents }
@@ -78,6 +78,11 @@ main { padding-top: 1.75rem }
 .handler-table td.number > a { padding: .3rem .5rem; margin-inline: -.5rem; font-weight: 600 }
 .handler-table td:empty::after { content: "–" / ""; color: var(--control) }
 .handler-table:first-child thead th { border-top: 0 }
+.own-line { display: block; overflow-wrap: anywhere }
+@media (width > 60rem) {
+  .with-aside.around { grid-template-rows: auto 1fr }
+  .with-aside.around > :nth-child(2) { grid-row: span 2 }
+}
 .spark { width: 34px; height: 16px; margin-inline-end: .3rem; vertical-align: -1px }
 .spark path { fill: var(--tone) }
 .buttons > .by-event { display: flex; align-items: center; gap: .5rem; max-width: 100%; white-space: nowrap }
