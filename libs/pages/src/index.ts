@@ -24,3 +24,4 @@ export {
   ApiResponse,
   ApiTags,
 } from './open-api';
+export { addCookie } from './add-cookie';

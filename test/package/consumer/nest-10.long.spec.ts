@@ -93,9 +93,9 @@ describe.each([
   let cwd: string;
   beforeAll(() => makeNest10Application((cwd = join(folder, name)), tarball.path, versions));
 
-  test.each(['express', 'fastify'] as const)('runs an application on %s', (platform) =>
-    expectNest10ToWork(cwd, platform),
-  );
+  test.each(['express', 'fastify'] as const)('runs an application on %s', async (platform) => {
+    await expectNest10ToWork(cwd, platform);
+  });
 
   test('runs the commands in nest-commander', async () => {
     const database = await createTestDatabase();

@@ -3,6 +3,7 @@ import { Injectable, Logger } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { ChannelList } from '../../../operations/src';
 import {
+  addCookie,
   formToken,
   headerOf,
   type IncomingRequest,
@@ -132,7 +133,7 @@ export class DashboardResponder {
   }
 
   private addCookie(response: unknown, cookie: string): void {
-    this.host.httpAdapter.appendHeader(response, 'Set-Cookie', cookie);
+    addCookie(this.host, response, cookie);
   }
 
   private send(response: unknown, status: number, body: string, headers: Readonly<Record<string, string>>): void {

@@ -75,7 +75,8 @@ export class Session {
     await this.step((done) => this.connection.connect(done));
     this.hasSkippedLogin = login !== undefined && !this.connection.allowsAuth;
     if (login && !this.hasSkippedLogin) await this.step((done) => this.connection.login({ ...login }, done));
-    await this.step((done) => this.connection.login({ method: 'COMMANDS' }, done));
+    // nodemailer 6.9.0 wants credentials for every method. This one doesn't send them.
+    await this.step((done) => this.connection.login({ method: 'COMMANDS', user: 'unused', pass: 'unused' }, done));
   }
 
   /** @throws an error like nodemailer's for a 4xx or 5xx reply */

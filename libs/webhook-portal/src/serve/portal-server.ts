@@ -1,7 +1,7 @@
 import { HttpException, Inject, Injectable, Logger, StreamableFile } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { WebhookError, Webhooks } from 'nest-deliveries/webhooks';
-import { headerOf, type IncomingRequest, queryOf, readForm, rootOf } from '../../../pages/src';
+import { addCookie, headerOf, type IncomingRequest, queryOf, readForm, rootOf } from '../../../pages/src';
 import { timesOf } from '../link/locale';
 import { PortalAssets } from '../look/assets';
 import { layout } from '../pages/layout';
@@ -77,7 +77,7 @@ export class PortalServer {
   }
 
   cookie(response: unknown, cookie: string): void {
-    this.host.httpAdapter.appendHeader(response, 'Set-Cookie', cookie);
+    addCookie(this.host, response, cookie);
   }
 
   text(response: unknown, body: string): void {
