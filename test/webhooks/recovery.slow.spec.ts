@@ -165,7 +165,7 @@ it('has the same count for customers and operators if messages arrive before the
   expect(await own.recover(id, { spreadOver: '3s' })).toMatchObject({ count: 12 });
   expect(await ended(customer)).toMatchObject({ state: 'done', count: 12, accepted: 12 });
   const [operation] = await stage.operations.operationList({ limit: 1 });
-  expect(progressOf(operation!)).toEqual(['12 deliveries sent.']);
+  expect(progressOf({ hasOnlyHandlers: false } as never, operation!)).toEqual(['12 deliveries sent.']);
 });
 
 it('includes a message that fails for good while the recovery begins', async () => {

@@ -144,7 +144,7 @@ it('preparing a latestOnly event reads only its own key', async () => {
   const read = await worker.module.get(OwnDatabase).transaction(async (run) => {
     await run(`SELECT ${ofOneStatement}, deliveries.note_purge('handlers', '"ada"')`);
     await run(keepNewestSql('deliveries'), ['handlers', ids, ids.map(() => '9000000000000000'), true]);
-    await run(applyPurgesSql('deliveries'), ['handlers', ids]);
+    await run(applyPurgesSql('deliveries'), ['handlers', ids, []]);
     return run<{ keys: number }>(
       `SELECT pg_stat_get_xact_tuples_returned('deliveries.delivery_orderings_pkey'::regclass)::integer AS keys`,
     );

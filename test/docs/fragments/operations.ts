@@ -22,8 +22,14 @@ export const configuredModules = () => [
     }),
     admin: { guards: [OperatorsGuard] },
   }),
-  DeliveriesModule.forRoot({ admin: { guards: [OperatorsGuard] } }),
 ];
+
+export function withDashboard() {
+  return [
+    // In the imports of a module
+    DeliveriesModule.forRoot({ admin: { guards: [OperatorsGuard] } }),
+  ];
+}
 
 export async function erase(dataSource: DataSource, operations: DeliveryOperations, customerId: string): Promise<void> {
   await dataSource.transaction(async (tx) => {
