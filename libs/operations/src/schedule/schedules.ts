@@ -50,7 +50,7 @@ export class Schedules {
       const known = names.length > 0 ? `: one of ${listed}${didYouMean(given, names)}` : ', and none has one yet';
       return read.refuse(
         'handler',
-        `must have a schedule${known}. A schedule is known once its application has started`,
+        `must have a schedule${known}. A schedule is known once its application has started with the handler's class in the providers of a module`,
       );
     }
     const named = all.filter(({ handler }) => handler === name);
