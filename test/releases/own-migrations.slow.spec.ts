@@ -90,9 +90,11 @@ describe('the printed SQL', () => {
     expect([await hasTable(database, 'orders'), await hasTable(database, 'deliveries.events')]).toEqual([false, false]);
   });
 
-  it('from version 13 on, does not wait for a transaction that writes deliveries, messages or receipts', async () => {
-    const database = await databaseAt(13);
-    const tables = 'deliveries.deliveries, deliveries.webhook_messages, deliveries.webhook_receipts';
+  it.each([
+    [13, 'deliveries.webhook_messages, deliveries.webhook_receipts'],
+    [35, 'deliveries.deliveries'],
+  ])('from version %i on, does not wait for a transaction that writes %s', async (version, tables) => {
+    const database = await databaseAt(version);
     await (await connect(database.url)).query(`BEGIN; LOCK ${tables} IN ROW EXCLUSIVE MODE`);
     await database.query(`SET lock_timeout = '1s'; ${script}`);
     expect(await describeSchema(database)).toEqual(newest);
