@@ -16,7 +16,7 @@ export const startExports = (client: string, url: string, relay: string, ...more
     imports: [
       ...(client === 'pg' ? [] : [hostDatabase(url)]),
       DeliveriesModule.forRoot({ ...testPace, shutdownGrace: 50, ...(client === 'pg' && { connection: url }) }),
-      MailerModule.forRoot({ transport: relay, defaults: { from: 'exports@shop.example' } }),
+      MailerModule.forRoot({ transport: relay, defaults: { from: 'exports@shop.example' } as object }),
       EmailModule.forRoot(),
       ...more,
     ],
