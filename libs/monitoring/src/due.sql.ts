@@ -66,6 +66,10 @@ export function dueSql(schema: string, channel: string): string {
   return `SELECT greatest(0, count(*) - ${blocked}) FROM (${due} UNION ALL (${latest})) d`;
 }
 
+/** Returns the `ms` until the next minute. Without its settings, a backlog of one channel makes PostgreSQL read the whole table for each of the others. */
+export const beginSampleSql = `
+SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true), 60000 - date_part('milliseconds', now()) AS ms`;
+
 /** Notes how many deliveries are due in this minute, unless another process has done so. $1 channels */
 export const sampleDueSql = (schema: string): string => `
 INSERT INTO ${schema}.delivery_counts AS c (channel, lane, at, due)

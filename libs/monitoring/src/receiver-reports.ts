@@ -12,7 +12,7 @@ import {
   Queue,
   within,
 } from '../../queue/src';
-import { sampleDueSql } from './due.sql';
+import { beginSampleSql, sampleDueSql } from './due.sql';
 import { addCountsSql, failingReceiversSql, mergeReceiversSql } from './receiver-reports.sql';
 import {
   type AttemptCount,
@@ -67,6 +67,8 @@ export class ReceiverReports implements SendSubscriber {
   private allFailingReadAt = -Infinity;
   /** The channels whose failing receivers are in the list. */
   private listed: readonly string[] = [];
+  /** By channel, when the database's next minute begins. */
+  private readonly nextSampleAt = new Map<string, number>();
   private isRefused = false;
 
   constructor(
@@ -94,6 +96,7 @@ export class ReceiverReports implements SendSubscriber {
     await this.loop.runOnce.running;
     this.receiversWrittenAt = -Infinity;
     this.countsWrittenAt = -Infinity;
+    this.nextSampleAt.clear();
     await this.loop.runOnce();
   }
 
@@ -178,12 +181,20 @@ export class ReceiverReports implements SendSubscriber {
       if (!isDone) throw error;
     }
     this.unwritten.shift();
-    if (batch.channels.size === 0) return;
-    await this.database.transaction(async (run) => {
-      // Beside a backlog of one channel, PostgreSQL would read the whole table for each of the others.
-      await run('SET LOCAL enable_seqscan = off; SET LOCAL jit = off');
-      await run(this.texts.due, [[...batch.channels.keys()]]);
+    await this.sampleDue([...batch.channels.keys()]);
+  }
+
+  /** Only a minute's first sample is stored, and PostgreSQL takes milliseconds to plan the statement. */
+  private async sampleDue(active: readonly string[]): Promise<void> {
+    const now = performance.now();
+    const channels = active.filter((channel) => now >= (this.nextSampleAt.get(channel) ?? 0));
+    if (channels.length === 0) return;
+    const restOfMinute = await this.database.transaction(async (run) => {
+      const [row] = await run<{ ms: number }>(beginSampleSql);
+      await run(this.texts.due, [channels]);
+      return row!.ms;
     }, patience);
+    for (const channel of channels) this.nextSampleAt.set(channel, now + restOfMinute);
   }
 }
 

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client } from 'pg';
+import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { LeasedEvent } from '../../../libs/queue/src/lease/leased-event';
 import { order, useLeases } from '../../handlers/leases/stage';
 import { until } from '../../support/until';
@@ -47,4 +48,16 @@ it('emit prepares its statement, without a further round trip', async () => {
   expect(query.mock.contexts.filter(isOfHost)).toHaveLength(3);
   const prepared = await dataSource.query('SELECT statement FROM pg_prepared_statements');
   expect(prepared).toEqual([{ statement: expect.stringContaining('record_one') }]);
+});
+
+it('a busy process asks for a sample of its backlog once a minute', async () => {
+  const reports = (await stage.start([handler()], { workers: 0 })).module.get(ReceiverReports);
+  const query = jest.spyOn(Client.prototype, 'query');
+  const now = jest.spyOn(performance, 'now');
+  const samplesAt = async (ms: number): Promise<number> => {
+    now.mockReturnValue(ms);
+    await reports['sampleDue'](['handlers']);
+    return query.mock.calls.filter(([each]: any[]) => each.text?.includes('(channel, lane, at, due)')).length;
+  };
+  expect([await samplesAt(0), await samplesAt(0), await samplesAt(60_000)]).toEqual([1, 1, 2]);
 });
