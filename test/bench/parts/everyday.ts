@@ -21,7 +21,7 @@ export const warmUpAtRate = ({ quick }: Run): Turn[] => [
 export const lineAt = (run: Run, what: string, rate: number): LineOfTurns => ({
   what,
   units,
-  turn: { count: rate * 2, rate },
+  turn: { count: Math.max(60, rate * 2), rate },
   rounds: run.rounds(9, 25),
 });
 

@@ -15,6 +15,7 @@ export interface Transaction {
 
 /** The database client with which an application stores its orders. */
 export interface ApplicationClient {
+  readonly dataSource?: DataSource;
   transaction(work: (tx: Transaction) => Promise<unknown>): Promise<unknown>;
   close(): Promise<void>;
 }
@@ -50,6 +51,7 @@ async function typeOrm(url: string, poolSize: number): Promise<ApplicationClient
     extra: { idleTimeoutMillis: 0 },
   }).initialize();
   return {
+    dataSource: source,
     transaction: (work) => source.transaction((own) => work({ own, query: (text, values) => own.query(text, values) })),
     close: () => source.destroy(),
   };

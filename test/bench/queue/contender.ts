@@ -1,3 +1,4 @@
+import type { DataSource } from 'typeorm';
 import type { Transaction } from './clients';
 import type { Receiver } from './webhooks/receiver';
 
@@ -33,6 +34,8 @@ export type Work =
       /** Handlers or jobs for each order. Default 1. */
       readonly handlers?: number;
       readonly onlyRecords?: boolean;
+      /** Of an application with TypeORM. */
+      readonly dataSource?: DataSource | undefined;
     };
 
 export const emptyNames = (count: number): string[] => Array.from({ length: count }, (_, n) => `empty_${n}`);

@@ -1,4 +1,10 @@
-import { Module, type INestApplicationContext, type ModuleMetadata, type Type } from '@nestjs/common';
+import {
+  type DynamicModule,
+  Module,
+  type INestApplicationContext,
+  type ModuleMetadata,
+  type Type,
+} from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { ScheduleModule } from '@nestjs/schedule';
 import {
@@ -13,6 +19,7 @@ import {
   succeeded,
 } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
+import { DataSource } from 'typeorm';
 import { atOnce, type Contender, emptyNames, type Handle, payload } from '../contender';
 import { type eventTypes, messageOf, webhooksModule } from '../webhooks/application';
 import { urlOf } from '../webhooks/receiver';
@@ -22,15 +29,29 @@ const updated = deliveryEvent<ReturnType<typeof payload>>('order_updated');
 @Module({})
 class ShopModule {}
 
-/** With default options and without TypeORM, since the other queues are driven with `pg` too. */
+@Module({})
+class DatabaseModule {}
+
+/** Provides the DataSource as `TypeOrmModule` does. */
+const providing = (useValue: DataSource): DynamicModule => ({
+  module: DatabaseModule,
+  global: true,
+  providers: [{ provide: DataSource, useValue }],
+  exports: [DataSource],
+});
+
+/** With default options. */
 function start(
-  url: string,
+  database: string | DataSource,
   { imports = [], providers = [] }: ModuleMetadata,
   options: DeliveriesOptions = {},
 ): Promise<INestApplicationContext> {
-  const queue = [ScheduleModule.forRoot(), DeliveriesModule.forRoot({ connection: url, ...options })];
+  const queue =
+    typeof database === 'string'
+      ? [DeliveriesModule.forRoot({ connection: database, ...options })]
+      : [providing(database), DeliveriesModule.forRoot(options)];
   return NestFactory.createApplicationContext(
-    { module: ShopModule, imports: [...queue, ...imports], providers },
+    { module: ShopModule, imports: [ScheduleModule.forRoot(), ...queue, ...imports], providers },
     { logger: ['fatal', 'error', 'warn', 'log'] },
   );
 }
@@ -91,9 +112,10 @@ export const ourShop: Contender = {
         stop: () => app.close(),
       };
     }
-    const { handle, hasSubjects, handlers = 1, onlyRecords } = work;
+    const { handle, hasSubjects, handlers = 1, onlyRecords, dataSource } = work;
     providers.push(...Array.from({ length: handlers }, (_, n) => handlerOf(handle, n)));
-    const app = await start(url, { providers }, { ...listen, ...(onlyRecords && { workers: 0 }) });
+    const options = { ...listen, ...(onlyRecords && { workers: 0 }) };
+    const app = await start(dataSource ?? url, { providers }, options);
     const recorder = app.get(DeliveryRecorder);
     return {
       emit: (_tenant, n) => recorder.emit(updated(payload(n))),

@@ -63,15 +63,15 @@ export async function orders(setting: Setting, scenario: Orders): Promise<Figure
   };
   const address = scenario.work === 'webhooks' ? await newReceiver() : undefined;
   const receiver = address && (await startReceiver({ ...address, reportEvery: tail }, handle));
+  const client = await openClient(scenario.client ?? 'pg', url, clients);
   const work: Work = address
     ? { kind: 'webhooks', receiver: address, tenants }
-    : { kind: 'handlers', handle, handlers, onlyRecords: hasSeparateWorker };
+    : { kind: 'handlers', handle, handlers, onlyRecords: hasSeparateWorker, dataSource: client.dataSource };
   const statements = await countStatements();
   const shop = await contender.shop!(url, work, emptyQueues, listenUrl);
   const worker = hasSeparateWorker
     ? await workerProcess(setting.name, url, {}, (handled) => handled.forEach(([n, at]) => handle(n, at)))
     : undefined;
-  const client = await openClient(scenario.client ?? 'pg', url, clients);
 
   const order = async (n: number): Promise<void> => {
     const tenant = tenants[(n * 7_919) % tenants.length]!;
