@@ -224,7 +224,11 @@ it('never stores a failure without its event, however often that is refused', as
 it('keeps a failure in order with the other events of its reaction', async () => {
   const seen = { orderingKey: [] as string[], latestOnly: [] as string[] };
   const listeners = Object.entries(seen).map(([option, types]) =>
-    handlerOf<unknown>([orderPaid, exportFailed], { name: option, [option]: () => 'key' }, (_, { event }) => void types.push(event!.type)),
+    handlerOf<unknown>(
+      [orderPaid, exportFailed],
+      { name: option, [option]: () => 'key' },
+      (_, { event }) => void types.push(event!.type),
+    ),
   );
   const { tester, ask, workers, recorder } = await start([exporter(), ...listeners]);
   await ask();

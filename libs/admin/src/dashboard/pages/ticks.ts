@@ -1,4 +1,4 @@
-import { scheduleDestination, tickType } from '../../../../queue/src';
+import { handlerNameOf, scheduleDestination, tickType } from '../../../../queue/src';
 
 interface Described {
   readonly destination: string | null;
@@ -8,7 +8,7 @@ interface Described {
 
 /** The title alone could also come from a sender of the inbox. */
 export const isTick = ({ title, destination }: Described): boolean =>
-  title === tickType && destination?.endsWith(scheduleDestination('')) === true;
+  title === tickType && destination === scheduleDestination(handlerNameOf(destination ?? ''));
 
 /** The event type of a tick is internal, and its subject only repeats the handler. */
 export const withTickNamed = <T extends Described>(delivery: T): T =>
