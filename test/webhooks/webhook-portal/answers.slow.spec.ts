@@ -1,5 +1,6 @@
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { DataSource } from 'typeorm';
+import { LaneControl } from '../../../libs/queue/src';
 import { createTestCa, type TestCa } from '../../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { gate, until } from '../../support/until';
@@ -39,6 +40,24 @@ it('never shows what an attempt threw, which goes when the customer is forgotten
   }
   await stage.app.get(Webhooks).forget(customer.tenant);
   expect(await database.query('SELECT FROM deliveries.delivery_attempts WHERE details IS NOT NULL')).toEqual([]);
+});
+
+it('attempts a resent message once, even if that attempt fails before the call returns', async () => {
+  const customer = await stage.customer();
+  const message = await customer.publish();
+  const rows = (where: string) =>
+    database.query(`SELECT attempts FROM deliveries.deliveries WHERE tenant = $1 AND ${where}`, [customer.tenant]);
+  const backedOff = () => rows(`claim_token IS NULL AND due_at > now() + interval '30 min'`);
+  await until('it has succeeded', async () => (await rows(`status = 'succeeded'`)).length);
+  customer.receiver.answer(() => 500);
+  const late = jest.spyOn(LaneControl.prototype, 'sendFirst');
+  late.mockImplementation(async function (this: LaneControl, id) {
+    late.mockRestore();
+    await until('the attempt has failed', async () => (await backedOff()).length);
+    return this.sendFirst(id);
+  });
+  await customer.own.resend(message, customer.id);
+  expect(await backedOff()).toEqual([{ attempts: 1 }]);
 });
 
 describe('the label of an endpoint', () => {

@@ -15,7 +15,8 @@ const timeout = 10_000;
 /** $1 id */
 const sendFirstSql = (schema: string): string => `
 WITH chosen AS MATERIALIZED (
-  SELECT d.id, d.channel, d.lane FROM ${schema}.deliveries d WHERE d.id = $1 AND ${stillPending('d')} AND ${unleased('d')} FOR UPDATE
+  SELECT d.id, d.channel, d.lane FROM ${schema}.deliveries d
+   WHERE d.id = $1 AND ${stillPending('d')} AND ${unleased('d')} AND d.attempts = d.attempts_at_retry FOR UPDATE
 ), ${hurrySql(schema, 'chosen')}
 SELECT channel FROM chosen`;
 
@@ -63,7 +64,7 @@ export class LaneControl {
     private readonly wakeUps: WakeUps,
   ) {}
 
-  /** Sends a waiting delivery before the others of its lane, even if the lane is held. */
+  /** Sends a new delivery before the others of its lane, even if the lane is held. Does nothing if a worker has already attempted it. */
   async sendFirst(id: string): Promise<void> {
     const { schema, database } = this.tables;
     const [row] = await database.transaction((run) => run<{ channel: string }>(sendFirstSql(schema), [id]), timeout);
