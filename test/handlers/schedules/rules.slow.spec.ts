@@ -84,7 +84,9 @@ describe('a tick', () => {
     const { operations } = await stage.start([report(ordered, undefined, everySecond)]);
     const { nextAt } = (await operations.schedules())[0]!;
     await until('two ticks are due', () => Date.now() > nextAt.getTime() + 1_100);
-    await until('it says so', async () => (await operations.situation()).problem?.includes('get no ticks'));
+    await until('the situation names the problem', async () =>
+      (await operations.situation()).problem?.includes('get no ticks'),
+    );
     await stage.database.query(`BEGIN; ALTER TABLE deliveries.events DROP CONSTRAINT no_ticks;
       UPDATE deliveries.delivery_schedules SET version = version + 1`);
     await until('it tries again', async () => {

@@ -86,7 +86,7 @@ describe('a long attempt', () => {
     slow.allow(Infinity);
   });
 
-  it('is late after a lateAfter of its own', async () => {
+  it('is late after an explicit lateAfter', async () => {
     await site.deploy([handler({ name: 'export', sendTimeout: '2h', lateAfter: '20m' }, slow.enter)]);
     await site.sell(1);
     await slow.turn(0);

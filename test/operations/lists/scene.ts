@@ -23,7 +23,7 @@ export interface Job {
 
 export const ada = { actor: 'ada' };
 
-/** Each handler has an event type of its own. */
+/** Each handler has a separate event type. */
 export const jobOf = (handler: string) => deliveryEvent<Job>(`${handler.replace('-', '_')}_asked`);
 
 export const jobs = (handler: string, count: number, job: Job = {}): DeliveryEvent[] =>

@@ -12,7 +12,7 @@ const wholeSecond = (time: number): number => Math.floor(time / second) * second
 /**
  * The ticks of a cron expression in a time zone. Times are in ms since 1970, and a wall time is what the zone's clocks show, read as UTC.
  *
- * `cron` only matches wall times here. Around a change of the clocks, its own results depend on when it is asked, and on its version.
+ * `cron` only matches wall times here. Around a change of the clocks, its own results depend on the time of the call, and on its version.
  */
 export class Schedule {
   private readonly cron: Cron.CronTime;

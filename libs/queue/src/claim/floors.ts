@@ -44,7 +44,7 @@ interface Lane extends Place {
  * transaction each also costs a read of the table. So without floors, a claim costs more the more its lane has sent.
  *
  * The floor of a busy lane is the due time at which its waiting deliveries begin, and claims raise it. An emptied lane keeps its floor,
- * because the scans for other lanes pass it too. Expired leases, returned claims, retries and late commits can lie below a floor. So whatever
+ * because the scans for other lanes pass it too. Expired leases, returned claims, retries and late commits can lie below a floor. So anything that
  * announces due deliveries lowers the floors, or has them measured again. Polls use no floors.
  *
  * A new ordering key can sort anywhere, so the floor of keys hides nothing: a scan looks from its position first, and then at the whole lane.

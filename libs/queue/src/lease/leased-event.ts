@@ -24,7 +24,7 @@ export class LeasedEvent {
   readonly askedAt = performance.now();
   /** Before the statement that last checked the pauses. */
   checkedAt = this.askedAt;
-  /** When PostgreSQL is asked about it next. Usually it has started by then. */
+  /** When to confirm its commit with PostgreSQL. Usually its deliveries have started by then. */
   confirmAt = this.askedAt + 1.5 * lapsesAfter;
   /** From then on, its commit can't leave a lease. */
   lapsesAt = Infinity;

@@ -1,4 +1,4 @@
-// Runs this repository's specs with the NestJS of the application in the folder TEST_PEERS, instead of its own.
+// Runs this repository's specs with the NestJS of the application in the folder TEST_PEERS.
 const config = require('../../../../jest.config.cjs');
 
 const installed = `${process.env.TEST_PEERS}/node_modules`;
