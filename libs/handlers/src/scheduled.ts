@@ -99,8 +99,8 @@ function readZone(options: unknown, refuse: Refuse): TimeZone {
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) refuse(`scheduled(…) has no option ${shown(unknown)}, only timeZone. ${advice}`);
   const name = String(timeZone).trim();
-  // Node reads BST as Bangladesh, and EST as a zone without summer time.
-  if (/^[a-z]ST$/i.test(name)) refuse(`the time zone ${shown(timeZone)} is ambiguous. ${advice}`);
+  // Node reads BST as Bangladesh, ART (Argentina) as Egypt, and EST as a zone without summer time.
+  if (/^([a-z]ST|ACT|ART|ECT)$/i.test(name)) refuse(`the time zone ${shown(timeZone)} is ambiguous. ${advice}`);
   try {
     return new TimeZone(name);
   } catch {

@@ -77,6 +77,7 @@ describe('the start is refused', () => {
     ['@daily', { timeZone: 'Europe/Munich' }, '"Europe/Munich" is unknown'],
     ['@daily', { timeZone: '' }, '"" is unknown'],
     ['@daily', { timeZone: 'BST' }, '"BST" is ambiguous'],
+    ['@daily', { timeZone: 'ART' }, '"ART" is ambiguous'],
   ])('for scheduled(%j, %j)', async (expression, options, problem) => {
     expect(await refusal(scheduled(expression as never, options as never))).toContain(problem);
   });
