@@ -99,6 +99,14 @@ async function readDeliveries(
   }));
 }
 
+/** The ms until the next pause ends, which may release a tick. Infinity without such a pause, or without schedules. */
+async function untilTicksResume({ database, schema }: QueueSeam): Promise<number> {
+  const text = `SELECT ceil(extract(epoch FROM min(until) - now()) * 1000)::float8 AS ms
+       FROM ${schema}.delivery_pauses WHERE until > now() AND EXISTS (SELECT FROM ${schema}.stored_schedules())`;
+  const [next] = await database.transaction((run) => run<{ ms: number | null }>(text));
+  return next!.ms ?? Infinity;
+}
+
 // As in the recorder, the type arguments are invariant, so only `any` accepts every channel.
 type AnyChannel = ChannelHandler<any, any, any>;
 
@@ -164,7 +172,7 @@ export class DeliveriesTester extends DeprecatedTester {
     let left = until === undefined ? 0 : until === 'settled' ? Infinity : positive('until', until);
     // Schedules never run out, so only a drain for a duration goes on to later ticks.
     const followsTicks = !channel && until !== 'settled';
-    let tickAt = channel ? Infinity : await this.recordTicks();
+    let tickAt = channel ? Infinity : await this.recordTicks(followsTicks && left > 0);
     await this.sendAllDue(channel, played, atMost);
     while (left > 0) {
       const untilDue = (await this.clock.untilNext()) ?? Infinity;
@@ -173,7 +181,7 @@ export class DeliveriesTester extends DeprecatedTester {
       if (isInReach) {
         await this.clock.advance(next);
         left -= next;
-        if (followsTicks) tickAt = await this.recordTicks();
+        if (followsTicks) tickAt = await this.recordTicks(true);
       }
       // Also without a next time, because that leaves out what has become due since the last claim.
       const before = played.length;
@@ -244,9 +252,13 @@ export class DeliveriesTester extends DeprecatedTester {
     return this.moduleRef.get(channel, { strict: false });
   }
 
-  /** @returns when the next tick is due, by `performance.now()` */
-  private async recordTicks(): Promise<number> {
-    return (await this.workers.recordTicks()) + performance.now();
+  /**
+   * @param goesOn whether the drain waits for later ticks
+   * @returns when the next tick may be due, by `performance.now()`
+   */
+  private async recordTicks(goesOn: boolean): Promise<number> {
+    const resumeAt = (goesOn ? await untilTicksResume(this.seam) : Infinity) + performance.now();
+    return Math.min(resumeAt, (await this.workers.recordTicks()) + performance.now());
   }
 
   private async sendAllDue(

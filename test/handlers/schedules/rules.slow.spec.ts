@@ -1,4 +1,4 @@
-import { DeliveryDrainer, failed, scheduled } from 'nest-deliveries';
+import { ChannelPauses, DeliveryDrainer, failed, scheduled } from 'nest-deliveries';
 import { EmailHandler } from 'nest-deliveries/email';
 import { Client } from 'pg';
 import { startDeliveriesApp } from '../../support/deliveries-app';
@@ -64,6 +64,20 @@ describe('a tick', () => {
     await expect(operations.runNow('report', by)).rejects.toThrow(/channel.*email\.handlers/);
     await operations.runNow('report', { ...by, channel: 'email.handlers' });
     expect(await tester.drain()).toMatchObject([email]);
+  });
+
+  it('is kept while email has paused itself, as it does for a refused account', async () => {
+    class Digest {
+      @EmailHandler(scheduled(`0,30${daily().slice(1)}`), { name: 'report', ...ordered })
+      write({ at }: Tick) {
+        runs.push(at);
+        return { from: 'shop@example.com', to: 'team@example.com', subject: at, text: 'Sales' };
+      }
+    }
+    const { tester, module } = await start([Digest], { imports: mailer() });
+    await module.get(ChannelPauses).pause('email.handlers', 'quota', '14h');
+    await tester.drain({ until: '15h' });
+    expect(runs).toEqual([tick(0), tick(0, 0.5)]);
   });
 
   it('is recorded once by processes that have all found it due', async () => {
@@ -249,6 +263,13 @@ describe('drain', () => {
     expect(await drainer.drain()).toMatchObject({ succeeded: 1, complete: true });
     expect(await drainer.drain()).toMatchObject({ succeeded: 0, complete: true });
     expect(runs).toEqual([tick(1)]);
+  });
+
+  it('of the testing kit goes on with the ticks when a pause runs out', async () => {
+    const { tester, operations } = await start([report()]);
+    await operations.pause({ channel: 'handlers' }, { ...by, for: '2d' });
+    await tester.drain({ until: '3d' });
+    expect(runs).toEqual([tick(1), tick(2)]);
   });
 
   it('of the testing kit ends, although ticks keep coming and failing', async () => {

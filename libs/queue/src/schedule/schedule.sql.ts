@@ -1,5 +1,6 @@
+import { isUncheckedCopy } from '../database/copies.sql';
 import { incomingOfSql, scheduleDestinationSql } from '../delivery/handler-rows';
-import { channelPaused, lanePaused } from '../pause/channel-pauses';
+import { channelPaused, everyChannel, inForce, lanePaused } from '../pause/channel-pauses';
 
 /** The type of the events that schedules record. */
 export const tickType = 'delivery_tick';
@@ -19,6 +20,11 @@ export const hasSchedule = (more = ''): string =>
 /** SQL condition on the schedule `s`. */
 export const isSchedulePaused = (schema: string): string =>
   `(${channelPaused(schema, 's.channel')} OR ${lanePaused(schema, 's.channel', 's.name')})`;
+
+/** Like {@link isSchedulePaused}, without a channel's own pause: that is an outage, during which ticks must wait instead of being dropped. */
+const stopsTicks = (schema: string): string => `(${isUncheckedCopy(schema)} OR EXISTS (
+  SELECT FROM ${schema}.delivery_pauses p
+   WHERE (p.channel = '${everyChannel}' AND p.lane = '' OR p.channel = s.channel AND p.lane IN ('', s.name) AND p.reason = 'operator') AND ${inForce}))`;
 
 /** A row of `delivery_schedules`, as `save_schedules` takes it. Times are in ms since 1970. */
 export interface Cursor {
@@ -55,7 +61,7 @@ export const cursorsSql = (schema: string): string => `
 SELECT ${ms('now()')} AS now, ${ms('own.started_at')} AS "startedAt", (SELECT coalesce(json_agg(c), '[]') FROM (
   SELECT s.channel, s.name, s.version, s.expression, s.time_zone AS "timeZone", ${ms('s.declared_at')} AS "declaredAt",
          ${ms('s.last_at')} AS "lastAt", ${ms('s.next_at')} AS "nextAt", ${ms('s.clock_ahead')} AS "clockAhead",
-         s.next_at <= now() AND ${isSchedulePaused(schema)} AS "isPaused",
+         s.next_at <= now() AND ${stopsTicks(schema)} AS "isPaused",
          (s.expression, s.time_zone) <> (n.expression, n.zone)
            AND (s.declared_at < own.started_at OR s.declared_at < own.seen_at - ${abandonedAfter} AND s.next_at > now())
            AND NOT EXISTS (
