@@ -141,21 +141,34 @@ async function burst(app: Awaited<ReturnType<typeof start>>, count: number): Pro
 }
 
 it.each([
-  ['of a handler', { concurrency: 1 }, {}],
-  ['of the process', {}, { handlers: { concurrency: 1 } }],
+  ['of a handler', { concurrency: 2 }, {}],
+  ['of the process', {}, { handlers: { concurrency: 2 } }],
 ])('keeps to the concurrency %s, and returns the other leases', async (_, ofHandler, options) => {
   const done = gate();
   const app = await start([handler(ofHandler, () => done.passed)], options);
   await burst(app, 4);
-  await until('one runs', () => ran.length > 0);
+  await until('two run', () => (app.workers.wake(), ran.length > 1));
   await until(
     'the others are returned',
     async () => (await rows()).filter(({ isLeased }) => isLeased).length === ran.length,
   );
-  expect(ran).toHaveLength(1);
+  expect(ran).toHaveLength(2);
   done.open();
   await stage.ended();
   expect(await rows()).toEqual(Array(4).fill(ranOnce));
+});
+
+it.each([
+  ['of a handler', { concurrency: 1 }, {}],
+  ['of the process', {}, { handlers: { concurrency: 1 } }],
+])('runs the earlier event first if the concurrency %s is 1', async (_, ofHandler, options) => {
+  const app = await start([handler(ofHandler)], options);
+  await app.dataSource.transaction(async (tx) => {
+    for (const n of [1, 2, 3]) await app.recorder.record(tx, order(n));
+    await tx.query('SELECT pg_sleep(0.1)');
+  });
+  await stage.ended();
+  expect(ran).toEqual(['1', '2', '3']);
 });
 
 it('starts no more than the share of a handler without a scan', async () => {
@@ -172,9 +185,12 @@ it('starts no more than the share of a handler without a scan', async () => {
 
 it('does not take the slot that a claim on its way was promised, and does not wait for one that hangs', async () => {
   const done = gate();
-  const app = await start([handler({ concurrency: 1 }, () => done.passed)]);
+  const app = await start([handler({ concurrency: 2 }, () => done.passed)]);
   const other = await stage.start([handler()], { workers: 0, listen: false });
   const [tx, blocker] = [await app.begin(), await connect()];
+  await app.recorder.emit(order('first'));
+  await until('one slot is left', () => ran.length === 1);
+  await app.decided();
   await other.recorder.emit(order('claimed'));
   expect(await app.record(tx, order('leased'))).toBe(true);
   await blocker.query('BEGIN; LOCK deliveries.delivery_attempts');
@@ -182,33 +198,36 @@ it('does not take the slot that a claim on its way was promised, and does not wa
   const waiting = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`;
   await until('the claim waits', async () => (await stage.database.query(waiting)).length);
   await tx.query('COMMIT');
-  await until('the lease is returned', async () => (await rows()).every(({ isLeased }) => !isLeased));
+  await until('the lease is returned', async () => (await rows()).filter(({ isLeased }) => isLeased).length === 1);
   await blocker.query('COMMIT');
   await until('the claim has started', () => ran.includes('claimed'));
-  expect(ran).toEqual(['claimed']);
+  expect(ran).toEqual(['first', 'claimed']);
   done.open();
   await stage.ended();
 });
 
 it('spreads a burst to another process', async () => {
   const done = gate();
-  const options = { handlers: { concurrency: 1 }, listen: true };
+  const options = { handlers: { concurrency: 2 }, listen: true };
   const apps = [
     await start([handler({}, () => done.passed)], options),
     await start([handler({}, () => done.passed)], options),
   ];
   for (const app of apps) await until('it listens', () => app.workers['wakeUps'].state === 'listening');
   await burst(apps[0]!, 6);
-  await until('both are busy', () => apps.every(({ workers }) => workers.inFlight === 1));
+  await until('both are busy', () => apps.every(({ workers }) => workers.inFlight > 0));
   done.open();
   await stage.ended();
   expect(await rows()).toEqual(Array(6).fill(ranOnce));
 });
 
 it('lets no new event overtake a backlog', async () => {
+  const long = gate();
   let next = gate();
-  const app = await start([handler({ concurrency: 1 }, () => next.passed)]);
+  const app = await start([handler({ concurrency: 2 }, ({ orderId }) => (orderId === 'long' ? long : next).passed)]);
   const tx = await app.begin();
+  await app.recorder.emit(order('long'));
+  await until('one slot is left', () => ran.pop());
   await app.recorder.emit(orders(5));
   for (let n = 0; n < 4; n += 1) {
     await until('the next one runs', () => ran.length > n);
@@ -220,6 +239,7 @@ it('lets no new event overtake a backlog', async () => {
     await tx.query('COMMIT AND CHAIN; SELECT pg_current_xact_id()');
   }
   next.open();
+  long.open();
   await stage.ended();
   expect(ran).toEqual(['0', '1', '2', '3', '4', 'new', 'new', 'new', 'new']);
 });

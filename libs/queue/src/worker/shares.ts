@@ -170,6 +170,8 @@ export class Shares {
   quickRoom(handler: string): number {
     if (this.waiting.has(handler)) return 0;
     const cap = this.caps.find(([group]) => group === handler)?.[1] ?? unlimited;
+    // Later events overtake a lease that is being confirmed or returned. That shows if deliveries run one at a time.
+    if (Math.min(cap, this.slots) === 1) return 0;
     let room = Math.min(cap, this.shareOf(this.slots - this.reserve));
     for (const { delivery } of this.sends.keys()) if (delivery.lane === handler) room -= 1;
     return Math.min(room, Math.ceil(this.slots / 2) - this.sends.size);
