@@ -119,6 +119,27 @@ describe.each([
   });
 });
 
+it.each([
+  ['ROLLBACK', ['before']],
+  ['COMMIT', ['before', 'inside']],
+])('waits for the %s if the pool gives emit a connection with an open transaction', async (end, expected) => {
+  const app = await start();
+  // Test helpers do this to roll back each test.
+  const runner = app.dataSource.createQueryRunner();
+  const release = jest.spyOn(runner, 'release').mockResolvedValue();
+  const create = jest.spyOn(app.dataSource, 'createQueryRunner').mockReturnValue(runner);
+  await app.recorder.emit(order('before'));
+  await stage.ended();
+  await runner.query('BEGIN');
+  await app.recorder.emit(order('inside'));
+  await runner.query(end);
+  for (const spy of [release, create]) spy.mockRestore();
+  await runner.release();
+  await app.decided();
+  await stage.ended();
+  expect(ran).toEqual(expected);
+});
+
 it('returns an old lease that its commit has kept', async () => {
   const app = await start();
   const tx = await app.begin();

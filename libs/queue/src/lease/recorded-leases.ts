@@ -100,10 +100,11 @@ export class RecordedLeases {
 
   /**
    * Call with the answer of the offer's statement.
-   * @param ranOn the connection of its transaction, if the client shows it. `committed` if it ran without a transaction
+   * @param ranOn the connection of its transaction, if the client shows it
+   * @param isAlone the call has opened no transaction. The application's pool may still have lent a connection with one
    * @returns false if it has recorded without a lease
    */
-  written({ leased }: LeaseOffer, answer: string, ranOn: PoolClient | 'committed' | undefined): boolean {
+  written({ leased }: LeaseOffer, answer: string, ranOn: PoolClient | undefined, isAlone: boolean): boolean {
     if (!leased.read(answer)) {
       this.confirmations.delete(leased);
       this.events.delete(leased);
@@ -111,9 +112,9 @@ export class RecordedLeases {
     }
     // A very slow statement has been given up.
     this.keep(leased);
-    if (ranOn === 'committed') this.ended(leased, true);
-    else if (!TransactionEnds.of(ranOn)?.follow(leased.askedAt, (isCommitted) => this.ended(leased, isCommitted)))
-      this.ended(leased, false);
+    const ends = TransactionEnds.of(ranOn);
+    if (isAlone && ends?.hasAutocommitted(leased.askedAt)) this.ended(leased, true);
+    else if (!ends?.follow(leased.askedAt, (isCommitted) => this.ended(leased, isCommitted))) this.ended(leased, false);
     return true;
   }
 

@@ -10,6 +10,8 @@ const followed = new WeakMap<EventEmitter, TransactionEnds>();
 export class TransactionEnds {
   /** When a transaction last ended or a savepoint was rolled back, by `performance.now()`. What came before the first call is unknown. */
   private changedAt = performance.now();
+  /** When the last statement ended, if it left no transaction open. */
+  private idleAt = -Infinity;
   private readonly writes: { readonly sentAt: number; readonly onEnd: OnEnd }[] = [];
 
   /** Undefined unless it is the JavaScript client of `pg`. */
@@ -27,8 +29,11 @@ export class TransactionEnds {
       // ROLLBACK TO SAVEPOINT has this reply too, and so has the COMMIT of an aborted transaction.
       else if (text === 'ROLLBACK' || text === 'PREPARE TRANSACTION') this.changedAt = performance.now();
     });
-    // This is all that follows a COMMIT that fails.
-    connection.on('readyForQuery', ({ status }: { status: string }) => status === 'I' && this.end(false));
+    connection.on('readyForQuery', ({ status }: { status: string }) => {
+      this.idleAt = status === 'I' ? performance.now() : -Infinity;
+      // This is all that follows a COMMIT that fails.
+      if (status === 'I') this.end(false);
+    });
     connection.on('end', () => this.end(false));
   }
 
@@ -41,6 +46,11 @@ export class TransactionEnds {
     if (this.changedAt >= sentAt) return false;
     this.writes.push({ sentAt, onEnd });
     return true;
+  }
+
+  /** Whether the statement that has just succeeded is known to have run outside a transaction. @param sentAt as for {@link follow} */
+  hasAutocommitted(sentAt: number): boolean {
+    return this.idleAt > sentAt;
   }
 
   private end(isCommit: boolean): void {

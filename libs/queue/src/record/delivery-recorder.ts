@@ -210,8 +210,8 @@ export class DeliveryRecorder {
     const { events, deliveries, queries } = wanted;
     if (offer) {
       answer ||= await tx.answer(offer.statements.entered, [tx.token, ...offer.values]);
-      const ranOn = tx instanceof SingleStatement ? 'committed' : (tx.pgClient ?? (await tx.lentConnection?.()));
-      this.noteWritten(tx, deliveries[0]!, this.leases.written(offer, answer, ranOn));
+      const ranOn = tx.pgClient ?? (await tx.lentConnection?.());
+      this.noteWritten(tx, deliveries[0]!, this.leases.written(offer, answer, ranOn, tx instanceof SingleStatement));
     } else if (answer) this.noteWritten(tx, deliveries.flat(), false);
     else await this.insert(tx, events, deliveries.flat());
     const queried = queries.length > 0 ? await this.insertQueried(tx, events, queries) : undefined;

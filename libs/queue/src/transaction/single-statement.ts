@@ -12,7 +12,7 @@ export class SingleStatement extends CallerTransaction {
   readonly xid = undefined;
   private isUsed = false;
 
-  constructor(private readonly client: PoolClient) {
+  constructor(override readonly pgClient: PoolClient) {
     super();
   }
 
@@ -24,7 +24,7 @@ export class SingleStatement extends CallerTransaction {
   async query<Row extends object>(statement: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
     if (this.isUsed) throw this.tooLate();
     this.isUsed = true;
-    return await selectPrepared<Row>(this.client, statement.plain as PreparedStatement, values);
+    return await selectPrepared<Row>(this.pgClient, statement.plain as PreparedStatement, values);
   }
 
   async answer(statement: GuardedStatement, values: readonly unknown[]): Promise<string> {
