@@ -140,6 +140,16 @@ it.each([
   expect(ran).toEqual(expected);
 });
 
+it('emits on a connection whose session the application resets', async () => {
+  const app = await stage.start([handler()], {}, 1);
+  for (const n of [1, 2, 3, 4]) {
+    await app.recorder.emit(order(n));
+    await app.dataSource.query('DISCARD ALL');
+  }
+  await stage.ended();
+  expect(await rows()).toEqual(Array(4).fill(ranOnce));
+});
+
 it('returns an old lease that its commit has kept', async () => {
   const app = await start();
   const tx = await app.begin();

@@ -40,6 +40,11 @@ export function noteConnection(client: PoolClient, { pid, isolation }: HostColum
   return connection;
 }
 
+/** Treats a connection like one of a pooler from now on, because its session doesn't keep prepared statements. */
+export function stopPreparing(client: PoolClient): void {
+  known.set(client, { isDirect: false, isReadCommitted: false });
+}
+
 export const knownConnection = (client: PoolClient): HostConnection | undefined => known.get(client);
 
 /** Whether the default isolation level of this connection is READ COMMITTED. */

@@ -1,6 +1,7 @@
 import type { PoolClient } from 'pg';
+import { codeOf } from '../database/connection-errors';
 import type { GuardedStatement } from '../database/guarded-statement';
-import { type PreparedStatement, selectPrepared } from '../database/host-connection';
+import { type PreparedStatement, selectPrepared, stopPreparing } from '../database/host-connection';
 import { TransactionRequiredError } from '../errors';
 import { CallerTransaction } from './caller-transaction';
 import { refuse } from './open-transaction';
@@ -24,7 +25,15 @@ export class SingleStatement extends CallerTransaction {
   async query<Row extends object>(statement: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
     if (this.isUsed) throw this.tooLate();
     this.isUsed = true;
-    return await selectPrepared<Row>(this.pgClient, statement.plain as PreparedStatement, values);
+    const send = (): Promise<Row[]> => selectPrepared(this.pgClient, statement.plain as PreparedStatement, values);
+    try {
+      return await send();
+    } catch (error) {
+      // The application has dropped the prepared statement, for example with DISCARD ALL, so nothing has run.
+      if (codeOf(error) !== '26000') throw error;
+      stopPreparing(this.pgClient);
+      return await send();
+    }
   }
 
   async answer(statement: GuardedStatement, values: readonly unknown[]): Promise<string> {
