@@ -224,7 +224,9 @@ it('spreads a burst to another process', async () => {
 it('lets no new event overtake a backlog', async () => {
   const long = gate();
   let next = gate();
-  const app = await start([handler({ concurrency: 2 }, ({ orderId }) => (orderId === 'long' ? long : next).passed)]);
+  const crm = handler({ concurrency: 2 }, ({ orderId }) => (orderId === 'long' ? long : next).passed);
+  // With two workers, the claim by id of one can come before the scan of the other.
+  const app = await start([crm], { workers: 1 });
   const tx = await app.begin();
   await app.recorder.emit(order('long'));
   await until('one slot is left', () => ran.pop());
@@ -239,6 +241,7 @@ it('lets no new event overtake a backlog', async () => {
     await tx.query('COMMIT AND CHAIN; SELECT pg_current_xact_id()');
   }
   next.open();
+  await until('all have run in that slot', () => ran.length === 9);
   long.open();
   await stage.ended();
   expect(ran).toEqual(['0', '1', '2', '3', '4', 'new', 'new', 'new', 'new']);
