@@ -1,5 +1,5 @@
 import type { INestApplication } from '@nestjs/common';
-import { type DeliveryEvent, DeliveryRecorder } from 'nest-deliveries';
+import { type DeliveryEvent, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { handlerOf } from '../../handlers/support';
@@ -74,6 +74,19 @@ async function firstPage(): Promise<ServedPage> {
 
 const allThatWait = async (page: ServedPage): Promise<number> =>
   (await page.follow(/^See all that wait$/)).rows('Deliveries').length;
+
+test('the messages of a situation can be given another status', async () => {
+  const operations = app.get(DeliveryOperations);
+  await run(jobs('once', 2, { does: 'throw' }));
+  await operations.pause({ channel: 'handlers' }, { actor: 'ada' });
+  await record(jobs('once', 1));
+  app.get(QueueState).forget();
+  const situation = await operations.situation();
+  const { messages } = [situation, ...situation.further].find(({ kind }) => kind === 'paused')!;
+  expect(await operations.count(messages!)).toMatchObject({ count: 1 });
+  expect(await operations.count({ ...messages, status: 'failed' })).toMatchObject({ count: 2 });
+  expect(await operations.preview('retry', { ...messages, status: 'failed' })).toMatchObject({ count: 2 });
+});
 
 describe('a finding whose list has more than it counts promises no number', () => {
   test('for several handlers, as the first line and below it', async () => {

@@ -216,9 +216,15 @@ export const readConditions = (given: unknown, options?: FieldOptions): Delivery
 export const selectsHandlers = ({ handler, channel = '' }: DeliveryConditions): boolean =>
   handler !== undefined || hasHandlers(channel);
 
+/** The states in a situation's `messages`. Programs copy those with another status, which then decides. */
+const ofSituations = ['running,due,retrying', 'running,due'];
+
 /** The condition `state` as a list. @throws InvalidRequestError */
-export const statesOf = ({ state }: DeliveryConditions): PendingState[] | undefined =>
-  state === undefined ? undefined : [read.someOf(state, 'state', pendingStates)].flat();
+export function statesOf({ state, status = 'pending' }: DeliveryConditions): PendingState[] | undefined {
+  if (state === undefined) return undefined;
+  const states = [read.someOf(state, 'state', pendingStates)].flat();
+  return status !== 'pending' && ofSituations.includes(states.join()) ? undefined : states;
+}
 
 /** @throws InvalidRequestError */
 export function checkConditions(conditions: DeliveryConditions): void {
