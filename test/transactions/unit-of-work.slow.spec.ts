@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { EntitySchema, MikroORM } from '@mikro-orm/postgresql';
 import type { INestApplicationContext } from '@nestjs/common';
 import { DeliveryRecorder } from 'nest-deliveries';
@@ -232,6 +233,28 @@ describe.each([
     await expect(storedBy(program)).rejects.toThrow(/unflushed/);
   });
 
+  it.each<[string, (kept: any, loaded: Loaded) => unknown]>([
+    ['extras', (extras) => (extras.gift = true)],
+    ['paidAt', (date) => date.setTime(1_000)],
+    ['address', (address) => (address.city = 'Rome')],
+    ['tags', (tags, { tag }) => tags.add(tag)],
+    ['note', (_note, { cart }) => (cart.note = 'Ring twice')],
+  ])('a caller that has kept %s since before an earlier call does not lose its change', async (name, change) => {
+    const followedBy = (next: Change) =>
+      storedBy(async (loaded) => {
+        const { em, cart } = loaded;
+        Object.assign(cart, { paidAt: new Date(0) }, name !== 'address' && { address: null });
+        delete cart.note;
+        await em.flush();
+        const kept = cart[name];
+        await succeeding(() => undefined);
+        change(kept, loaded);
+        await next(loaded);
+      });
+    expect(await followedBy(() => failing(() => undefined))).toEqual(await followedBy(() => undefined));
+    await expect(followedBy(({ em }) => failing(() => em.flush()))).rejects.toThrow(/unflushed/);
+  });
+
   it('an optimistic lock still notices a change by another transaction', async () => {
     const program: Change = async ({ em, stock }) => {
       await database.query('UPDATE stock SET count = 0, version = 2 WHERE id = -1');
@@ -239,6 +262,42 @@ describe.each([
       stock.count = 9;
     };
     await expect(storedBy(program)).rejects.toThrow(/optimistic lock/);
+  });
+});
+
+describe('a role that may not read everything', () => {
+  const role = `clerk_${randomUUID().replaceAll('-', '')}`;
+  beforeAll(() =>
+    database.query(`
+      CREATE ROLE ${role};
+      GRANT INSERT ON tag TO ${role};
+      GRANT SELECT (id, state), UPDATE ON cart TO ${role}`),
+  );
+  afterAll(() => database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+  beforeEach(reset);
+
+  const failingOnce = (change: (em: any) => unknown) =>
+    recorder.transaction(async (em: any) => {
+      await em.execute(`SET LOCAL ROLE ${role}`);
+      for (const call of [failing, succeeding]) await call(async () => (await change(em), em.flush()));
+    });
+  const readable = (em: any) => em.findOne(Cart, -1, { fields: ['state'] });
+
+  it('repeats a failed insert', async () => {
+    let tag: object;
+    await failingOnce((em) => em.persist((tag ??= em.create(Tag, { id: -3 }))));
+    expect(await rows()).toContain('tag {"id":-3}');
+  });
+
+  it('repeats a failed change of a column that it may read', async () => {
+    await failingOnce(async (em) => ((await readable(em)).state = 'paid'));
+    expect(await database.query(`SELECT id FROM cart WHERE state = 'paid'`)).toEqual([{ id: -1 }]);
+  });
+
+  it('repeats a failed change of a column that it may not read', async () => {
+    let cart: any;
+    await failingOnce(async (em) => ((cart ??= await readable(em)).paidAt = new Date(0)));
+    expect(await database.query('SELECT id FROM cart WHERE paid_at IS NOT NULL')).toEqual([{ id: -1 }]);
   });
 });
 

@@ -1,5 +1,6 @@
 import { type EntityState, type EntityStates, hasChanges, statesOf } from './entity-state';
 import { EntityUses } from './entity-uses';
+import { type HasChanged, unseenChanges } from './unseen-changes';
 
 /** Most transactions take fewer snapshots than this, and their entities are never wrapped. */
 const snapshotsBeforeWatching = 1_000;
@@ -9,6 +10,7 @@ export class EntityHistory {
   private readonly latest: EntityStates = new Map();
   /** For each open savepoint, outermost first: the states that later savepoints have replaced in `latest`. */
   private readonly replaced: Map<object, EntityState | undefined>[] = [];
+  private readonly unseen = new Map<object, HasChanged>();
   private snapshots = 0;
   private uses: EntityUses | undefined;
 
@@ -33,12 +35,15 @@ export class EntityHistory {
   private update(): void {
     const used = this.used();
     const states = statesOf(this.em, used);
+    if (!used) this.unseen.clear();
     if (!used) for (const entity of this.latest.keys()) if (!states.has(entity)) this.replace(entity, undefined);
     if (this.snapshots >= snapshotsBeforeWatching) this.uses ??= new EntityUses(this.em.getUnitOfWork());
     this.snapshots += states.size;
     for (const [entity, state] of states) {
       this.replace(entity, state);
-      this.uses?.watch(entity);
+      if (!this.uses) continue;
+      this.uses.watch(entity);
+      this.unseen.set(entity, unseenChanges(this.em, entity, state));
     }
     this.uses?.reset();
   }
@@ -46,8 +51,10 @@ export class EntityHistory {
   /** The entities that may have changed since the last update; undefined for all. */
   private used(): Set<object> | undefined {
     if (!this.uses || this.uses.hasCleared) return undefined;
-    const { entities, hasFlushed } = this.uses;
-    if (hasFlushed)
+    // A copy, because the checks read entities too.
+    const entities = new Set(this.uses.entities);
+    for (const [entity, hasChanged] of this.unseen) if (hasChanged()) entities.add(entity);
+    if (this.uses.hasFlushed)
       for (const [entity, state] of this.latest) if (!state.isCascaded && hasChanges(state)) entities.add(entity);
     return entities;
   }

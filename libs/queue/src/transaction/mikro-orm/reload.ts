@@ -20,6 +20,8 @@ interface Suspect {
   readonly now: EntityState;
   /** The same entity in another `EntityManager`, if its row exists. */
   copy?: any;
+  /** The properties that the copy lacks, because the role may not read them. */
+  unreadable?: readonly string[];
 }
 
 const keyOf = (entity: object): string => helperOf(entity).getSerializedPrimaryKey();
@@ -113,13 +115,21 @@ function byTable(suspects: readonly Suspect[]): Iterable<Suspect[]> {
 
 async function readCopies(fork: any, group: readonly Suspect[]): Promise<void> {
   const [meta, schema] = [metaOf(group[0]!.entity), helperOf(group[0]!.entity).getSchema()];
+  const unreadable = await unreadableOf(fork, meta, schema);
+  // Without the right to read the key, the call can only have inserted them.
+  if (unreadable.some((name) => meta.primaryKeys.includes(name)) && !group.some(({ before }) => before?.stored)) return;
   const populate: string[] = meta.props
-    .filter(({ name, lazy }: any) => lazy && group.some(({ now }) => name in now.columns))
+    .filter(({ name, lazy }: any) => lazy && !unreadable.includes(name) && group.some(({ now }) => name in now.columns))
     .map(({ name }: any) => name);
   const keys = group.map(({ entity }) => helperOf(entity).getPrimaryKey());
-  const copies: object[] = await fork.find(meta.class, keys, { ...reading, schema, populate });
+  const copies: object[] = await fork.find(meta.class, keys, {
+    ...reading,
+    schema,
+    populate,
+    ...(unreadable.length > 0 && { exclude: unreadable }),
+  });
   const byKey = new Map(copies.map((copy) => [keyOf(copy), copy]));
-  for (const suspect of group) suspect.copy = byKey.get(keyOf(suspect.entity));
+  for (const suspect of group) Object.assign(suspect, { copy: byKey.get(keyOf(suspect.entity)), unreadable });
   for (const name of new Set(group.flatMap(changedCollections))) {
     const owners = group.filter(
       (each) => each.copy && each.now.collections[name]?.isLoaded && changedCollections(each).includes(name),
@@ -132,13 +142,30 @@ async function readCopies(fork: any, group: readonly Suspect[]): Promise<void> {
   }
 }
 
-function restoreColumns(em: any, { entity, before, now, copy }: Suspect): void {
+/** The properties with a column that the role may not read; embeddables count as a whole. A refused SELECT would abort the caller's transaction. */
+async function unreadableOf(fork: any, meta: any, schema: string | undefined): Promise<string[]> {
+  const rows: { attname: string }[] = await fork.execute(
+    `SELECT attname FROM pg_attribute
+      WHERE attrelid = to_regclass(concat_ws('.', quote_ident(?), quote_ident(?))) AND attnum > 0
+        AND NOT has_column_privilege(attrelid, attnum, 'SELECT')`,
+    [fork.getDriver().getSchemaName(meta, { schema: schema ?? fork.schema }) ?? null, meta.tableName],
+  );
+  const roots: string[] = meta.props
+    .filter(({ fieldNames }: any) => rows.some(({ attname }) => fieldNames?.includes(attname)))
+    .map(({ name }: any) => rootOf(meta, name));
+  return Object.keys(meta.properties).filter((name) => roots.includes(rootOf(meta, name)));
+}
+
+function restoreColumns(em: any, { entity, before, now, copy, unreadable = [] }: Suspect): void {
   const [meta, helper, comparator] = [metaOf(entity), helperOf(entity), em.getComparator()];
   const row: Columns = comparator.prepareEntity(copy);
   const columns = Object.keys({ ...before?.columns, ...now.columns }).filter(
     (name) => !(now.stored && name in now.changed),
   );
-  const stored = Object.fromEntries(columns.map((name) => [name, row[name] ?? null]));
+  const unread = columns.filter((name) => unreadable.includes(name));
+  const stored = Object.fromEntries(
+    columns.map((name) => [name, unread.includes(name) ? before?.stored?.[name] : (row[name] ?? null)]),
+  );
   const hydrate = (data: Columns, isFromDatabase: boolean): void =>
     helper.hydrator.hydrate(
       entity,
@@ -152,10 +179,14 @@ function restoreColumns(em: any, { entity, before, now, copy }: Suspect): void {
     );
   for (const column of Object.keys(difference(em, entity, comparator.prepareEntity(entity), stored))) {
     const { name, kind, ref } = meta.properties[rootOf(meta, column)];
+    if (unread.includes(column)) continue;
     if (kind === 'embedded') entity[name] = copy[name];
     else if (kind === 'scalar') hydrate({ [name]: (ref ? copy[name]?.unwrap() : copy[name]) ?? null }, false);
     else hydrate({ [name]: stored[name] }, true);
   }
+  // What can't be read gets its earlier value, or counts as not loaded.
+  for (const name of unread) if (stored[name] === undefined) entity[rootOf(meta, name)] = undefined;
+  if (unread.length > 0) hydrate(Object.fromEntries(unread.map((name) => [name, stored[name]])), true);
   // The caller has based its work on the earlier version, so an optimistic lock must compare that one.
   if (now.version !== undefined)
     hydrate({ [meta.versionProperty]: before?.version ?? copy[meta.versionProperty] }, false);

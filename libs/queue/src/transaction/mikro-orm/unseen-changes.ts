@@ -1,0 +1,42 @@
+import { types } from 'node:util';
+import { difference, type EntityState, isSameList, metaOf } from './entity-state';
+
+export type HasChanged = () => boolean;
+
+/**
+ * Finds the changes since `state` that no accessor sees: a new property, and a change inside an object that the application has kept.
+ * It takes a snapshot only if the entity holds an instance of an unknown class, such as an embeddable.
+ */
+export function unseenChanges(em: any, entity: any, state: EntityState): HasChanged {
+  const checks: HasChanged[] = [];
+  let isOpaque = false;
+  for (const { name, kind, embedded, persist } of metaOf(entity).props) {
+    if (embedded || persist === false) continue;
+    const [value, collection] = [entity[name], state.collections[name]];
+    if (collection) {
+      const isDirty: boolean = value.isDirty();
+      checks.push(() => value.isDirty() !== isDirty || !isSameList(collection.items, value.getItems(false)));
+    } else if (!Object.hasOwn(entity, name)) checks.push(() => entity[name] !== value);
+    else if (kind === 'scalar' || kind === 'embedded') isOpaque ||= !addChecks(value, checks);
+  }
+  if (isOpaque) {
+    const columns = (): EntityState['columns'] => em.getComparator().prepareEntity(entity);
+    checks.push(() => Object.keys(difference(em, entity, state.columns, columns())).length > 0);
+  }
+  return () => checks.some((hasChanged) => hasChanged());
+}
+
+/** @returns whether the checks cover all of the value */
+function addChecks(value: any, checks: HasChanged[], seen = new Set<object>()): boolean {
+  if (typeof value !== 'object' || value === null || seen.has(value)) return true;
+  seen.add(value);
+  if (types.isDate(value)) {
+    const time = value.getTime();
+    checks.push(() => value.getTime() !== time);
+    return true;
+  }
+  if (!Array.isArray(value) && value.constructor?.name !== 'Object') return false;
+  const entries = Object.entries(value);
+  checks.push(() => Object.keys(value).length !== entries.length || entries.some(([key, each]) => value[key] !== each));
+  return entries.every(([, each]) => addChecks(each, checks, seen));
+}
