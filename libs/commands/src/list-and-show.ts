@@ -17,14 +17,23 @@ import { deliveryCells, deliveryHeadings } from './search.command';
 
 const lengthOf = (ms: number | null | undefined): string | null => (typeof ms === 'number' ? durationText(ms) : null);
 
-/** Columns that are left out if they are empty. */
-const descriptions: readonly (readonly [heading: string, of: (delivery: DeliverySummary) => unknown])[] = [
+/** It is left out if it is empty. */
+type Column = readonly [heading: string, of: (delivery: DeliverySummary) => unknown];
+
+/** Scripts cut these by position, so further columns need a flag. */
+const descriptions: readonly Column[] = [
+  ['RECEIVER', ({ lane, receiverName }) => lane && receiverName],
+  ['TYPE', ({ title }) => title],
+  ['SUBJECT', ({ subject }) => subject],
+];
+
+/** With `--state` or `--handler`. */
+const runDescriptions: readonly Column[] = [
   ['STATE', ({ state }) => state],
   ['HANDLER', handlerOf],
   ['TOOK', ({ durationMs }) => lengthOf(durationMs)],
   ['RECEIVER', ({ channel, lane, receiverName }) => (hasHandlers(channel) ? null : lane && receiverName)],
-  ['TYPE', ({ title }) => title],
-  ['SUBJECT', ({ subject }) => subject],
+  ...descriptions.slice(1),
 ];
 
 /** `list`: lists matching deliveries, newest first. */
@@ -61,7 +70,8 @@ export class ListCommand extends OperationsCommand {
     if (deliveries.length === 0) await this.suggestNames(operations, conditions);
     if (options.json) return printJson({ deliveries, next });
     if (deliveries.length === 0) return print('No delivery matches.\n');
-    const described = descriptions.filter(([, of]) => deliveries.some((each) => of(each)));
+    const columns = conditions.state || conditions.handler ? runDescriptions : descriptions;
+    const described = columns.filter(([, of]) => deliveries.some((each) => of(each)));
     printTable(
       [
         'CREATED',
@@ -151,8 +161,8 @@ const operationOf = ({ type, actor, occurredAt }: EventView): unknown[] => [type
 
 function fieldsOf(delivery: DeliveryDetail, withPayload: boolean): [string, unknown][] {
   const { blockedBy, event } = delivery;
-  const handler = handlerOf(delivery);
   const run: [string, unknown][] = [
+    ['handler', handlerOf(delivery) ?? null],
     ['started', delivery.startedAt],
     ['waited', lengthOf(delivery.waitedMs)],
     ['took', lengthOf(delivery.durationMs)],
@@ -166,7 +176,7 @@ function fieldsOf(delivery: DeliveryDetail, withPayload: boolean): [string, unkn
     ['type', delivery.title],
     ['subject', delivery.subject],
     ['customer', delivery.customer],
-    handler === undefined ? ['receiver', delivery.lane && delivery.receiverName] : ['handler', handler],
+    ['receiver', delivery.lane && delivery.receiverName],
     ['message', delivery.message?.id],
     ['key', delivery.message?.key],
     ['destination', delivery.destination],

@@ -50,6 +50,11 @@ describe('a list', () => {
     expect([page.headline, page.html.includes('<i>')]).toEqual(['No deliveries', false]);
   });
 
+  test('on the command line keeps the columns and lines that scripts for 1.1.0 read', async () => {
+    expect(await scene.command('list', '--channel', 'handlers')).toMatch(/ DUE +RECEIVER +TYPE +(SUBJECT +)?ID\n/);
+    expect(await scene.command('show', await idOf('export'))).toMatch(/^receiver +export$/m);
+  });
+
   test('on the command line has the state, and suggests a handler for a misspelled name', async () => {
     expect(await scene.command('list', '--handler', 'welcome')).toMatch(/STATE +HANDLER.* scheduled +welcome/s);
     for (const command of ['list', 'cancel'])
