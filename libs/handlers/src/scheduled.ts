@@ -77,18 +77,37 @@ export function readSchedule({ expression, options }: Scheduled, ofHandler: obje
   }
   const zone = readZone(options, refuse);
   const text = expression.trim().replaceAll(/\s+/g, ' ');
+  const lead = `the cron expression ${shown(expression)}`;
+  let schedule: Schedule;
   try {
-    return new Schedule(text, zone);
+    schedule = new Schedule(text, zone);
   } catch (error) {
     const { message, code } = error as NodeJS.ErrnoException;
     // The package could not be loaded.
     if (code !== undefined) throw error;
-    const lead = `the cron expression ${shown(expression)}`;
     if (message.includes('No execution date')) return refuse(`${lead} never matches. Check its day and its month`);
     const advice = dialects.find(([pattern]) => pattern.test(text))?.[1];
     if (!advice && message.includes('invalid range'))
       return refuse(`${lead} has a range that runs backwards. Split it, as in 22-23,0-2`);
     return refuse(advice ? `${lead} is invalid. ${advice}` : `${lead} is invalid: ${message}. ${fields}`);
+  }
+  checkSteps(text, (problem) => refuse(`${lead} ${problem}`));
+  return schedule;
+}
+
+/** The number of values in each field, from the last to the first, because the seconds are optional. */
+const fieldSizes = Object.entries({ weekdays: 7, months: 12, days: 31, hours: 24, minutes: 60, seconds: 60 });
+
+/** `cron` accepts a step of 90 minutes, and then ticks every hour. @param text a valid expression */
+function checkSteps(text: string, refuse: Refuse): void {
+  for (const [index, field] of text.split(' ').toReversed().entries()) {
+    const [unit, size] = fieldSizes[index]!;
+    const step = field.match(/(?<=\/)\d+/g)?.find((each) => Number(each) > size);
+    if (step === undefined) continue;
+    refuse(
+      `has a step of ${step} ${unit}, but that field starts again after ${size}. Put the step in a larger field, as in ` +
+        "'0 */2 * * *' for every two hours, or run more often and check `at` in the handler",
+    );
   }
 }
 

@@ -9,7 +9,15 @@ const { stage, start } = useSchedules();
 
 it('takes the expressions of @Cron(), also as they are pasted, and reads them in UTC', async () => {
   const pasted = [' 0  6\t* * *\n', '0\u00a06 * * *', ' @Daily ', '0 9 * * MON-FRI', '0 0 * * 7', '0/15 * * * *'];
-  const all = [...Object.values(CronExpression), ...pasted, '0 0 29 feb *', '0 0 13 * 5', '30 0-22 * * *'];
+  const wholeFields = ['*/60 * * * *', '*/60 * * * * *', '0 */24 * * *', '0 0 1 */12 *', '0 0 * * */7'];
+  const all = [
+    ...Object.values(CronExpression),
+    ...pasted,
+    ...wholeFields,
+    '0 0 29 feb *',
+    '0 0 13 * 5',
+    '30 0-22 * * *',
+  ];
   const providers = all.map((each, n) => handlerOf(scheduled(each, { timeZone: undefined }), { name: String(n) }));
   const before = Date.now();
   const schedules = await (await start(providers)).operations.schedules();
@@ -45,6 +53,12 @@ describe('the start is refused', () => {
     ['', 'Too few fields'],
     ['0 24 * * *', '(24) is out of range'],
     ['*/0 * * * *', 'step of zero'],
+    ['*/90 * * * *', 'a step of 90 minutes, but that field starts again after 60'],
+    ['*/61 * * * * *', 'a step of 61 seconds'],
+    ['0 0 */2,1-23/48 * * *', 'a step of 48 hours'],
+    ['0 0 1/32 * *', 'a step of 32 days'],
+    ['0 0 1 */13 *', 'a step of 13 months'],
+    ['0 0 * * MON/14', 'a step of 14 weekdays'],
     ['0 6 * * * /bin/report', 'The fields are'],
     ['0 0 30 2 *', 'never matches'],
     ['0 0 12 * * ?', 'write * instead of ?'],
