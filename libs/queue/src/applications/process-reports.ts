@@ -229,6 +229,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
         runs: channels.includes(channel),
         settings: {
           retention,
+          cleansUp: options.cleanUpInterval !== undefined,
           maxAge,
           sendTimeout,
           transactional,

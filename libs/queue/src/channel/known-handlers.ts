@@ -67,6 +67,8 @@ export interface StoredHandler {
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
     Partial<Pick<Channel, 'sendTimeout'>> &
     Pick<LocalHandler, 'transactional' | 'latestOnly' | 'timing' | 'perSecond' | 'lateAfter'> & {
+      /** False with `cleanUpInterval: false`. Processes of 1.1.0 don't report it. */
+      readonly cleansUp?: boolean;
       readonly shown?: ShownSettings;
       readonly reactions?: readonly Reaction[];
     };

@@ -17,8 +17,8 @@ export interface HandlerRetentionRow {
 const unknownRetention: Retention = { succeeded: manual, failed: manual, cancelled: manual };
 
 /**
- * The channels of this process, and those of handlers that it lacks but has to clean up: a subscriber may leave that to the application
- * that records, and a handler that no process runs may be retired.
+ * The channels of this process, and those of handlers that it lacks but has to clean up, because a handler that no process runs may be
+ * retired. In those, it deletes only what the handler's own application would have deleted.
  */
 export function channelsToClean(
   own: readonly KeptChannel[],
@@ -28,10 +28,12 @@ export function channelsToClean(
 ): KeptChannel[] {
   const isOwn = (name: string): boolean => own.some((each) => each.name === name);
   const foreign = handlerChannels
-    .filter((name) => !isOwn(name) && stored.some((each) => each.channel === name && (each.subscribed || !each.isRun)))
+    .filter((name) => !isOwn(name) && stored.some((each) => each.channel === name && !each.isRun))
     .map((name) => ({ name, retention: unknownRetention }));
   return [...own, ...foreign].flatMap(({ name, retention }) => {
     const ofHandlers = retentionOfHandlers({ name, retention }, stored, known, ownApplication);
+    for (const each of stored)
+      if (!isOwn(name) && each.channel === name && !each.settings.cleansUp) ofHandlers.set(each.name, unknownRetention);
     return [name, incomingOf(name)]
       .filter((each) => ended.includes(each) || (each === name && isOwn(name)))
       .map((each) => ({ name: each, retention, ofHandlers }));
