@@ -75,7 +75,7 @@ async function firstPage(): Promise<ServedPage> {
 const allThatWait = async (page: ServedPage): Promise<number> =>
   (await page.follow(/^See all that wait$/)).rows('Deliveries').length;
 
-test('the messages of a situation can be given another status', async () => {
+test('the messages of a situation can be given another status, or none for a retry', async () => {
   const operations = app.get(DeliveryOperations);
   await run(jobs('once', 2, { does: 'throw' }));
   await operations.pause({ channel: 'handlers' }, { actor: 'ada' });
@@ -86,6 +86,16 @@ test('the messages of a situation can be given another status', async () => {
   expect(await operations.count(messages!)).toMatchObject({ count: 1 });
   expect(await operations.count({ ...messages, status: 'failed' })).toMatchObject({ count: 2 });
   expect(await operations.preview('retry', { ...messages, status: 'failed' })).toMatchObject({ count: 2 });
+  const { status: _, ...others } = messages!;
+  expect(await operations.begin('retry', others, { actor: 'ada' })).toMatchObject({ expected: 2 });
+  await expect(operations.preview('retry', { state: others.state })).rejects.toThrow('cannot be retried');
+});
+
+test('a list whose state is ignored names and counts what its buttons change', async () => {
+  await run(jobs('once', 51, { does: 'throw' }));
+  const query = 'status=failed&state=running,due,retrying';
+  const page = await ServedPage.open(`${await app.getUrl()}/admin/deliveries/messages?${query}`);
+  expect(page.heading).toMatch(/^51 failed deliveries Retry all/);
 });
 
 describe('a finding whose list has more than it counts promises no number', () => {

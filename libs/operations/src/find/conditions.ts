@@ -216,11 +216,12 @@ export const readConditions = (given: unknown, options?: FieldOptions): Delivery
 export const selectsHandlers = ({ handler, channel = '' }: DeliveryConditions): boolean =>
   handler !== undefined || hasHandlers(channel);
 
-/** The states in a situation's `messages`. Programs copy those with another status, which then decides. */
+/** The states in a situation's `messages`. Programs copy those with another status, which then decides, or retry them without one. */
 const ofSituations = ['running,due,retrying', 'running,due'];
 
 /** The condition `state` as a list. @throws InvalidRequestError */
-export function statesOf({ state, status = 'pending' }: DeliveryConditions): PendingState[] | undefined {
+export function statesOf(conditions: DeliveryConditions, kind?: keyof typeof possible): PendingState[] | undefined {
+  const { state, channel, status = kind === 'retry' && channel !== undefined ? 'failed' : 'pending' } = conditions;
   if (state === undefined) return undefined;
   const states = [read.someOf(state, 'state', pendingStates)].flat();
   return status !== 'pending' && ofSituations.includes(states.join()) ? undefined : states;
@@ -277,7 +278,7 @@ export function requireConditions(conditions: DeliveryConditions, kind: keyof ty
   if (conditions.status !== undefined && !states.includes(conditions.status)) {
     throw new InvalidRequestError('status', `must be ${states.join(' or ')}: only those can be ${pastOf[kind]}`);
   }
-  const pending = statesOf(conditions);
+  const pending = statesOf(conditions, kind);
   if (pending && kind === 'retry') {
     throw new InvalidRequestError(
       'state',

@@ -79,7 +79,7 @@ export class Selection extends Parameters {
   ) {
     super();
     const { channel, handler, from, until, place } = conditions;
-    this.states = statesOf(conditions);
+    this.states = statesOf(conditions, purpose?.kind);
     const status = this.states ? 'pending' : conditions.status;
     this.statuses = status === undefined ? (purpose ? possible(purpose.kind, conditions) : deliveryStatuses) : [status];
     this.narrowing = narrowingOf(conditions, this.statuses);

@@ -24,14 +24,15 @@ const many = 1_000;
 
 /** The states of the deliveries that a list can have. */
 export function statesIn({ status, state }: Tab): readonly CountedState[] {
-  if (state !== undefined) return statesOf({ state })!;
+  const states = statesOf({ status, state });
+  if (states) return states;
   if (status === undefined) return [...pendingStates, ...endings];
   return status === 'pending' ? pendingStates : [status];
 }
 
 /** Such as `failed`, `waiting` or `running or due`. */
 export function tabName(tab: Tab): string {
-  if (tab.state === undefined) return tab.status ?? 'all';
+  if (!statesOf(tab)) return tab.status ?? 'all';
   return statesIn(tab).join() === waitingOnes.state.join() ? 'waiting' : statesIn(tab).join(' or ');
 }
 
