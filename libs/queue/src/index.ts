@@ -214,6 +214,7 @@ export {
   isHold,
   isOwnPause,
   isPaused,
+  channelPaused,
   lanePaused,
   pausedAsCopy,
   pausedByOption,

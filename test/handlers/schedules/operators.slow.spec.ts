@@ -1,8 +1,10 @@
 import { Module } from '@nestjs/common';
-import { DeliveriesModule, type Duration } from 'nest-deliveries';
+import { DeliveriesModule, type Duration, scheduled } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
+import { EmailHandler } from 'nest-deliveries/email';
 import { startDashboardApp } from '../../operations/browser/support/dashboard-app';
 import { runCommand } from '../../operations/commands/support';
+import { mailer } from '../integrations/support';
 import { asApplication } from '../subscriptions/support';
 import { handlerOf, orderPaid } from '../support';
 import { by, daily, tick, useSchedules } from './support';
@@ -20,6 +22,57 @@ const lane = { channel: 'handlers', lane: 'report' };
 class Commands {}
 
 const command = (...args: string[]) => runCommand(args, stage.database.url, Commands);
+
+describe('a pause by name', () => {
+  const email = { from: 'shop@example.com', to: 'team@example.com', subject: 'Sales', text: 'Good' };
+  const channel = 'email.handlers';
+
+  class Emails {
+    @EmailHandler(scheduled(daily()), { name: 'digest' })
+    digest() {
+      return email;
+    }
+
+    @EmailHandler(scheduled(daily()), { name: 'limited', perSecond: 10 })
+    limited() {
+      return email;
+    }
+
+    @EmailHandler(orderPaid, { name: 'receipt' })
+    receipt() {
+      return email;
+    }
+  }
+
+  it('stops the ticks of handlers that have never run, and says so', async () => {
+    const { operations, tester } = await start([Emails, report()], { imports: mailer() });
+    const warnings: unknown[] = [];
+    for (const target of [lane, { channel, lane: 'limited' }, { channel, lane: 'digest' }])
+      warnings.push((await operations.pause(target, by)).warning);
+    expect(await tester.drain({ until: '1d' })).toEqual([]);
+    expect(warnings).toEqual([undefined, undefined, expect.stringContaining('stops only the ticks of digest')]);
+  });
+
+  it('is only said to hold back an extra email if it does', async () => {
+    const { operations, tester } = await start([Emails], { imports: mailer() });
+    for (const name of ['digest', 'limited']) await operations.pause({ channel, lane: name }, by);
+    const [sent, held] = [await operations.runNow('digest', by), await operations.runNow('limited', by)];
+    expect(await tester.drain()).toMatchObject([{ outcome: 'succeeded', delivery: { id: sent.deliveryId } }]);
+    expect(sent.warning ?? '').not.toContain('paused');
+    expect(held.warning).toContain('paused');
+    await operations.pause({ channel }, by);
+    expect((await operations.runNow('digest', by)).warning).toContain('paused');
+  });
+
+  it('is not shown for an email handler on which it has no effect', async () => {
+    const { operations, tester, recorder } = await start([Emails], { imports: mailer() });
+    for (const name of ['digest', 'limited', 'receipt']) await operations.pause({ channel, lane: name }, by);
+    await recorder.emit(orderPaid({ orderId: 'A-1' }));
+    expect(await tester.drain()).toMatchObject([{ outcome: 'succeeded' }]);
+    const paused = (await operations.handlers()).filter(({ label }) => label === 'Paused');
+    expect(paused.map(({ name }) => name)).toEqual(['digest', 'limited']);
+  });
+});
 
 describe('run now', () => {
   it('runs the handler with the current time, leaves the schedule as it is, and is audited', async () => {

@@ -5,15 +5,18 @@ import {
   ChannelRegistry,
   endHolds,
   everyChannel,
+  hasHandlers,
   InvalidRequestError,
   OwnDatabase,
   Queue,
+  scheduleDestination,
   WakeUps,
   type WorkerStatement,
 } from '../../../queue/src';
 import { actorOf, optionalDuration, optionalInstant, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import { waitingSql } from '../find/pairs.sql';
+import { HandlerList, lacksLane } from '../processes/handler-list';
 import type { Duration } from '../../../options/src';
 
 /** Presents a lane that is on hold after a `Retry-After` as a pause. */
@@ -105,6 +108,7 @@ export class Pauses {
     private readonly database: OwnDatabase,
     private readonly wakeUps: WakeUps,
     private readonly receivers: ReceiverFinder,
+    private readonly handlers: HandlerList,
     private readonly queue: Queue,
   ) {}
 
@@ -119,10 +123,16 @@ export class Pauses {
     await this.requireChannel(channel);
     const known = given === '' ? undefined : await this.receivers.laneOf(channel, given);
     const lane = known ?? given;
+    const handler =
+      lane !== '' && known === undefined && hasHandlers(channel) ? await this.handlers.one(channel, lane) : undefined;
     const [row] = await this.change(pauseSql(this.queue.schema), [channel, lane, actor, until, length, uuidv7()]);
     if (!row) throw new InvalidRequestError('until', 'must be in the future');
     if (lane === '') return viewOf(row);
     if (known !== undefined) return { ...viewOf(row), receiverName: await this.receivers.nameOf(channel, lane) };
+    if (handler?.otherDestinations.includes(scheduleDestination(lane))) {
+      const onlyTicks = `The pause stops only the ticks of ${lane}. To hold back its queued emails and extra runs too, pause all of ${channel}.`;
+      return { ...viewOf(row), receiverName: lane, ...(lacksLane(handler) && { warning: onlyTicks }) };
+    }
     const warning = `No receiver "${lane}" of ${channel} is known, so the pause holds back nothing yet. Check the name with a search.`;
     return { ...viewOf(row), warning };
   }
@@ -198,7 +208,7 @@ export interface PauseView {
 export interface PauseResult extends PauseView {
   /** The name of the paused receiver. */
   readonly receiverName?: string;
-  /** Set if no receiver with this lane or name is known. The lane is paused anyway, in case it is used later. */
+  /** Set if no receiver with this lane or name is known. The lane is paused anyway, in case it is used later. Also set if the pause stops only the ticks of an email handler. */
   readonly warning?: string;
 }
 

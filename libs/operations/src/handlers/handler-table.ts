@@ -1,9 +1,16 @@
 import { Injectable } from '@nestjs/common';
 import { choiceIn } from '../../../options/src';
-import { everyChannel, inboxSenderOf, OwnDatabase, Queue, type WorkerStatement } from '../../../queue/src';
+import {
+  everyChannel,
+  inboxSenderOf,
+  OwnDatabase,
+  Queue,
+  scheduleDestination,
+  type WorkerStatement,
+} from '../../../queue/src';
 import { readPauses } from '../change/pauses';
 import { optionalText, refuseUnknownKeys } from '../find/conditions';
-import { handlersSql, type ListedHandler } from '../processes/handler-list';
+import { handlersSql, lacksLane, type ListedHandler } from '../processes/handler-list';
 import type { ScheduleView } from '../schedule/schedule';
 import { schedulesSql } from '../schedule/schedules.sql';
 import { usuallyLateAfter } from '../situation/finding';
@@ -75,7 +82,10 @@ export class HandlerTable {
       keys.map(({ name }) => name),
     ]);
     const schedules = await run<ScheduleView>(schedulesSql(schema));
-    const pauses = await readPauses(run, schema);
+    const pauses = (await readPauses(run, schema)).filter(({ channel, lane }) => {
+      const named = lane !== null && listed.get(keyOf({ channel, name: lane }));
+      return !named || !lacksLane(named) || named.otherDestinations.includes(scheduleDestination(named.name));
+    });
     return keys.map(({ channel, name }, nth) => ({
       name,
       channel,

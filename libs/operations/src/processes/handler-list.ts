@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { choiceIn, didYouMean } from '../../../options/src';
-import { type HandlerTiming, OwnDatabase, Queue, type StoredHandler } from '../../../queue/src';
+import { type HandlerTiming, handlerHasLane, OwnDatabase, Queue, type StoredHandler } from '../../../queue/src';
 import { read } from '../find/read';
 
 /** A handler that a process has reported, now or in the past. */
@@ -20,6 +20,10 @@ export interface ListedHandler {
   readonly timing: HandlerTiming | null;
   readonly settings: StoredHandler['settings'];
 }
+
+/** Whether its deliveries are known to have no lane, so that a pause by its name doesn't hold them. 1.1.0 doesn't report that. */
+export const lacksLane = ({ channel, settings: { shown, perSecond } }: ListedHandler): boolean =>
+  shown !== undefined && !handlerHasLane(channel, { tenant: shown.tenant, perSecond });
 
 /** A subscription outlives the code for its event type. If the handler runs, its current types and settings decide. */
 export const handlersSql = (schema: string): string => `
@@ -49,6 +53,10 @@ export class HandlerList {
 
   all(): Promise<ListedHandler[]> {
     return this.database.rows<ListedHandler>(handlersSql(this.queue.schema));
+  }
+
+  async one(channel: string, name: string): Promise<ListedHandler | undefined> {
+    return (await this.all()).find((each) => each.channel === channel && each.name === name);
   }
 
   /** One for each channel that has this name. @throws InvalidRequestError that lists the known handlers */

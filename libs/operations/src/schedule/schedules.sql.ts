@@ -1,4 +1,10 @@
-import { hasSchedule, isSchedulePaused, recordTicksSql, scheduleDestinationSql } from '../../../queue/src';
+import {
+  channelPaused,
+  hasSchedule,
+  isSchedulePaused,
+  recordTicksSql,
+  scheduleDestinationSql,
+} from '../../../queue/src';
 
 /**
  * SQL condition: the handler of the schedule `s` was removed, because newer processes of its application lack it. Those of other
@@ -45,7 +51,7 @@ SELECT s.channel, s.name AS handler, s.application, s.next_at AS since, ${isSche
  WHERE s.next_at < now() AND NOT ${isRemoved(schema)}
  ORDER BY s.next_at, s.name`;
 
-/** Returns whether a live process runs the handler. $1 channel · $2 handler · $3 actor · ids for $4 the event, $5 its delivery and $6 the audit entry */
+/** Returns whether a live process runs the handler, and whether its channel is paused. $1 channel · $2 handler · $3 actor · ids for $4 the event, $5 its delivery and $6 the audit entry */
 export const runNowSql = (schema: string): string => `
 WITH tick AS (
   SELECT s.channel, s.name, now() + s.clock_ahead AS at, $3::text AS actor, $4::uuid AS event, $5::uuid AS delivery
@@ -54,4 +60,5 @@ WITH tick AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, delivery_id, audit, occurred_at)
   SELECT $6, 'handler_run_now', jsonb_build_object('channel', channel, 'handler', name), actor, delivery, true, now() FROM tick
 )
-SELECT EXISTS (SELECT FROM tick s, ${schema}.delivery_processes p WHERE p.live_until > now() AND ${hasSchedule(`, 'runs', true`)}) AS "isRun"`;
+SELECT EXISTS (SELECT FROM tick s, ${schema}.delivery_processes p WHERE p.live_until > now() AND ${hasSchedule(`, 'runs', true`)}) AS "isRun",
+       ${channelPaused(schema, '$1')} AS "isChannelPaused"`;

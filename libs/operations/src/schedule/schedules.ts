@@ -4,6 +4,7 @@ import { choiceIn, didYouMean } from '../../../options/src';
 import { incomingOf, OwnDatabase, Queue, WakeUps } from '../../../queue/src';
 import { actorOf, refuseUnknownKeys } from '../find/conditions';
 import { read } from '../find/read';
+import { HandlerList, lacksLane } from '../processes/handler-list';
 import type { ExtraRun, ScheduleView } from './schedule';
 import { runNowSql, schedulesSql } from './schedules.sql';
 
@@ -18,6 +19,7 @@ export class Schedules {
   constructor(
     private readonly database: OwnDatabase,
     private readonly wakeUps: WakeUps,
+    private readonly handlers: HandlerList,
     private readonly queue: Queue,
   ) {}
 
@@ -29,15 +31,17 @@ export class Schedules {
     const actor = actorOf(options);
     refuseUnknownKeys(options, ['actor', 'channel']);
     const { channel, handler, paused } = await this.named(name, options.channel);
+    const listed = paused ? await this.handlers.one(channel, handler) : undefined;
     const [eventId, deliveryId] = [uuidv7(), uuidv7()];
     const values = [channel, handler, actor, eventId, deliveryId, uuidv7()];
     const [row] = await this.database.transaction(
-      (run) => run<{ isRun: boolean }>(runNowSql(this.queue.schema), values),
+      (run) => run<{ isRun: boolean; isChannelPaused: boolean }>(runNowSql(this.queue.schema), values),
       timeout,
     );
     this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: 1 }]);
     const queued = { channel, handler, deliveryId };
-    if (paused) return { ...queued, warning: 'The handler is paused, so the run waits until it is resumed.' };
+    const isHeld = listed && lacksLane(listed) ? row!.isChannelPaused : paused;
+    if (isHeld) return { ...queued, warning: 'The handler is paused, so the run waits until it is resumed.' };
     return row!.isRun ? queued : { ...queued, warning: 'No worker runs the handler, so the run waits for one.' };
   }
 
