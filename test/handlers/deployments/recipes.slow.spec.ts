@@ -213,7 +213,7 @@ describe('unsubscribe', () => {
 });
 
 describe('after the only application with handlers is retired', () => {
-  const cleaning = { cleanUpInterval: '10m', retention: { succeeded: '50d', cancelled: '90d' } } as const;
+  const retention = { succeeded: '50d', cancelled: '90d' } as const;
   async function cleanUpAfter(time: `${number}d`, api: DeliveriesApp): Promise<string[]> {
     await stage.advance(time);
     await api.cleaner.runOnce();
@@ -228,7 +228,7 @@ describe('after the only application with handlers is retired', () => {
       notBefore: ({ orderId }) => (orderId === 'scheduled' ? new Date(Date.now() + 3_600_000) : null),
     });
     const ofBoth = (orderId: string) => ['ada', 'bob'].map((accountId) => orderPaid({ orderId, accountId }));
-    const worker = await stage.start('worker', [index], { ...subscribe, ...cleaning });
+    const worker = await stage.start('worker', [index], { ...subscribe, retention });
     await record(api, ...ofBoth('handled'), ...ofBoth('scheduled'));
     await stage.reach(2);
     await worker.close();
@@ -247,7 +247,7 @@ describe('after the only application with handlers is retired', () => {
 
   it('an application without email handlers deletes their deliveries', async () => {
     const { withEmail } = await stage.mail();
-    const worker = await stage.start('worker', [emailHandlerOf('receipt')], { ...withEmail(), ...cleaning });
+    const worker = await stage.start('worker', [emailHandlerOf('receipt')], { ...withEmail(), retention });
     await record(worker, ...orders(1));
     await stage.reach(1);
     await worker.close();
@@ -255,31 +255,27 @@ describe('after the only application with handlers is retired', () => {
   });
 
   it('the API keeps the deliveries of a handler whose retention it cannot know', async () => {
-    const worker = await stage.start('worker', [handler('crm'), handler('points'), handler('search')], cleaning);
+    const worker = await stage.start('worker', [handler('crm'), handler('points')]);
     await record(worker, ...orders(1));
-    await stage.reach(3);
+    await stage.reach(2);
     await worker.close();
-    // Processes of 1.1.0 don't report whether they clean up.
-    await stage.database.query(
-      `UPDATE deliveries.delivery_handlers SET settings = settings - 'cleansUp' WHERE name = 'search'`,
-    );
     // Processes of 1.0.0 don't report their handlers.
     await stage.database.query(`DELETE FROM deliveries.delivery_handlers WHERE name = 'points'`);
     await cleanUpAfter('200d', await stage.start('api'));
-    expect((await stage.rows()).map(({ lane }): string => lane).toSorted()).toEqual(['points', 'search']);
+    expect(await stage.rows()).toMatchObject([{ lane: 'points' }]);
   });
 });
 
 it.each([
-  ['a running subscriber', subscribe, false],
-  ['a stopped subscriber', subscribe, true],
-  ['a stopped worker', {}, true],
-])('an API keeps the deliveries of %s that has turned clean-up off', async (_, options, stops) => {
-  const worker = await stage.start('worker', [handler('crm')], { ...options, cleanUpInterval: false });
+  ['keeps', 'a running subscriber that has turned clean-up off', false, false],
+  ['keeps', 'a stopped subscriber that has turned clean-up off', false, true],
+  ['deletes', 'a stopped subscriber that cleans up', '10m', true],
+] as const)('an API %s the deliveries of %s', async (does, _, cleanUpInterval, stops) => {
+  const worker = await stage.start('worker', [handler('crm')], { ...subscribe, cleanUpInterval });
   await record(worker, ...orders(1));
   await stage.reach(1);
   if (stops) await worker.close();
   await stage.advance('200d');
   await (await stage.start('api')).cleaner.runOnce();
-  expect(await stage.rows()).toHaveLength(1);
+  expect(await stage.rows()).toHaveLength(does === 'keeps' ? 1 : 0);
 });

@@ -18,7 +18,7 @@ const unknownRetention: Retention = { succeeded: manual, failed: manual, cancell
 
 /**
  * The channels of this process, and those of handlers that it lacks but has to clean up, because a handler that no process runs may be
- * retired. In those, it deletes only what the handler's own application would have deleted.
+ * retired. In those, a handler that is still in service keeps its deliveries unless its own application cleans up too.
  */
 export function channelsToClean(
   own: readonly KeptChannel[],
@@ -33,7 +33,8 @@ export function channelsToClean(
   return [...own, ...foreign].flatMap(({ name, retention }) => {
     const ofHandlers = retentionOfHandlers({ name, retention }, stored, known, ownApplication);
     for (const each of stored)
-      if (!isOwn(name) && each.channel === name && !each.settings.cleansUp) ofHandlers.set(each.name, unknownRetention);
+      if (!isOwn(name) && each.channel === name && (each.isRun || each.subscribed) && !each.settings.cleansUp)
+        ofHandlers.set(each.name, unknownRetention);
     return [name, incomingOf(name)]
       .filter((each) => ended.includes(each) || (each === name && isOwn(name)))
       .map((each) => ({ name: each, retention, ofHandlers }));
