@@ -268,3 +268,15 @@ it('leases nothing while only the workers have lost PostgreSQL', async () => {
   await app.workers['workers'].idlest('handlers')!.poll();
   expect(await app.record(tx, order(1))).toBe(false);
 });
+
+it('leases nothing while the workers have no connection on which an exit could return the lease', async () => {
+  const app = await start([handler()], { connection: { idleTimeoutMillis: 100 }, cleanUpInterval: false });
+  const tx = await connect();
+  await tx.query('BEGIN');
+  const open = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'nest-deliveries'`;
+  await until('the idle connections are closed', async () => (await stage.database.query(open)).length === 0);
+  expect(await app.record(tx, order(1))).toBe(false);
+  await tx.query('COMMIT');
+  await stage.ended();
+  expect(await rows()).toEqual([ranOnce]);
+});

@@ -108,6 +108,11 @@ export class ConnectionPool {
     }
   }
 
+  get hasConnection(): boolean {
+    // The count includes connections that are still opening, and the set those that are closing.
+    return this.pool.totalCount > 0 && this.connections.size > 0;
+  }
+
   /**
    * Writes a statement to a socket in this tick, for a process that is exiting. PostgreSQL runs it although the client is gone. It may
    * get lost, for example if no connection is open.

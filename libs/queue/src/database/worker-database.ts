@@ -104,9 +104,9 @@ export class WorkerDatabase implements OnApplicationShutdown {
     this.pool = this.open(ownSession(withOptionsApart(config), (client) => this.pool.distrust(client)));
   }
 
-  /** Whether an outage was reported, and has not ended. */
-  get isDown(): boolean {
-    return this.trouble !== undefined;
+  /** Whether a connection is open, and no outage goes on. Idle connections close between rare polls. */
+  get isConnected(): boolean {
+    return this.trouble === undefined && this.pool.hasConnection;
   }
 
   /** Whether a statement has revealed a pooler in transaction mode. */

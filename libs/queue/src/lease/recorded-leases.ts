@@ -85,7 +85,7 @@ export class RecordedLeases {
     if (events.size >= mostEvents || slots.isBehind() || this.handlers.incomingFor(event.type).length > 0)
       return undefined;
     // Without the workers' connections, a lease could be neither settled nor returned.
-    if (this.database.isDown || slots.claimingFor() > lapsesAfter) return undefined;
+    if (!this.database.isConnected || slots.claimingFor() > lapsesAfter) return undefined;
     let earlier = 0;
     for (const each of events) if (each.connection === connection) earlier += 1;
     if (deliveries.some(({ draft }) => slots.roomFor(draft.lane) <= earlier)) return undefined;
