@@ -132,6 +132,8 @@ export const applications = {
   },
   'typeorm-transactional'(url) {
     initializeTransactionalContext({ storageDriver: StorageDriver.ASYNC_LOCAL_STORAGE });
+    // other-versions.long runs several specs in one context.
+    deleteDataSourceByName('default');
     return {
       credits: WithRepository,
       imports: [typeorm(url, addTransactionalDataSource)],
