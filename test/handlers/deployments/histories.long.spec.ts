@@ -1,3 +1,4 @@
+// @starts-first
 import { useSetUps } from './support/play';
 
 const firstSeed = Number(process.env.TEST_SEED ?? 1);
@@ -18,6 +19,7 @@ describe('the histories find the known faults of 1.1.0', () => {
   });
 
   it('an older event wins after a rollback', async () => {
-    expect(await differencesOf(6)).toContainEqual(expect.stringMatching(/^catalog/));
+    // This history waits until version 1 has handled the newer event. Without that, version 2 may start in time to keep the order.
+    expect(await differencesOf(12)).toContainEqual(expect.stringMatching(/^catalog/));
   });
 });

@@ -1,4 +1,3 @@
-// @starts-first
 import { succeeded } from 'nest-deliveries';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
