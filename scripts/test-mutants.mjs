@@ -29,8 +29,8 @@ const server = await startTestServer();
 const folders = await Promise.all(Array.from({ length: copies }, copyTree));
 try {
   await inParallel([...tests], async (test, folder) => {
-    const { failed, passed } = await run(test, folder);
-    if (failed > 0 || passed === 0) problems.push(`${test} fails without a mutant.`);
+    const { failed, passed, message } = await run(test, folder);
+    if (failed > 0 || passed === 0) problems.push(`${test} fails without a mutant.\n${message}`);
   });
   if (problems.length === 0) await inParallel(chosen, tryMutant);
 } finally {
@@ -44,7 +44,8 @@ async function copyTree() {
   const folder = await mkdtemp(join(tmpdir(), 'nest-deliveries-mutants-'));
   const left = ['node_modules', 'dist', 'build', 'coverage', '.git', '.data'];
   await cp(root, folder, { recursive: true, filter: (path) => !left.includes(relative(root, path)) });
-  await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
+  // Some tests run an earlier release from git.
+  for (const shared of ['node_modules', '.git']) await symlink(join(root, shared), join(folder, shared));
   return folder;
 }
 
@@ -81,11 +82,13 @@ async function run(test, folder) {
   const env = { ...process.env, TEST_DATABASE_URL: server.url };
   const child = spawn(process.execPath, args, { cwd: folder, env, stdio: 'ignore', timeout: patience });
   await new Promise((resolve) => child.once('close', resolve));
-  const { numFailedTests: failed, numPassedTests: passed } = JSON.parse(
-    await readFile(output, 'utf8').catch(() => '{}'),
-  );
+  const {
+    numFailedTests: failed,
+    numPassedTests: passed,
+    testResults,
+  } = JSON.parse(await readFile(output, 'utf8').catch(() => '{}'));
   await rm(output, { force: true });
-  return { failed: failed ?? 0, passed: passed ?? 0 };
+  return { failed: failed ?? 0, passed: passed ?? 0, message: testResults?.[0]?.message ?? '' };
 }
 
 /** Each copy of the tree takes the next item when it has finished the previous one. */
