@@ -189,6 +189,6 @@ test('the templates in the email guide match their message kinds', () => {
 
 test('CI runs only the test commands from the README', () => {
   expect(read('README.md')).toContain('npm ci && npm test');
-  expect(read('.ci/run').trimEnd()).toMatch(/\n\nnpm ci\nnpm test\nnpm run test:slow$/);
+  expect(read('.ci/run').trimEnd()).toMatch(/\n\nnpm ci\nwait \$!\nnpm test\nnpm run test:slow$/);
   expect(read('README.md')).toContain('npm run test:slow');
 });
