@@ -44,7 +44,7 @@ describe('a pause by name', () => {
     }
   }
 
-  it('stops the ticks of handlers that have never run, and says so', async () => {
+  it('stops the ticks of handlers that have never run, and warns if it stops nothing else', async () => {
     const { operations, tester } = await start([Emails, report()], { imports: mailer() });
     const warnings: unknown[] = [];
     for (const target of [lane, { channel, lane: 'limited' }, { channel, lane: 'digest' }])
@@ -53,7 +53,7 @@ describe('a pause by name', () => {
     expect(warnings).toEqual([undefined, undefined, expect.stringContaining('stops only the ticks of digest')]);
   });
 
-  it('is only said to hold back an extra email if it does', async () => {
+  it('makes runNow warn only if it holds back the email', async () => {
     const { operations, tester } = await start([Emails], { imports: mailer() });
     for (const name of ['digest', 'limited']) await operations.pause({ channel, lane: name }, by);
     const [sent, held] = [await operations.runNow('digest', by), await operations.runNow('limited', by)];
