@@ -15,7 +15,6 @@ describeInBrowser('what an operator does', () => {
   beforeAll(async () => {
     database = await createTestDatabase();
     [app, browser] = await Promise.all([startDashboardApp(database.url), TestBrowser.launch()]);
-    anna = await operator('anna');
   });
 
   afterAll(async () => {
@@ -30,17 +29,22 @@ describeInBrowser('what an operator does', () => {
       channel.sent.length = 0;
       channel.manners.clear();
     }
+    anna = await operator('anna');
     page = await browser.page(anna);
   });
 
   afterEach(async () => {
-    await page.close();
+    await anna.close();
     browser.requireContent();
   });
 
   async function operator(name: string, options: Parameters<TestBrowser['context']>[0] = {}): Promise<BrowserContext> {
-    const context = await browser.context(options);
-    await context.addCookies([{ name: 'operator', value: name, url: app.url }]);
+    const context = await browser.context({ timezoneId: 'UTC', ...options });
+    await context.addCookies([
+      { name: 'operator', value: name, url: app.url },
+      // As after an earlier visit. On the first one, times name their zone until the page refreshes.
+      { name: 'nest-deliveries-zone', value: 'UTC', url: app.url },
+    ]);
     return context;
   }
 
@@ -207,7 +211,6 @@ describeInBrowser('what an operator does', () => {
       expect(await page.locator('form[method=post]').count()).toBe(0);
     }
     await guest.close();
-    page = await browser.page(anna);
   });
 
   it('does all of this with hostile texts, which are shown as they are [BL-037]', async () => {
@@ -239,7 +242,6 @@ describeInBrowser('what an operator does', () => {
     await page.goto(`${app.url}messages/${id}`);
     await shows(/<script>window.__x=3<\/script>/);
     await grace.close();
-    page = await browser.page(anna);
   });
 
   it('resumes a paused channel on the page of one of its receivers, which promises no attempt until then', async () => {

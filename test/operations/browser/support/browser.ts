@@ -24,6 +24,10 @@ export class TestBrowser {
     return context;
   }
 
+  /**
+   * If the page may still be loading, close its context instead of the page. Chromium drops the request to close a page
+   * during a navigation, and `page.close()` then waits for ever (Chromium issue 536385539).
+   */
   async page(context: BrowserContext): Promise<Page> {
     const page = await context.newPage();
     page.on('pageerror', (error) => this.complaints.push(`${page.url()}: ${error.message}`));
