@@ -27,8 +27,8 @@ test('the page marks the best figure of a row, also if another queue has it', ()
     })),
   );
   const text = page({ ...result, measured });
-  expect(text).toContain('| Webhooks per second | 400 | 790 | **800** | – |');
-  expect(text).toContain('| Webhook: CPU time, µs | **400** | 790 | 800 | – |');
+  expect(text).toContain('| Webhooks per second | 400 | 790 | **800** |\n');
+  expect(text).toContain('| Webhook: CPU time, µs | **400** | 790 | 800 |\n');
   expect(text).toContain('20 per second: not measured in this run.');
 });
 

@@ -9,7 +9,9 @@ import { hundred, thousands } from '../parts/ordered';
 import { inOutage } from '../parts/outage';
 import { direct, networkDelay, pooledAtRate, pooledFlatOut } from '../parts/pooler';
 import { recorded } from '../parts/record';
-import { graphile, notified, polling, total } from '../parts/shops';
+import { inSetUp, type SetUp } from '../parts/set-ups';
+import { bull, graphile, notified, polling, total, warmUpOrders } from '../parts/shops';
+import { slotCounts, withSlots } from '../parts/slots';
 import { duringBackup } from '../parts/snapshot';
 import { besideDead, drained, mixed, plain, tenants, troubled } from '../parts/webhooks';
 import { flatOut } from '../parts/whole-way';
@@ -21,11 +23,19 @@ const queues = {
   [graphile]: 'graphile-worker',
   [polling]: 'pg-boss, polling',
   [notified]: 'pg-boss, NOTIFY',
+  [bull]: 'BullMQ',
 };
 const kinds = [
-  ['webhooks', 'Webhook'],
   ['handlers', 'Handler'],
+  ['webhooks', 'Webhook'],
 ] as const;
+const setUpLabels: readonly (readonly [SetUp, string])[] = [
+  ['emit', '`emit`, without an order'],
+  ['typeorm', 'TypeORM'],
+  ['prisma', 'Prisma'],
+  ['three', 'Three handlers'],
+  ['separate', 'A separate worker'],
+];
 
 const cpuOfEachSide = (name: string, what: string): Row[] =>
   ['Node', 'PostgreSQL'].map((side) => ({ label: `${name}: CPU time of ${side}, µs`, what, figure: `CPU of ${side}` }));
@@ -61,29 +71,60 @@ export function page(result: Result): string {
 
 <!-- Written by \`npm run bench -- --docs\` from test/bench/report/page.ts; don't edit it by hand. -->
 
-What a webhook or a handler call costs, compared with graphile-worker and pg-boss. pg-boss appears twice: polling every 500 ms, and with
+What a handler call or a webhook costs, compared with graphile-worker, pg-boss and BullMQ on PostgreSQL. pg-boss appears twice: polling every 500 ms, and with
 \`useListenNotify\`. Polling trades delay for CPU time, so compare both. The best figure of a row is bold.
 
 ## At everyday rates
 
-One process stores orders at random times, each in a transaction with one webhook or one event for an empty handler. It also sends them.
+One process stores orders at random times, each in a transaction with one event for an empty handler, or one webhook. It also sends them.
 The delay runs from the call of \`publish\` or \`record\` to the arrival. CPU time is that of Node and PostgreSQL per order, including the order itself.
 
 ${everydayRates.map((rate) => compared(`${rate} per second`, delayAndCpu(rate))).join('\n\n')}
 
+A process with a free slot records a handler's delivery with its lease, and runs it right after the commit. Webhooks, and handlers with a key, rate, tenant, recipient or delay,
+need one more statement, the claim. BullMQ's \`add\` takes no transaction, so it follows the order's commit.
+
 The other queues send webhooks with undici and an HMAC. Unlike this package, they don't encrypt messages, check addresses or log attempts.
+
+## Other set-ups
+
+The tables above use \`pg\`, one handler and one process. Each row here changes one of these, for both queues.
+
+${compared(
+  'Handlers at 200 per second',
+  setUpLabels.flatMap(([name, label]) => [
+    { label: `${label}: median delay, ms`, what: inSetUp(name), figure: 'p50' },
+    { label: `${label}: CPU time, µs`, what: inSetUp(name), figure: total },
+  ]),
+)}
+
+Prisma hides its connection, so a further statement confirms each commit. With three handlers, the delay ends when the last one starts. A separate worker has to claim
+the deliveries, and a busy process notifies it at most every 10 ms.
 
 ## At saturation
 
-Sixteen connections store orders as fast as they can, while the same process sends. The last row sends a stored backlog instead.
+Sixteen connections store orders as fast as they can, while the same process sends.
 
-${compared('As many as possible', [
-  ...kinds.flatMap(([work, name]) => [
+${compared(
+  'As many as possible',
+  kinds.flatMap(([work, name]) => [
     { label: `${name}s per second`, what: flatOut(work), figure: 'rate' },
+    { label: `${name}: median delay, ms`, what: flatOut(work), figure: 'p50' },
     { label: `${name}: CPU time, µs`, what: flatOut(work), figure: total },
   ]),
-  { label: 'Backlog of empty jobs, per second', what: emptyJobs, figure: 'rate' },
+)}
+
+## A backlog
+
+One process works off stored jobs that do nothing. A slot runs one job at a time. Handlers have 20 by default, and \`handlers.concurrency\` gives them more.
+
+${compared('Empty jobs per second', [
+  ...slotCounts.map((slots) => ({ label: `A handler with ${slots} slots`, what: withSlots(slots), figure: 'rate' })),
+  { label: 'A channel with 1,000 slots', what: emptyJobs, figure: 'rate' },
 ])}
+
+This package claims only what its free slots can start, so the rest stays available to other processes. graphile-worker locks 500 jobs ahead, regardless of its slots.
+In the last row, the other queues have their fastest settings: 24 slots for graphile-worker, and batches for pg-boss.
 
 ## Behind PgBouncer
 
@@ -227,8 +268,10 @@ ${pairs(
 - Node, PostgreSQL and the receiver share one machine, so only the PgBouncer tables have a network delay. Payloads have 300 bytes.
 - Each queue has its own process and database. They take turns, so that other load affects all of them. Figures are medians of the rounds;
   disk, idle, recording, the import, the outage, failing endpoints and large tables have one round with \`--quick\`.
-- CPU time leaves out vacuum and the later deletion of old rows. This package and pg-boss keep finished rows; graphile-worker deletes them.
-- pg-boss fetches batches of 1,000 with two workers, and its maintenance is off. graphile-worker has a local queue of 500 and batched completion.
+- CPU time leaves out vacuum and the later deletion of old rows. This package and pg-boss keep finished rows; graphile-worker and BullMQ, with \`removeOnComplete\`, delete them.
+- pg-boss fetches batches of 1,000 with two workers, and its maintenance is off. graphile-worker has a local queue of 500, batched completion and generic plans, and
+  its \`add_job\` is prepared on direct connections of \`pg\`. While orders arrive, it has 100 slots, as BullMQ does. This package has its default options.
+- At everyday rates and at saturation, each process first warms up with ${rounded(warmUpOrders)} orders.
 - Absolute figures vary between runs, and more between machines. Compare within a row, and measure your own machine with \`npm run bench\` in a
   clone of the repository. \`--help\` lists further parts, such as RabbitMQ and the dashboard. [The bench's README](../test/bench/README.md) has its limits and aims.
 

@@ -7,22 +7,25 @@ export interface Row {
   readonly figure: string;
 }
 
-/** A row per figure and a column per queue, with the best of each row in bold. @param queues the headings, by contender */
+/** A row per figure and a column per measured queue, with the best of each row in bold. @param queues the headings, by contender */
 export function comparison(
   title: string,
   queues: Readonly<Record<string, string>>,
   rows: readonly Row[],
   median: MedianOf,
 ): string {
+  const shown = Object.keys(queues).filter((contender) =>
+    rows.some(({ what, figure }) => Number.isFinite(median(what, contender, figure))),
+  );
   const cells = rows.flatMap(({ label, what, figure }) => {
-    const values = Object.keys(queues).map((contender) => median(what, contender, figure));
+    const values = shown.map((contender) => median(what, contender, figure));
     const measured = values.filter((value) => Number.isFinite(value));
     const best = rounded(figure === 'rate' ? Math.max(...measured) : Math.min(...measured));
     return measured.length === 0
       ? []
       : [[label, ...values.map(rounded).map((text) => (text === best ? `**${text}**` : text))]];
   });
-  return table([title, ...Object.values(queues)], cells);
+  return table([title, ...shown.map((contender) => queues[contender]!)], cells);
 }
 
 /** Two figures per row. A row whose first figure wasn't measured is left out. */
