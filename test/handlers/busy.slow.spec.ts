@@ -47,6 +47,12 @@ beforeAll(async () => {
   await ran(1_000);
 });
 
+// A delivery that a failed test has left would be counted by the next one.
+beforeEach(async () => {
+  await database.query(`DELETE FROM deliveries.deliveries WHERE status = 'pending'`);
+  runs = 0;
+});
+
 afterAll(async () => {
   jest.restoreAllMocks();
   await app.close();
