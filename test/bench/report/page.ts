@@ -81,8 +81,8 @@ The delay runs from the call of \`publish\` or \`record\` to the arrival. CPU ti
 
 ${everydayRates.map((rate) => compared(`${rate} per second`, delayAndCpu(rate))).join('\n\n')}
 
-A process with a free slot records a handler's delivery with its lease, and runs it right after the commit. Webhooks, and handlers with a key, rate, tenant, recipient or delay,
-need one more statement, the claim. BullMQ's \`add\` takes no transaction, so it follows the order's commit.
+A process with a free slot records a handler's delivery with its lease, and runs it right after the commit. Webhooks, and handlers with a key, rate, tenant, recipient, delay or
+single slot, need one more statement, the claim. BullMQ's \`add\` takes no transaction, so it follows the order's commit.
 
 The other queues send webhooks with undici and an HMAC. Unlike this package, they don't encrypt messages, check addresses or log attempts.
 
