@@ -67,7 +67,8 @@ export class Story {
       deliveries: await this.stage.deliveries(),
       answered: this.answered,
       addresses: this.addresses,
-      emailed: (await mailbox.latest(this.addresses.length)).map(({ to }) => to),
+      // All of them, because the email of a killed or frozen worker can arrive twice.
+      emailed: (await mailbox.latest(mailbox.received)).map(({ to }) => to),
       leaseLost: this.leaseLost,
     };
   }
