@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, Pool } from 'pg';
 import { type Pglite, pgliteVersion, startPglite } from '../../../scripts/postgres/start-pglite';
 
@@ -79,6 +80,14 @@ it('drops a client that idles in a transaction while another one waits', async (
   const dropped = once(frozen, 'error');
   expect(await numbers()).toEqual([]);
   expect(await dropped).toMatchObject([{ code: '25P03' }]);
+});
+
+it.each(['idle_in_transaction_session_timeout', 'transaction_timeout'])('survives a client’s %s', async (setting) => {
+  const frozen = await client();
+  await frozen.query(`BEGIN; INSERT INTO t VALUES (1); SET LOCAL ${setting} = 50`);
+  await sleep(300);
+  await frozen.end();
+  expect(await numbers()).toEqual([]);
 });
 
 it('serves psql, whose settings do not reach other clients', async () => {
