@@ -78,8 +78,11 @@ it('names the missing hooks although earlier processes had them, and not their s
   for (const command of ['situation', 'doctor'])
     expect((await stage.command(command)).stdout).toMatch(/^(?!.*keeps failing).*app\.enableShutdownHooks\(\)/s);
 
+  // With an expired lease, the worker's first claim would race its search for interrupted deliveries.
+  await stage.database.query(`UPDATE deliveries.deliveries SET lease_expires_at = now() + interval '5 minutes'`);
   const repaired = await startWorker('hooks');
   expect(repaired.warnings()[0]).toMatch(/interrupted handler "export".*enableShutdownHooks/);
+  await endLease();
   await repaired.is('running');
   await repaired.kill('SIGTERM');
   expect(repaired.warnings()).toContainEqual(expect.stringContaining('1 delivery is still being sent'));
