@@ -42,3 +42,5 @@ IF date_part('epoch', clock_timestamp()) * 1000 > give_up_at THEN
 END IF;
 END $$`;
 }
+
+export const isWorkerFunction = (statement: string): boolean => /^CREATE FUNCTION "\w+"\.worker_/.test(statement);
