@@ -1,5 +1,11 @@
 import type { MetricDefinition } from '../../monitoring/src';
-import { type EndedSend, inboxSenderOf, type LocalHandler, type SendSubscriber } from '../../queue/src';
+import {
+  type EndedSend,
+  handlersChannel,
+  inboxSenderOf,
+  type LocalHandler,
+  type SendSubscriber,
+} from '../../queue/src';
 
 type Counts = Record<EndedSend['outcome'], number>;
 
@@ -12,10 +18,13 @@ export class HandlerMetric implements SendSubscriber, MetricDefinition {
   readonly help = 'Attempts of this process by handler and outcome. For handlers of the inbox, also by sender.';
   readonly type = 'counter';
   readonly aggregator = 'sum';
+  /** An application with only email handlers may use the name, because it had no such metric up to 1.2.0. */
+  readonly isOptional: boolean;
   /** By channel and name, since a handler and an email handler may have the same name. */
   private readonly counts = new Map<string, Map<string | undefined, Counts>>();
 
   constructor(private readonly handlers: readonly LocalHandler[]) {
+    this.isOptional = handlers.every(({ channel }) => channel !== handlersChannel);
     for (const { channel, name } of handlers) {
       const ofChannel = this.counts.get(channel) ?? new Map<string | undefined, Counts>();
       this.counts.set(channel, ofChannel.set(name, { succeeded: 0, retried: 0, failed: 0 }));

@@ -47,7 +47,7 @@ export interface MetricDefinition {
    * Left out if the registry has another metric with this name, instead of stopping the start. Set it for every new metric, since
    * applications that work today may use its name.
    */
-  readonly isOptional?: true;
+  readonly isOptional?: boolean;
 }
 
 /** @param bounds those of `durationBounds` that get a bucket */

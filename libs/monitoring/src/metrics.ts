@@ -174,9 +174,15 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
    * @internal
    */
   add(definition: MetricDefinition): boolean {
-    if (!this.registry) return false;
-    addSource(this.registry, definition, this.prefix, this.source);
-    this.added.push(definition);
+    const { registry } = this;
+    if (!registry) return false;
+    const register = (): void => {
+      addSource(registry, definition, this.prefix, this.source);
+      this.added.push(definition);
+    };
+    // The application's startup hooks may still register their own with that name.
+    if (definition.isOptional) this.queue.start.afterwards(register);
+    else register();
     return true;
   }
 
