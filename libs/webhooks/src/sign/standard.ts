@@ -82,9 +82,11 @@ export function verifyStandard(
   return { id, timestamp };
 }
 
+/** Of the keys for `v2a`. It is no property, because an application may keep its own `endpointId` on a key. */
+const endpointIds = new WeakMap<StandardVerifier, string>();
+
 /** `StandardVerifier.version` can't name `v2a`, because programs rely on its two values. */
-const versionOf = (key: StandardVerifier): string =>
-  key instanceof StandardPublicKey && key.endpointId !== undefined ? 'v2a' : key.version;
+const versionOf = (key: StandardVerifier): string => (endpointIds.has(key) ? 'v2a' : key.version);
 
 const signatureLengths: ReadonlyMap<string, number> = new Map(Object.entries({ v1: 32, v1a: 64, v2a: 64 }));
 
@@ -217,8 +219,6 @@ export class StandardPrivateKey extends Redacted implements StandardSigner {
 /** A public Ed25519 key: `whpk_` and base64. It verifies `v1a` signatures, or with an `endpointId` those of `v2a`. */
 export class StandardPublicKey implements StandardVerifier {
   readonly version = 'v1a';
-  /** @internal */
-  readonly endpointId: string | undefined;
   readonly #key: KeyObject;
 
   /**
@@ -238,13 +238,13 @@ export class StandardPublicKey implements StandardVerifier {
     if (Object.hasOwn(Object(options), 'endpointId')) {
       const id = cleaned(options.endpointId);
       if (typeof id !== 'string' || !idPattern.test(id)) throw new WebhookInputError('endpointId', idRule);
-      this.endpointId = id;
+      endpointIds.set(this, id);
     }
     this.#key = createPublicKey({ key: Buffer.concat([publicHeader, bytes]), format: 'der', type: 'spki' });
   }
 
   verify(content: Uint8Array, signature: Uint8Array): boolean {
-    const { endpointId } = this;
+    const endpointId = endpointIds.get(this);
     const signed =
       endpointId === undefined ? content : createHash('sha256').update(`${endpointId}.`).update(content).digest();
     return signature.length === 64 && verify(null, signed, this.#key, signature);
