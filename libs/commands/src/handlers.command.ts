@@ -1,5 +1,12 @@
 import type { Command } from 'commander';
-import { eventText, type HandlerView, lastHourText, otherSourcesOf, timingWords } from '../../operations/src';
+import {
+  activeFirst,
+  eventText,
+  type HandlerView,
+  lastHourText,
+  otherSourcesOf,
+  timingWords,
+} from '../../operations/src';
 import { durationText, emailHandlersChannel } from '../../queue/src';
 import { OperationsCommand } from './operations';
 import { printJson, printLines, printTable } from './output';
@@ -31,7 +38,7 @@ export class HandlersCommand extends OperationsCommand {
     const event = options.event as string | undefined;
     const all = await this.answer((await this.operations()).handlers({ event }));
     if (options.json) return printJson(all);
-    if (all.length > 0) return printTable(headings, all.map(rowOf), 100);
+    if (all.length > 0) return printTable(headings, activeFirst(all).map(rowOf), 100);
     const none = event === undefined ? 'No handler is known' : `No handler runs on ${JSON.stringify(event)}`;
     printLines(`${none}. A handler is listed once its application has started.`);
   }

@@ -50,7 +50,7 @@ export { type PauseOptions, type PauseResult, type PauseTarget, type PauseView }
 export type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './overview/receivers';
 export { type SearchHit, type SearchOptions } from './find/search';
 export type { HandlerFilter, HandlerSettings, HandlerView } from './handlers/handler';
-export { problemsOfHandler } from './handlers/handler-health';
+export { activeFirst, problemsOfHandler } from './handlers/handler-health';
 export { eventsOf, HandlerTable } from './handlers/handler-table';
 export {
   eitherDayText,

@@ -45,18 +45,16 @@ function labelOf(handler: HandlerFacts, problems: readonly Situation[]): string 
   return lastHour.some(({ succeeded }) => succeeded > 0) ? 'Healthy' : 'Idle';
 }
 
-/**
- * Then come the active handlers, and the idle ones, each by name so that rows stay in place. Handlers are remembered after their code is
- * removed, so those come last.
- */
+/** The rest goes by name, which programs may rely on. Handlers are remembered after their code is removed, so those come last. */
 export const troubleFirst = (a: HandlerView, b: HandlerView): number =>
   rankOf(a) - rankOf(b) || a.name.localeCompare(b.name, 'en') || b.channel.localeCompare(a.channel, 'en');
 
-function rankOf(handler: HandlerView): number {
-  const { severity, running, due, lastHour } = handler;
-  const rank = worstFirst.indexOf(severity);
-  if (severity !== 'ok') return rank;
-  if (lacksWorker(handler)) return rank + 2;
-  const isActive = running + due > 0 || lastHour.some(({ succeeded, failed }) => succeeded + failed > 0);
-  return isActive ? rank : rank + 1;
-}
+const rankOf = (handler: HandlerView): number =>
+  handler.severity === 'ok' && lacksWorker(handler) ? worstFirst.length : worstFirst.indexOf(handler.severity);
+
+const isIdle = ({ severity, running, due, lastHour }: HandlerView): boolean =>
+  severity === 'ok' && running + due === 0 && lastHour.every(({ succeeded, failed }) => succeeded + failed === 0);
+
+/** The order for pages. It moves the idle handlers of a sorted list behind the active ones, which keep their order. */
+export const activeFirst = (handlers: readonly HandlerView[]): HandlerView[] =>
+  handlers.toSorted((a, b) => rankOf(a) - rankOf(b) || Number(isIdle(a)) - Number(isIdle(b)));

@@ -1,4 +1,4 @@
-import { eventText, type HandlerView } from '../../../../operations/src';
+import { activeFirst, eventText, type HandlerView } from '../../../../operations/src';
 import { card, heading, html, type Html, type HtmlValue } from '../../../../pages/src';
 import { handlerChannels } from '../../../../queue/src';
 import { handlersPath, receiverHref } from '../view/links';
@@ -65,7 +65,7 @@ function list(view: View, { handlers, name, event }: HandlersFacts): Html {
     );
   return card(
     { isFlush: true },
-    handlerTable(view, handlers),
+    handlerTable(view, activeFirst(handlers)),
     (name ?? event) === undefined && html`<footer><span>Pause or retry ${groups} at once.</span></footer>`,
   );
 }
@@ -90,7 +90,7 @@ export const handlersCard = (view: View, handlers: readonly HandlerView[]): Html
       beside: html`<a class="button slim" href="${view.root}${handlersPath}">All handlers</a>`,
       isFlush: true,
     },
-    handlerTable(view, firstOf(handlers)),
+    handlerTable(view, firstOf(activeFirst(handlers))),
     handlers.length > mostInCard &&
       html`<footer>These are ${mostInCard} of ${numberText(handlers.length)}: those in trouble, then the active ones.</footer>`,
   );
