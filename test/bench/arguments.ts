@@ -11,6 +11,8 @@ export interface Arguments extends Pick<Run, 'kinds' | 'rates' | 'setUps' | 'pee
   readonly quick: boolean;
   /** Overrides the number of rounds of each part. */
   readonly rounds: number | undefined;
+  /** A folder for CPU profiles. */
+  readonly profile?: string;
   readonly json: boolean;
   readonly docs: boolean;
   /** Comma-separated files with earlier results to show instead of running the bench. */
@@ -31,6 +33,7 @@ export function readArguments(args: readonly string[]): Arguments {
       'set-ups': { type: 'string' },
       peers: { type: 'string' },
       against: { type: 'string' },
+      profile: { type: 'string' },
       json: { type: 'boolean', default: false },
       docs: { type: 'boolean', default: false },
       from: { type: 'string' },
@@ -78,11 +81,12 @@ named bench_…. Lists the ratios with their goals. The exit code is 1 only if a
   --quick          fewer deliveries and rounds
   --only a,b       only these parts
   --rounds n       runs per contender
+  --profile dir    write a CPU profile of each contender's processes into this folder
   --json           print the result as JSON
   --docs           write docs/performance.md; without --only, run the parts that it shows
   --from a,b       show the results of earlier runs in .data/bench-results instead of running
 
-For everyday, set-ups, whole-way, slots, pooler, disk and idle:
+For the parts that compare whole applications, from everyday to idle:
   --kinds a,b      webhooks, handlers
   --rates a,b      ${everydayRates.join(', ')}
   --set-ups a,b    ${Object.keys(setUps).join(', ')}

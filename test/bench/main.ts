@@ -26,7 +26,7 @@ async function measure({ names, quick, rounds, kinds, rates, setUps, peers, ...g
   const failed: string[] = [];
   const ratios: Ratios = {};
   const against = given.against === undefined ? undefined : withLibrariesOf(given.against);
-  const stage = await Stage.open(join(folder, 'contenders.log'));
+  const stage = await Stage.open(join(folder, 'contenders.log'), given.profile);
   try {
     const roundsOf = (few: number, many: number): number => rounds ?? (quick ? few : many);
     const run = { quick, rounds: roundsOf, kinds, rates, setUps, peers, against, stage, progress };

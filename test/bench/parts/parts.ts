@@ -5,7 +5,6 @@ import { diskPart } from './disk';
 import { drainPart } from './drain';
 import { everydayPart } from './everyday';
 import { handlerPagesPart } from './handler-pages';
-import { handlersPart } from './handlers';
 import { hostsPart } from './hosts';
 import { idlePart } from './idle';
 import { importPart } from './import';
@@ -14,6 +13,7 @@ import { orderedPart } from './ordered';
 import { outagePart } from './outage';
 import { pagesPart } from './pages';
 import { poolerPart } from './pooler';
+import { productionParts } from './production';
 import { rabbitMqPart } from './rabbitmq';
 import { recordPart } from './record';
 import { setUpsPart } from './set-ups';
@@ -44,9 +44,9 @@ export const publishedParts: readonly Part[] = [
 
 export const parts: readonly Part[] = [
   ...publishedParts,
+  ...productionParts,
   lanesPart,
   hostsPart,
-  handlersPart,
   subscribedPart,
   rabbitMqPart,
   adminPart,

@@ -27,22 +27,30 @@ export function shopsOf({ peers, against }: Run, scenario: Scenario): Record<str
   };
 }
 
-export interface LineOfTurns {
+export interface LineOfTurns<Each extends Turn = Turn> {
   readonly what: string;
   readonly units: Readonly<Record<string, string>>;
-  readonly turn: Turn;
+  readonly turn: Each;
   readonly rounds: number;
 }
 
-/** Starts each application once. They take a turn for each round of each line. */
-export async function measureOrders(
+export function measureOrders(
   run: Run,
   scenario: Omit<Orders, 'kind' | 'turns'>,
   lines: readonly LineOfTurns[],
   contenders = (orders: Scenario): Record<string, Order> => shopsOf(run, orders),
 ): Promise<Measurement[]> {
+  return measureTurns(run, lines, (turns) => contenders({ ...scenario, kind: 'orders', turns }));
+}
+
+/** Starts each application once. They take a turn for each round of each line. */
+export async function measureTurns<Each extends Turn>(
+  run: Run,
+  lines: readonly LineOfTurns<Each>[],
+  contenders: (turns: readonly Each[]) => Record<string, Order>,
+): Promise<Measurement[]> {
   const turns = lines.flatMap(({ turn, rounds }) => Array.from({ length: rounds }, () => turn));
-  const shops = contenders({ ...scenario, kind: 'orders', turns });
+  const shops = contenders(turns);
   const answers = await run.stage.measureSideBySide(Object.values(shops));
   return lines.flatMap(({ what, units, turn, rounds }) =>
     Object.keys(shops).flatMap((contender, index): Measurement[] => {

@@ -1,8 +1,9 @@
 import { Client } from 'pg';
 import { bullMq } from './bullmq';
-import type { Contender, Query, WorkOptions } from './contender';
+import type { Contender, HandlerOptions, Query, WorkOptions } from './contender';
 import { graphile } from './graphile';
-import { emptyHandler, subscribedHandler, transactionalHandler } from './ours/handlers';
+import { runMember } from './member';
+import { subscribedHandler } from './ours/handlers';
 import { ours } from './ours/ours';
 import { ourShop } from './ours/shop';
 import { peers } from './peers';
@@ -15,7 +16,7 @@ import { webhooks, webhooksToOneHost, webhooksToOwnHosts } from './webhooks/ours
 import { signedByHand } from './webhooks/undici';
 import { runWorkerProcess } from './worker-process';
 
-// Runs one step of one contender: node child.js prepare|measure|work <contender> <url> <order as JSON> [<url for LISTEN>]
+// Runs one step of one contender: node child.js prepare|measure|work|member <contender> <url> <order as JSON> [<url for LISTEN>]
 // The result goes to the parent over IPC; the output is a log.
 
 const contenders: Record<string, () => Contender> = {
@@ -27,10 +28,7 @@ const contenders: Record<string, () => Contender> = {
   'undici and HMAC': () => signedByHand,
   'broker channel': () => brokerChannel,
   'confirm channel': () => confirmChannel,
-  handler: () => emptyHandler,
   'subscribed handler': () => subscribedHandler,
-  'transactional handler': () => transactionalHandler,
-  'transactional pg-boss': () => pgboss(peers(), { transactional: true }),
   'pg-boss': () => pgboss(peers()),
   'pg-boss with NOTIFY': () => pgboss(peers(), { notify: true }),
   'graphile-worker': () => graphile(peers()),
@@ -41,6 +39,7 @@ async function main(): Promise<void> {
   const [role, name, url, order, listenUrl] = process.argv.slice(2) as [string, string, string, string, string?];
   const contender = contenders[name]!();
   if (role === 'work') return runWorkerProcess(contender, url, JSON.parse(order) as WorkOptions);
+  if (role === 'member') return runMember(contender, url, JSON.parse(order) as HandlerOptions);
   const client = new Client({ connectionString: url, application_name: ownConnection });
   await client.connect();
   const query: Query = async (text, values) => (await client.query(text, values)).rows;

@@ -27,16 +27,23 @@ export interface Contender {
 /** What follows from an order: a webhook to the one endpoint of its tenant, or a call of a handler. */
 export type Work =
   | { readonly kind: 'webhooks'; readonly receiver: Receiver; readonly tenants: readonly string[] }
-  | {
+  | (HandlerOptions & {
       readonly kind: 'handlers';
       readonly handle: Handle;
-      readonly hasSubjects?: boolean;
-      /** Handlers or jobs for each order. Default 1. */
-      readonly handlers?: number;
-      readonly onlyRecords?: boolean;
       /** Of an application with TypeORM. */
       readonly dataSource?: DataSource | undefined;
-    };
+    });
+
+export interface HandlerOptions {
+  readonly hasSubjects?: boolean;
+  /** Handlers or jobs for each order. Default 1. */
+  readonly handlers?: number;
+  /** Types of events or jobs, each with its own handler. A backlog is spread evenly over them. Default 1. */
+  readonly types?: number;
+  /** The handler runs {@link creditSql} in the transaction that completes its job. */
+  readonly isTransactional?: boolean;
+  readonly onlyRecords?: boolean;
+}
 
 export const emptyNames = (count: number): string[] => Array.from({ length: count }, (_, n) => `empty_${n}`);
 
@@ -45,6 +52,8 @@ export interface Shop extends Worker {
   publish?(tx: Transaction, tenant: string, n: number): Promise<unknown>;
   /** Records on a connection of the queue. */
   emit?(tenant: string, n: number): Promise<unknown>;
+  /** The same for a list, in one statement. */
+  emitAll?(numbers: readonly number[]): Promise<unknown>;
   /** Cleans up as if the retention of the finished deliveries were over. */
   deleteFinished?(query: Query): Promise<void>;
 }

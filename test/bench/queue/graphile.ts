@@ -16,6 +16,11 @@ interface Graphile {
   Logger: new (factory: () => (level: string, message: string) => void) => object;
 }
 
+/** $1 tasks · $2 payloads */
+const addListSql = `SELECT FROM graphile_worker.add_jobs(ARRAY(
+  SELECT (task, payload::json, NULL, NULL, NULL, NULL, NULL, NULL)::graphile_worker.job_spec
+    FROM unnest($1::text[], $2::text[]) job (task, payload)))`;
+
 /** One statement, also for several jobs. */
 function addJobsSql(count: number): string {
   if (count === 1) return `SELECT FROM graphile_worker.add_job('${task}', $1::text::json)`;
@@ -119,11 +124,18 @@ export function graphile({ load }: Peers): Contender {
       const addJob = (tx: Transaction, job: object): Promise<unknown> => tx.query(text, [JSON.stringify(job)], name);
       if (work.kind === 'handlers') {
         const run = async ({ seq }: { seq: number }): Promise<void> => work.handle(seq);
-        const worker = work.onlyRecords ? undefined : await start(url, 100, 8, run, emptyQueues, listenUrl);
+        const tasks = [task, ...emptyNames((work.types ?? 1) - 1)];
+        const others = Math.max(emptyQueues, tasks.length - 1);
+        const worker = work.onlyRecords ? undefined : await start(url, 100, 8, run, others, listenUrl);
         const pool = openPool(url, 8);
         return {
           publish: (tx, _tenant, n) => addJob(tx, payload(n)),
           emit: (_tenant, n) => pool.query({ text, name, values: [JSON.stringify(payload(n))] }),
+          emitAll: (numbers) =>
+            pool.query(addListSql, [
+              numbers.map((n) => tasks[n % tasks.length]),
+              numbers.map((n) => JSON.stringify(payload(n))),
+            ]),
           stop: async () => void (await Promise.all([worker?.stop(), pool.end()])),
         };
       }

@@ -84,15 +84,15 @@ function fetchLoops(boss: PgBoss, batchSize: number, handle: Handle): Worker {
 }
 
 /**
- * One transaction per job, as ours has. With batches of one, a worker waits for its next poll unless it is notified. Without priorities
- * and order, a fetch doesn't sort the backlog.
+ * One transaction per job, as ours has. With batches of one, `burstWhenBatchFull` is ignored, and `burstWhenReadyExceeds` follows a cached
+ * count. So `notifyWorker` keeps a worker from waiting for its next poll.
  */
 async function transactionalWorkers(boss: PgBoss, handle: Handle): Promise<Worker> {
-  const options = { transactional: true, priority: false, orderByCreatedOn: false, pollingIntervalSeconds: 0.5 };
+  const options = { transactional: true, pollingIntervalSeconds: 0.5 };
   for (let count = 0; count < transactionsAtOnce; count += 1) {
     const id: string = await boss.work(queue, options, async ([job], tx) => {
-      await tx.executeSql(creditSql, [job!.data.seq % accounts]);
       await handle(job!.data.seq);
+      await tx.executeSql(creditSql, [job!.data.seq % accounts]);
       boss.notifyWorker(id);
     });
   }
@@ -103,7 +103,7 @@ async function transactionalWorkers(boss: PgBoss, handle: Handle): Promise<Worke
  * pg-boss 12: batches of 1,000 and two pollers were the best of eight settings tried; `key_strict_fifo` for ordered work.
  * @param options.notify `useListenNotify`, its quickest way to start a job. Polling is its cheapest
  */
-export function pgboss({ load }: Peers, { transactional = false, notify = false } = {}): Contender {
+export function pgboss({ load }: Peers, { notify = false } = {}): Contender {
   const start = async (url: string, listenUrl?: string): Promise<PgBoss> => {
     const { PgBoss: Class } = (await load('pg-boss')) as { PgBoss: new (options: object) => PgBoss };
     const options = { connectionString: url, max: 12, schedule: false, supervise: false, useListenNotify: notify };
@@ -144,7 +144,6 @@ export function pgboss({ load }: Peers, { transactional = false, notify = false 
 
     async work(url, { keys }, handle) {
       const boss = await start(url);
-      if (transactional) return transactionalWorkers(boss, handle);
       if (keys !== undefined) return fetchLoops(boss, Math.min(1_000, keys), handle);
       return inBatches(boss, handle);
     },
@@ -157,8 +156,18 @@ export function pgboss({ load }: Peers, { transactional = false, notify = false 
       }
       const send = (client: Transaction, job: object): Promise<unknown> =>
         boss.send(queue, job, { db: { executeSql: (text: string, values: unknown[]) => client.query(text, values) } });
-      if (work.kind === 'handlers')
-        return { ...(await inBatches(boss, work.handle)), publish: (client, _tenant, n) => send(client, payload(n)) };
+      if (work.kind === 'handlers') {
+        if (!work.onlyRecords) await (work.isTransactional ? transactionalWorkers : inBatches)(boss, work.handle);
+        return {
+          publish: (client, _tenant, n) => send(client, payload(n)),
+          emitAll: (numbers) =>
+            boss.insert(
+              queue,
+              numbers.map((n) => ({ data: payload(n) })),
+            ),
+          stop: () => boss.stop({ graceful: false }),
+        };
+      }
       const sender = await senderByHand(url, work.receiver, work.tenants);
       await boss.work<WebhookJob>(queue, batches, async (jobs) => {
         const endpoints = await sender.endpointsOf(jobs.map(({ data }) => data.tenant));

@@ -38,7 +38,8 @@ const settings = {
   full_page_writes: 'on',
   shared_buffers: '1GB',
   max_wal_size: '8GB',
-  max_connections: '200',
+  // Three applications with eight replicas each run side by side.
+  max_connections: '500',
   // PostgreSQL divides this time among the bench's 20 databases, and always visits the new copy first. With the default of a minute, it
   // analyzed the table in every other run of two seconds.
   autovacuum_naptime: '20min',
@@ -51,13 +52,17 @@ export class Stage {
     private readonly databases: Databases,
     private readonly leaveServer: () => Promise<void>,
     private readonly log: number,
+    private readonly profiles: string | undefined,
     private readonly postmaster: number | undefined,
     /** Version and settings of the server. */
     readonly server: Readonly<Record<string, string>>,
   ) {}
 
-  /** @param logFile Receives the contenders' output */
-  static async open(logFile: string): Promise<Stage> {
+  /**
+   * @param logFile Receives the contenders' output
+   * @param profiles A folder for the CPU profiles of their processes
+   */
+  static async open(logFile: string, profiles?: string): Promise<Stage> {
     const peers = installPeers();
     const given = process.env.BENCH_DATABASE_URL;
     const own = given === undefined ? await startPostgres({ settings }) : undefined;
@@ -67,7 +72,7 @@ export class Stage {
     const databases = new Databases(url);
     const leave = (): Promise<void> => (own ? own.stop() : databases.dropAll());
     const { postmaster, described } = await describe(url);
-    return new Stage(peers, databases, leave, log, postmaster, described);
+    return new Stage(peers, databases, leave, log, profiles, postmaster, described);
   }
 
   /** URL of the server, for parts that create their own databases. */
@@ -147,6 +152,12 @@ export class Stage {
   ): ChildProcess {
     const args = [join(build, 'test/bench/queue/child.js'), role, contender, url, JSON.stringify(order)];
     if (listenUrl !== undefined) args.push(listenUrl);
+    if (this.profiles !== undefined && role === 'measure') {
+      const folder = join(this.profiles, build === ownBuild ? contender : `${contender}-before`);
+      mkdirSync(folder, { recursive: true });
+      // Processes that the child forks inherit these flags.
+      args.unshift('--cpu-prof', `--cpu-prof-dir=${folder}`);
+    }
     const env = { ...process.env, NODE_COMPILE_CACHE: join(__dirname, 'compile-cache') };
     return spawn(this.peers.node, args, { env, stdio: ['pipe', this.log, 'inherit', 'ipc'] });
   }

@@ -15,16 +15,19 @@ import {
   deliveryEvent,
   DeliveryHandler,
   DeliveryRecorder,
+  type Handling,
   type PayloadOf,
   succeeded,
 } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
+import type { PoolClient } from 'pg';
 import { DataSource } from 'typeorm';
-import { atOnce, type Contender, emptyNames, type Handle, payload } from '../contender';
+import { accounts, atOnce, type Contender, creditSql, emptyNames, type Handle, payload } from '../contender';
 import { type eventTypes, messageOf, webhooksModule } from '../webhooks/application';
 import { urlOf } from '../webhooks/receiver';
 
-const updated = deliveryEvent<ReturnType<typeof payload>>('order_updated');
+const eventType = (name: string) => deliveryEvent<ReturnType<typeof payload>>(name);
+const updated = eventType('order_updated');
 
 @Module({})
 class ShopModule {}
@@ -70,11 +73,22 @@ function emptyChannel(name: string): Type {
   return Empty;
 }
 
-function handlerOf(handle: Handle, n = 0): Type {
+function handlerOf(handle: Handle, n = 0, type = updated): Type {
   class Handler {
-    @DeliveryHandler(updated, { name: `bench-${n}` })
+    @DeliveryHandler(type, { name: `bench-${n}` })
     run({ seq }: PayloadOf<typeof updated>) {
       return handle(seq);
+    }
+  }
+  return Handler;
+}
+
+function transactionalHandlerOf(handle: Handle, n: number, type: typeof updated): Type {
+  class Handler {
+    @DeliveryHandler(type, { name: `bench-${n}`, transactional: true })
+    async run({ seq }: PayloadOf<typeof updated>, { tx }: Handling<PoolClient>) {
+      await handle(seq);
+      await tx.query(creditSql, [seq % accounts]);
     }
   }
   return Handler;
@@ -112,15 +126,18 @@ export const ourShop: Contender = {
         stop: () => app.close(),
       };
     }
-    const { handle, hasSubjects, handlers = 1, onlyRecords, dataSource } = work;
-    providers.push(...Array.from({ length: handlers }, (_, n) => handlerOf(handle, n)));
+    const { handle, hasSubjects, handlers = 1, types = 1, isTransactional, onlyRecords, dataSource } = work;
+    const all = [updated, ...Array.from({ length: types - 1 }, (_, n) => eventType(`order_updated_${n}`))];
+    const eventOf = (n: number) => all[n % types]!(payload(n), hasSubjects ? { subject: `ord_${1e9 + n}` } : {});
+    const provide = isTransactional ? transactionalHandlerOf : handlerOf;
+    providers.push(...Array.from({ length: handlers * types }, (_, n) => provide(handle, n, all[n % types]!)));
     const options = { ...listen, ...(onlyRecords && { workers: 0 }) };
     const app = await start(dataSource ?? url, { providers }, options);
     const recorder = app.get(DeliveryRecorder);
     return {
-      emit: (_tenant, n) => recorder.emit(updated(payload(n))),
-      publish: ({ own }, _tenant, n) =>
-        recorder.record(own, updated(payload(n), hasSubjects ? { subject: `ord_${1e9 + n}` } : {})),
+      emit: (_tenant, n) => recorder.emit(eventOf(n)),
+      emitAll: (numbers) => recorder.emit(numbers.map(eventOf)),
+      publish: ({ own }, _tenant, n) => recorder.record(own, eventOf(n)),
       async deleteFinished(query) {
         await query(`UPDATE deliveries.deliveries SET settled_at = settled_at - interval '8 days'`);
         while (!(await app.get(DeliveryCleaner).runOnce()).complete);

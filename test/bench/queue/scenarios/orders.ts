@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Figures } from '../../part';
+import { callAt, randomTimes } from '../arrivals';
 import { type ClientName, openClient } from '../clients';
 import { atOnce, monotonic, percentile, type Query, type Work } from '../contender';
 import { cpuMeter } from '../cpu';
@@ -39,12 +40,13 @@ export interface Turn {
 }
 
 /** Time in ms after the last arrival, in which a contender writes the outcomes and logs that it has gathered. */
-const tail = 300;
+export const tail = 300;
 
 /** Precedes a turn, and reopens the connections that were closed during the turns of the others. */
 const leadOf = ({ rate }: Turn): Turn => (rate ? { count: 20 + rate / 5, rate: 100 + rate } : { count: 160 });
 
-const analyze = `DO $$ DECLARE t regclass; BEGIN FOR t IN SELECT relid FROM pg_stat_user_tables LOOP EXECUTE 'ANALYZE ' || t; END LOOP; END $$`;
+/** Statistics of filled tables, as autovacuum would have made them. */
+export const analyze = `DO $$ DECLARE t regclass; BEGIN FOR t IN SELECT relid FROM pg_stat_user_tables LOOP EXECUTE 'ANALYZE ' || t; END LOOP; END $$`;
 
 /** @returns the figures of each turn, named `<index of the turn> <figure>` */
 export async function orders(setting: Setting, scenario: Orders): Promise<Figures> {
@@ -90,7 +92,7 @@ export async function orders(setting: Setting, scenario: Orders): Promise<Figure
   const run = async ({ count, rate }: Turn, seed = 1): Promise<number> => {
     delays = new Delays();
     const began = monotonic();
-    if (rate) await atRandomTimes(count, rate, seed, () => order(next++));
+    if (rate) await callAt(randomTimes(count, rate, seed), () => order(next++));
     else await atOnce(clients, count, () => order(next++));
     await Promise.all([sleep(tail), delays.complete(120_000)]);
     if (delays.missing() > 0) throw new Error(`${delays.missing()} of ${count} ${work.kind} did not arrive.`);
@@ -101,7 +103,6 @@ export async function orders(setting: Setting, scenario: Orders): Promise<Figure
 
   for (const turn of [{ count: 160 }, ...warmUp]) {
     await run(turn);
-    // Statistics of filled tables, as autovacuum would have made them.
     if (!turn.rate) await query(analyze);
   }
 
@@ -143,18 +144,4 @@ async function roundTrip(query: Query): Promise<number> {
     times.push(monotonic() - began);
   }
   return percentile(times, 50);
-}
-
-/** Starts the calls at the times of a Poisson process, whether or not earlier ones have ended. */
-async function atRandomTimes(count: number, rate: number, seed: number, call: () => Promise<void>): Promise<void> {
-  const calls: Promise<void>[] = [];
-  const modulus = 2 ** 31 - 1;
-  let [state, at] = [seed * 1_234_567, monotonic()];
-  for (let n = 0; n < count; n++) {
-    state = (state * 48_271) % modulus;
-    at -= (Math.log(state / modulus) * 1_000) / rate;
-    if (at > monotonic()) await sleep(at - monotonic());
-    calls.push(call());
-  }
-  await Promise.all(calls);
 }

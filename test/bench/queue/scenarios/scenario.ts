@@ -2,6 +2,7 @@ import type { Figures } from '../../part';
 import type { Contender, Database } from '../contender';
 import { disk, type Disk } from './disk';
 import { drain, type Drain } from './drain';
+import { fleet, type Fleet } from './fleet';
 import { idle, type Idle } from './idle';
 import { type Import, orderedImport } from './import';
 import { listsInTurns, type ListsInTurns } from './lists';
@@ -15,6 +16,7 @@ import { drainInTurns, type Turns } from './turns';
 export type Scenario =
   | Disk
   | Drain
+  | Fleet
   | Idle
   | Import
   | ListsInTurns
@@ -47,6 +49,8 @@ export function runScenario(setting: Setting, scenario: Scenario): Promise<Figur
       return listsInTurns(setting, scenario);
     case 'orders':
       return orders(setting, scenario);
+    case 'fleet':
+      return fleet(setting, scenario);
     case 'idle':
       return idle(setting, scenario);
     case 'record':
