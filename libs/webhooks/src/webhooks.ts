@@ -51,8 +51,9 @@ export class Webhooks<C extends Catalog> {
 
   /**
    * Manages the endpoints and messages of one tenant. Your application must check that the caller may act for it.
-   * @param options.limited applies limits per minute, for requests of customers: 30 changes of endpoints, 10 tests and 60 resends. Then
-   *   calls throw `WebhookLimitError` (429)
+   *
+   * For requests of customers, set `limited`. It allows 30 changes of endpoints, 10 tests and 60 resends per minute. Further calls throw
+   * `WebhookLimitError` (429).
    * @throws WebhookInputError
    */
   of(tenant: string | number | bigint, { limited = false }: { readonly limited?: boolean } = {}): TenantWebhooks {

@@ -109,7 +109,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
 
   /**
    * Runs one clean-up pass. A call during a pass returns the result of that pass.
-   * @param options.signal ends the pass after its current batch
+   * @param options its `signal` ends the pass after its current batch
    * @returns what was deleted; `complete` is false if another process was cleaning up, or the pass ended early
    */
   runOnce({ signal }: { readonly signal?: AbortSignal } = {}): Promise<CleanUpReport> {

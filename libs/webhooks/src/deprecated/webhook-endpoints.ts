@@ -114,7 +114,7 @@ export class WebhookEndpoints {
   }
 
   /**
-   * @param options.overlap how long the old secrets stay valid, in ms: at most 30 days. Default: one day
+   * Creates a new secret. `overlap` is how long the old secrets stay valid, in ms: at most 30 days, and by default one day.
    * @throws WebhookNotFoundError, WebhookInputError, WebhookStateError
    */
   async rotateSecret(tenant: string, id: string, { overlap = 86_400_000 } = {}): Promise<ShownSecrets> {
@@ -171,7 +171,7 @@ export class WebhookEndpoints {
 
   /**
    * Sends the failed deliveries of an endpoint again.
-   * @param options.asOf that of {@link countFailed}. Only the deliveries that were counted are sent
+   * @param options needs the `asOf` of {@link countFailed}. Only the deliveries that were counted are sent
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint
    */
   async retryFailed(tenant: string, id: string, range: FailedRange, options: CountedRetryOptions): Promise<BulkReport> {

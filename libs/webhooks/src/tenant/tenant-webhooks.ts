@@ -67,8 +67,7 @@ export class TenantWebhooks {
   }
 
   /**
-   * An endpoint's success rate and latency over time.
-   * @param options.period default: `'24h'`
+   * An endpoint's success rate and latency over time. The default `period` is `'24h'`.
    * @throws WebhookNotFoundError, WebhookInputError
    */
   async statistics(
@@ -119,9 +118,10 @@ export class TenantWebhooks {
    * Creates a new secret. Earlier secrets stay valid until the overlap ends, at the latest. Until then, Standard Webhooks
    * requests carry a signature for each secret; `rullst-v1` requests carry only one, made with the oldest secret.
    *
-   * @param options.overlap at most 30 days. Default: one day. Use 0 for a leaked secret
-   * @param options.replaces the `secretId` of the endpoint. If it has changed, the call throws, so that a repeated request rotates once
-   * @param options.idempotencyKey a repeat within ten minutes returns the same secrets, also with `replaces`
+   * - `overlap`: at most 30 days. Default: one day. Use 0 for a leaked secret
+   * - `replaces`: the `secretId` of the endpoint. If it has changed, the call throws, so that a repeated request rotates once
+   * - `idempotencyKey`: a repeat within ten minutes returns the same secrets, also with `replaces`
+   *
    * @returns the new secrets, which can't be read again
    * @throws WebhookNotFoundError, WebhookInputError, WebhookStateError
    */
@@ -283,8 +283,9 @@ export class TenantWebhooks {
   /**
    * Sends the failed messages of an endpoint again, in the background. It stops if the endpoint keeps failing, but not for messages
    * that it rejects; see {@link resendProgress}.
-   * @param options.asOf that of {@link countFailed}. Only the messages that were counted are sent
-   * @param options.spreadOver avoids overloading a receiver that has just recovered
+   *
+   * Pass the `asOf` of {@link countFailed}: only the messages that were counted are sent. `spreadOver` avoids overloading a receiver that
+   * has just recovered.
    * @returns the number of messages
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint, and for customers while an earlier call
    *   is still sending
