@@ -64,6 +64,17 @@ describeInBrowser('the pages of handlers', () => {
     await context.close();
   });
 
+  it('keep the name of each setting on one line on a phone', async () => {
+    const page = await browser.page(await browser.context({ viewport: { width: 360, height: 1000 } }));
+    await page.goto(`${url}handler?name=crm`);
+    const lines = await page.evaluate<Record<string, number>>(
+      `Object.fromEntries([...document.querySelectorAll('dt code')].map((each) => [each.textContent, each.getClientRects().length]))`,
+    );
+    expect(lines).toMatchObject({ globalConcurrency: 1 });
+    expect(new Set(Object.values(lines))).toEqual(new Set([1]));
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
+  });
+
   it('work with the keyboard alone', async () => {
     const page = await browser.page(await browser.context({ timezoneId: 'UTC' }));
     await page.goto(`${url}handlers`);

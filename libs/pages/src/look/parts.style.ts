@@ -49,6 +49,7 @@ export const partsStyle = `
 
 .facts { display: grid; grid-template-columns: fit-content(40%) minmax(0, 1fr); gap: .55rem 1.25rem; margin: 0 }
 .facts dt { color: var(--dim); overflow-wrap: anywhere }
+.facts dt code { overflow-wrap: normal }
 .facts dd { margin: 0; overflow-wrap: anywhere }
 
 .tabs { display: inline-flex; flex-wrap: wrap; gap: 2px; padding: 2px; border: 1px solid var(--border); border-radius: var(--radius); background: var(--surface) }
