@@ -4,29 +4,47 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { nest12 } from './support/combinations';
+import { installPnpm } from './support/install-pnpm';
 import { makeApplication } from './support/make-application';
-import { packPackage } from './support/tarball';
+import { packPackage, type Tarball } from './support/tarball';
 import { useApplication, whatIsSeen } from './support/use-application';
 
 const folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-git-'));
+let tarball: Tarball;
+
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-test('installed from a git URL, the package has the files of the tarball, and delivers', async () => {
-  const tarball = await packPackage(folder);
+beforeAll(async () => {
+  tarball = await packPackage(folder);
   const git = (...args: string[]) => execFileSync('git', args, { cwd: tarball.source, stdio: 'pipe' });
   rmSync(join(tarball.source, 'node_modules'));
   git('init');
   git('add', '--all');
   git('-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '--no-gpg-sign', '--message=Test');
-  expect(String(git('ls-files', 'build'))).toBe('');
+  if (git('ls-files', 'build').length > 0) throw new Error('The repository must not contain the build.');
+});
 
-  const application = join(folder, 'application');
-  await makeApplication(application, `git+file://${tarball.source}`, nest12('commonjs'));
+function installedFiles(application: string): string[] {
   const installed = join(application, 'node_modules/nest-deliveries');
-  const files = readdirSync(installed, { recursive: true, withFileTypes: true })
+  return readdirSync(installed, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => relative(installed, join(entry.parentPath, entry.name)))
-    .filter((path) => !path.startsWith('node_modules/'));
-  expect(files.toSorted()).toEqual(tarball.files);
+    .filter((path) => !path.startsWith('node_modules/'))
+    .toSorted();
+}
+
+test('installed from a git URL with npm, the package has the files of the tarball, and delivers', async () => {
+  const application = join(folder, 'with-npm');
+  await makeApplication(application, `git+file://${tarball.source}`, nest12('commonjs'));
+  expect(installedFiles(application)).toEqual(tarball.files);
+  expect(await useApplication(application)).toMatchObject(whatIsSeen);
+});
+
+// Each build from git installs all development dependencies, so only package.long.spec.ts tries further versions.
+test('the lines of the manual do the same with pnpm 10', async () => {
+  const pnpm = await installPnpm(join(folder, 'pnpm'), '10');
+  const application = join(folder, 'with-pnpm');
+  await makeApplication(application, `git+file://${tarball.source}`, { ...nest12('commonjs'), locked: false }, pnpm);
+  expect(installedFiles(application)).toEqual(tarball.files);
   expect(await useApplication(application)).toMatchObject(whatIsSeen);
 });

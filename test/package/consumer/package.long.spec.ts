@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import packageJson from '../../../package.json';
 import { nest12, oldest } from './support/combinations';
 import { installNode } from './support/install-node';
+import { installPnpm } from './support/install-pnpm';
 import { makeApplication } from './support/make-application';
 import { packPackage, type Tarball } from './support/tarball';
 import { useApplication, whatIsSeen } from './support/use-application';
@@ -25,6 +26,14 @@ const combinations = [nest12('commonjs'), nest12('esm'), oldest];
 test.each(combinations)('$name can be built with the package, and delivers', async (combination) => {
   const application = join(folder, combination.name);
   await makeApplication(application, tarball.path, combination);
+  expect(await useApplication(application)).toMatchObject(whatIsSeen);
+});
+
+// Version 11 doesn't run on Node 20.
+test.each(['10', '12'])('installed with pnpm %s, the package delivers', async (major) => {
+  const pnpm = await installPnpm(join(folder, `pnpm-${major}`), major);
+  const application = join(folder, `with-pnpm-${major}`);
+  await makeApplication(application, tarball.path, { ...nest12('commonjs'), locked: false }, pnpm);
   expect(await useApplication(application)).toMatchObject(whatIsSeen);
 });
 

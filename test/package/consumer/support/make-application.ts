@@ -20,11 +20,25 @@ export interface Combination {
 const run = promisify(execFile);
 const isGit = (source: string): boolean => source.startsWith('git+');
 
+/** Installs the dependencies of the application in `cwd`, with the package from a tarball or a git URL. */
+export type Installer = (cwd: string, source: string) => Promise<void>;
+
+const npm: Installer = async (cwd, source) => {
+  // A script builds the package from git.
+  const scripts = isGit(source) ? [] : ['--ignore-scripts'];
+  await run('npm', ['install', '--prefer-offline', ...scripts, '--no-audit', '--no-fund'], { cwd });
+};
+
 /**
  * Installs the package into a new application in its own folder and compiles it.
  * @param tarball its path, or a git URL
  */
-export async function makeApplication(folder: string, tarball: string, combination: Combination): Promise<void> {
+export async function makeApplication(
+  folder: string,
+  tarball: string,
+  combination: Combination,
+  install = npm,
+): Promise<void> {
   mkdirSync(join(folder, 'src'), { recursive: true });
   const write = (name: string, content: unknown): void =>
     writeFileSync(join(folder, name), JSON.stringify(content, null, 2));
@@ -33,9 +47,7 @@ export async function makeApplication(folder: string, tarball: string, combinati
   write('tsconfig.json', { compilerOptions: { ...compilerOptions, ...combination.compilerOptions }, include: ['src'] });
   if (combination.locked) write('package-lock.json', lockFor(manifest));
   for (const [name, source] of sources(combination.modules)) writeFileSync(join(folder, 'src', name), source);
-  // A script builds the package from git.
-  const scripts = isGit(tarball) ? [] : ['--ignore-scripts'];
-  await run('npm', ['install', '--prefer-offline', ...scripts, '--no-audit', '--no-fund'], { cwd: folder });
+  await install(folder, tarball);
   // Uses this repository's compiler unless the application has its own.
   const own = 'typescript' in combination.versions ? folder : root;
   await compile(process.execPath, [join(own, 'node_modules/typescript/bin/tsc')], folder);
