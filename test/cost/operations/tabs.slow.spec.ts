@@ -1,6 +1,7 @@
 import type { INestApplication } from '@nestjs/common';
 import { type DeliveryConditions, DeliveryOperations } from 'nest-deliveries';
 import { DeliveryFinder } from '../../../libs/operations/src';
+import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { ServedPage } from '../../operations/admin/support/pages';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
@@ -100,6 +101,36 @@ it('leads to the last success of a handler that rarely runs', async () => {
   const first = await open('handler=weekly');
   expect(first.text).toContain('No match so far');
   expect((await first.follow(/^Skip to its last success$/)).rows('Deliveries')).toHaveLength(1);
+});
+
+describe('the search for handlers that lag', () => {
+  const isLate = `status = 'pending' AND created_at < now() - interval '4 minutes'`;
+  const lagging = async () => (await app.get(QueueState).load()).lagging.map(({ lane }) => lane);
+
+  /** Deliveries of one handler that have waited for five minutes. The arguments are SQL. */
+  const insertLate = (count: number, key: string, due: string) =>
+    database.query(`
+      INSERT INTO deliveries.deliveries (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal, payload, created_at, waiting_since, due_at)
+      SELECT gen_random_uuid(), gen_random_uuid(), 'handlers', 'late (order_paid)', 'late', 'late', key, CASE WHEN key IS NOT NULL THEN 1 END, '{}', at, at, ${due}
+        FROM generate_series(1, ${count}) n, LATERAL (SELECT now() - interval '5 minutes' AS at, (${key})::text AS key) each`);
+
+  afterEach(() => database.query(`DELETE FROM deliveries.deliveries WHERE ${isLate}`));
+
+  it.each([
+    ['without keys', 'NULL'],
+    ['with keys', `'key ' || n`],
+  ])('does not read the scheduled deliveries for a small backlog %s', async (_, key) => {
+    await insertLate(20, key, 'at');
+    const runs = await watch(async () => expect(await lagging()).toEqual(['late']));
+    const searches = runs.filter(({ statement }) => statement.includes('lagging AS'));
+    expect(searches).toHaveLength(1);
+    expect(totalOf(searches)).toBeLessThan(scheduled / 5);
+  });
+
+  it.each([20, 1_100])('does not count %d postponed keys', async (count) => {
+    await insertLate(count, `'key ' || n`, `now() + interval '1 hour'`);
+    expect(await lagging()).toEqual([]);
+  });
 });
 
 it('finds the few running deliveries beside a backlog, and pages through the backlog', async () => {

@@ -1,5 +1,5 @@
 import { hasKeyOf, inOrderSql, isDown, mostCounted, postponedInKeysSql, withWaiting } from '../../../monitoring/src';
-import { inHeldHandler, isWaiting, waits } from '../../../queue/src';
+import { awaitsItsTime, inHeldHandler, isPostponed, isWaiting, ofHandlers, waits } from '../../../queue/src';
 import { tenantOfLaneSql } from '../find/pairs.sql';
 import { smallestBacklog } from './finding';
 
@@ -60,12 +60,40 @@ const parkedForRate = (schema: string): string => `
    WHERE l.channel = $1
      AND l.reason = 'postponed'`;
 
-const inPostponedKey = (schema: string): string =>
-  hasKeyOf(`SELECT ordering_key FROM (${postponedInKeysSql(schema, '$1', '3650 days')}) postponed`);
+/** Below this many waiting deliveries with a key, their own rows say which are postponed. */
+const fewInKeys = 1_000;
+
+/** The index of due times also leads to postponed deliveries, but only by way of the rows of all that are scheduled. */
+const postponedKeys = (schema: string): string => `
+  WITH few AS MATERIALIZED (
+    SELECT d.ordering_key, d.ordinal
+      FROM ${schema}.deliveries d
+     WHERE ${ofHandlers('$1')}
+       AND ${waits.ordered.where}
+       AND d.channel = $1
+       AND ${isWaiting}
+     LIMIT ${fewInKeys})
+  SELECT few.ordering_key
+    FROM few
+   WHERE (SELECT count(*) FROM few) < ${fewInKeys}
+     AND (SELECT bool_or(${awaitsItsTime} AND ${isPostponed})
+            FROM ${schema}.deliveries d
+           WHERE ${waits.ordered.where}
+             AND d.channel = $1
+             AND d.ordering_key = few.ordering_key
+             AND d.ordinal = few.ordinal)
+   UNION ALL
+  SELECT ordering_key
+    FROM (${postponedInKeysSql(schema, '$1', '3650 days')}) postponed
+   WHERE (SELECT count(*) FROM few) = ${fewInKeys}`;
+
+/** `CASE` keeps PostgreSQL from looking for the keys unless a delivery waits. */
+const isNotPostponed = (schema: string): string =>
+  `CASE WHEN ${isWaiting} THEN NOT ${hasKeyOf(postponedKeys(schema))} END`;
 
 const orderedWithoutFailure = (schema: string): string => `
   SELECT o.lane, o.waiting, o.oldest
-    FROM (${inOrderSql(schema, 'SELECT $1::text AS channel', `NOT ${inPostponedKey(schema)}`)}) o
+    FROM (${inOrderSql(schema, 'SELECT $1::text AS channel', isNotPostponed(schema))}) o
    WHERE o.lane <> ''
      AND NOT EXISTS (
        SELECT FROM ${schema}.delivery_receivers f
