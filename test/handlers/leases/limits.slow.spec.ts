@@ -171,13 +171,17 @@ it.each([
   expect(ran).toEqual(['1', '2', '3']);
 });
 
-it('starts no more than the share of a handler without a scan', async () => {
-  const done = gate();
-  const app = await start([handler({}, () => done.passed)], { handlers: { concurrency: 5 } });
+it('starts no more than the share of a handler beside another one that runs', async () => {
+  const [done, viewed] = [gate(), deliveryEvent('viewed')];
+  const views = handlerOf(viewed, { name: 'views' }, () => done.passed);
+  const app = await start([handler({}, () => done.passed), views], { handlers: { concurrency: 5 } });
+  await app.recorder.emit(viewed());
+  await until('the other one runs', () => app.workers.inFlight === 1);
+  app.starts.count = 0;
   await burst(app, 4);
   await until(
     'each runs or is returned',
-    async () => (await rows()).filter(({ isLeased }) => isLeased).length === ran.length,
+    async () => (await rows()).filter(({ isLeased }) => isLeased).length === ran.length + 1,
   );
   expect(app.starts.count).toBeLessThanOrEqual(2);
   done.open();
@@ -225,8 +229,7 @@ it('lets no new event overtake a backlog', async () => {
   const long = gate();
   let next = gate();
   const crm = handler({ concurrency: 2 }, ({ orderId }) => (orderId === 'long' ? long : next).passed);
-  // With two workers, the claim by id of one can come before the scan of the other.
-  const app = await start([crm], { workers: 1 });
+  const app = await start([crm]);
   const tx = await app.begin();
   await app.recorder.emit(order('long'));
   await until('one slot is left', () => ran.pop());

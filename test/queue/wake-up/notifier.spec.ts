@@ -50,7 +50,7 @@ it('a shutdown waits for a notification that follows the running one', async () 
 
 it('calls for handlers without room go out four times a second at most, and the last one is not lost', async () => {
   const { wakeUps, sent } = recorder();
-  for (let n = 0; n < 3; n += 1) wakeUps.callOthers('handlers', 'lane');
+  for (let n = 0; n < 3; n += 1) wakeUps.overflow('handlers', ['lane']);
   await jest.advanceTimersByTimeAsync(249);
   expect(sent).toHaveLength(1);
   await jest.advanceTimersByTimeAsync(1);

@@ -2,28 +2,17 @@ import type { Type } from '@nestjs/common';
 import { type DeliveryEvent, deliveryEvent, DeliveryWorkers, WakeUps } from 'nest-deliveries';
 import { notificationChannel } from '../../../libs/queue/src/wake-up/notification';
 import { ChannelWorker } from '../../../libs/queue/src/worker/channel-worker';
-import { useApplications } from '../../handlers/subscriptions/support';
 import { handlerOf, orderPaid, orders } from '../../handlers/support';
 import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
 import { gate, until } from '../../support/until';
+import { becomesIdle, noPolls, useReplicas, workersOf } from './replicas';
 import { watchStatements } from './statements';
 
-const stage = useApplications();
+const { stage, startWorker } = useReplicas();
 const videoAsked = deliveryEvent<{ id: string }>('video_asked');
 const videos = (count: number) => Array.from({ length: count }, (_, n) => videoAsked({ id: String(n) }));
 const crm = handlerOf(orderPaid, { name: 'crm' });
 const video = handlerOf(videoAsked, { name: 'video' });
-
-const noPolls: TestOptions = { pollInterval: '1h', wakeUps: true, runsOperations: false };
-const workersOf = ({ module }: DeliveriesApp) => module.get(DeliveryWorkers)['workers'].of();
-const becomesIdle = (app: DeliveriesApp) => until('it is idle', () => workersOf(app).every(({ isIdle }) => isIdle));
-
-async function startWorker(name: string, handlers: Type[], options: TestOptions = {}) {
-  const app = await stage.start(name, handlers, { ...noPolls, ...options });
-  await until('it listens', () => options.listen === false || app.module.get(WakeUps).state === 'listening');
-  await becomesIdle(app);
-  return app;
-}
 
 /** A process that only records. The test sends its notifications, as late as it likes. */
 async function startRecorder(handlers: Type[]) {
@@ -124,7 +113,7 @@ it('a process whose handler has no room calls the others once, although it has f
   const first = await startWorker('worker', [limited('first')]);
   const second = await startWorker('worker', [limited('second')]);
   stage.afterwards(() => held.open());
-  const calls = jest.spyOn(first.module.get(WakeUps), 'callOthers');
+  const calls = jest.spyOn(first.module.get(WakeUps), 'overflow');
   const scanAgain = async () => {
     first.module.get(DeliveryWorkers).wake();
     await until('it has scanned', () => workersOf(first).every((worker) => !worker['claiming']));
@@ -135,7 +124,7 @@ it('a process whose handler has no room calls the others once, although it has f
   expect(running.toSorted()).toEqual(['first', 'first', 'second', 'second']);
   await scanAgain();
   await scanAgain();
-  expect(calls.mock.calls).toEqual([['handlers', 'lane']]);
+  expect(calls.mock.calls).toEqual([['handlers', ['lane']]]);
 
   held.open();
   await stage.reach(8);
@@ -151,7 +140,7 @@ it('a process that has room for a batch of deliveries calls no other', async () 
   const worker = await startWorker('worker', [crm]);
   const record = await startRecorder([crm]);
   await announce(worker, await record(orders(1)));
-  const calls = jest.spyOn(worker.module.get(WakeUps), 'callOthers');
+  const calls = jest.spyOn(worker.module.get(WakeUps), 'overflow');
   await record(orders(8));
   await scan(worker, 9);
   expect(calls).not.toHaveBeenCalled();

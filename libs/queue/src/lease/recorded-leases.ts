@@ -3,6 +3,7 @@ import { Injectable } from '@nestjs/common';
 import type { PoolClient } from 'pg';
 import { KnownHandlers } from '../channel/known-handlers';
 import { WorkerDatabase } from '../database/worker-database';
+import { type DueWork, DueWorkSum } from '../delivery/due-work';
 import { handlersChannel } from '../delivery/handler-rows';
 import type { Claim } from '../delivery/row';
 import { LaneHolds } from '../pause/lane-holds';
@@ -21,6 +22,15 @@ import { TransactionEnds } from './transaction-ends';
 const mostEvents = 100;
 /** How long a shutdown waits if PostgreSQL is slow or down, and how often it asks, in ms. */
 const stopping = { patience: 5_000, pause: 25 };
+
+const dueWorkOf = ({ event, deliveries }: LeasedEvent): DueWork[] =>
+  deliveries.map(({ draft }) => ({
+    channel: handlersChannel,
+    path: 'lane',
+    count: 1,
+    events: [event.id],
+    handlers: [draft.lane],
+  }));
 
 /** How to record an event with leases. */
 export interface LeaseOffer {
@@ -169,9 +179,7 @@ export class RecordedLeases {
     const claims = returned.flatMap((each) => each.claims);
     if (claims.length > 0) await this.slots.giveBack(claims);
     for (const { leased } of returned) this.events.delete(leased);
-    const count = returned.reduce((sum, { leased }) => sum + leased.deliveries.length, 0);
-    const events = returned.map(({ leased }) => leased.event.id);
-    this.wakeUps.committed([{ channel: handlersChannel, path: 'lane', count, events }]);
+    this.wakeUps.committed(new DueWorkSum().add(returned.flatMap(({ leased }) => dueWorkOf(leased))).take());
   }
 
   /** For a script that calls `process.exit` right after its commit. */

@@ -47,13 +47,17 @@ const enqueued = (channel: string): Omit<NewEvent, 'deliveryIds'> => ({
 const dueAtOnce = (deliveries: readonly NewDelivery[], channels: ChannelRegistry): DueWork[] =>
   deliveries
     .filter(({ draft, recorded }) => draft.notBefore === null && recorded.state !== 'duplicate')
-    .map(({ eventId, draft: { channel, orderingKey, lane } }) => ({
-      channel,
-      path: claimPathOf(orderingKey, lane),
-      count: 1,
-      events: [eventId],
-      isForOthers: channels.get(channel)?.lanes?.get(lane)?.declared.isOff || undefined,
-    }));
+    .map(({ eventId, draft: { channel, orderingKey, lane, tenant } }) => {
+      const handler = channels.get(channel)?.lanes?.get(lane)?.declared;
+      return {
+        channel,
+        path: claimPathOf(orderingKey, lane),
+        count: 1,
+        events: [eventId],
+        handlers: handler && orderingKey === null && tenant === '' ? [lane] : undefined,
+        isForOthers: handler?.isOff || undefined,
+      };
+    });
 
 const isKeyed = ({ draft }: NewDelivery): boolean => draft.orderingKey !== null || draft.dedupeKey !== null;
 

@@ -38,12 +38,13 @@ export function decodeNotification(payload: string | undefined): Notification {
 }
 
 function isDueWork(value: unknown): value is DueWork {
-  const { channel, path, count, events = [] } = Object(value) as Record<keyof DueWork, unknown>;
+  const { channel, path, count, events = [], handlers = [] } = Object(value) as Record<keyof DueWork, unknown>;
   return (
     typeof channel === 'string' &&
     claimPaths.includes(path as ClaimPath) &&
     Number.isInteger(count) &&
     Array.isArray(events) &&
-    events.every(validate)
+    events.every(validate) &&
+    Array.isArray(handlers)
   );
 }

@@ -102,7 +102,7 @@ const lastWords = 1_000;
 
 /**
  * Wakes workers as soon as due deliveries are committed, so that they don't wait for the next poll. It wakes the workers of
- * this process, and with NOTIFY those of other processes if this one has too few free slots. A lost wake-up only delays
+ * this process, and with NOTIFY those of other processes if this one has too little room. A lost wake-up only delays
  * deliveries until the next poll.
  * @internal
  */
@@ -117,9 +117,8 @@ export class WakeUps {
   private readonly pace: ListenerPace;
   private listener: Listener | undefined;
   private wakeFor: ((work: DueWork) => boolean) | undefined;
-  private readonly overflowed = new Map<string, number>();
-  /** By channel and path: whether another call is wanted. */
-  private readonly recentCalls = new Map<string, boolean>();
+  /** The channels that have just overflowed, with the paths for the next notification. */
+  private readonly overflowed = new Map<string, Set<ClaimPath>>();
   private stopped = false;
   /** Reports the last commits. */
   beforeStop: (() => Promise<void>) | undefined;
@@ -141,7 +140,7 @@ export class WakeUps {
   }
 
   /**
-   * @param wakeFor wakes the workers of this process, and returns whether they have free slots for all of the work
+   * @param wakeFor wakes the workers of this process, and returns whether they have room for all of the work
    * @param wakeAll called when anything may be due
    */
   start(wakeFor: (work: DueWork, isOfOthers?: boolean) => boolean, wakeAll: () => void): void {
@@ -189,25 +188,22 @@ export class WakeUps {
     if (this.listen) this.notifier.announce(left);
   }
 
-  /** Notifies other processes that this one has more due deliveries than free slots. */
-  overflow(channel: string): void {
-    const now = performance.now();
-    if (!this.listen || this.stopped || now - (this.overflowed.get(channel) ?? -Infinity) < overflowEvery) return;
-    this.overflowed.set(channel, now);
-    this.notifier.announce(claimPaths.map((path) => ({ channel, path, count: 1 })));
+  /** Notifies other processes that this one has more due deliveries than room. A call that comes too soon is postponed. */
+  overflow(channel: string, paths: readonly ClaimPath[] = claimPaths): void {
+    const postponed = this.overflowed.get(channel);
+    if (postponed) for (const path of paths) postponed.add(path);
+    else this.callOthers(channel, paths);
   }
 
-  /** Like {@link overflow}, for a handler without room. Its scans ask only once, so a call that comes too soon is postponed. */
-  callOthers(channel: string, path: ClaimPath): void {
-    const key = `${channel} ${path}`;
-    const call = (): void => {
-      if (!this.listen || this.stopped) return;
-      this.recentCalls.set(key, false);
-      this.notifier.announce([{ channel, path, count: 1 }]);
-      setTimeout(() => (this.recentCalls.get(key) ? call() : this.recentCalls.delete(key)), overflowEvery).unref();
-    };
-    if (this.recentCalls.has(key)) this.recentCalls.set(key, true);
-    else call();
+  private callOthers(channel: string, paths: readonly ClaimPath[]): void {
+    if (!this.listen || this.stopped) return;
+    const next = new Set<ClaimPath>();
+    this.overflowed.set(channel, next);
+    this.notifier.announce(paths.map((path) => ({ channel, path, count: 1 })));
+    setTimeout(() => {
+      this.overflowed.delete(channel);
+      if (next.size > 0) this.callOthers(channel, [...next]);
+    }, overflowEvery).unref();
   }
 
   /** Call when any delivery of the channel may have become due, for example after an operator resumed it. */

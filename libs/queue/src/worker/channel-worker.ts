@@ -52,8 +52,8 @@ export class ChannelWorker {
     private readonly contest: Contest,
     private readonly gate: SoloGate,
     private readonly roomToSettle: () => Promise<void>,
-    /** Called when this worker has no free slot and more deliveries may be waiting. */
-    private readonly onFull: () => void,
+    /** Called when this worker has no free slot and more deliveries may be waiting on these paths. */
+    private readonly onFull: (paths: readonly ClaimPath[]) => void,
     /** Whether PostgreSQL lacks the resources to store outcomes. */
     private readonly cannotStore = (): boolean => false,
   ) {
@@ -79,10 +79,17 @@ export class ChannelWorker {
   wakeFor(work: DueWork, isOfOthers = false): void {
     if (!work.events) return this.wake([work.path]);
     if (work.path === 'lane') this.lanes.floors.committed(work.events);
+    const handlers = work.handlers?.filter((name) => this.runs(name));
+    if (handlers && (handlers.length === 0 || this.lanes.awaitRoom(handlers))) return;
     if (this.freeSlots === 0) return this.scan([work.path]);
     if (isOfOthers && this.contest.skips(work)) return;
-    this.schedule.recorded.add([work]);
+    this.schedule.recorded.add([{ ...work, handlers }]);
     this.refill();
+  }
+
+  private runs(handler: string): boolean {
+    const lane = this.channel.lanes?.get(handler);
+    return lane !== undefined && !lane.declared.isOff;
   }
 
   private requestScan(path: ClaimPath): void {
@@ -172,7 +179,7 @@ export class ChannelWorker {
         for (const path of this.lanes.turns.nextPaths()) await this.claimOn(path);
       }
       this.retryDelay = 0;
-      if (this.schedule.isDue) this.onFull();
+      if (this.schedule.isDue) this.onFull(this.schedule.duePaths);
     } catch {
       // Already reported by the claimer or the database connection. Jitter keeps processes from retrying at the same time.
       this.retryDelay = Math.min(longestPause, Math.max(100, this.retryDelay * 2));

@@ -33,6 +33,11 @@ export class ClaimSchedule {
     return !this.recorded.isEmpty || claimPaths.some((path) => this.includes(path));
   }
 
+  /** The paths on which one is. */
+  get duePaths(): ClaimPath[] {
+    return claimPaths.filter((path) => this.includes(path) || this.recorded.includes(path));
+  }
+
   get hasScans(): boolean {
     return this.requested.size > 0;
   }

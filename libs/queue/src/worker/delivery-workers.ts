@@ -195,7 +195,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   /**
    * Wakes the worker with the most free slots. If it finds more than it has slots for, it wakes the others.
-   * @returns whether this process has free slots for all of the work
+   * @returns whether this process has room for all of the work
    */
   private wakeFor(work: DueWork, isOfOthers = false): boolean {
     if (isIncoming(work.channel)) {
@@ -204,7 +204,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       return false;
     }
     this.ticker.lookIfStale();
-    this.workers.idlest(work.channel)?.wakeFor(work, isOfOthers);
+    const worker = this.workers.idlest(work.channel);
+    worker?.wakeFor(work, isOfOthers);
+    if (work.path !== 'plain' && worker?.lanes.overflows(work.path, work.handlers)) return false;
     return this.workers.of(work.channel).reduce((room, each) => room + each.freeSlots, 0) >= work.count;
   }
 

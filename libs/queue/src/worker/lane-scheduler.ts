@@ -2,7 +2,7 @@ import type { Channel } from '../channel/channel-registry';
 import { tuning } from '../channel/tuning';
 import type { Claimer, RecordedClaims, Scanned } from '../claim/claimer';
 import { Floors } from '../claim/floors';
-import type { Limits } from '../claim/limits';
+import type { Limits, QuickLimits } from '../claim/limits';
 import type { ScanCursor, Turn, Visit } from '../claim/scan-cursor';
 import type { DueWork } from '../delivery/due-work';
 import { type Claim, type ScanPath, scanPaths } from '../delivery/row';
@@ -12,7 +12,7 @@ import type { HandlerSeats } from './handler-seats';
 import { Overflows } from './overflows';
 import { LevelOrder, PriorityShares } from './priorities';
 import { probingOf } from './probing';
-import { hasRoom, memberOf, Shares } from './shares';
+import { hasRoom, memberOf, scanRoom, Shares } from './shares';
 import type { SlowLine } from './slow-line';
 import { TurnWaiters } from './turn-waiters';
 import type { ScanTurns, Turns } from './turns';
@@ -22,6 +22,9 @@ const wakeRest = 100;
 
 /** How often to look for deliveries that would expire in held lanes, in ms. */
 const lateEvery = 3_000;
+
+/** Replicas that are woken together choose the same deliveries, and one wins each time. A row that stays locked is left to the polls. */
+const mostLosses = 10;
 
 export interface LaneClaims {
   readonly claims: readonly Claim[];
@@ -52,8 +55,8 @@ class Scans {
   chores: Scanned | undefined;
   /** When to look into held lanes again, by `performance.now()`. */
   lateAt = 0;
-  /** The last scan claimed nothing. */
-  wasEmpty = false;
+  /** How many scans in a row have claimed nothing of what they chose, because other processes had locked it. */
+  losses = 0;
 
   constructor({ cursor, line }: ScanTurns, prioritized: ReadonlySet<string>) {
     this.cursor = cursor;
@@ -118,14 +121,12 @@ export class LaneScheduler {
    * Claims deliveries that were just recorded, without a scan.
    * @returns undefined if a scan has to decide, because others wait for a slot, or because shares could matter
    */
-  claimRecorded({ path, count, events }: DueWork, slots: () => number): Promise<RecordedClaims | undefined> {
+  claimRecorded(work: DueWork, slots: () => number): Promise<RecordedClaims | undefined> {
+    const { path, count, events } = work;
     return this.inTurn(async () => {
-      const limits = this.shares.quickLimits(this.isOfHandlers, [
-        ...this.waiters.rooms(),
-        ...this.scans.lane.levels.roomsWithoutScan(count),
-      ]);
-      const room = Math.min(slots(), limits.slots);
-      if (!events || count > room || scanPaths.some((each) => this.scans[each].hasMore)) return undefined;
+      const limits = this.limitsById(work);
+      const room = Math.min(slots(), limits?.slots ?? 0);
+      if (!events || !limits || count > room) return undefined;
       // Another worker is in the middle of a round.
       if (path !== 'plain' && !this.scans[path].cursor.isDone) return undefined;
       const closed = this.holds.uncommitted(this.channel.name);
@@ -137,6 +138,39 @@ export class LaneScheduler {
     });
   }
 
+  /** The quick limits if they suffice. Beyond them, handlers that the wake-up names get the room that a scan would give them. */
+  private limitsById({ count, handlers }: DueWork): QuickLimits | undefined {
+    const ofLevels = this.scans.lane.levels.roomsWithoutScan(count);
+    const quick = this.shares.quickLimits(this.isOfHandlers, [...this.waiters.rooms(), ...ofLevels]);
+    const othersWait = scanPaths.some((each) => this.scans[each].hasMore);
+    if (!handlers) return othersWait ? undefined : quick;
+    const fits = (handler: string): boolean => count <= (quick.groups.get(handler) ?? quick.anyGroup);
+    if (!othersWait && count <= quick.slots && handlers.every(fits)) return quick;
+    const limits = this.limits();
+    const rooms = handlers.map((handler) => [handler, this.roomAsInScan(handler, limits)] as const);
+    if (rooms.some(([, room]) => room <= 0)) return othersWait ? undefined : quick;
+    return { slots: Math.max(1, limits.spare), groups: new Map([...rooms, ...ofLevels]), anyGroup: 0 };
+  }
+
+  /** A handler whose earlier deliveries may be waiting gets nothing, so that new ones don't pass them. */
+  private roomAsInScan(handler: string, limits: Limits): number {
+    const waits = this.shares.isWaiting(handler) || scanPaths.some((path) => this.overflows(path, [handler]));
+    if (waits || this.heldHandlers.has(handler)) return 0;
+    return Math.min(this.waiters.roomWithoutScan(handler), scanRoom(limits, handler));
+  }
+
+  /** Whether earlier deliveries of one of these handlers wait for room in this process. Default: of any */
+  overflows(path: ScanPath, handlers?: readonly string[]): boolean {
+    return this.scans[path].overflows.includes(handlers);
+  }
+
+  /** Whether a scan would neither take nor learn anything of these handlers, because they wait for a run to end. That end scans. */
+  awaitRoom(handlers: readonly string[]): boolean {
+    if (!this.scans.lane.hasMore || !handlers.every((handler) => this.overflows('lane', [handler]))) return false;
+    const limits = this.limits();
+    return handlers.every((handler) => scanRoom(limits, handler) <= 0);
+  }
+
   /** Whether deliveries wait for a slot. */
   get hasWaiting(): boolean {
     return this.shares.hasWaiting;
@@ -145,7 +179,8 @@ export class LaneScheduler {
   /** How many more deliveries of a handler may start with the lease that they were recorded with. */
   roomWithoutScan(handler: string): number {
     const room = this.heldHandlers.has(handler) ? 0 : this.waiters.roomWithoutScan(handler);
-    return Math.min(room, this.shares.quickRoom(handler));
+    const ofScan = (): number => this.roomAsInScan(handler, this.limits());
+    return Math.min(room, this.shares.leaseRoom(handler, ofScan));
   }
 
   startedWithoutScan(claim: Claim): void {
@@ -290,10 +325,9 @@ export class LaneScheduler {
 
     const left = visits.filter(({ hasMore }) => hasMore);
     if (left.length > 0 || holdsOver) scans.hasMore = true;
-    // If another process has locked what the scan chose, it tries once more.
-    const isWorthIt =
-      claims.length > 0 || this.endedSends > endedBefore || (!scans.wasEmpty && left.some(({ taken }) => taken > 0));
-    scans.wasEmpty = claims.length === 0;
+    const hasLost = claims.length === 0 && visits.some(({ taken }) => taken > 0);
+    scans.losses = hasLost ? scans.losses + 1 : 0;
+    const isWorthIt = claims.length > 0 || this.endedSends > endedBefore || (hasLost && scans.losses < mostLosses);
     if (this.waiters.scanned(visits)) this.changed(path);
     if (scans.levels.afterScan(visits)) this.changed(path);
     let after: Limits | undefined;

@@ -2,7 +2,7 @@ import type { Visit } from '../claim/scan-cursor';
 
 /**
  * The handlers whose deliveries wait for room in this process. The other processes hear of each once, when the wait begins, because
- * every such call makes all of them scan.
+ * every such call makes all of them scan. While it lasts, they are told of the handler's new deliveries.
  */
 export class Overflows {
   private readonly handlers = new Set<string>();
@@ -19,6 +19,11 @@ export class Overflows {
     const begun = left.filter((visit) => !this.handlers.has(visit.group) && !hasRoom(visit));
     for (const { group } of begun) this.handlers.add(group);
     return begun.length > 0;
+  }
+
+  /** Whether one of these handlers waits. Default: any */
+  includes(handlers?: readonly string[]): boolean {
+    return handlers ? handlers.some((handler) => this.handlers.has(handler)) : this.handlers.size > 0;
   }
 
   /** Call when a whole round has left nothing. Scans don't visit a handler whose last deliveries other processes took. */

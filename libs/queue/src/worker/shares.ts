@@ -180,15 +180,24 @@ export class Shares {
     return { slots: Math.ceil(this.slots / 2) - this.sends.size, groups, anyGroup };
   }
 
-  /** What {@link quickLimits} allow one handler, unless its earlier deliveries wait. */
-  quickRoom(handler: string): number {
+  /**
+   * What {@link quickLimits} allow one handler, or else a scan, unless its earlier deliveries wait.
+   * @param ofScan only called beyond the quick limits, which take far less time
+   */
+  leaseRoom(handler: string, ofScan: () => number): number {
     if (this.waiting.has(handler)) return 0;
     const cap = this.caps.get(handler) ?? unlimited;
     // Later events overtake a lease that is being confirmed or returned. That shows if deliveries run one at a time.
     if (Math.min(cap, this.slots) === 1) return 0;
     let room = Math.min(cap, this.shareOf(this.slots - this.reserve));
     for (const { delivery } of this.sends.keys()) if (delivery.lane === handler) room -= 1;
-    return Math.min(room, Math.ceil(this.slots / 2) - this.sends.size);
+    room = Math.min(room, Math.ceil(this.slots / 2) - this.sends.size);
+    return room > 0 ? room : ofScan();
+  }
+
+  /** Whether a recent scan has left deliveries of this member. */
+  isWaiting(member: string): boolean {
+    return this.waiting.has(member);
   }
 
   /** Whether a recent scan has left deliveries. */
@@ -297,8 +306,16 @@ class Recent {
   }
 }
 
+/** How many deliveries a scan with these limits would at least give a handler that has no tenants. */
+export function scanRoom(limits: Limits, handler: string): number {
+  if (!hasRoom(limits, { group: handler, member: handler, isFull: false })) return 0;
+  const [ofGroup] = limits.groups.get(handler) ?? [limits.anyGroup];
+  const [ofMember] = limits.members.get(handler) ?? [limits.ownMember];
+  return Math.min(ofGroup, ofMember, Math.max(1, limits.spare), limits.free);
+}
+
 /** Whether another scan would take more from where this visit left deliveries. */
-export function hasRoom(limits: Limits, { group, member, isFull }: Visit): boolean {
+export function hasRoom(limits: Limits, { group, member, isFull }: Place & Pick<Visit, 'isFull'>): boolean {
   const [groupRoom, keepsFree] = limits.groups.get(group) ?? [limits.anyGroup, 0];
   const [room, sure] = limits.members.get(member) ?? [1, 1];
   const fitsGroup = groupRoom > 0 && (limits.spare > 0 || limits.free > keepsFree);

@@ -1,4 +1,5 @@
 import type { Channel } from '../channel/channel-registry';
+import type { ClaimPath } from '../delivery/row';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { within } from '../process/within';
 import { abortGrace, Shutdown } from '../send/send';
@@ -18,6 +19,13 @@ export interface WorkerParts extends RunnerParts {
   readonly gate: SoloGate;
 }
 
+/** The claims of handlers take turns anyway, so one worker fills all slots with fewer of them. */
+const inOneWorker = (channel: Channel): Channel => ({
+  ...channel,
+  workers: Math.min(1, channel.workers),
+  concurrency: channel.workers * channel.concurrency,
+});
+
 /** The workers of some channels. The service runs one set until the shutdown, and each drain its own until nothing is due. */
 export class WorkerSet {
   readonly runner: AttemptRunner;
@@ -27,7 +35,7 @@ export class WorkerSet {
   /** @param others tells other processes of deliveries that the set has no room for */
   constructor(
     private readonly parts: WorkerParts,
-    private readonly others?: Pick<WakeUps, 'overflow' | 'callOthers'>,
+    private readonly others?: Pick<WakeUps, 'overflow'>,
   ) {
     this.runner = new AttemptRunner(parts, this.shutdown, (channel) => this.idlest(channel)?.wake(['ordered']));
   }
@@ -35,17 +43,18 @@ export class WorkerSet {
   add(channel: Channel, turns = new Turns()): void {
     const { claimer, settler, holds, seats, gate } = this.parts;
     const lanes = new LaneScheduler(channel, claimer, holds, seats, turns);
-    lanes.onOverflow = (path) => this.others?.callOthers(channel.name, path);
+    lanes.onOverflow = (path) => this.others?.overflow(channel.name, [path]);
     const contest = new Contest((paths) => this.idlest(channel.name)?.scan(paths));
-    const onFull = (): void => {
+    const onFull = (paths: readonly ClaimPath[]): void => {
       const free = this.of(channel.name).filter((worker) => worker.freeSlots > 0);
-      for (const worker of free) worker.scan();
-      if (free.length === 0) this.others?.overflow(channel.name);
+      for (const worker of free) worker.scan(paths);
+      if (free.length === 0) this.others?.overflow(channel.name, paths);
     };
     const cannotStore = (): boolean => settler.unstored.holdsWorkers;
+    const run = channel.lanes ? inOneWorker(channel) : channel;
     const create = (): ChannelWorker =>
-      new ChannelWorker(channel, claimer, this.runner, lanes, contest, gate, () => settler.room(), onFull, cannotStore);
-    this.byChannel.set(channel.name, Array.from({ length: channel.workers }, create));
+      new ChannelWorker(run, claimer, this.runner, lanes, contest, gate, () => settler.room(), onFull, cannotStore);
+    this.byChannel.set(channel.name, Array.from({ length: run.workers }, create));
   }
 
   get channels(): string[] {

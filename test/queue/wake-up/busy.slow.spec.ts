@@ -1,0 +1,231 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { deliveryEvent, DeliveryWorkers } from 'nest-deliveries';
+import { Client } from 'pg';
+import { LeasedEvent } from '../../../libs/queue/src/lease/leased-event';
+import { ChannelWorker } from '../../../libs/queue/src/worker/channel-worker';
+import { handlerOf, orderPaid, orders } from '../../handlers/support';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { until } from '../../support/until';
+import { range } from '../turns/support/holds';
+import { becomesIdle, useReplicas, workersOf } from './replicas';
+import { watchStatements } from './statements';
+
+const { stage, startWorker, startWebServer } = useReplicas();
+const videoAsked = deliveryEvent<{ orderId: string }>('video_asked');
+const order = (orderId: string | number) => orderPaid({ orderId: String(orderId) });
+const hasClaimed = (...apps: DeliveriesApp[]) =>
+  until('no claim is on its way', () => apps.flatMap(workersOf).every((worker) => !worker['claiming']));
+
+/** A handler whose runs last until the test ends them, oldest first. */
+function held(name: string, event = orderPaid, options = {}) {
+  const [started, running]: [string[], (() => void)[]] = [[], []];
+  let isOpen = false;
+  const provider = handlerOf(event, { name, ...options }, ({ orderId }) => {
+    started.push(orderId);
+    return isOpen ? undefined : new Promise<void>((end) => running.push(end));
+  });
+  const open = () => {
+    isOpen = true;
+    for (const end of running.splice(0)) end();
+  };
+  const reaches = (count: number) => until(`${count} of ${name} have started`, () => started.length >= count);
+  return { provider, started, running, open, reaches, endOne: () => running.shift()!() };
+}
+
+/** Lets a worker learn that the handler is quick, which gives it 18 of the 20 slots. */
+async function warmUp(worker: DeliveriesApp, handler: ReturnType<typeof held>, event = order('first')) {
+  await worker.recorder.emit(event);
+  await handler.reaches(1);
+  handler.endOne();
+  handler.started.length = 0;
+  await becomesIdle(worker);
+}
+
+/** Keeps `inFlight` runs going while 100 events arrive. */
+async function stream(recorder: DeliveriesApp, crm: ReturnType<typeof held>, inFlight: number) {
+  for (const n of range(100)) {
+    await recorder.recorder.emit(order(n));
+    await crm.reaches(n + 1);
+    if (crm.running.length > inFlight) crm.endOne();
+    await nextTurn();
+  }
+  crm.open();
+}
+
+describe.each([8, 10, 14])('with %i runs of a handler in flight', (inFlight) => {
+  it('the events of the same process need hardly any claim', async () => {
+    // Otherwise the count would say how often other tests have stalled this process for 100 ms.
+    jest.spyOn(LeasedEvent.prototype, 'isChecked', 'get').mockReturnValue(true);
+    const crm = held('crm');
+    const worker = await startWorker('worker', [crm.provider]);
+    stage.afterwards(crm.open);
+    await warmUp(worker, crm);
+    const statements = watchStatements();
+    await stream(worker, crm, inFlight);
+    expect(statements.claims().length).toBeLessThanOrEqual(25);
+  });
+
+  it('the events of another process need hardly any scan', async () => {
+    const crm = held('crm');
+    const [worker, api] = [await startWorker('worker', [crm.provider]), await startWebServer([crm.provider])];
+    stage.afterwards(crm.open);
+    await warmUp(worker, crm);
+    const statements = watchStatements();
+    await stream(api, crm, inFlight);
+    expect(statements.scans().length).toBeLessThanOrEqual(25);
+  });
+});
+
+describe('four replicas', () => {
+  async function claimsFor100(provider: any, prepare?: (api: DeliveriesApp, workers: DeliveriesApp[]) => unknown) {
+    const workers = [];
+    for (const _ of range(4)) workers.push(await startWorker('worker', [provider]));
+    const api = await startWebServer([provider]);
+    await prepare?.(api, workers);
+    const [statements, heard] = [watchStatements(), jest.spyOn(ChannelWorker.prototype, 'wakeFor')];
+    for (const n of range(100)) {
+      heard.mockClear();
+      await api.recorder.emit(order(n));
+      await until('all are notified', () => heard.mock.calls.length >= 4);
+      await hasClaimed(...workers);
+    }
+    return statements.claims().length;
+  }
+
+  it('that are behind claim at most 50 times for 100 events, and run them afterwards', async () => {
+    const crm = held('crm', orderPaid, { concurrency: 3 });
+    const claims = await claimsFor100(crm.provider, async (api, workers) => {
+      stage.afterwards(crm.open);
+      await api.recorder.emit(orders(20));
+      await crm.reaches(12);
+      await hasClaimed(...workers);
+    });
+    expect(claims).toBeLessThanOrEqual(50);
+    crm.open();
+    await stage.reach(120);
+  });
+
+  it('that are idle claim at most 250 times for 100 events', async () => {
+    expect(await claimsFor100(handlerOf(orderPaid, { name: 'crm' }))).toBeLessThanOrEqual(250);
+    await stage.reach(100);
+  });
+});
+
+it('a backlog takes at most 9 claims for 100 deliveries', async () => {
+  const crm = handlerOf(orderPaid, { name: 'crm' });
+  const worker = await startWorker('worker', [crm], { listen: false });
+  await (await startWebServer([crm])).recorder.emit(orders(1_000));
+  const statements = watchStatements();
+  worker.module.get(DeliveryWorkers).wake();
+  await stage.reach(1_000);
+  expect(statements.claims().length).toBeLessThanOrEqual(90);
+});
+
+it('a process claims nothing for a handler that only others run', async () => {
+  const [crm, video] = [handlerOf(orderPaid, { name: 'crm' }), handlerOf(videoAsked, { name: 'video' })];
+  const [worker, api] = [await startWorker('worker', [crm]), await startWebServer([crm, video])];
+  const [statements, heard] = [watchStatements(), jest.spyOn(ChannelWorker.prototype, 'wakeFor')];
+  await api.recorder.emit(videoAsked({ orderId: '1' }));
+  await until('it is notified', () => heard.mock.calls.length > 0);
+  await hasClaimed(worker);
+  expect(statements.claims()).toEqual([]);
+});
+
+describe.each(['the same', 'another'])('beyond half of the slots, events of %s process', (process) => {
+  async function startBusy(options = {}, others: ReturnType<typeof held>[] = []) {
+    const crm = held('crm', orderPaid, options);
+    const providers = [crm, ...others].map(({ provider }) => provider);
+    const worker = await startWorker('worker', providers);
+    const { recorder } = process === 'another' ? await startWebServer(providers) : worker;
+    for (const { open } of [crm, ...others]) stage.afterwards(open);
+    await warmUp(worker, crm);
+    const heard = jest.spyOn(ChannelWorker.prototype, 'wakeFor');
+    /** Resolves when the worker has started the event, or has decided not to. */
+    const emit = async (event = order('next')) => {
+      const count = () => heard.mock.calls.length + [crm, ...others].flatMap(({ started }) => started).length;
+      const before = count();
+      await recorder.emit(event);
+      await until('the worker knows of it', () => count() > before);
+      await hasClaimed(worker);
+    };
+    for (const n of range(11)) await emit(order(n));
+    await crm.reaches(11);
+    return { crm, worker, emit };
+  }
+
+  it("keep to the handler's concurrency", async () => {
+    const { crm, emit } = await startBusy({ concurrency: 12 });
+    for (const _ of range(4)) await emit();
+    expect(crm.running).toHaveLength(12);
+  });
+
+  it('leave the last slots to other handlers', async () => {
+    const video = held('video', videoAsked);
+    const { crm, emit } = await startBusy({}, [video]);
+    for (const _ of range(12)) await emit();
+    expect(crm.running.length).toBeLessThanOrEqual(18);
+    await emit(videoAsked({ orderId: '1' }));
+    await video.reaches(1);
+  });
+
+  it('give free slots to a handler that waits below its share', async () => {
+    const video = held('video', videoAsked);
+    const { crm, emit } = await startBusy({}, [video]);
+    for (const n of range(15)) await emit(videoAsked({ orderId: String(n) }));
+    while (crm.running.length > 9) crm.endOne();
+    for (const _ of range(3)) await emit();
+    expect(crm.running).toHaveLength(9);
+  });
+
+  it('pass no delivery that waits', async () => {
+    const { crm, emit } = await startBusy({ concurrency: 12 });
+    for (const n of range(10)) await emit(order(11 + n));
+    for (const n of range(9)) {
+      crm.endOne();
+      await emit(order(21 + n));
+      await crm.reaches(13 + n);
+    }
+    expect(crm.started.map(Number)).toEqual(range(21));
+  });
+
+  it('do not start while the handler is paused', async () => {
+    const { crm, worker, emit } = await startBusy();
+    await worker.operations.pause({ channel: 'handlers', lane: 'crm' }, { actor: 'test' });
+    for (const _ of range(3)) await emit();
+    expect(crm.started).toHaveLength(11);
+  });
+});
+
+describe('a scan that finds its choice locked by another process', () => {
+  async function scansUntilIdle(losses: number, options = {}) {
+    const crm = handlerOf(orderPaid, { name: 'crm', concurrency: 1, ...options });
+    const worker = await startWorker('worker', [crm], { listen: false });
+    await (await startWebServer([crm])).recorder.emit(orders(2));
+    const rival = new Client(stage.database.url);
+    await rival.connect();
+    stage.afterwards(() => rival.end());
+    await rival.query('BEGIN; SELECT FROM deliveries.deliveries FOR UPDATE');
+    let scans = 0;
+    watchStatements(async (_, name) => {
+      if (name.startsWith('deliveries_claim_lanes') && ++scans === losses + 1) await rival.query('COMMIT');
+    });
+    worker.module.get(DeliveryWorkers).wake();
+    await becomesIdle(worker);
+    return scans;
+  }
+
+  it('tries again, also after nine other replicas were first', async () => {
+    expect(await scansUntilIdle(9)).toBeGreaterThan(9);
+    await stage.reach(2);
+  });
+
+  it('also if that was the only delivery of its priority', async () => {
+    const priority = ({ orderId }: { orderId: string }) => 1 + Number(orderId);
+    expect(await scansUntilIdle(1, { priority })).toBeGreaterThan(1);
+    await stage.reach(2);
+  });
+
+  it('leaves a row that stays locked to the polls', async () => {
+    expect(await scansUntilIdle(Infinity)).toBe(10);
+  });
+});

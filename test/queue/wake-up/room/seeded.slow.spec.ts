@@ -1,0 +1,3 @@
+import { testRoom } from './play';
+
+testRoom([1, 2, 3, 4], 40);
