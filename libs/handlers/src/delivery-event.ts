@@ -23,6 +23,9 @@ export type PayloadOf<Event> = Event extends Handled<infer Payload> ? Payload : 
 /** {@link PayloadOf} for an event or a list of events. */
 export type PayloadOfAny<Events> = PayloadOf<Events extends readonly unknown[] ? Events[number] : Events>;
 
+/** An event or a list of events, as given. `Parameters<>` gives none, and sees a list. */
+export type EventOrList<Events> = Handled | readonly Handled[] extends Events ? readonly Handled[] : Events;
+
 /** An event as a handler receives it. */
 export type StoredEvent = { readonly type: string; readonly payload: unknown; readonly isStored: true };
 

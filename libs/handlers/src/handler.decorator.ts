@@ -1,6 +1,6 @@
 import { byDefault, type Duration, duration, flag, like, oneOf, required, type Rule, text } from '../../options/src';
 import { type ChannelSettings, type Delivery, handlerLimits, handlersChannel, type Isolation } from '../../queue/src';
-import type { Handled, PayloadOf, PayloadOfAny, StoredEvent } from './delivery-event';
+import type { EventOrList, Handled, PayloadOf, PayloadOfAny, StoredEvent } from './delivery-event';
 import { HandlerDefinitionError } from './errors';
 
 /** The second parameter of a handler. `Tx` is the transaction type of your database client. */
@@ -160,7 +160,7 @@ export function DeliveryHandler<const Events extends readonly Handled[]>(
 ): HandlerDecorator<PayloadOf<Events[number]>, undefined>;
 // If no signature fits, the compiler explains the last one. This one takes any events, so that the error names the option.
 export function DeliveryHandler<const Events extends Handled | readonly Handled[]>(
-  events: Events,
+  events: EventOrList<Events>,
   options: DeliveryHandlerOptions<NoInfer<PayloadOfAny<Events>>>,
 ): HandlerDecorator<PayloadOfAny<Events>, undefined>;
 export function DeliveryHandler(event: unknown, options: DeliveryHandlerOptions<never>): HandlerDecorator<never, any> {

@@ -2,6 +2,7 @@
 export { type OpenedMessage, resultOfHandler } from './call-handler';
 export {
   deliveryEvent,
+  type EventOrList,
   type Handled,
   type InboxSelection,
   type PayloadOf,

@@ -1,6 +1,8 @@
-// Code that 0.1.0 or 1.0.0-rc.1 accepted. `test/package/types` checks it.
+// Code that an earlier release accepted. `test/package/types` checks it.
 import type { ChannelHandler, Delivery, DeliveryPage, PendingCount, TransactionHandle } from 'nest-deliveries';
+import { DeliveryHandler } from 'nest-deliveries';
 import type { LogoutDestination, SigningAlgorithm } from 'nest-deliveries/backchannel-logout';
+import type { EmailHandler } from 'nest-deliveries/email';
 import type { RefusedDestination } from 'nest-deliveries/outbound-http';
 import type { ChannelSubject, TestedDelivery } from 'nest-deliveries/testing';
 import type { PoolClient } from 'pg';
@@ -29,3 +31,8 @@ export const built = (tested: Omit<TestedDelivery, 'tenant'>, count: Omit<Pendin
 };
 export const read = (delivery: Delivery, page: DeliveryPage, count: PendingCount, { alg }: LogoutDestination) =>
   [delivery.tenant, page.asOf, count.due, alg] satisfies [string | null, Date, number, SigningAlgorithm];
+
+// A wrapper of 1.2.0 that takes the parameters of the last signature.
+export const eventsOf = (...[events]: Parameters<typeof DeliveryHandler> | Parameters<typeof EmailHandler>) =>
+  events.map((event) => event);
+export const wrapped = (...given: Parameters<typeof DeliveryHandler>) => DeliveryHandler(...given);

@@ -1,5 +1,5 @@
 import type { DeliveryHandlerOptions, Handled, Handling, PayloadOf } from 'nest-deliveries';
-import { declareHandler, type HandlerKind, type PayloadOfAny } from '../../../handlers/src';
+import { declareHandler, type EventOrList, type HandlerKind, type PayloadOfAny } from '../../../handlers/src';
 import { emailHandlersChannel } from '../../../queue/src';
 import type { EmailResult } from './email-sender';
 
@@ -41,7 +41,7 @@ export function EmailHandler<const Events extends readonly Handled[]>(
 ): Decorator<PayloadOf<Events[number]>>;
 // If no signature fits, the compiler explains the last one. This one takes any events, so that the error names the option.
 export function EmailHandler<const Events extends Handled | readonly Handled[]>(
-  events: Events,
+  events: EventOrList<Events>,
   options: Options<NoInfer<PayloadOfAny<Events>>>,
 ): Decorator<PayloadOfAny<Events>>;
 export function EmailHandler(event: unknown, options: Options<never>): Decorator<never> {
