@@ -147,7 +147,7 @@ export function readOptions(given: OutboundHttpOptions): Settings {
     resolver: read.resolver ?? dnsResolver(),
     keepAlive: read.keepAlive,
     // Many firewalls answer 403 to requests without one. A test compares the version with package.json.
-    userAgent: read.userAgent ?? 'nest-deliveries/1.2.0',
+    userAgent: read.userAgent ?? 'nest-deliveries/1.3.0',
   };
 }
 

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative } from 'node:path';
 
 /** A test compares it with package.json, which a bundled application doesn't have. */
-export const libraryVersion = '1.2.0';
+export const libraryVersion = '1.3.0';
 
 /** What the replicas of an application have in common. */
 export interface Application {
