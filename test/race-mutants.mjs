@@ -371,6 +371,12 @@ export const mutants = [
     changes: [['h.lane = turn.lane ), due', 'h.lane = turn.lane AND h.probes < 0 ), due']],
   },
   {
+    rule: 'A new event passes no delivery that waits for room',
+    file: 'libs/queue/src/worker/lane-scheduler.ts',
+    test: 'test/queue/wake-up/busy.slow.spec.ts',
+    changes: [['waits || this.heldHandlers.has(handler)', 'this.heldHandlers.has(handler)']],
+  },
+  {
     rule: 'Concurrent calls share the quota of a namespace',
     file: 'libs/webhooks/src/outbox/namespace-store.ts',
     test: 'test/webhooks/outbox.slow.spec.ts',

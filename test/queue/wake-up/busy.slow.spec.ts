@@ -196,6 +196,26 @@ describe.each(['the same', 'another'])('beyond half of the slots, events of %s p
   });
 });
 
+it('a new event passes no waiting delivery when the room of its handler has grown with time', async () => {
+  const [crm, video] = [held('crm'), held('video', videoAsked)];
+  const worker = await startWorker('worker', [crm.provider, video.provider]);
+  stage.afterwards(crm.open);
+  // A handler that is not known to be quick keeps to its share for two seconds after another one has run.
+  await warmUp(worker, video, videoAsked({ orderId: '1' }));
+  await worker.recorder.emit(orders(20));
+  await crm.reaches(1);
+  await hasClaimed(worker);
+  const before = crm.started.length;
+  const now = performance.now.bind(performance);
+  jest.spyOn(performance, 'now').mockImplementation(() => now() + 3_000);
+
+  const heard = jest.spyOn(ChannelWorker.prototype, 'wakeFor');
+  await worker.recorder.emit(order('new'));
+  await until('the worker knows of it', () => heard.mock.calls.length > 0 || crm.started.length > before);
+  await hasClaimed(worker);
+  expect(crm.started).not.toContain('new');
+});
+
 describe('a scan that finds its choice locked by another process', () => {
   async function scansUntilIdle(losses: number, options = {}) {
     const crm = handlerOf(orderPaid, { name: 'crm', concurrency: 1, ...options });

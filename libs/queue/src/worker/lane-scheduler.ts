@@ -147,16 +147,15 @@ export class LaneScheduler {
     const fits = (handler: string): boolean => count <= (quick.groups.get(handler) ?? quick.anyGroup);
     if (!othersWait && count <= quick.slots && handlers.every(fits)) return quick;
     const limits = this.limits();
-    const rooms = handlers.map((handler) => [handler, this.roomAsInScan(handler, limits)] as const);
+    const rooms = handlers.map((each) => [each, Math.min(this.roomForNew(each), scanRoom(limits, each))] as const);
     if (rooms.some(([, room]) => room <= 0)) return othersWait ? undefined : quick;
     return { slots: Math.max(1, limits.spare), groups: new Map([...rooms, ...ofLevels]), anyGroup: 0 };
   }
 
-  /** A handler whose earlier deliveries may be waiting gets nothing, so that new ones don't pass them. */
-  private roomAsInScan(handler: string, limits: Limits): number {
+  /** The room of a handler apart from shares. It has none while its earlier deliveries may be waiting, so that new ones don't pass them. */
+  private roomForNew(handler: string): number {
     const waits = this.shares.isWaiting(handler) || scanPaths.some((path) => this.overflows(path, [handler]));
-    if (waits || this.heldHandlers.has(handler)) return 0;
-    return Math.min(this.waiters.roomWithoutScan(handler), scanRoom(limits, handler));
+    return waits || this.heldHandlers.has(handler) ? 0 : this.waiters.roomWithoutScan(handler);
   }
 
   /** Whether earlier deliveries of one of these handlers wait for room in this process. Default: of any */
@@ -178,9 +177,8 @@ export class LaneScheduler {
 
   /** How many more deliveries of a handler may start with the lease that they were recorded with. */
   roomWithoutScan(handler: string): number {
-    const room = this.heldHandlers.has(handler) ? 0 : this.waiters.roomWithoutScan(handler);
-    const ofScan = (): number => this.roomAsInScan(handler, this.limits());
-    return Math.min(room, this.shares.leaseRoom(handler, ofScan));
+    const ofScan = (): number => scanRoom(this.limits(), handler);
+    return Math.min(this.roomForNew(handler), this.shares.leaseRoom(handler, ofScan));
   }
 
   startedWithoutScan(claim: Claim): void {

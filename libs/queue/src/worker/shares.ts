@@ -181,11 +181,10 @@ export class Shares {
   }
 
   /**
-   * What {@link quickLimits} allow one handler, or else a scan, unless its earlier deliveries wait.
+   * What {@link quickLimits} allow one handler, or else a scan.
    * @param ofScan only called beyond the quick limits, which take far less time
    */
   leaseRoom(handler: string, ofScan: () => number): number {
-    if (this.waiting.has(handler)) return 0;
     const cap = this.caps.get(handler) ?? unlimited;
     // Later events overtake a lease that is being confirmed or returned. That shows if deliveries run one at a time.
     if (Math.min(cap, this.slots) === 1) return 0;
