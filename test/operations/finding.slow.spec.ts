@@ -37,10 +37,11 @@ describe('sendNow', () => {
   it('sends one message of a receiver, says what it answered, and leaves the others alone', async () => {
     const ids = await waitingFor(hooli, 5);
     const attempts = await count(database, 'attempts > 1');
+    const began = Date.now();
     const first = await app.operations.sendNow({ channel: 'partners', lane: hooli }, { actor });
     expect(first).toMatchObject({ outcome: 'failed', error: '503' });
     expect(ids).toContain(first.id);
-    expect(first.nextAttemptAt!.getTime()).toBeGreaterThan(Date.now() - 1_000);
+    expect(first.nextAttemptAt!.getTime()).toBeGreaterThanOrEqual(began);
     answers.delete(hooli);
     expect(await app.operations.sendNow({ channel: 'partners', lane: hooli }, { actor })).toMatchObject({
       outcome: 'succeeded',

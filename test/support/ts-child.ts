@@ -1,6 +1,8 @@
 import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
 import { join, resolve } from 'node:path';
+import type { Readable } from 'node:stream';
+import { text as textOf } from 'node:stream/consumers';
 
 export interface TsChildOptions {
   readonly args?: readonly string[];
@@ -51,4 +53,18 @@ export async function endOf(child: ChildProcess): Promise<TsChildEnd> {
 /** Runs a TypeScript file until it exits. */
 export function runTs(entryFile: string, options: Omit<TsChildOptions, 'stdio'> = {}): Promise<TsChildEnd> {
   return endOf(spawnTs(entryFile, { ...options, stdio: ['ignore', 'pipe', 'pipe'] }));
+}
+
+/** Like {@link runTs}, and says how long the child waited for its timers, in ms. A busy machine doesn't add to that. */
+export async function runTsWithWait(
+  entryFile: string,
+  options: Omit<TsChildOptions, 'stdio'>,
+): Promise<TsChildEnd & { readonly waited: number }> {
+  const preloads = ['ts-hook.cjs', 'waits.child.ts'].map(
+    (file) => `--require ${JSON.stringify(join(__dirname, file))}`,
+  );
+  const env = { ...options.env, NODE_OPTIONS: [process.env.NODE_OPTIONS, ...preloads].join(' ') };
+  const child = spawnTs(entryFile, { ...options, env, stdio: ['ignore', 'pipe', 'pipe', 'pipe'] });
+  const [end, waited] = await Promise.all([endOf(child), textOf(child.stdio[3] as Readable)]);
+  return { ...end, waited: Number.parseInt(waited, 10) };
 }

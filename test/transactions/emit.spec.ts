@@ -46,14 +46,11 @@ class Reading {
 it.each(['TypeORM', 'pg', 'Prisma', 'typeorm-transactional'] as const)(
   'takes one round trip outside a transaction and wakes the workers, with %s',
   async (name) => {
-    const { recorder } = await stage.application(name, [plain, Reading], { pollInterval: '1m' });
-    const started = performance.now();
+    const { recorder } = await stage.application(name, [plain, Reading], { pollInterval: '30m' });
     expect(await roundTrips(() => recorder.emit(paid))).toBe(1);
     await stage.ended();
     expect(await roundTrips(() => recorder.emit([paid, { ...paid, subject: 'order 1' }]))).toBe(1);
     expect(await stage.ended()).toMatchObject(Array(3).fill({ status: 'succeeded' }));
-    // Well before the next poll.
-    expect(performance.now() - started).toBeLessThan(25_000);
   },
 );
 

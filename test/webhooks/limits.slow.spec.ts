@@ -9,6 +9,7 @@ import { ChannelRegistry, type Channel } from '../../libs/queue/src/channel/chan
 import { gate, until } from '../support/until';
 import { listen } from '../channels/outbound-http/listen';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { withWait } from '../support/waits';
 import { startTestReceiver, type TestReceiver } from './support/receiver';
 import { newKeyring, newSigningKey, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
@@ -67,12 +68,13 @@ it('the defaults are a lease of 30 s, 10 s per request, ten attempts and a windo
     retention: { succeeded: 'manual', failed: 'manual', cancelled: 'manual' },
     revivesCancelled: false,
   });
+  const began = performance.now();
   await enqueue(outbox);
   const [row] = await database.query<{ window: number }>(
     `SELECT extract(epoch FROM deadline - created_at)::float8 AS window FROM deliveries.deliveries WHERE channel = $1`,
     [channelOf(outbox).name],
   );
-  expect(row!.window).toBeCloseTo(86_400, 0);
+  expect(Math.abs(row!.window - 86_400) * 1_000).toBeLessThan(1 + performance.now() - began);
 });
 
 it('claims one event at a time, for 30 s [HOOK-23]', async () => {
@@ -144,17 +146,20 @@ it('allows three seconds for DNS, three for connecting with TLS, and the rest of
   receiver.answer(() => new Promise(() => undefined));
   const began = performance.now();
   const [resolving, connecting, answering] = await Promise.all(
-    outboxes.map(async (outbox) => ({ ...(await outbox.dispatchNext('w')), after: performance.now() - began })),
+    outboxes.map(async (outbox) => {
+      const { result, waited } = await withWait(() => outbox.dispatchNext('w'));
+      return { ...result, waited, after: performance.now() - began };
+    }),
   );
   expect(resolving).toMatchObject({ type: 'retryScheduled', code: 'timeout:resolve' });
   expect(connecting).toMatchObject({ type: 'retryScheduled', code: 'timeout:connect' });
-  for (const { after } of [resolving!, connecting!]) {
+  for (const { after, waited } of [resolving!, connecting!]) {
     expect(after).toBeGreaterThan(2_900);
-    expect(after).toBeLessThan(9_000);
+    expect(waited).toBeLessThanOrEqual(3_000);
   }
   // No time is left for another attempt.
   expect(answering).toMatchObject({ type: 'failed', code: 'timeout:response' });
-  expect(answering!.after).toBeLessThan(6_000);
+  expect(answering!.waited).toBeLessThan(6_000);
   expect(receiver.arrivals).toHaveLength(1);
 });
 

@@ -13,7 +13,7 @@ import { newSecrets } from '../../../src/secrets';
 import { addresses as pages } from '../../../src/start-page/start-page.controller';
 import { type CommandResult, runCommand } from '../../operations/commands/support';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
-import { endOf, runTs, spawnTs, type TsChildEnd } from '../../support/ts-child';
+import { endOf, runTsWithWait, spawnTs, type TsChildEnd } from '../../support/ts-child';
 import { until } from '../../support/until';
 
 const migrationsLock = "hashtextextended('nest-deliveries migrations of deliveries', 0)";
@@ -58,8 +58,8 @@ const waiting = (database: TestDatabase, count: number, text = ''): Promise<bool
 const migrate = (url: string | undefined, ...args: string[]): Promise<CommandResult> =>
   runCommand(['migrate', ...args], url);
 
-const migrateInOwnProcess = (url: string): Promise<TsChildEnd> =>
-  runTs('src/cli.ts', { args: ['migrate'], env: { DATABASE_URL: url } });
+const migrateInOwnProcess = (url: string) =>
+  runTsWithWait('src/cli.ts', { args: ['migrate'], env: { DATABASE_URL: url } });
 
 const operatorToken = 'known-to-operators';
 
@@ -198,15 +198,12 @@ describe('the command migrate', () => {
     const silent = createServer().listen(0, '127.0.0.1');
     await once(silent, 'listening');
     const { port } = silent.address() as AddressInfo;
-    const asked = once(silent, 'connection').then(() => performance.now());
     const silence = await migrateInOwnProcess(`postgres://127.0.0.1:${port}/x`);
-    const endedAt = performance.now();
     silent.close();
     const refused = await migrate('postgres://127.0.0.1:1/x', '--status');
     const unnamed = await migrate(undefined);
     const wrong = [await migrate(undefined, '--nonsense'), await migrate(undefined, '--status', '--sql')];
-    // Measured from the query on, because the time to load a process depends on other load.
-    expect(endedAt - (await asked)).toBeLessThan(10_000);
+    expect(silence.waited).toBeLessThan(10_000);
     for (const { code, stdout, stderr } of [refused, silence, unnamed]) {
       expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
       expect(stderr).toMatch(/^deliveries: [^\n]+\n$/);

@@ -4,11 +4,12 @@ import { outcomeOfSmtpError } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import type { SMTPServerOptions } from 'smtp-server';
 import { createTestCa, type TestCa } from '../../support/certificates';
-import { Relay } from '../../../libs/email/src/relay/relay';
+import { lateFactor, Relay } from '../../../libs/email/src/relay/relay';
 import { readRelayUrl } from '../../../libs/email/src/relay/relay-url';
 import { resolveEmailOptions } from '../../../libs/email/src/email.options';
 import type { Message } from '../../../libs/email/src/compose/composer';
 import { until } from '../../support/until';
+import { withWait } from '../../support/waits';
 import { withEnvironment } from '../outbound-http/environment';
 import { type RawRelay, startRawRelay, type Step, steps } from './support/raw-relay';
 import { reply, replyText, startRelay, type TestRelay } from './support/relay';
@@ -169,14 +170,16 @@ describe('errors without a reply', () => {
 
   it('silence or an endless reply at any step times out, and the connection is closed [MAIL-20]', async () => {
     const relays = await Promise.all(speaking.flatMap((step) => [raw({ [step]: 'silence' }), raw({ [step]: 'drip' })]));
-    const began = performance.now();
-    const results = await Promise.all(
-      relays.map(({ port }) => clientOf(port, { login: true, timeout: 500 }).send(message, AbortSignal.timeout(400))),
+    const ends = await Promise.all(
+      relays.map(({ port }) =>
+        withWait(() => clientOf(port, { login: true, timeout: 500 }).send(message, AbortSignal.timeout(400))),
+      ),
     );
-    expect(performance.now() - began).toBeLessThan(10_000);
+    // Once the message is handed over, the signal no longer ends the session.
+    expect(Math.max(...ends.map(({ waited }) => waited))).toBeLessThanOrEqual(400 + 500 + lateFactor * 500);
     await until('all connections are closed', () => relays.every(({ sessions }) => sessions === 0));
-    for (const { outcome } of results)
-      expect(outcome).toEqual({ type: 'retry', kind: expect.stringMatching(/^timeout/) });
+    for (const { result } of ends)
+      expect(result.outcome).toEqual({ type: 'retry', kind: expect.stringMatching(/^timeout/) });
   });
 
   it.each(['reset', 'close'] as const)(

@@ -7,14 +7,13 @@ import { OutboundHttp, outcomeOf, type OutboundResult } from 'nest-deliveries/ou
 import { createTestCa, type TestCa } from '../../support/certificates';
 import { memoryInUse } from '../../support/memory';
 import { spawnTs } from '../../support/ts-child';
+import { withWait } from '../../support/waits';
 import { withEnvironment } from './environment';
 import { listen } from './listen';
 import { answerOk, startReceiver, type Accepted, type Receiver, type ReceiverOptions } from './receiver';
 
 const TOTAL = 600;
 const CONNECT = 300;
-/** Tolerance on top of the timeout. It can be generous for busy machines, because no receiver here ever finishes. */
-const SLACK = 5_000;
 const HEAD = 'HTTP/1.1 200 OK\r\n';
 
 describe('an attempt ends in time, with the right result and a closed socket, if the receiver', () => {
@@ -41,17 +40,13 @@ describe('an attempt ends in time, with the right result and a closed socket, if
     return started;
   }
 
-  async function timed(url: string): Promise<{ result: OutboundResult; took: number }> {
-    const start = performance.now();
-    const result = await http.post(url, { body: '{}' });
-    return { result, took: performance.now() - start };
-  }
+  const timed = (url: string) => withWait(() => http.post(url, { body: '{}' }));
 
   /** Sends one request and waits until the receiver has seen all its connections close. */
   async function attempt(onRequest: (connection: Accepted) => void): Promise<OutboundResult> {
     const target = await receiver(onRequest);
-    const { result, took } = await timed(target.origin);
-    expect(took).toBeLessThan(TOTAL + SLACK);
+    const { result, waited } = await timed(target.origin);
+    expect(waited).toBeLessThanOrEqual(TOTAL);
     expect(target.accepted).toHaveLength(1);
     await Promise.all(target.accepted.map(({ closed }) => closed));
     return result;
@@ -70,9 +65,9 @@ describe('an attempt ends in time, with the right result and a closed socket, if
 
     it('accepts a TLS connection and never completes the handshake [HTTP-8]', async () => {
       const target = await receiver(() => undefined);
-      const { result, took } = await timed(`https://127.0.0.1:${target.port}/`);
+      const { result, waited } = await timed(`https://127.0.0.1:${target.port}/`);
       expect(result).toEqual({ type: 'timedOut', phase: 'connect' });
-      expect(took).toBeLessThan(CONNECT + SLACK);
+      expect(waited).toBeLessThanOrEqual(CONNECT);
       await target.accepted[0]?.closed;
     });
 
@@ -203,7 +198,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
         const floods = Promise.all([flooded(), flooded(), flooded()]);
         const end = performance.now() + window;
         while (performance.now() < end) {
-          const answered = await http.post(other.origin, { body: '{}', timeout: SLACK });
+          const answered = await http.post(other.origin, { body: '{}', timeout: '1m' });
           expect(answered).toMatchObject({ type: 'responded', status: 200 });
           await sleep(10);
         }
@@ -334,8 +329,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
       url = (port: number) => `https://127.0.0.1:${port}/`,
     ) {
       const target = await receiver(() => undefined, { tls });
-      const { result, took } = await timed(url(target.port));
-      expect(took).toBeLessThan(TOTAL + SLACK);
+      const result = await http.post(url(target.port), { body: '{}', timeout: '1m', connectTimeout: '1m' });
       // No request was sent.
       expect(target.accepted.map(({ received }) => received).join('')).toBe('');
       expect(outcomeOf(result).type).toBe('retry');

@@ -1,10 +1,12 @@
 import { OutboundHttp, scriptedResolver, type OutboundHttpOptions } from 'nest-deliveries/outbound-http';
+import { stopClock } from '../../support/waits';
 import { answerOk, startReceiver, type Accepted, type Receiver } from './receiver';
 
 describe('idle connections', () => {
   const cleanUps: (() => void)[] = [];
 
   afterEach(() => {
+    jest.useRealTimers();
     for (const cleanUp of cleanUps.splice(0)) {
       cleanUp();
     }
@@ -120,10 +122,11 @@ describe('idle connections', () => {
 
   it('are closed after the idle timeout', async () => {
     const target = await receiver();
+    stopClock();
     await client({ idleTimeout: 50 }).post(target.origin);
-    const start = performance.now();
-    await target.accepted[0]?.closed;
-    expect(performance.now() - start).toBeLessThan(3_000);
+    await jest.advanceTimersByTimeAsync(50);
+    await target.accepted[0]!.closed;
+    expect(target.accepted).toHaveLength(1);
   });
 
   it('are not used after their maximum age', async () => {

@@ -2,6 +2,7 @@ import { Resolver } from 'node:dns/promises';
 import { TLSSocket } from 'node:tls';
 import { dnsResolver, OutboundHttp, scriptedResolver, type OutboundHttpOptions } from 'nest-deliveries/outbound-http';
 import { createTestCa, type TestCa } from '../../support/certificates';
+import { stopClock, withWait } from '../../support/waits';
 import { startBlackHole } from './black-hole';
 import { startDnsServer, type Answers } from './dns-server';
 import { answerOk, startReceiver, type Accepted, type Receiver } from './receiver';
@@ -22,6 +23,7 @@ describe('host names', () => {
   });
 
   afterEach(() => {
+    jest.useRealTimers();
     jest.restoreAllMocks();
     for (const cleanUp of cleanUps.splice(0)) {
       cleanUp();
@@ -73,13 +75,13 @@ describe('host names', () => {
     const slow = (): Promise<readonly string[]> => new Promise(() => undefined);
     const http = client({ resolver: scriptedResolver({ [NAME]: [GOOD], 'slow.example.test': slow }) });
     const limits = { timeout: 15_000, resolveTimeout: 30, connectTimeout: 10_000 };
-    const start = performance.now();
-    const late = await http.post(`https://slow.example.test:${target.port}/`, limits);
-    expect(late).toEqual({ type: 'timedOut', phase: 'resolve' });
-    expect(performance.now() - start).toBeLessThan(9_000);
+    stopClock();
+    const late = http.post(`https://slow.example.test:${target.port}/`, limits);
+    await jest.advanceTimersByTimeAsync(30);
+    expect(await late).toEqual({ type: 'timedOut', phase: 'resolve' });
     const beforeConnect = async (): Promise<boolean> => {
       // Longer than the DNS timeout, which no longer applies at this point.
-      await new Promise((resolve) => setTimeout(resolve, 60));
+      await jest.advanceTimersByTimeAsync(60);
       return true;
     };
     expect(await http.post(`https://${NAME}:${target.port}/`, { ...limits, beforeConnect })).toMatchObject({
@@ -182,10 +184,11 @@ describe('host names', () => {
     cleanUps.push(() => hole.close());
     const slow = async () => await new Promise<string[]>((resolve) => setTimeout(resolve, 1_500, ['127.0.0.3']));
     const http = client({ resolver: slow, connectTimeout: 2_000, timeout: 10_000 });
-    const start = performance.now();
-    expect(await http.post(`https://${NAME}:${hole.port}/`)).toEqual({ type: 'timedOut', phase: 'connect' });
+    stopClock();
+    const posted = http.post(`https://${NAME}:${hole.port}/`);
     // A full second connect timeout would add up to 3.5 s.
-    expect(performance.now() - start).toBeLessThan(3_400);
+    await jest.advanceTimersByTimeAsync(2_000);
+    expect(await posted).toEqual({ type: 'timedOut', phase: 'connect' });
   });
 
   it('can resolve to an IPv4-mapped address, which is treated as the IPv4 address [HTTP-4]', async () => {
@@ -216,10 +219,8 @@ describe('host names', () => {
       const target = await receiver();
       const others = Array.from({ length: 15 }, (_, n) => `127.0.0.${n + 2}`);
       const http = client({ allow: ['127.0.0.0/27'], resolver: scriptedResolver({ [NAME]: [...others, GOOD] }) });
-      const start = performance.now();
+      stopClock();
       expect(await http.post(`https://${NAME}:${target.port}/`)).toMatchObject({ status: 200 });
-      // Waiting a quarter of a second for each address would take almost 4 s.
-      expect(performance.now() - start).toBeLessThan(3_500);
     });
 
     it('connect to the second one if the first never responds', async () => {
@@ -227,10 +228,11 @@ describe('host names', () => {
       cleanUps.push(() => hole.close());
       const target = await receiver(GOOD, hole.port);
       const http = client({ resolver: scriptedResolver({ [NAME]: ['127.0.0.2', GOOD] }) });
-      const start = performance.now();
-      expect(await http.post(`https://${NAME}:${target.port}/`)).toMatchObject({ status: 200 });
+      stopClock();
+      const posted = http.post(`https://${NAME}:${target.port}/`);
       // The second address is tried after a quarter of a second; waiting for the first one would take the whole connect timeout.
-      expect(performance.now() - start).toBeLessThan(2_500);
+      await jest.advanceTimersByTimeAsync(250);
+      expect(await posted).toMatchObject({ status: 200 });
     });
 
     it('connect to IPv4 on a host without IPv6, even if IPv6 comes first', async () => {
@@ -299,11 +301,9 @@ describe('host names', () => {
 
     it('do not wait long for an address family without a response', async () => {
       const { resolver } = await resolverFor((_name, type) => (type === 'A' ? ['192.0.2.1'] : 'silence'));
-      const cancel = jest.spyOn(Resolver.prototype, 'cancel');
-      const start = performance.now();
-      expect(await resolver(NAME)).toEqual(['192.0.2.1']);
-      expect(performance.now() - start).toBeLessThan(2_500);
-      expect(cancel).toHaveBeenCalled();
+      const unanswered = jest.spyOn(Resolver.prototype, 'resolve6');
+      expect(await withWait(() => resolver(NAME))).toEqual({ result: ['192.0.2.1'], waited: 500 });
+      await expect(unanswered.mock.results[0]!.value).rejects.toMatchObject({ code: 'ECANCELLED' });
     });
 
     it('use one address family if the other fails', async () => {

@@ -31,7 +31,8 @@ it('leaves the slots to other handlers', async () => {
   expect(claimed - paced).toBeLessThanOrEqual(1);
   await record(app, ...orders(7));
   await until('the other has the share of a slow handler', () => running === 7).finally(open);
-  expect(paced).toBeLessThan(100);
+  // Its backlog lasts 50 s, which is longer than `until` waits.
+  expect(paced).toBeLessThan(500);
 });
 
 it('keeps the rate after deliveries have waited for a transaction', async () => {

@@ -88,13 +88,15 @@ it('runs one tenant while the attempts of another hang', async () => {
   const { opened, open } = gate();
   const ran: unknown[] = [];
   const app = await stage.start([
-    handlerOf(edited, { name: 'index', tenant }, ({ shop }) => ran.push(shop) && shop === 'slow' && opened),
+    handlerOf(
+      edited,
+      { name: 'index', tenant, sendTimeout: '1m' },
+      ({ shop }) => ran.push(shop) && shop === 'slow' && opened,
+    ),
   ]);
   await record(app, ...editsOf('slow', 50));
   await until('the slow tenant runs', () => ran.length >= 4);
   await record(app, ...editsOf('quick', 20));
-  await until('the quick tenant is done', () => ran.filter((shop) => shop === 'quick').length === 20, 8_000).finally(
-    open,
-  );
+  await until('the quick tenant is done', () => ran.filter((shop) => shop === 'quick').length === 20).finally(open);
   expect(ran.lastIndexOf('quick')).toBeLessThan(40);
 });

@@ -93,7 +93,7 @@ it('returns claimed jobs to their places when quick ones turn slow, and finds th
   await until('the first one runs', () => jobs.started.length === 1);
   // Longer than a claimed job waits for a transaction.
   await sleep(700);
-  await until('the others are back in the queue', async () => (await claimed()) === 1, 5_000);
+  await until('the others are back in the queue', async () => (await claimed()) === 1);
   for (let n = 1; n < 12; n += 1) await jobs.next();
   await jobs.close();
   expect(jobs.started).toEqual(orders(12).map((_, n) => String(n)));
@@ -109,7 +109,7 @@ it('lets more handlers than transactions take turns, and claims for none before 
   );
   stage.keep(jobs);
   await record(app, ...orders(10));
-  await until('only two are claimed', async () => jobs.running.length === 2 && (await claimed()) === 2, 5_000);
+  await until('only two are claimed', async () => jobs.running.length === 2 && (await claimed()) === 2);
   const claims: number[] = [];
   while (jobs.started.length < 18) {
     await jobs.next();
@@ -132,7 +132,7 @@ it('gives others the transactions that a handler with a low concurrency cannot u
   stage.keep(jobs);
   await record(app, ...orders(20));
   for (let n = 0; n < 10; n += 1) {
-    await until('all transactions are open', () => jobs.running.length === 5, 5_000);
+    await until('all transactions are open', () => jobs.running.length === 5);
     expect(jobs.running.filter(({ name }) => name === 'many')).toHaveLength(4);
     await jobs.next();
   }

@@ -8,8 +8,8 @@ import { countByStatus } from '../../queue/faults/support/rows';
 import { until } from '../../support/until';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { startTcpProxy } from '../../support/tcp-proxy';
-import { runTs, spawnTs } from '../../support/ts-child';
-import { deliveries, expectEnds, expectOneLine, runCommand } from './support';
+import { runTs, runTsWithWait, spawnTs } from '../../support/ts-child';
+import { expectEnds, expectOneLine, runCommand } from './support';
 
 let database: TestDatabase;
 
@@ -149,17 +149,16 @@ describe('a command exits [BL-045]', () => {
     const silent = createServer().listen(0, '127.0.0.1');
     await once(silent, 'listening');
     const { port } = silent.address() as AddressInfo;
-    let askedAt = 0;
-    silent.once('connection', () => (askedAt = performance.now()));
+    const timed = (args: string[], url: string) => runTsWithWait('src/cli.ts', { args, env: { DATABASE_URL: url } });
     const [cut, frozen] = await Promise.all([throughProxy('cut'), throughProxy('freeze')]);
     const stranger = new URL(database.url);
     stranger.username = 'nobody_knows_me';
     const [hole, refused, lost, stuck, closed] = await Promise.all([
-      deliveries(['stats'], `postgres://127.0.0.1:${port}/x`),
-      deliveries(['clean-up'], stranger.toString()),
-      deliveries(['list'], cut.url),
-      deliveries(['list'], frozen.url),
-      deliveries(['retry', '--status', 'failed'], 'postgres://127.0.0.1:1/x'),
+      timed(['stats'], `postgres://127.0.0.1:${port}/x`),
+      timed(['clean-up'], stranger.toString()),
+      timed(['list'], cut.url),
+      timed(['list'], frozen.url),
+      timed(['retry', '--status', 'failed'], 'postgres://127.0.0.1:1/x'),
     ]);
     silent.close();
     await Promise.all([cut.close(), frozen.close()]);
@@ -168,27 +167,18 @@ describe('a command exits [BL-045]', () => {
     expectOneLine(lost, /PostgreSQL cannot be reached/);
     expectOneLine(stuck, /PostgreSQL did not respond within 5 s/);
     expectOneLine(closed, /PostgreSQL cannot be reached: connect ECONNREFUSED/);
-    // Measured from the query on, because the time to load a process depends on other load.
-    expect(hole.endedAt - askedAt).toBeLessThan(10_000);
-    expect(stuck.endedAt - frozen.reachedAt()).toBeLessThan(10_000);
-    for (const { lingered } of [hole, refused, lost, stuck, closed]) expect(lingered).toBeLessThan(5_000);
+    for (const { waited } of [hole, stuck]) expect(waited).toBeLessThan(10_000);
+    for (const { waited } of [refused, lost, closed]) expect(waited).toBeLessThan(5_000);
   });
 
   /** A proxy to the database that fails at the first statement of a read. */
-  async function throughProxy(
-    fault: 'cut' | 'freeze',
-  ): Promise<{ url: string; reachedAt: () => number; close: () => Promise<void> }> {
+  async function throughProxy(fault: 'cut' | 'freeze'): Promise<{ url: string; close: () => Promise<void> }> {
     const url = new URL(database.url);
     const proxy = await startTcpProxy({ host: url.hostname, port: Number(url.port) });
     url.port = String(proxy.port);
-    let reachedAt = 0;
     const reached = proxy.freezeAfter((chunk, from) => from === 'client' && chunk.includes('statement_timeout'));
-    void (async () => {
-      await reached;
-      reachedAt = performance.now();
-      if (fault === 'cut') proxy.cut();
-    })();
-    return { url: url.toString(), reachedAt: () => reachedAt, close: () => proxy.close() };
+    if (fault === 'cut') void reached.then(() => proxy.cut());
+    return { url: url.toString(), close: () => proxy.close() };
   }
 
   it('when its output is closed early, but writes everything to a slow reader', async () => {

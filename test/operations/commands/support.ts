@@ -51,8 +51,6 @@ export async function runCommand(
 export interface CommandEnd extends TsChildEnd {
   /** Time from the last output to the exit, in ms. */
   readonly lingered: number;
-  /** A `performance.now()` time. */
-  readonly endedAt: number;
 }
 
 /** Runs a command of the reference application. @param url Database URL; undefined to leave it unset */
@@ -61,8 +59,7 @@ export async function deliveries(args: readonly string[], url: string | undefine
   let lastWord = performance.now();
   for (const stream of [child.stdout!, child.stderr!]) stream.on('data', () => (lastWord = performance.now()));
   const end = await endOf(child);
-  const endedAt = performance.now();
-  return { ...end, lingered: endedAt - lastWord, endedAt };
+  return { ...end, lingered: performance.now() - lastWord };
 }
 
 /** Runs `atOnce` at a time, because each loads Nest and TypeORM, which takes 1.5 s of CPU time. */

@@ -6,6 +6,7 @@ import { scriptedChannel, type ScriptedChannel } from '../../queue/faults/suppor
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy';
+import { withWait } from '../../support/waits';
 
 let database: TestDatabase;
 let app: DeliveriesApp;
@@ -134,9 +135,9 @@ it('is down while PostgreSQL is unreachable, runs one query at a time, and recov
   line.freeze();
   await untilReady('down');
   const before = line.connections();
-  const began = performance.now();
-  const answers = await Promise.all(Array.from({ length: 50 }, readiness));
-  expect(performance.now() - began).toBeLessThan(6_000);
+  const { result: answers, waited } = await withWait(() => Promise.all(Array.from({ length: 50 }, readiness)));
+  // One after another, they would wait 15 s.
+  expect(waited).toBeLessThan(6_000);
   for (const answer of answers) {
     expect(answer).toMatchObject({ status: 'down', database: 'no answer within 300 ms' });
   }

@@ -126,6 +126,11 @@ it('measures the duration and the delay of sends in cumulative buckets', async (
 });
 
 it('counts pending deliveries in the whole queue, and the age of the oldest [OPS-6]', async () => {
+  const began = Date.now();
+  const expectAge = (samples: Awaited<ReturnType<typeof counted>>, seconds: number): void => {
+    expect(samples[oldest]).toBeGreaterThanOrEqual(seconds - 1);
+    expect(samples[oldest]).toBeLessThanOrEqual(seconds + 1 + (Date.now() - began) / 1_000);
+  };
   await start({ workers: 0 });
   expect(await counted()).toMatchObject({ [pending]: 0, [oldest]: 0, 'deliveries_pending{channel="post"}': 0 });
   const ids = await enqueue(app, mail, [{ n: 1 }, { n: 2 }]);
@@ -134,28 +139,30 @@ it('counts pending deliveries in the whole queue, and the age of the oldest [OPS
   await enqueue(app, post, [{ n: 6 }]);
   const first = await counted();
   expect(first).toMatchObject({ [pending]: 5, 'deliveries_pending{channel="post"}': 1 });
-  expect(first[oldest]).toBeLessThan(5);
+  expectAge(first, 0);
 
   const set = (id: string | undefined, assignment: string): Promise<unknown> =>
     database.query(`UPDATE deliveries.deliveries SET ${assignment} WHERE id = $1`, [id]);
   // Recorded a while ago and not attempted yet.
   await set(ids[0], `waiting_since = now() - interval '100 s', due_at = now() - interval '100 s'`);
-  expect((await counted())[oldest]).toBeCloseTo(100, -1);
+  expectAge(await counted(), 100);
   // This one is backing off; it is older although it is due last.
   await set(ids[1], `waiting_since = now() - interval '200 s', due_at = now() + interval '1 h', attempts = 3`);
-  expect((await counted())[oldest]).toBeCloseTo(200, -1);
+  expectAge(await counted(), 200);
   // Ordered deliveries have their own index.
   await set(keyed, `waiting_since = now() - interval '300 s'`);
-  expect((await counted())[oldest]).toBeCloseTo(300, -1);
+  expectAge(await counted(), 300);
   // This one is in flight.
   await set(
     ids[0],
     `waiting_since = now() - interval '400 s', attempts = 1, claim_token = gen_random_uuid(), due_at = now() + interval '1 min', lease_expires_at = now() + interval '1 min'`,
   );
-  expect(await counted()).toMatchObject({ [pending]: 5, [oldest]: expect.closeTo(400, -1) as number });
+  const inFlight = await counted();
+  expect(inFlight[pending]).toBe(5);
+  expectAge(inFlight, 400);
   // An operator's retry resets the age.
   await set(ids[0], 'waiting_since = now()');
-  expect((await counted())[oldest]).toBeCloseTo(300, -1);
+  expectAge(await counted(), 300);
   // Ended deliveries aren't pending.
   await database.query(
     `UPDATE deliveries.deliveries SET status = 'failed', claim_token = NULL, lease_expires_at = NULL, settled_at = now() WHERE channel = 'mail'`,
@@ -281,13 +288,15 @@ it('shows the results and the time of clean-up', async () => {
   expect(before).not.toHaveProperty(['deliveries_clean_up_timestamp_seconds']);
   await enqueue(app, mail, [{}, {}]);
   await database.query(`UPDATE deliveries.deliveries SET status = 'failed', settled_at = now() - interval '31 d'`);
+  const began = Math.floor(Date.now() / 1_000);
   await app.cleaner.runOnce();
   const after = await samplesOf(registry);
   expect(after).toMatchObject({
     'deliveries_cleaned_total{kind="failed"}': 2,
     'deliveries_cleaned_total{kind="succeeded"}': 0,
   });
-  expect(after['deliveries_clean_up_timestamp_seconds']).toBeCloseTo(Date.now() / 1_000, -1);
+  expect(after['deliveries_clean_up_timestamp_seconds']).toBeGreaterThanOrEqual(began);
+  expect(after['deliveries_clean_up_timestamp_seconds']).toBeLessThanOrEqual(Math.ceil(Date.now() / 1_000));
 });
 
 it('counts with index-only scans [OPS-6]', async () => {

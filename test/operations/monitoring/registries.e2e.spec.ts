@@ -8,6 +8,7 @@ import { samplesOf, type Samples } from './support/samples';
 import { hostDatabase, startApp, startDeliveriesApp, testPace, type DeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { runTs } from '../../support/ts-child';
+import { startSlowingClock } from '../../support/waits';
 
 // BL-091: an application doesn't start because its metrics are already registered, by another application or an earlier start.
 
@@ -62,8 +63,12 @@ it('can start and stop five times on the default registry, and removes its metri
     await until('all timers are gone', () => timers() <= before);
   }
   const connections = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'nest-deliveries%'`;
+  const clock = startSlowingClock(() => database.query('SELECT'));
+  await until('all connections are closed', async () => (await database.query(connections)).length === 0).finally(
+    () => void clock.stop(),
+  );
   // Shorter than the time after which a pool closes idle connections by itself.
-  await until('all connections are closed', async () => (await database.query(connections)).length === 0, 3_000);
+  expect(clock.now()).toBeLessThan(3_000);
 });
 
 it('sums the counts of two applications that share the default registry, until both have stopped [BL-091]', async () => {

@@ -14,6 +14,7 @@ import { scriptedChannel, type ScriptedChannel } from '../faults/support/scripte
 import { compileDeliveriesApp, type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { countOf, days, insertRows } from '../support/ended-rows';
+import { withWait } from '../../support/waits';
 
 let database: TestDatabase;
 let app: DeliveriesApp | undefined;
@@ -436,9 +437,7 @@ describe('as a scheduled provider', () => {
       );
       return rows.length > 0;
     });
-    const began = performance.now();
-    await app!.close();
-    expect(performance.now() - began).toBeLessThan(15_000);
+    expect((await withWait(() => app!.close())).waited).toBeLessThan(10_000);
     expect(await running).toBe('cut off');
     await locker.end();
     expect(await countOf(database, 'deliveries')).toBe(10);

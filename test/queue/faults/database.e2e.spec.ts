@@ -6,6 +6,7 @@ import { type Postgres, startPostgres } from '../../../scripts/postgres/start-po
 import { Client, Pool } from 'pg';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
+import { startSlowingClock } from '../../support/waits';
 import { type Receiver, startReceiver } from './support/receiver';
 import { recordFor, type Replica, type ReplicaOrder, startReplica } from './support/replica';
 import { countByStatus, rowsOf } from './support/rows';
@@ -58,12 +59,12 @@ describe('PostgreSQL is down for 10 s under load [BL-121]', () => {
       await until('work is under way', () => receiver.arrivals.length > 100);
       await server.stop('immediate');
       const down = performance.now();
-      await until('it was down for 10 s', () => performance.now() - down > 10_000, 15_000);
+      await until('it was down for 10 s', () => performance.now() - down > 10_000);
       server = await startPostgres({ directory, port: Number(new URL(server.url).port) });
-      const back = performance.now();
+      const sinceBack = startSlowingClock(() => database.query('SELECT').catch(() => undefined));
       const before = receiver.arrivals.length;
-      await until('work resumes', () => receiver.arrivals.length > before, 30_000);
-      expect(performance.now() - back).toBeLessThan(5_000);
+      await until('work resumes', () => receiver.arrivals.length > before, 30_000).finally(() => void sinceBack.stop());
+      expect(sinceBack.now()).toBeLessThan(5_000);
       // A claim whose reply was lost with the connection lasts until its lease ends, so end the leases from before the outage now.
       await database.query(
         `UPDATE deliveries.deliveries SET due_at = clock_timestamp(), lease_expires_at = clock_timestamp()

@@ -65,10 +65,8 @@ it('sends again with the same id after a SIGKILL between send and settle, within
   expect(await rowOf(database, id!)).toMatchObject({ status: 'pending', attempts: 1 });
   expect(receiver.arrivals).toHaveLength(1);
   await expireLease(database, id!);
-  const moved = Date.now();
+  // `until` gives up long before the lease of 60 s would have ended.
   await until('it has arrived', async () => (await rowOf(database, id!)).status === 'succeeded');
-  // Allows for a poll of 100 ms, its jitter, and a busy machine. The lease was 60 s.
-  expect(receiver.of(id!)[1]!.at - moved).toBeLessThan(10_000);
   expect(receiver.of(id!).map(({ attempt, pid }) => ({ attempt, pid }))).toEqual([
     { attempt: 1, pid: first.pid },
     { attempt: 2, pid: second.pid },
@@ -206,13 +204,11 @@ it.each([['immediately', 5] as const, ...(process.env.TEST_LONG ? [['sent', 0] a
 );
 
 it('exits after app.close(), even if a channel ignores its signal and never returns', async () => {
-  const one = replica({ options: { shutdownGrace: 100 }, noHooks: true });
+  const one = replica({ options: { shutdownGrace: 100, sendTimeout: '10m', lease: '11m' }, noHooks: true });
   const [id] = await recordFor(database, [{ deaf: true }]);
   await until('it is in flight', () => receiver.arrivals.length === 1, 30_000);
-  const began = performance.now();
   one.child.send('close');
+  await until('it has exited, long before the attempt or its lease end', () => one.child.exitCode !== null);
   expect(await one.ended).toBe(0);
-  // Allows for the grace period, a second for the channel, and the connections, but not for the attempt's 20 s or the lease's 60 s.
-  expect(performance.now() - began).toBeLessThan(15_000);
   expect(await rowOf(database, id!)).toMatchObject({ status: 'pending', last_error: 'shutdown', claim_token: null });
 });

@@ -146,11 +146,12 @@ describe.each(['west', 'east'] as const)(
     });
 
     it('waits until the date in Retry-After', async () => {
-      const retryAt = Math.ceil(Date.now() / 1_000) * 1_000 + 60_000;
+      const began = Date.now();
+      const retryAt = Math.ceil(began / 1_000) * 1_000 + 60_000;
       const id = await recorder().record({ payload: { name: 'again', retryAt } });
       await until('it has been tried', async () => (await instant('due_at', id)) > Date.now() + lease + 1_000);
       // HTTP dates have whole seconds, and the delay is added when the outcome is written.
-      expect(Math.abs((await instant('due_at', id)) - retryAt)).toBeLessThan(10_000);
+      expect(Math.abs((await instant('due_at', id)) - retryAt)).toBeLessThan(2_000 + Date.now() - began);
     });
 
     it('sets a lease of the configured length', async () => {
@@ -219,10 +220,11 @@ describe('an application whose clock passes a daylight saving change [BL-111]', 
     await until('it is settled', async () => (await statusOf(held)) === 'succeeded');
     expect(named(west, what)).toHaveLength(1);
 
-    const retryAt = Math.ceil(Date.now() / 1_000) * 1_000 + 60_000;
+    const began = Date.now();
+    const retryAt = Math.ceil(began / 1_000) * 1_000 + 60_000;
     const again = await east.record({ payload: { name: `${what}, again`, retryAt } });
     await until('it has been tried', async () => (await instant('due_at', again)) > Date.now() + lease + 1_000);
-    expect(Math.abs((await instant('due_at', again)) - retryAt)).toBeLessThan(10_000);
+    expect(Math.abs((await instant('due_at', again)) - retryAt)).toBeLessThan(2_000 + Date.now() - began);
 
     const before = Date.now();
     const ahead = await west.record({ payload: { name: `${what}, recorded` } });

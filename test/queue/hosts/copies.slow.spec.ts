@@ -64,7 +64,7 @@ test('a copy of a database sends nothing until it is resumed, and logs that', as
   expect(await pausesOf(app)).toEqual(copied);
   const sentence =
     /^Nothing is sent: this database is a copy, such as a restored dump\. .* "npx nest-deliveries resume --all"\.$/;
-  await until('both processes log it', () => lines.filter((line) => sentence.test(line)).length === 2, 5_000);
+  await until('both processes log it', () => lines.filter((line) => sentence.test(line)).length === 2);
   expect((await app.module.get(DeliveriesHealthIndicator).readiness()).deliveries).toMatchObject({
     status: 'degraded',
     degraded: [expect.stringMatching(sentence)],

@@ -116,6 +116,7 @@ it('waits until the date in Retry-After, in all three date formats, even if the 
     return [form(new Date(dates[n]))];
   });
   jest.useFakeTimers({ now: Date.now() + 3_600_000, advanceTimers: true, doNotFake: [...everythingButDate] });
+  const began = now();
   const ids = await refused();
   const shown = await Promise.all(ids.map((id) => app.operations.show(id)));
   for (const [n, { status, dueAt }] of shown.entries()) {
@@ -123,7 +124,7 @@ it('waits until the date in Retry-After, in all three date formats, even if the 
     // The process estimates the database's clock from its last claim, with an error of up to the claim's duration, and the delay is added
     // when the outcome is written, slightly later.
     expect(dueAt.getTime() - dates[n]!).toBeGreaterThan(-slack);
-    expect(dueAt.getTime() - dates[n]!).toBeLessThan(10_000);
+    expect(dueAt.getTime() - dates[n]!).toBeLessThan(slack + now() - began);
   }
   await untilAllArrived(ids);
   for (const [n, [, again]] of called.entries()) expect(again! - dates[n]!).toBeGreaterThan(-slack);

@@ -9,6 +9,7 @@ import { attemptsOf, rowOf, rowsOf } from '../faults/support/rows';
 import { hang, scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, hostDatabase, startApp, startDeliveriesApp, testPace } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { withWait } from '../../support/waits';
 
 let database: TestDatabase;
 let apps: { close(): Promise<void> }[] = [];
@@ -89,9 +90,7 @@ it('aborts sends after the grace period and releases them, counting one attempt 
   const app = await start(channel, { shutdownGrace: 200 });
   const ids = await enqueue(app, channel, [{ script: 'hang' }, { script: 'hang' }]);
   await until('both are in flight', () => channel.inFlight().length === 2);
-  const began = performance.now();
-  await app.close();
-  expect(performance.now() - began).toBeLessThan(10_000);
+  expect((await withWait(() => app.close())).waited).toBeLessThan(10_000);
   expect(channel.inFlight()).toEqual([]);
   for (const row of await rowsOf(database, ids)) {
     expect(row).toMatchObject({
@@ -174,8 +173,7 @@ it('does not wait longer than the grace period for a database that doesn’t res
   await until('it is in flight', () => channel.inFlight().length === 1);
   line.freeze();
   open();
-  const began = performance.now();
-  await app.close();
+  const { waited } = await withWait(() => app.close());
   // The send has returned; this allows 5 s for its outcome and the claim in progress, and 1 s for the connections.
-  expect(performance.now() - began).toBeLessThan(10_000);
+  expect(waited).toBeLessThan(10_000);
 });

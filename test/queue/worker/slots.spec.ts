@@ -24,18 +24,19 @@ afterEach(async () => {
   await database.drop();
 });
 
-it('sends 500 deliveries while another one hangs until its timeout', async () => {
+it('sends 500 deliveries while another one hangs', async () => {
   const channel = scriptedChannel({
     name: 'mail',
     maxAge: '1d',
     workers: 1,
     concurrency: 10,
-    sendTimeout: '3s',
-    lease: '8s',
+    sendTimeout: '10m',
+    lease: '11m',
   });
-  channel.on('hang', (_, attempt) => hang(attempt));
+  const release = gate();
+  channel.on('gated', () => release.passed.then(succeeded));
   app = await startDeliveriesApp(database.url, [channel.type], { pollInterval: '1s' });
-  const hung = await enqueueOne(app, channel, { script: 'hang' });
+  const hung = await enqueueOne(app, channel, { script: 'gated' });
   await enqueue(
     app,
     channel,
@@ -45,17 +46,20 @@ it('sends 500 deliveries while another one hangs until its timeout', async () =>
 
   await until('all 500 have arrived', async () => (await countByStatus(database))['succeeded'] === 500);
   expect(channel.inFlight().map(({ id }) => id)).toEqual([hung]);
-  const arrived = performance.now();
-
-  const [attempt] = await until('the hung one has ended', async () => {
-    const attempts = await attemptsOf(database, hung);
-    return attempts.length > 0 && attempts;
-  });
-  expect(attempt).toEqual({ number: 1, outcome: 'retried', error: 'timeout' });
-  const call = channel.calls.find(({ id }) => id === hung)!;
-  expect(call.endedAt! - call.startedAt).toBeGreaterThanOrEqual(2_950);
-  expect(call.endedAt!).toBeGreaterThan(arrived);
   expect(channel.calls.filter(({ id }) => id !== hung)).toHaveLength(500);
+  release.open();
+});
+
+it('lets an attempt hang until its timeout, and retries it', async () => {
+  const channel = scriptedChannel({ name: 'mail', maxAge: '1d', workers: 1, sendTimeout: '1s', lease: '60s' });
+  channel.on('hang', (_, attempt) => hang(attempt));
+  app = await startDeliveriesApp(database.url, [channel.type], { retry: ['1h'] });
+  const began = performance.now();
+  const hung = await enqueueOne(app, channel, { script: 'hang' });
+
+  const attempt = await until('it has ended', async () => (await attemptsOf(database, hung))[0]);
+  expect(attempt).toEqual({ number: 1, outcome: 'retried', error: 'timeout' });
+  expect(channel.calls[0]!.endedAt! - began).toBeGreaterThanOrEqual(1_000);
 });
 
 it('claims only as many deliveries as it can send immediately', async () => {

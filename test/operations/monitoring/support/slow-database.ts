@@ -8,12 +8,14 @@ import { startReceiver, type Receiver } from '../../../support/partner-receiver'
 import { until } from '../../../support/until';
 import { startTcpProxy } from '../../../support/tcp-proxy';
 import { createTestDatabase } from '../../../support/test-database';
+import { startSlowingClock } from '../../../support/waits';
 
 /** Response of a health endpoint: HTTP status, content and duration. */
 export interface Look {
   readonly status: number;
   readonly says: string;
   readonly deliveries: Readonly<Record<string, unknown>>;
+  /** By a clock that slows down with the machine, in ms. */
   readonly took: number;
 }
 
@@ -61,8 +63,10 @@ export async function slowSpell(seconds: number): Promise<SlowSpell> {
     ['fatal'],
   );
   const { nest, url } = application;
+  const clock = startSlowingClock();
+  const look = (path: string): Promise<Look> => lookAt(`${url}/health/${path}`, clock.now);
   const looks = async (): Promise<Looks> => {
-    const [live, ready] = await Promise.all([look(`${url}/health/live`), look(`${url}/health/ready`)]);
+    const [live, ready] = await Promise.all([look('live'), look('ready')]);
     return { live, ready };
   };
   const record = (handle: string): Promise<unknown> => post(`${url}/accounts`, { handle });
@@ -91,9 +95,9 @@ export async function slowSpell(seconds: number): Promise<SlowSpell> {
     for (; performance.now() < end; await sleep(500)) during.push(await looks());
     proxy.setLatency(0);
 
-    const ended = performance.now();
-    await until('it is ready again', async () => (await look(`${url}/health/ready`)).status === 200, 30_000);
-    const recoveredIn = performance.now() - ended;
+    const ended = clock.now();
+    await until('it is ready again', async () => (await look('ready')).status === 200, 30_000);
+    const recoveredIn = clock.now() - ended;
     await Promise.all(runners.map((runner) => runner.release()));
     const pids = await Promise.all(
       runners.map(async (_, index) => {
@@ -125,6 +129,7 @@ export async function slowSpell(seconds: number): Promise<SlowSpell> {
     };
   } finally {
     proxy.setLatency(0);
+    await clock.stop();
     await application.close();
     well!.close();
     await proxy.close();
@@ -132,15 +137,15 @@ export async function slowSpell(seconds: number): Promise<SlowSpell> {
   }
 }
 
-async function look(url: string): Promise<Look> {
-  const began = performance.now();
+async function lookAt(url: string, now: () => number): Promise<Look> {
+  const began = now();
   const response = await fetch(url);
   const body = (await response.json()) as { status: string; details: { deliveries: Record<string, unknown> } };
   return {
     status: response.status,
     says: body.status,
     deliveries: body.details.deliveries,
-    took: performance.now() - began,
+    took: now() - began,
   };
 }
 

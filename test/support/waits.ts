@@ -1,0 +1,67 @@
+// Upper limits on time that a busy machine can't break.
+import { AsyncLocalStorage, createHook } from 'node:async_hooks';
+import { setTimeout as delay } from 'node:timers/promises';
+
+/** Shorter timers are left out, in ms. They pace polls, which go on for as long as a busy machine makes the work last. */
+const shortest = 150;
+
+/** Notes the timers that are set from now on while `counts` is true, and that run out. */
+export function watchTimers(counts: () => boolean = () => true) {
+  const running = new Map<number, [from: number, to: number]>();
+  const ranOut: [from: number, to: number][] = [];
+  const hook = createHook({
+    init(id, type, _trigger, timer) {
+      if (type !== 'Timeout' || !counts()) return;
+      const { _idleTimeout: length, _repeat: repeats } = timer as { _idleTimeout: number; _repeat: number | null };
+      const from = performance.now();
+      if (length >= shortest && !repeats) running.set(id, [from, from + length]);
+    },
+    before(id) {
+      if (running.has(id)) ranOut.push(running.get(id)!);
+    },
+  }).enable();
+  return {
+    /** @returns how long they were set for, in ms. Timers that ran side by side count once */
+    stop(): number {
+      hook.disable();
+      let [sum, end] = [0, 0];
+      for (const [from, to] of ranOut.toSorted(([a], [b]) => a - b)) {
+        sum += Math.max(0, to - Math.max(from, end));
+        end = Math.max(end, to);
+      }
+      return Math.round(sum);
+    },
+  };
+}
+
+const measured = new AsyncLocalStorage<object>();
+
+/**
+ * Measures how long `work` waits for the timers that it sets, in ms. Computing, waiting for a core and waiting for answers don't count.
+ */
+export async function withWait<T>(work: () => Promise<T>): Promise<{ result: T; waited: number }> {
+  const mark = {};
+  const timers = watchTimers(() => measured.getStore() === mark);
+  const ended = measured.run(mark, work);
+  await ended.catch(() => undefined);
+  const waited = timers.stop();
+  return { result: await ended, waited };
+}
+
+/**
+ * Starts a clock in ms that is as slow as the machine. It advances by 100 after each pause of that length and the `probe` that follows it,
+ * so it stands still while this process, or the server that `probe` asks, gets no core.
+ */
+export function startSlowingClock(probe?: () => Promise<unknown>) {
+  let now = 0;
+  const stopped = new AbortController();
+  const ticking = (async () => {
+    for (; !stopped.signal.aborted; now += 100) await delay(100).then(probe);
+  })();
+  return { now: () => now, stop: () => (stopped.abort(), ticking) };
+}
+
+/** Lets timers and `performance.now()` stand still until the test advances them. Sockets go on. */
+export function stopClock(): void {
+  jest.useFakeTimers({ doNotFake: ['Date', 'hrtime', 'nextTick', 'queueMicrotask', 'setImmediate', 'clearImmediate'] });
+}
