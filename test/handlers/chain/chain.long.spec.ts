@@ -1,8 +1,8 @@
 import { testChain } from './chain';
 
 // `test:long` runs it alone: its five processes must recover within two leases, which they can't if other load tests take the cores.
-testChain([2, 3, 4], 2);
+testChain([2, 3, 4], 2, { isAlone: true });
 
 describe('behind PgBouncer', () => {
-  testChain([5], 1, { pooled: true });
+  testChain([5], 1, { pooled: true, isAlone: true });
 });

@@ -16,7 +16,8 @@ import { startMailSink } from '../../support/mail-sink';
 import { startTcpProxy } from '../../support/tcp-proxy';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
-import { until } from '../../support/until';
+import { patient, until } from '../../support/until';
+import { startSlowingClock } from '../../support/waits';
 import { startTestReceiver } from '../../webhooks/support/receiver';
 import { oneEventType, startWebhooksApp } from '../../webhooks/support/webhooks-app';
 import { booked, handlerTimeout, lease, type Payment, type WorkerSetup } from './setup';
@@ -35,6 +36,12 @@ const lockSlack = 1_500;
 /** A message at a receiver. A repeat has the same id. */
 type Arrival = Payment & { readonly id: string };
 type Closing = (() => unknown)[];
+
+interface Circumstances {
+  readonly pooled?: boolean;
+  /** Whether the test has the machine to itself, so that it can also limit how long a recovery takes. */
+  readonly isAlone?: boolean;
+}
 
 async function startWorker(setup: WorkerSetup, closing: Closing, application = 'worker') {
   const url = new URL(setup.database);
@@ -55,23 +62,22 @@ async function startWorker(setup: WorkerSetup, closing: Closing, application = '
   return { child, proxy, base, end };
 }
 
-/** Notes for how long each transaction keeps an account locked. */
+/** Notes for how long each transaction keeps an account locked, by a clock that slows down with the machine. */
 function watchLocks(database: TestDatabase, closing: Closing) {
   const locks = new Map<string, { from: number; to: number }>();
-  const stop = new AbortController();
-  const watching = (async () => {
-    while (!stop.signal.aborted) {
-      const to = performance.now();
-      const rows = await database.query<{ holder: string }>(
-        'SELECT xmax::text AS holder FROM accounts WHERE id NOT IN (SELECT id FROM accounts FOR UPDATE SKIP LOCKED)',
-      );
-      for (const { holder } of rows) locks.set(holder, { from: locks.get(holder)?.from ?? performance.now(), to });
-      await delay(100);
-    }
-  })();
-  closing.push(() => (stop.abort(), watching));
-  return () => [...locks.values()];
+  const clock = startSlowingClock(async () => {
+    const rows = await database.query<{ holder: string }>(
+      'SELECT xmax::text AS holder FROM accounts WHERE id NOT IN (SELECT id FROM accounts FOR UPDATE SKIP LOCKED)',
+    );
+    for (const { holder } of rows) locks.set(holder, { from: locks.get(holder)?.from ?? clock.now(), to: clock.now() });
+  });
+  closing.push(clock.stop);
+  return { now: clock.now, locks: () => [...locks.values()] };
 }
+
+/** The deliveries that have waited for the end of more than one lease since `$1`. */
+const strandedTwice = `
+SELECT delivery_id FROM deliveries.delivery_attempts WHERE outcome = 'crashed' AND ended_at > $1 GROUP BY 1 HAVING count(*) > 1`;
 
 async function startReceivers(database: TestDatabase, closing: Closing) {
   const [ca, sink, nats] = await Promise.all([createTestCa(), startMailSink(), natsBus.start()]);
@@ -115,7 +121,7 @@ const numbersOf = (arrivals: readonly Arrival[], account: number) => [
   ...new Map(arrivals.filter((each) => each.account === account).map(({ id, n }) => [id, n])).values(),
 ];
 
-async function play(seed: number, rounds: number, pooled: boolean, closing: Closing) {
+async function play(seed: number, rounds: number, { pooled, isAlone }: Circumstances, closing: Closing) {
   const database = await createTestDatabase();
   closing.push(() => database.drop());
   await database.query(`
@@ -147,7 +153,7 @@ async function play(seed: number, rounds: number, pooled: boolean, closing: Clos
   await operator.recorder.transaction((tx) => operator.recorder.record(tx, past));
   const subscribe = () => startWorker({ ...setup, seed, version }, closing, 'subscriber');
   const subscribers = await Promise.all([subscribe(), subscribe()]);
-  const locks = watchLocks(database, closing);
+  const { now, locks } = watchLocks(database, closing);
 
   /** For each account, how many payments all receivers have. */
   let through = accounts.map(() => 0);
@@ -182,13 +188,17 @@ async function play(seed: number, rounds: number, pooled: boolean, closing: Clos
   closing.push(() => (trying.abort(), payers));
 
   const reaches = (counts: number[]) => through.every((count, account) => count >= counts[account]!);
-  const waitFor = (what: string, counts: number[]) =>
-    until(what, () => reaches(counts), 60_000).catch(async (error) => {
+  const waitFor = (what: string, counts: number[]) => {
+    const limit = now() + patient(60_000);
+    const isReached = () =>
+      reaches(counts) || (now() > limit && Promise.reject(new Error(`Gave up waiting until ${what}`)));
+    return until(what, isReached, 300_000).catch(async (error) => {
       const waiting = await database.query(
         "SELECT channel, status, last_error, count(*), max(attempts) FROM deliveries.deliveries WHERE status <> 'succeeded' GROUP BY 1, 2, 3",
       );
       throw new Error(`${error.message}: ${JSON.stringify({ counts, through, accepted, waiting })}`);
     });
+  };
   // Its period includes bookings that the subscription has delivered too.
   await waitFor(
     'the first payments have arrived',
@@ -227,11 +237,12 @@ async function play(seed: number, rounds: number, pooled: boolean, closing: Clos
         if (fault === 'silence') proxy.silence();
         else child.kill(fault === 'kill' ? 'SIGKILL' : 'SIGSTOP');
       }
-      const from = performance.now();
+      const [from, began] = [now(), new Date()];
       const next = accepted.map((count, account) => Math.min(count, through[account]! + 2) + 1);
       await waitFor(`every account moves again after the ${fault}`, next);
-      const to = performance.now();
-      expect([{ fault, took: to - from }].filter(({ took }) => took > 2 * lease)).toEqual([]);
+      const [to, took] = [now(), Date.now() - began.getTime()];
+      expect({ fault, twice: await database.query(strandedTwice, [began]) }).toEqual({ fault, twice: [] });
+      if (isAlone) expect([{ fault, took }].filter(() => took > 2 * lease)).toEqual([]);
       if (fault !== 'kill') cutOff.push({ from, to });
       if (fault === 'freeze') for (const { child } of [worker, subscriber]) child.kill('SIGCONT');
       if (fault === 'kill')
@@ -285,15 +296,15 @@ async function play(seed: number, rounds: number, pooled: boolean, closing: Clos
 }
 
 /** @param rounds how often each fault happens */
-export function testChain(seeds: number[], rounds: number, { pooled = false } = {}): void {
-  const lacksPooler = pooled && isMissing('PgBouncer', findProgram('pgbouncer'), 'the chain behind it');
+export function testChain(seeds: number[], rounds: number, circumstances: Circumstances = {}): void {
+  const lacksPooler = circumstances.pooled && isMissing('PgBouncer', findProgram('pgbouncer'), 'the chain behind it');
   const run = lacksPooler || isMissing('nats-server', natsProgram, 'the chain') ? test.skip : test;
   run.each(seeds)(
     'loses, doubles and reorders nothing, frees its locks and moves again (seed %d)',
     async (seed) => {
       const closing: Closing = [];
       try {
-        await play(seed, rounds, pooled, closing);
+        await play(seed, rounds, circumstances, closing);
       } finally {
         for (const close of closing.toReversed()) await close();
       }
