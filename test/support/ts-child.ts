@@ -14,6 +14,9 @@ export interface TsChildOptions {
   readonly stdio?: StdioOptions;
 }
 
+/** Arguments for Node that shorten the start of a child. */
+export const codeCache = ['--require', join(__dirname, 'code-cache.cjs')];
+
 /**
  * Runs a TypeScript file in Node without a build step. Decorators and the path aliases of tsconfig.json work, and the child exits when this
  * process does. Source maps would take a fifth of its start, so set `NODE_OPTIONS=--enable-source-maps` to get exact lines in stack traces.
@@ -24,7 +27,7 @@ export function spawnTs(entryFile: string, options: TsChildOptions = {}): ChildP
   const root = join(__dirname, '..', '..');
   const { args = [], env = {}, cwd = root, stdio = ['ignore', 'pipe', 'pipe', 'ipc'] } = options;
   const hook = join(__dirname, 'ts-hook.cjs');
-  return spawn(process.execPath, ['--require', hook, resolve(root, entryFile), ...args], {
+  return spawn(process.execPath, [...codeCache, '--require', hook, resolve(root, entryFile), ...args], {
     cwd,
     env: { ...process.env, ...env },
     stdio,

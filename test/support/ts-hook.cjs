@@ -29,17 +29,17 @@ const compiler = JSON.stringify([require('@swc/core/package.json').version, opti
 
 Module._extensions['.ts'] = (module, filename) => {
   const text = readFileSync(filename, 'utf8');
-  const key = createHash('sha256')
-    .update(JSON.stringify([compiler, filename, text]))
-    .digest('hex');
-  module._compile(codeOf(text, filename, path.join(kept, `${key}.js`)), filename);
+  // A source map is larger than its code, and Node reads it only on request.
+  const sourceMaps = process.sourceMapsEnabled && options.sourceMaps;
+  const key = createHash('sha256').update(`${compiler}${sourceMaps}${filename}\n${text}`).digest('hex');
+  module._compile(codeOf(text, { filename, sourceMaps }, path.join(kept, `${key}.js`)), filename);
 };
 
-function codeOf(text, filename, file) {
+function codeOf(text, ownOptions, file) {
   try {
     return readFileSync(file, 'utf8');
   } catch {
-    const { code } = require('@swc/core').transformSync(text, { ...options, filename });
+    const { code } = require('@swc/core').transformSync(text, { ...options, ...ownOptions });
     keep(file, code);
     return code;
   }

@@ -1,7 +1,7 @@
 import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { TsChildOptions } from '../../support/ts-child';
+import { codeCache, type TsChildOptions } from '../../support/ts-child';
 
 /** The commit of each release, oldest first. */
 export const releases = {
@@ -64,7 +64,7 @@ export function spawnRelease(release: Release, entryFile: string, options: TsChi
   const { args = [], env = {}, cwd = root, stdio = ['ignore', 'pipe', 'pipe', 'ipc'] } = options;
   // The release's own hook reads the path aliases from the release's tsconfig.json.
   const hook = join(checkout(release), 'test', 'support', 'ts-hook.cjs');
-  return spawn(process.execPath, ['--require', hook, resolve(root, entryFile), ...args], {
+  return spawn(process.execPath, [...codeCache, '--require', hook, resolve(root, entryFile), ...args], {
     cwd,
     env: { ...process.env, ...env },
     stdio,
