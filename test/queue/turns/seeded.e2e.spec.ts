@@ -5,8 +5,8 @@ import { plansOf, useQueue } from './support/seeds';
 
 const queue = useQueue();
 
-// With seed 19, two processes share the seats of a handler. 50 and 104 have the other options that the first ones lack.
-it.each(plansOf([...range(12, 1), 19, 50, 104]))(
+// Each seed has an option, a naming or a disturbance that the others lack. With 19, two processes share the seats of a handler.
+it.each(plansOf([...range(6, 1), 9, 10, 12, 19, 104]))(
   'no delivery is overtaken beyond the bound, with seed %i [SEND-12]',
   async (_, plan) => {
     const { violations } = await play(plan, queue.database.url);

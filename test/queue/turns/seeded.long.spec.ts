@@ -7,10 +7,13 @@ import { plansOf, useQueue } from './support/seeds';
 
 const queue = useQueue();
 
-it.each(plansOf(range(100, 13)))('no delivery is overtaken beyond the bound, with seed %i', async (_, plan) => {
-  const { violations } = await play(plan, queue.database.url);
-  expect({ plan, violations: violations.slice(0, 3) }).toEqual({ plan, violations: [] });
-});
+it.each(plansOf([7, 8, 11, ...range(100, 13)]))(
+  'no delivery is overtaken beyond the bound, with seed %i',
+  async (_, plan) => {
+    const { violations } = await play(plan, queue.database.url);
+    expect({ plan, violations: violations.slice(0, 3) }).toEqual({ plan, violations: [] });
+  },
+);
 
 describe('the known faults of 1.2.0', () => {
   const startOld = useRelease('1.2.0');
