@@ -86,7 +86,7 @@ named bench_…. Lists the ratios with their goals. The exit code is 1 only if a
   --docs           write docs/performance.md; without --only, run the parts that it shows
   --from a,b       show the results of earlier runs in .data/bench-results instead of running
 
-For the parts that compare whole applications, from everyday to idle:
+For the parts that compare whole applications, such as everyday, recorders and idle:
   --kinds a,b      webhooks, handlers
   --rates a,b      ${everydayRates.join(', ')}
   --set-ups a,b    ${Object.keys(setUps).join(', ')}

@@ -54,7 +54,15 @@ function openPool(url: string, max: number): Pool {
     .on('connect', (client) => client.on('error', report));
 }
 
-/** graphile-worker 0.18: 24 jobs, a local queue of 500 and batched completion were the best of seven settings tried. */
+/** For a backlog: the configuration of its performance page, which was also the best of seven that were tried. */
+const forBacklog = { concurrentJobs: 24, maxPoolSize: 26, completeJobBatchDelay: 0 };
+/**
+ * While orders arrive: as many slots as the other contenders make requests. Its documentation recommends 250 ms for batched completion,
+ * which halves its statements at 200 per second.
+ */
+const forOrders = { concurrentJobs: 100, maxPoolSize: 8, completeJobBatchDelay: 250 };
+
+/** graphile-worker 0.18, with a local queue of 500. */
 export function graphile({ load }: Peers): Contender {
   const lib = async (): Promise<Graphile & { logger: object }> => {
     const loaded = (await load('graphile-worker')) as Graphile;
@@ -65,22 +73,20 @@ export function graphile({ load }: Peers): Contender {
   };
   const start = async (
     url: string,
-    concurrentJobs: number,
-    maxPoolSize: number,
+    settings: typeof forOrders,
     handler: (job: never) => Promise<void>,
     emptyQueues = 0,
     listenUrl?: string,
   ): Promise<Worker> => {
     const { run, logger } = await lib();
-    const batching = { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 };
-    const pooled = listenUrl === undefined ? undefined : behindPooler(url, listenUrl, maxPoolSize);
+    const pooled = listenUrl === undefined ? undefined : behindPooler(url, listenUrl, settings.maxPoolSize);
     const worker = {
       connectionString: url,
-      maxPoolSize,
-      concurrentJobs,
       pollInterval: 2_000,
       preparedStatements: !pooled,
-      ...batching,
+      localQueue: { size: 500 },
+      failJobBatchDelay: 0,
+      ...settings,
     };
     const taskList = Object.fromEntries([task, ...emptyNames(emptyQueues)].map((name) => [name, handler]));
     const runner = await run({ preset: { worker }, pgPool: pooled?.pgPool, logger, noHandleSignals: true, taskList });
@@ -115,8 +121,8 @@ export function graphile({ load }: Peers): Contender {
       };
     },
 
-    work: (url, { concurrency = 24 }, handle) =>
-      start(url, concurrency, 26, async ({ seq }: { seq: number }) => handle(seq)),
+    work: (url, { concurrency = forBacklog.concurrentJobs }, handle) =>
+      start(url, { ...forBacklog, concurrentJobs: concurrency }, async ({ seq }: { seq: number }) => handle(seq)),
 
     async shop(url, work, emptyQueues, listenUrl) {
       const text = addJobsSql(work.kind === 'handlers' ? (work.handlers ?? 1) : 1);
@@ -126,7 +132,7 @@ export function graphile({ load }: Peers): Contender {
         const run = async ({ seq }: { seq: number }): Promise<void> => work.handle(seq);
         const tasks = [task, ...emptyNames((work.types ?? 1) - 1)];
         const others = Math.max(emptyQueues, tasks.length - 1);
-        const worker = work.onlyRecords ? undefined : await start(url, 100, 8, run, others, listenUrl);
+        const worker = work.onlyRecords ? undefined : await start(url, forOrders, run, others, listenUrl);
         const pool = openPool(url, 8);
         return {
           publish: (tx, _tenant, n) => addJob(tx, payload(n)),
@@ -144,8 +150,7 @@ export function graphile({ load }: Peers): Contender {
         const endpoints = await sender.endpointsOf([tenant]);
         await sender.post(endpoints.get(tenant)!, id, body);
       };
-      // As many requests at a time as the other contenders make.
-      const worker = await start(url, 100, 8, send, emptyQueues, listenUrl);
+      const worker = await start(url, forOrders, send, emptyQueues, listenUrl);
       return {
         publish: (client, tenant, n) => addJob(client, { id: randomUUID(), tenant, body: JSON.stringify(payload(n)) }),
         async stop() {
