@@ -2,7 +2,7 @@
 import { combinations, useSearcher } from './support/searcher';
 
 const search = useSearcher();
-const count = 8;
+const count = 15;
 
 it.each(combinations)('stores all or nothing with $client in the mode $mode (seed $seed)', async (combination) => {
   expect(await search({ ...combination, count })).toEqual({ ran: count });
