@@ -44,7 +44,8 @@ import { loopsSql } from './loops.sql';
 import { readLostWork, readWaitingWork } from './own-work';
 import { replaysSql } from './own-work.sql';
 import { placesSql } from './places.sql';
-import { backSql, laggingSql } from './working-receivers.sql';
+import { backSql } from './back.sql';
+import { laggingSql } from './working-receivers.sql';
 
 /** How long a delivery may be due before workers count as late, in ms. */
 const overdueAfter = 30_000;

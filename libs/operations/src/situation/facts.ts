@@ -122,14 +122,16 @@ export interface LaggingFacts {
   readonly attempts: number;
 }
 
-/** A receiver whose outage has ended, and for which messages of that time still wait. */
+/** A receiver whose outage has ended, and for which messages of that time still wait for a retry. */
 export interface BackFacts {
   readonly channel: string;
   readonly lane: string | null;
   readonly since: Date;
   readonly until: Date;
   readonly error: string | null;
+  /** Retries that are not due yet, and those `behind` them in their ordering keys. */
   readonly waiting: number;
+  readonly behind: number;
   readonly next: Date | null;
 }
 

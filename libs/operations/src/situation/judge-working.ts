@@ -25,6 +25,7 @@ export function backFindings(back: readonly BackFacts[], now: Date): Finding[] {
     const place = group.length === 1 ? group[0]! : { channel, lane: null };
     const until = new Date(Math.max(...group.map((each) => each.until.getTime())));
     const waiting = sumOf(group, (each) => each.waiting);
+    const areRetries = group.every(({ behind }) => behind === 0);
     return {
       kind: 'answers_again',
       severity: waiting >= few || now.getTime() - until.getTime() < hour ? 'warning' : 'note',
@@ -36,7 +37,7 @@ export function backFindings(back: readonly BackFacts[], now: Date): Finding[] {
       waiting,
       nextAttemptAt: earliest(group.map(({ next }) => next)),
       receivers: { count: group.length, of: group.length },
-      messages: { ...conditionsOf(place), status: 'pending' },
+      messages: { ...conditionsOf(place), status: 'pending', ...(areRetries && { state: ['retrying'] }) },
       actions: ['send_all', 'see'],
     };
   });

@@ -16,22 +16,6 @@ const fromRecentCounts = (schema: string, channel: string, lane: string): string
 export const averageMsSql = (schema: string, channel: string, lane: string): string =>
   `(SELECT ${averageMs} ${fromRecentCounts(schema, channel, lane)})`;
 
-/** Receivers whose outage has ended in the last day, and for which messages of that time still wait. */
-export const backSql = (schema: string): string => `
-WITH back AS MATERIALIZED (
-  SELECT DISTINCT ON (o.channel, o.lane) o.channel, o.lane, o.since, o.until, o.error, r.tenant
-    FROM (SELECT *
-            FROM ${schema}.delivery_outages o
-           WHERE o.until > now() - interval '1 day'
-           ORDER BY o.until DESC
-           LIMIT 1000) o
-    JOIN ${schema}.delivery_receivers r ON r.channel = o.channel AND r.lane = o.lane AND r.failing_since IS NULL
-   ORDER BY o.channel, o.lane, o.until DESC
-)
-SELECT r.channel, nullif(r.lane, '') AS lane, r.since, r.until, r.error, r.waiting, r.next
-  FROM ${withWaiting(schema, 'back')} r
- WHERE r.oldest < r.until`;
-
 // The next three fragments return lanes of the channel $1, with how many deliveries could be sent, and since when.
 
 const isFaultHold = `h.reason <> 'postponed'`;

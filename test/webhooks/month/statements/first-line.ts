@@ -94,7 +94,11 @@ const checks: Partial<Record<SituationKind, Check>> = {
   },
   answers_again(said, known) {
     isBack(said, known);
-    if (said.receiver) mustEqual('Waiting', said.waiting, waitingOf(known.endpoint.copies));
+    if (!said.receiver) return;
+    // It leaves out what is due, or waits for its first attempt.
+    const waiting = known.endpoint.copies.filter(({ state }) => state === 'waiting');
+    const areRetries = waiting.every(({ hasFailed, earliest }) => hasFailed && earliest > known.now);
+    mustLieBetween('Waiting', said.waiting, areRetries ? waiting.length : 1, waiting.length);
   },
   recovered(said, known) {
     isBack(said, known);

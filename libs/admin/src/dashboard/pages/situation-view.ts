@@ -98,11 +98,12 @@ function messagesOf({ messages, harm, handler }: Situation): Situation['messages
   return { ...ofReceiver({ channel: messages.channel, lane: null }), ...messages };
 }
 
-/** No condition means "stuck", "due, also for a retry" or "of these five handlers". Links and buttons then promise no number. */
+/** No condition means "stuck", "due, also for a retry", "behind a retry" or "of these five handlers". Links and buttons then promise no number. */
 function selectsMore({ messages, receiver, receivers, handler, kind }: Situation): boolean {
   if (messages === null || messages.ids) return false;
   const isAboutOne = Boolean(receiver ?? handler);
   if (messages.status !== 'pending') return !isAboutOne && receivers !== null;
+  if (kind === 'answers_again' && String(messages.state) !== 'retrying') return true;
   return !isAboutOne || kind === 'stuck' || kind === 'receiver_rejects';
 }
 
