@@ -27,12 +27,15 @@ export class DoctorCommand extends DeliveriesCommand {
     const findings = await findProvider(this.modules, Doctor).examine();
     const problems = findings.filter(({ status }) => status === 'problem').length;
     if (json) printJson({ ok: problems === 0, findings });
-    else
-      print(
-        `${findings.map(linesOf).join('')}\n${['No problems', '1 problem'][problems] ?? `${problems} problems`} found.\n`,
-      );
+    else print(`${findings.map(linesOf).join('')}\n${summaryOf(problems, findings)}\n`);
     if (problems > 0) process.exitCode = exitCodes.failed;
   }
+}
+
+function summaryOf(problems: number, findings: readonly Finding[]): string {
+  const notes = findings.filter(({ status }) => status === 'note').length;
+  const found = `${['No problems', '1 problem'][problems] ?? `${problems} problems`} found.`;
+  return notes === 0 ? found : `${found} See the ${notes === 1 ? 'note' : `${notes} notes`} above.`;
 }
 
 function linesOf({ status, topic, text, action }: Finding): string {

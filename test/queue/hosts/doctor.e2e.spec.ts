@@ -184,6 +184,12 @@ test('a pause by an operator is a note', async () => {
   });
 });
 
+test('its last line counts the notes, and the exit code stays 0', async () => {
+  const url = await after(`${anHourAgo}; ${pause('mail', 'operator')}`)();
+  const { code, stdout } = await runCommand(['doctor'], url);
+  expect([code, stdout.split('\n').at(-2)]).toEqual([0, 'No problems found. See the note above.']);
+});
+
 test('npx nest-deliveries has it, and prints a line for each topic', async () => {
   const { code, stdout } = await runTs('libs/commands/src/bin.ts', {
     args: ['doctor'],
