@@ -1,4 +1,4 @@
-import { type Context, edit, findSource, type Tree } from './project';
+import { type Context, edit, findSource, findSources, type Tree } from './project';
 
 /** Adds `enableShutdownHooks` to the entry file, or says what to add. Without it, every restart acts like a crash. */
 export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
@@ -17,6 +17,15 @@ export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: st
     logger.warn(
       'Add app.enableShutdownHooks() where you create the application. Otherwise, every restart interrupts running handlers.',
     );
+}
+
+/** Names the other files that create an application without the hooks. They aren't edited, because some are scripts that run no handlers. */
+export function mentionOtherEntries(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
+  const main = String(tree.read(entry) ?? '');
+  const lacksHooks = (text: string): boolean => /\bNestFactory\s*\.create/.test(onlyCode(text)) && !enablesHooks(text);
+  const others = findSources(tree, sourceRoot, (text) => text !== main && lacksHooks(text));
+  if (others.length > 0)
+    logger.warn(`Every entry point that runs handlers needs app.enableShutdownHooks(). Check ${others.join(', ')}.`);
 }
 
 /** A common recipe for Prisma has a method of this name, which takes the application and handles no signal. */

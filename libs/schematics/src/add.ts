@@ -1,5 +1,5 @@
 import { addModule, configuresModule } from './add-module';
-import { addShutdownHooks } from './add-shutdown-hooks';
+import { addShutdownHooks, mentionOtherEntries } from './add-shutdown-hooks';
 import { edit, findSource, type Manifest, readManifest, type Rule, type Tree } from './project';
 import { entryPath, rootModulePath } from './root-module';
 
@@ -49,7 +49,9 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
       logger.warn(
         `No module found in ${path}. Add DeliveriesModule.forRoot(${options}) to the imports of your root module.`,
       );
-    addShutdownHooks(tree, context, sourceRoot, entryPath(tree, sourceRoot));
+    const entry = entryPath(tree, sourceRoot);
+    addShutdownHooks(tree, context, sourceRoot, entry);
+    mentionOtherEntries(tree, context, sourceRoot, entry);
     if (options && configured === undefined) logger.info('Set DATABASE_URL to the URL of your PostgreSQL database.');
     logger.info(`Record events in your ${client} transactions with DeliveryRecorder.`);
     if (configured === undefined) logger.info(aboutDashboard);

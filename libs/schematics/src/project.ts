@@ -53,9 +53,13 @@ export function edit(tree: Tree, path: string, change: (text: string) => string 
 
 /** The first source file, other than a test, whose text matches. */
 export function findSource(tree: Tree, sourceRoot: string, matches: (text: string) => boolean): string | undefined {
-  let found: string | undefined;
+  return findSources(tree, sourceRoot, matches)[0];
+}
+
+export function findSources(tree: Tree, sourceRoot: string, matches: (text: string) => boolean): string[] {
+  const found: string[] = [];
   tree.getDir(sourceRoot).visit((path) => {
-    if (/(?<![.-]spec|\.test)\.ts$/.test(path) && matches(String(tree.read(path)))) found ??= path.replace(/^\//, '');
+    if (/(?<![.-]spec|\.test)\.ts$/.test(path) && matches(String(tree.read(path)))) found.push(path.replace(/^\//, ''));
   });
   return found;
 }

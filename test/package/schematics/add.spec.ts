@@ -134,6 +134,17 @@ describe('shutdown hooks', () => {
     expect(run(files).files).toEqual(files);
   });
 
+  it('are requested for every other entry point that lacks them', () => {
+    const worker = mainWith('const app = await NestFactory.createApplicationContext(WorkerModule);');
+    const others = { 'src/worker.ts': worker, 'src/cron.ts': worker, 'src/api.ts': mainWith(create, enable) };
+    for (const main of [mainWith(create), mainWith(create, enable)]) {
+      const { files, said } = run({ ...plain, ...others, 'src/main.ts': main });
+      expect(files).toMatchObject(others);
+      expect(said).toContainEqual(expect.stringMatching(/^Every entry point .* Check src\/worker.ts, src\/cron.ts\.$/));
+    }
+    expect(String(run({ ...plain, 'src/main.ts': mainWith(create) }).said)).not.toContain('Every entry point');
+  });
+
   it('are left alone if a helper enables them', () => {
     const main = mainWith(create, 'setUp(app);');
     const { files, said } = run({
