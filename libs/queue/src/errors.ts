@@ -92,7 +92,7 @@ export class DeliveryNotFoundError extends DeliveriesError {
    */
   constructor(
     readonly deliveryId: string,
-    readonly abandoned: boolean,
+    readonly abandoned: boolean = false,
     handler?: string,
     advice?: string,
   ) {
