@@ -22,8 +22,21 @@ it('retry names the command that shows the result of those that still wait', asy
   expect((await command('operations', String(id))).stdout).toContain('Retried 1 delivery.');
 });
 
-it("show says that an id is an event's", async () => {
-  const app = await stage.start([handlerOf(named, { name: 'job' })], noWorkers);
+it('show and waitFor each name the right id if they get the other one', async () => {
+  const { recorder, operations } = await stage.start([handlerOf(named, { name: 'job' })], noWorkers);
+  const { eventId } = await recorder.emit(named({ id: '7' }));
+  const { id } = await operations.waitFor(eventId, 'job', { timeout: 0 });
+  expect((await command('show', eventId)).stderr).toContain(
+    `This is the id of an event. To see its only delivery, run "npx nest-deliveries show ${id}".`,
+  );
+  await expect(operations.waitFor(id, 'job', { timeout: 0 })).rejects.toThrow(
+    'This is the id of a delivery. Pass the eventId that emit returned, or call show with this id.',
+  );
+});
+
+it('show points to search for an event with several deliveries', async () => {
+  const handlers = ['job', 'other'].map((name) => handlerOf(named, { name }));
+  const app = await stage.start(handlers, noWorkers);
   const { eventId } = await app.recorder.emit(named({ id: '7' }));
   expect((await command('show', eventId)).stderr).toContain(
     `This is the id of an event. To find its deliveries, run "npx nest-deliveries search ${eventId}"`,

@@ -94,7 +94,9 @@ SELECT ${summaryColumns}, ${runColumns}, d.payload, d.output, d.recipient, d.cra
 export const wasAbandonedSql = (schema: string): string => `
 SELECT EXISTS (
   SELECT FROM ${schema}.events e WHERE e.delivery_id = $1 AND e.type = 'deliveries_abandoned') AS abandoned,
-       EXISTS (SELECT FROM ${schema}.events e WHERE e.id = $1) AS "isEvent"`;
+       EXISTS (SELECT FROM ${schema}.events e WHERE e.id = $1) AS "isEvent",
+       (SELECT d.id FROM ${schema}.events e JOIN ${schema}.deliveries d ON d.id = e.delivery_ids[1]
+         WHERE e.id = $1 AND cardinality(e.delivery_ids) = 1) AS "onlyDelivery"`;
 
 /** Result of a retry. */
 export interface RetriedDelivery {
@@ -174,9 +176,17 @@ export class OneDelivery {
 
   /** A separate statement, so that it sees the commit of a clean-up that the first statement had to wait for. */
   private async refuseUnknown(run: WorkerStatement, id: string): Promise<never> {
-    const [row] = await run<{ abandoned: boolean; isEvent: boolean }>(wasAbandonedSql(this.queue.schema), [id]);
-    const advice = `This is the id of an event. To find its deliveries, run "npx nest-deliveries search ${id}".`;
-    throw new DeliveryNotFoundError(id, row!.abandoned, undefined, row!.isEvent ? advice : undefined);
+    const [row] = await run<UnknownRow>(wasAbandonedSql(this.queue.schema), [id]);
+    const { abandoned, isEvent, onlyDelivery } = row!;
+    const step = onlyDelivery
+      ? `To see its only delivery, run "npx nest-deliveries show ${onlyDelivery}".`
+      : `To find its deliveries, run "npx nest-deliveries search ${id}".`;
+    throw new DeliveryNotFoundError(
+      id,
+      abandoned,
+      undefined,
+      isEvent ? `This is the id of an event. ${step}` : undefined,
+    );
   }
 }
 
@@ -188,6 +198,12 @@ const refusals = {
   cancelled_for_good: 'Its channel is unknown or has revivesCancelled: false. Record it again instead.',
   past_deadline: 'Its deadline has passed. Record it again with a later one.',
 } as const;
+
+interface UnknownRow {
+  readonly abandoned: boolean;
+  readonly isEvent: boolean;
+  readonly onlyDelivery: string | null;
+}
 
 interface ChangedRow {
   readonly ordering_key: string | null;

@@ -35,3 +35,8 @@ SELECT c.n::integer, d.id, d.status, ${stateSql} AS state, d.attempts,
        CASE WHEN c.is_whole OR d.status <> 'pending' THEN d.payload END AS payload
   FROM (SELECT DISTINCT ON (n) * FROM chain ORDER BY n, step DESC) c
  CROSS JOIN LATERAL (SELECT * FROM ${schema}.deliveries d WHERE d.id = c.id LIMIT 1) d`;
+
+/** Which of the ids $1 are those of deliveries. */
+export const storedDeliveriesSql = (schema: string): string => `
+SELECT d.id FROM unnest($1::uuid[]) AS asked (id)
+ CROSS JOIN LATERAL (SELECT d.id FROM ${schema}.deliveries d WHERE d.id = asked.id LIMIT 1) d`;

@@ -12,7 +12,7 @@ import {
 import { read } from '../find/read';
 import type { JobStatus, WaitOptions } from './job-status';
 import { PollTicks } from './poll-ticks';
-import { statusSql } from './status.sql';
+import { statusSql, storedDeliveriesSql } from './status.sql';
 
 /** The pauses between the polls of a wait, in ms. The last one repeats. */
 const pauses = [25, 25, 25, 25, 50, 50, 50, 50, 100, 100, 100, 100, 250, 250, 250, 250, 500];
@@ -31,6 +31,7 @@ interface Question {
 @Injectable()
 export class Waits implements OnModuleDestroy {
   private readonly statuses: BatchLoader<Question, JobStatus | undefined>;
+  private readonly isDelivery: BatchLoader<string, boolean>;
   private readonly ticks = new PollTicks();
   private readonly running = new Set<Promise<JobStatus>>();
   private isClosing = false;
@@ -46,6 +47,11 @@ export class Waits implements OnModuleDestroy {
       const rows = await inOwnContext(() => database.rows<JobStatus & { n: number }>(text, values));
       const found = new Map(rows.map(({ n, ...status }) => [n, status]));
       return questions.map((_, index) => found.get(index + 1));
+    });
+    this.isDelivery = new BatchLoader(async (ids) => {
+      const rows = await inOwnContext(() => database.rows<{ id: string }>(storedDeliveriesSql(schema), [ids]));
+      const stored = new Set(rows.map(({ id }) => id));
+      return ids.map((id) => stored.has(id));
     });
   }
 
@@ -85,8 +91,12 @@ export class Waits implements OnModuleDestroy {
 
   private async statusOf(question: Question): Promise<JobStatus> {
     const found = await this.statuses.load(question);
-    if (!found) throw this.notFound(question.eventId, question.handler);
-    return found;
+    if (found) return found;
+    const { eventId, handler } = question;
+    // It only improves the advice, so its failure must not replace the error.
+    if (!(await this.isDelivery.load(eventId).catch(() => false))) throw this.notFound(eventId, handler);
+    const advice = 'This is the id of a delivery. Pass the eventId that emit returned, or call show with this id.';
+    throw new DeliveryNotFoundError(eventId, false, handler, advice);
   }
 
   private notFound(eventId: string, handler: string): DeliveryNotFoundError {
