@@ -47,6 +47,12 @@ describe('a level', () => {
       expect(await page(path)).not.toMatch(/priority:|Customer/);
   });
 
+  it('has a column in the list of what is due', async () => {
+    const app = await stage.start([handlerOf(asked, { name: 'quotes', priority })], noWorkers);
+    await record(app, asked({ n: 0, level: 7 }));
+    expect(await (await dashboard())('messages?state=due')).toMatch(/Status Priority Time .* 7 for /s);
+  });
+
   it('is not mistaken for a tenant with such a name', async () => {
     const app = await stage.start([handlerOf(asked, { name: 'quotes', tenant: () => 'priority:01' })], noWorkers);
     await record(app, asked({ n: 0 }));

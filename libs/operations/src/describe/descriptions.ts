@@ -100,6 +100,7 @@ export interface DeliveryRow extends DeliverySummary {
   readonly statusCode?: number | null;
   /** The beginning of a handler's payload. */
   readonly preview?: string | undefined;
+  readonly priority?: number | undefined;
 }
 
 /** A message and the channel that found it. */
@@ -133,9 +134,10 @@ export class Descriptions {
     const extras = { withStatusCodes: true, withPayloads: canSeePayload };
     const [{ found, sources }] = await Promise.all([this.read(deliveries, extras), this.names.of(deliveries)]);
     return deliveries.map((each) => {
-      const { statusCode = null, payload, data } = sources.get(each.id) ?? {};
+      const { statusCode = null, payload, data, tenant = null } = sources.get(each.id) ?? {};
       const preview = canSeePayload && hasHandlers(each.channel) ? previewOf(payload ?? data?.[0]) : undefined;
-      return { ...this.labelled(each, found.get(each.id)), statusCode, preview };
+      const priority = priorityOf(each.channel, each.lane, tenant);
+      return { ...this.labelled(each, found.get(each.id)), statusCode, preview, priority };
     });
   }
 

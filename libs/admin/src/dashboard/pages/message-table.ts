@@ -28,7 +28,7 @@ export interface MessageRow {
   /** Only in lists. */
   readonly progress?: Pick<
     DeliveryRow,
-    'status' | 'state' | 'attempts' | 'dueAt' | 'startedAt' | 'durationMs' | 'process' | 'preview'
+    'status' | 'state' | 'attempts' | 'dueAt' | 'startedAt' | 'durationMs' | 'process' | 'preview' | 'priority'
   >;
 }
 
@@ -98,6 +98,7 @@ export function messageTable(view: View, given: readonly MessageRow[], options: 
       { label: 'Status', kind: 'status' },
       ({ id, state }) => html`<span data-live="state-${id}">${stateView(view, state)}</span>`,
     ],
+    [rows.some(priorityOf), { label: 'Priority', kind: 'number' }, priorityOf],
     [rows.some(hasStruggled), { label: 'Attempts', kind: 'number' }, ({ progress }) => progress?.attempts || false],
     [showsProcess && rows.some(processOf), { label: 'Process' }, processOf],
     [rows.some(tookOf), { label: 'Took', kind: 'number' }, tookOf],
@@ -139,6 +140,10 @@ const handlerIn = ({ receiver: { channel }, destination }: MessageRow): string |
 
 const processOf = ({ progress }: MessageRow): HtmlValue =>
   progress?.process && html`<span class="own-line">${progress.process}</span>`;
+
+/** It only matters until the delivery has ended. */
+const priorityOf = ({ progress }: MessageRow): number | false =>
+  progress?.status === 'pending' && (progress.priority ?? false);
 
 const tookOf = ({ progress }: MessageRow): string | false =>
   typeof progress?.durationMs === 'number' && durationText(progress.durationMs);
