@@ -1,9 +1,12 @@
+import { Logger } from '@nestjs/common';
 import type { Queue } from 'bullmq';
 import { DeliveriesModule, DeliveryRecorder } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Client } from 'pg';
+import { handlerOf, orderPaid } from '../handlers/support';
 import { type DeliveriesApp, startApp, startDeliveriesApp } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { retryNewestFailure } from './moving/failed-jobs';
 import { moveFromBullMq } from './moving/move-from-bullmq';
 import { moveFromPgBoss } from './moving/move-from-pg-boss';
 import { refundWithPg, refundWithTypeOrm } from './moving/once-per-id';
@@ -59,6 +62,28 @@ test('a product is indexed once after a series of edits, and again after the nex
   await app.recorder.emit(productEdited({ productId: 'p1' }));
   await tester.drain({ until: '2m' });
   expect(indexed).toEqual(['p1', 'p1']);
+});
+
+test('a failed job is listed with its reason, retried and counted', async () => {
+  const logged = jest.spyOn(Logger.prototype, 'error').mockImplementation();
+  const invoice = handlerOf(orderPaid, { name: 'invoice', maxAttempts: 1 }, () => {
+    throw new TypeError('No address');
+  });
+  const own = await startDeliveriesApp(database.url, [invoice], {
+    workers: 0,
+    errorDetails: true,
+    logAttempts: 'none',
+  });
+  try {
+    const { eventId } = await own.recorder.emit(orderPaid({ orderId: 'a' }));
+    await own.workers.sendDue();
+    const { id } = await own.operations.waitFor(eventId, 'invoice', { timeout: 0 });
+    expect(await retryNewestFailure(own.operations)).toEqual({ failures: [{ id, reason: 'TypeError' }], count: 1 });
+    expect((await own.operations.show(id)).attemptRows).toMatchObject([{ message: 'No address' }]);
+  } finally {
+    await own.close();
+    logged.mockRestore();
+  }
 });
 
 test('a job is added once per id, with TypeORM and with pg', async () => {
