@@ -3,11 +3,13 @@ import { liveMonth } from './month';
 import { minute } from './time';
 
 const seeds = process.env.MONTH_SEED?.split(',').map(Number) ?? [1];
+// The long run has twice as many.
+const customers = Number(process.env.MONTH_CUSTOMERS ?? 12);
 
 it.each(seeds)(
   'a month of webhooks goes as the guides say (seed %i)',
   async (seed) => {
-    const counts = await liveMonth(seed);
+    const counts = await liveMonth(seed, customers);
     expect(counts.get('state: accepted')).toBeGreaterThan(0);
     // Not every month has all of the following.
     if (process.env.MONTH_SEED) return;

@@ -27,7 +27,6 @@ const actions: readonly Action[] = [
 
 /** Longer than messages are kept. */
 const length = 35 * day;
-const customerCount = 24;
 
 /** Between two turns of a customer. People act in bursts, and then stay away for days. */
 const pauses = [second, 10 * second, 2 * minute, 20 * minute, 4 * hour, day, 6 * day, 16 * day];
@@ -60,11 +59,12 @@ class Month {
   constructor(
     private readonly world: World,
     private readonly seed: number,
+    private readonly customerCount: number,
   ) {}
 
   async live(): Promise<Summary> {
     const { clock, model, traffic } = this.world;
-    for (let n = 0; n < customerCount; n += 1) this.signUp();
+    for (let n = 0; n < this.customerCount; n += 1) this.signUp();
     for (let today = 1; today * day <= length; today += 1) {
       await this.playTurnsUntil(clock.start + today * day);
       for (const operation of operations.filter(({ days }) => days.includes(today))) {
@@ -195,11 +195,13 @@ class Month {
  * @returns how often each action was played, and each state was seen
  * @throws Error with the differences between product and model, and how to repeat the month
  */
-export async function liveMonth(seed: number): Promise<Summary['counts']> {
-  const replay = `To repeat it: MONTH_SEED=${seed} npx jest test/webhooks/month/month.slow.spec`;
-  const { differences, counts } = await World.run((world) => new Month(world, seed).live()).catch((cause: unknown) => {
-    throw new Error(`The month of seed ${seed} could not go on. ${replay}`, { cause });
-  });
+export async function liveMonth(seed: number, customers: number): Promise<Summary['counts']> {
+  const replay = `To repeat it: MONTH_SEED=${seed} MONTH_CUSTOMERS=${customers} npx jest test/webhooks/month/month.slow.spec`;
+  const { differences, counts } = await World.run((world) => new Month(world, seed, customers).live()).catch(
+    (cause: unknown) => {
+      throw new Error(`The month of seed ${seed} could not go on. ${replay}`, { cause });
+    },
+  );
   if (differences.length > 0) throw new Error(`${differences.join('\n\n')}\n\n${replay}`);
   return counts;
 }

@@ -149,7 +149,12 @@ function checkNothingIsHidden(all: readonly Situation[], endpoints: readonly End
   const down = endpoints.filter((endpoint) => {
     const lastAccepted = counted(endpoint).findLast(wasAccepted)?.endedAt ?? -Infinity;
     const failures = counted(endpoint).filter(({ endedAt }) => endedAt > lastAccepted + blur);
-    const isOn = !endpoint.disabled && !endpoint.removed;
+    // The dashboard learns that an endpoint is enabled again from its next request.
+    const lastRequest = counted(endpoint).at(-1)?.endedAt ?? -Infinity;
+    const wasOff = endpoint.copies.some(
+      ({ state, isMissed, endedAt }) => state === 'not_sent' && isMissed && endedAt >= lastRequest,
+    );
+    const isOn = !endpoint.disabled && !endpoint.removed && !wasOff;
     return isOn && failures.length >= 3 && failures[0]!.endedAt < now - 2 * blur && waitingOf(endpoint.copies) > 0;
   });
   const unnamed = down.filter(({ id }) => !all.some(({ receiver }) => receiver?.lane === id));
