@@ -22,7 +22,7 @@ export const lineAt = (run: Run, what: string, rate: number): LineOfTurns => ({
   what,
   units,
   turn: { count: Math.max(60, rate * 2), rate },
-  rounds: run.rounds(9, 25),
+  rounds: run.rounds(7, 25),
 });
 
 export const everydayPart: Part = {

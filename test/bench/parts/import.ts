@@ -1,8 +1,8 @@
 import type { Import } from '../queue/scenarios/import';
 import { queuePart } from './queue-part';
 
-export const importStyles = ['in one call', 'one by one'] as const satisfies readonly Import['style'][];
-export const imported = (style: Import['style']): string => `3,000 ordered events, ${style}`;
+const importStyles = ['in one call', 'one by one'] as const satisfies readonly Import['style'][];
+const imported = (style: Import['style']): string => `3,000 ordered events, ${style}`;
 
 export const importPart = queuePart(
   'import',

@@ -2,7 +2,7 @@ import type { Beside } from '../queue/contender';
 import type { Order } from '../queue/stage';
 import { queuePart } from './queue-part';
 
-export const inOutage = 'the situation beside 50,000 retries';
+const inOutage = 'the situation beside 50,000 retries';
 
 const count = 50_000;
 const beside = (what: Beside): Order => ({

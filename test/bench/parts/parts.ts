@@ -27,6 +27,7 @@ import { wholeWayPart } from './whole-way';
 export const publishedParts: readonly Part[] = [
   everydayPart,
   setUpsPart,
+  ...productionParts,
   wholeWayPart,
   slotsPart,
   poolerPart,
@@ -36,15 +37,14 @@ export const publishedParts: readonly Part[] = [
   recordPart,
   drainPart,
   orderedPart,
-  importPart,
-  outagePart,
   backlogPart,
   snapshotPart,
 ];
 
 export const parts: readonly Part[] = [
   ...publishedParts,
-  ...productionParts,
+  importPart,
+  outagePart,
   lanesPart,
   hostsPart,
   subscribedPart,

@@ -34,7 +34,7 @@ export const poolerPart: Part = {
       { what: pooledFlatOut, units: { rate: '/s', ...costs }, turn: { count: 1_500 }, rounds: run.rounds(3, 7) },
       {
         what: pooledAtRate,
-        units: { p50: 'ms', p90: 'ms', ...costs, 'round trip': 'ms' },
+        units: { p50: 'ms', p90: 'ms', ...costs },
         turn: { count: run.quick ? 400 : 1_000, rate: 200 },
         rounds: run.rounds(5, 11),
       },

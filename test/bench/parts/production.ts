@@ -31,11 +31,11 @@ const arriving = (run: Run, what: string, rate: number, takes = 0): Line => ({
   rounds: run.rounds(3, 11),
 });
 
-const backlog = (run: Run, what: string, count = 8_000): Line => ({
+const backlog = (run: Run, what: string, { count = 8_000, quickRounds = 3 } = {}): Line => ({
   what,
   units: { rate: '/s', ...costs },
   turn: { count, isBacklog: true },
-  rounds: run.rounds(3, 7),
+  rounds: run.rounds(quickRounds, 7),
 });
 
 interface Production extends Pick<Part, 'name' | 'about'>, Pick<Fleet, 'processes' | 'options'> {
@@ -104,7 +104,10 @@ export const productionParts: readonly Part[] = [
     name: 'replicas',
     about: 'Eight replicas with a handler that takes 400 ms, and with a backlog',
     processes: { replicas: 8 },
-    lines: (run) => [arriving(run, inProduction.replicas, 200, 400), backlog(run, backlogs.replicas)],
+    lines: (run) => [
+      arriving(run, inProduction.replicas, 200, 400),
+      backlog(run, backlogs.replicas, { quickRounds: 1 }),
+    ],
     ratios: (ratio) => ({
       replicas_delay: ratio(inProduction.replicas, 'p50', graphile, 'ours'),
       replicas_p99: ratio(inProduction.replicas, 'p99', graphile, 'ours'),
@@ -118,7 +121,7 @@ export const productionParts: readonly Part[] = [
     processes: { replicas: 1 },
     options: { types: 100 },
     warmUp: () => [{ count: 8_000, isBacklog: true }],
-    lines: (run) => [backlog(run, backlogs.manyHandlers)],
+    lines: (run) => [backlog(run, backlogs.manyHandlers, { quickRounds: 1 })],
     ratios: (ratio) => ({ many_handlers_backlog: ratio(backlogs.manyHandlers, 'rate', 'ours', graphile) }),
   }),
   partOf({
@@ -128,7 +131,10 @@ export const productionParts: readonly Part[] = [
     processes: { replicas: 1 },
     options: { isTransactional: true },
     warmUp: () => [{ count: 3_000 }, { count: 300, rate: 100 }],
-    lines: (run) => [arriving(run, inProduction.transactional, 100), backlog(run, backlogs.transactional, 2_000)],
+    lines: (run) => [
+      arriving(run, inProduction.transactional, 100),
+      backlog(run, backlogs.transactional, { count: 2_000 }),
+    ],
     ratios: (ratio) => ({
       transactional_delay: ratio(inProduction.transactional, 'p50', notified, 'ours'),
       transactional_p99: ratio(inProduction.transactional, 'p99', notified, 'ours'),

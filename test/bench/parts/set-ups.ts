@@ -8,8 +8,6 @@ export const setUps = {
   emit: { withoutTransaction: true },
   typeorm: { client: 'TypeORM' },
   prisma: { client: 'Prisma' },
-  three: { handlers: 3 },
-  separate: { hasSeparateWorker: true },
 } satisfies Record<string, Partial<Orders>>;
 
 export type SetUp = keyof typeof setUps;
@@ -18,7 +16,7 @@ export const inSetUp = (name: SetUp): string => `handlers, 200 per second: ${nam
 
 export const setUpsPart: Part = {
   name: 'set-ups',
-  about: 'Handlers with emit, TypeORM, Prisma, three for an event, and a separate worker',
+  about: 'Handlers with emit, TypeORM and Prisma',
   async run(run) {
     const measured: Measurement[] = [];
     const peers = run.peers.filter((name) => name === graphile);

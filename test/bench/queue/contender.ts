@@ -36,8 +36,6 @@ export type Work =
 
 export interface HandlerOptions {
   readonly hasSubjects?: boolean;
-  /** Handlers or jobs for each order. Default 1. */
-  readonly handlers?: number;
   /** Types of events or jobs, each with its own handler. A backlog is spread evenly over them. Default 1. */
   readonly types?: number;
   /** The handler runs {@link creditSql} in the transaction that completes its job. */

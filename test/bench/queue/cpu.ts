@@ -13,16 +13,11 @@ export interface CpuMeter {
 /** Linux reports process times in ticks, 100 per second on every platform that Node supports. */
 const msPerTick = 10;
 
-/**
- * The server's share is NaN if it runs on another machine or a system without /proc.
- * @param worker the pid of a further process of Node
- */
-export async function cpuMeter(query: Query, worker?: number): Promise<CpuMeter> {
+/** The server's share is NaN if it runs on another machine or a system without /proc. */
+export async function cpuMeter(query: Query): Promise<CpuMeter> {
   const postmaster = await postmasterOf(query);
   let node = process.cpuUsage();
   let postgres = 0;
-  let ofWorker = 0;
-  const workerTime = (): number => (worker === undefined ? 0 : (statOf(worker)?.own ?? Number.NaN) * msPerTick);
   const total = { node: 0, postgres: 0 };
   const addNode = (since: NodeJS.CpuUsage): void => {
     const { user, system } = process.cpuUsage(since);
@@ -31,12 +26,10 @@ export async function cpuMeter(query: Query, worker?: number): Promise<CpuMeter>
   const meter: CpuMeter = {
     start() {
       postgres = serverTicks(postmaster);
-      ofWorker = workerTime();
       node = process.cpuUsage();
     },
     stop() {
       addNode(node);
-      total.node += workerTime() - ofWorker;
       total.postgres += (serverTicks(postmaster) - postgres) * msPerTick;
       return total;
     },

@@ -21,12 +21,7 @@ const addListSql = `SELECT FROM graphile_worker.add_jobs(ARRAY(
   SELECT (task, payload::json, NULL, NULL, NULL, NULL, NULL, NULL)::graphile_worker.job_spec
     FROM unnest($1::text[], $2::text[]) job (task, payload)))`;
 
-/** One statement, also for several jobs. */
-function addJobsSql(count: number): string {
-  if (count === 1) return `SELECT FROM graphile_worker.add_job('${task}', $1::text::json)`;
-  const spec = `('${task}', $1::text::json, NULL, NULL, NULL, NULL, NULL, NULL)::graphile_worker.job_spec`;
-  return `SELECT FROM graphile_worker.add_jobs(ARRAY[${Array.from({ length: count }, () => spec).join(', ')}])`;
-}
+const addJobSql = `SELECT FROM graphile_worker.add_job('${task}', $1::text::json)`;
 
 /** Otherwise PostgreSQL plans the statements of `add_jobs` again for each call. A function's setting also works behind a pooler. */
 const genericPlans = 'ALTER FUNCTION graphile_worker.add_jobs SET plan_cache_mode = force_generic_plan';
@@ -125,9 +120,9 @@ export function graphile({ load }: Peers): Contender {
       start(url, { ...forBacklog, concurrentJobs: concurrency }, async ({ seq }: { seq: number }) => handle(seq)),
 
     async shop(url, work, emptyQueues, listenUrl) {
-      const text = addJobsSql(work.kind === 'handlers' ? (work.handlers ?? 1) : 1);
       const name = listenUrl === undefined ? 'add_job' : undefined;
-      const addJob = (tx: Transaction, job: object): Promise<unknown> => tx.query(text, [JSON.stringify(job)], name);
+      const addJob = (tx: Transaction, job: object): Promise<unknown> =>
+        tx.query(addJobSql, [JSON.stringify(job)], name);
       if (work.kind === 'handlers') {
         const run = async ({ seq }: { seq: number }): Promise<void> => work.handle(seq);
         const tasks = [task, ...emptyNames((work.types ?? 1) - 1)];
@@ -136,7 +131,7 @@ export function graphile({ load }: Peers): Contender {
         const pool = openPool(url, 8);
         return {
           publish: (tx, _tenant, n) => addJob(tx, payload(n)),
-          emit: (_tenant, n) => pool.query({ text, name, values: [JSON.stringify(payload(n))] }),
+          emit: (_tenant, n) => pool.query({ text: addJobSql, name, values: [JSON.stringify(payload(n))] }),
           emitAll: (numbers) =>
             pool.query(addListSql, [
               numbers.map((n) => tasks[n % tasks.length]),

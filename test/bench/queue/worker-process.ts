@@ -11,7 +11,7 @@ export async function workerProcess(
   url: string,
   order: WorkOptions,
   onHandled: (handled: Handled) => void,
-): Promise<Worker & { readonly pid: number }> {
+): Promise<Worker> {
   const child = fork(process.argv[1]!, ['work', name, url, JSON.stringify(order)], {
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
@@ -22,7 +22,6 @@ export async function workerProcess(
   await Promise.race([once(child, 'message'), exited]);
   child.on('message', onHandled);
   return {
-    pid: child.pid!,
     async stop() {
       child.disconnect();
       await exited.catch(() => undefined);

@@ -4,14 +4,13 @@ import { onDisk } from '../parts/disk';
 import { drained as emptyJobs } from '../parts/drain';
 import { atRate, everydayRates } from '../parts/everyday';
 import { atRest } from '../parts/idle';
-import { imported, importStyles } from '../parts/import';
 import { hundred, thousands } from '../parts/ordered';
-import { inOutage } from '../parts/outage';
 import { direct, networkDelay, pooledAtRate, pooledFlatOut } from '../parts/pooler';
+import { backlogs, inProduction } from '../parts/production';
 import { recorded } from '../parts/record';
 import { inSetUp, type SetUp } from '../parts/set-ups';
 import { bull, graphile, notified, polling, total, warmUpOrders } from '../parts/shops';
-import { slotCounts, withSlots } from '../parts/slots';
+import { withSlots } from '../parts/slots';
 import { duringBackup } from '../parts/snapshot';
 import { besideDead, drained, mixed, plain, tenants, troubled } from '../parts/webhooks';
 import { flatOut } from '../parts/whole-way';
@@ -33,19 +32,17 @@ const setUpLabels: readonly (readonly [SetUp, string])[] = [
   ['emit', '`emit`, without an order'],
   ['typeorm', 'TypeORM'],
   ['prisma', 'Prisma'],
-  ['three', 'Three handlers'],
-  ['separate', 'A separate worker'],
 ];
 
-const cpuOfEachSide = (name: string, what: string): Row[] =>
-  ['Node', 'PostgreSQL'].map((side) => ({ label: `${name}: CPU time of ${side}, µs`, what, figure: `CPU of ${side}` }));
-
-const behindPooler: readonly Row[] = [
-  { label: 'Saturated: events per second', what: pooledFlatOut, figure: 'rate' },
-  ...cpuOfEachSide('Saturated', pooledFlatOut),
-  { label: '200 per second: median delay, ms', what: pooledAtRate, figure: 'p50' },
-  ...cpuOfEachSide('200 per second', pooledAtRate),
+const delays = (name: string, what: string): Row[] => [
+  { label: `${name}: median delay, ms`, what, figure: 'p50' },
+  { label: `${name}: 99th percentile, ms`, what, figure: 'p99' },
 ];
+
+const pooledLines = [
+  ['Saturated', pooledFlatOut],
+  ['200 per second', pooledAtRate],
+] as const;
 
 const delayAndCpu = (rate: number): Row[] =>
   kinds.flatMap(([work, name]) => [
@@ -88,7 +85,7 @@ The other queues send webhooks with undici and an HMAC. Unlike this package, the
 
 ## Other set-ups
 
-The tables above use \`pg\`, one handler and one process. Each row here changes one of these, for both queues.
+The tables above store each order with \`pg\`. These rows change that, for both queues.
 
 ${compared(
   'Handlers at 200 per second',
@@ -98,8 +95,29 @@ ${compared(
   ]),
 )}
 
-Prisma hides its connection, so a further statement confirms each commit. With three handlers, the delay ends when the last one starts. A separate worker has to claim
-the deliveries, and a busy process notifies it about 100 times a second at most.
+Prisma hides its connection, so a further statement confirms each commit.
+
+## Several processes, and handlers that take time
+
+A recorder only stores orders, a worker only runs handlers, and a replica does both. The handler waits as if it called another service, and the delay ends when it starts.
+A separate worker has to claim the deliveries, and a busy process notifies it about 100 times a second at most.
+
+${compared('Handlers at 200 orders per second', [
+  ...delays('One process, 60 ms handler', inProduction.oneProcess),
+  { label: 'One process, 60 ms handler: CPU time, µs', what: inProduction.oneProcess, figure: total },
+  ...delays('A recorder and a worker, empty handler', inProduction.separate200),
+  ...delays('Six recorders and a worker, 30 ms handler', inProduction.recorders),
+  ...delays('Eight replicas, 400 ms handler', inProduction.replicas),
+])}
+
+## Transactional handlers
+
+One process runs five jobs at once. Each updates a row in the transaction that completes the job, so pg-boss has \`transactional: true\` and batches of one.
+
+${compared('One UPDATE per job', [
+  ...delays('100 per second', inProduction.transactional),
+  { label: 'A backlog, per second', what: backlogs.transactional, figure: 'rate' },
+])}
 
 ## At saturation
 
@@ -116,35 +134,40 @@ ${compared(
 
 ## A backlog
 
-One process works off stored jobs that do nothing. A slot runs one job at a time. Handlers have 20 by default, and \`handlers.concurrency\` gives them more.
+The jobs are already stored, and do nothing. A slot runs one job at a time. The handlers of a process have 20 by default, and \`handlers.concurrency\` gives them more.
 
 ${compared('Empty jobs per second', [
-  ...slotCounts.map((slots) => ({ label: `A handler with ${slots} slots`, what: withSlots(slots), figure: 'rate' })),
+  { label: 'A handler with default options', what: backlogs.oneProcess, figure: 'rate' },
+  { label: '100 handlers with default options', what: backlogs.manyHandlers, figure: 'rate' },
+  { label: 'Eight replicas with default options', what: backlogs.replicas, figure: 'rate' },
+  { label: 'A handler with 100 slots', what: withSlots, figure: 'rate' },
   { label: 'A channel with 1,000 slots', what: emptyJobs, figure: 'rate' },
 ])}
 
 This package claims only what its free slots can start, so the rest stays available to other processes. graphile-worker locks 500 jobs ahead, regardless of its slots.
-In the last row, the other queues have their fastest settings: 24 slots for graphile-worker, and batches for pg-boss.
+The other queues have 100 slots. In the last row, they have their fastest settings: 24 slots for graphile-worker, and batches for pg-boss.
 
 ## Behind PgBouncer
 
 The orders and their handlers now go through PgBouncer in transaction mode, and a proxy adds ${networkDelay} ms to each round trip.
 
-${compared('Behind PgBouncer', behindPooler)}
+${compared('Behind PgBouncer', [
+  { label: 'Saturated: events per second', what: pooledFlatOut, figure: 'rate' },
+  { label: '200 per second: median delay, ms', what: pooledAtRate, figure: 'p50' },
+  { label: '200 per second: CPU time, µs', what: pooledAtRate, figure: total },
+])}
 
 Each queue that listens has one direct connection for it, with the same delay. Here, that is the option [\`listen\`](running.md#pgbouncer). The
 other two have no such option and would only poll, so the bench hands them the connection. graphile-worker has
-\`preparedStatements: false\`, as its documentation advises. The CPU time of PgBouncer and the proxy is left out.
-
-The next table shows what the pooler itself costs this package. Both columns have the network delay.
+\`preparedStatements: false\`, as its documentation advises. The CPU time of PgBouncer and the proxy is left out. Both columns below have the network delay.
 
 ${pairs(
   ['nest-deliveries', 'Direct', 'Behind PgBouncer'],
-  [
-    ...behindPooler,
-    { label: "200 per second: workers' round trips per event", what: pooledAtRate, figure: 'statements' },
-    { label: 'An empty statement, ms', what: pooledAtRate, figure: 'round trip' },
-  ].map(({ label, what, figure }) => [label, median(what, direct, figure), median(what, 'ours', figure)]),
+  pooledLines.map(([name, what]) => [
+    `${name}: CPU time of PostgreSQL, µs`,
+    median(what, direct, 'CPU of PostgreSQL'),
+    median(what, 'ours', 'CPU of PostgreSQL'),
+  ]),
 )}
 
 ## Disk
@@ -225,26 +248,6 @@ ${pairs(
   ],
 )}
 
-An import records events in a single transaction, each with its own ordering key. The tables are empty before.
-
-${pairs(
-  ['Import', code('recorder.transaction'), "TypeORM's transaction"],
-  importStyles.map((style) => [
-    `3,000 events ${style}, ms`,
-    median(imported(style), 'recorder', 'time'),
-    median(imported(style), 'dataSource', 'time'),
-  ]),
-)}
-
-## During an outage
-
-The dashboard's first line comes from \`situation()\`. Here it is read without its cache, while 50,000 deliveries wait for their fourth attempt.
-
-${pairs(
-  ['Beside 50,000 retries', 'Without ordering keys', 'With a key each'],
-  [['The situation, ms', median(inOutage, 'plain', 'time'), median(inOutage, 'ordered', 'time')]],
-)}
-
 ## Large tables and backups
 
 Each row compares the same work without and with the burden. A backup holds a snapshot, which keeps PostgreSQL from removing old row
@@ -261,19 +264,19 @@ ${pairs(
   ],
 )}
 
-<a id="limits-and-aims"></a>
+<a id="limits-and-aims"></a><a id="during-an-outage"></a>
 
 ## How it was measured
 
 - Node, PostgreSQL and the receiver share one machine, so only the PgBouncer tables have a network delay. Payloads have 300 bytes.
 - Each queue has its own process and database. They take turns, so that other load affects all of them. Figures are medians of the rounds;
-  disk, idle, recording, the import, the outage, failing endpoints and large tables have one round with \`--quick\`.
+  disk, idle, recording, failing endpoints, large tables and the backlogs of 100 handlers and eight replicas have one round with \`--quick\`.
 - CPU time leaves out vacuum and the later deletion of old rows. This package and pg-boss keep finished rows; graphile-worker and BullMQ, with \`removeOnComplete\`, delete them.
 - pg-boss fetches batches of 1,000 with two workers, and its maintenance is off. graphile-worker has a local queue of 500, batched completion and generic plans, and
-  its \`add_job\` is prepared on direct connections of \`pg\`. While orders arrive, it has 100 slots, as BullMQ does. This package has its default options.
-- At everyday rates and at saturation, each process first warms up with ${rounded(warmUpOrders)} orders.
+  its \`add_job\` is prepared on direct connections of \`pg\`. While orders arrive, it gathers completions for 250 ms, and has 100 slots, as BullMQ does. This package has its default options.
+- At everyday rates and at saturation, each process first warms up with ${rounded(warmUpOrders)} orders. Several processes share that number, and the machine's cores.
 - Absolute figures vary between runs, and more between machines. Compare within a row, and measure your own machine with \`npm run bench\` in a
-  clone of the repository. \`--help\` lists further parts, such as RabbitMQ and the dashboard. [The bench's README](../test/bench/README.md) has its limits and aims.
+  clone of the repository. \`--help\` lists further parts, such as imports, RabbitMQ, and the dashboard during an outage. [The bench's README](../test/bench/README.md) has its limits and aims.
 
 ${environment(result)}
 `;

@@ -126,11 +126,11 @@ export const ourShop: Contender = {
         stop: () => app.close(),
       };
     }
-    const { handle, hasSubjects, handlers = 1, types = 1, isTransactional, onlyRecords, dataSource } = work;
+    const { handle, hasSubjects, types = 1, isTransactional, onlyRecords, dataSource } = work;
     const all = [updated, ...Array.from({ length: types - 1 }, (_, n) => eventType(`order_updated_${n}`))];
     const eventOf = (n: number) => all[n % types]!(payload(n), hasSubjects ? { subject: `ord_${1e9 + n}` } : {});
     const provide = isTransactional ? transactionalHandlerOf : handlerOf;
-    providers.push(...Array.from({ length: handlers * types }, (_, n) => provide(handle, n, all[n % types]!)));
+    providers.push(...all.map((type, n) => provide(handle, n, type)));
     const options = { ...listen, ...(onlyRecords && { workers: 0 }) };
     const app = await start(dataSource ?? url, { providers }, options);
     const recorder = app.get(DeliveryRecorder);

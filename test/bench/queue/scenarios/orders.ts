@@ -2,13 +2,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Figures } from '../../part';
 import { callAt, randomTimes } from '../arrivals';
 import { type ClientName, openClient } from '../clients';
-import { atOnce, monotonic, percentile, type Query, type Work } from '../contender';
+import { atOnce, monotonic, percentile, type Work } from '../contender';
 import { cpuMeter } from '../cpu';
 import { Delays } from '../delays';
 import { countStatements } from '../statements';
 import { waitForTurn } from '../turn';
 import { newReceiver, startReceiver } from '../webhooks/receiver';
-import { workerProcess } from '../worker-process';
 import type { Setting } from './scenario';
 
 /** One process stores orders, each with a webhook or a handler call, and sends them meanwhile. The contenders run side by side. */
@@ -22,10 +21,6 @@ export interface Orders {
   readonly client?: ClientName;
   /** Records the event alone, without an order. */
   readonly withoutTransaction?: boolean;
-  /** Handlers for each event. The delay ends when the last one starts. Default 1. */
-  readonly handlers?: number;
-  /** Another process runs the handlers. Its CPU time counts too. */
-  readonly hasSeparateWorker?: boolean;
   /** Further channels or queues, which stay empty. */
   readonly emptyQueues: number;
   /** Not measured. They compile the code and plan the statements. */
@@ -51,15 +46,12 @@ export const analyze = `DO $$ DECLARE t regclass; BEGIN FOR t IN SELECT relid FR
 /** @returns the figures of each turn, named `<index of the turn> <figure>` */
 export async function orders(setting: Setting, scenario: Orders): Promise<Figures> {
   const { contender, url, listenUrl, query } = setting;
-  const { clients, emptyQueues, warmUp, turns, handlers = 1, hasSeparateWorker = false } = scenario;
+  const { clients, emptyQueues, warmUp, turns } = scenario;
   const tenants = Array.from({ length: scenario.tenants }, (_, n) => `tenant-${n}`);
   let delays = new Delays();
   let lastArrival = 0;
   let next = 0;
-  const calls: number[] = [];
   const handle = (n: number, at = monotonic()): void => {
-    calls[n] = (calls[n] ?? 0) + 1;
-    if (calls[n] < handlers) return;
     delays.onHandled([[n, at]]);
     lastArrival = at;
   };
@@ -68,12 +60,9 @@ export async function orders(setting: Setting, scenario: Orders): Promise<Figure
   const client = await openClient(scenario.client ?? 'pg', url, clients);
   const work: Work = address
     ? { kind: 'webhooks', receiver: address, tenants }
-    : { kind: 'handlers', handle, handlers, onlyRecords: hasSeparateWorker, dataSource: client.dataSource };
+    : { kind: 'handlers', handle, dataSource: client.dataSource };
   const statements = await countStatements();
   const shop = await contender.shop!(url, work, emptyQueues, listenUrl);
-  const worker = hasSeparateWorker
-    ? await workerProcess(setting.name, url, {}, (handled) => handled.forEach(([n, at]) => handle(n, at)))
-    : undefined;
 
   const order = async (n: number): Promise<void> => {
     const tenant = tenants[(n * 7_919) % tenants.length]!;
@@ -110,7 +99,7 @@ export async function orders(setting: Setting, scenario: Orders): Promise<Figure
   for (const [index, turn] of turns.entries()) {
     waitForTurn();
     await run(leadOf(turn));
-    const cpu = await cpuMeter(query, worker?.pid);
+    const cpu = await cpuMeter(query);
     const before = statements.count();
     cpu.start();
     const began = await run(turn, index + 2);
@@ -124,24 +113,12 @@ export async function orders(setting: Setting, scenario: Orders): Promise<Figure
       'CPU of PostgreSQL': (postgres * 1_000) / turn.count,
       'CPU of both': ((node + postgres) * 1_000) / turn.count,
       statements: (statements.count() - before) / turn.count,
-      'round trip': await roundTrip(query),
     };
     for (const [name, value] of Object.entries(ofTurn)) figures[`${index} ${name}`] = value;
   }
   // Stopping takes CPU time, so it waits until the others have had their last turn.
   waitForTurn();
-  await Promise.all([shop.stop(), worker?.stop(), client.close()]);
+  await Promise.all([shop.stop(), client.close()]);
   await receiver?.stop();
   return figures;
-}
-
-/** The median time of an empty statement, in ms. */
-async function roundTrip(query: Query): Promise<number> {
-  const times: number[] = [];
-  while (times.length < 9) {
-    const began = monotonic();
-    await query('SELECT');
-    times.push(monotonic() - began);
-  }
-  return percentile(times, 50);
 }
