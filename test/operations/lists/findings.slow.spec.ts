@@ -32,7 +32,8 @@ beforeEach(async () => {
     retry: ['1h', '1h'],
     sendTimeout: '1m',
     lease: '2m',
-    channels: { handlers: { workers: 2 } },
+    // Fewer slots than handlers, since only the deliveries of a handler that runs nothing are overdue.
+    channels: { handlers: { workers: 2, concurrency: 2 } },
   });
   app = module.createNestApplication({ logger: false });
   await app.listen(0, '127.0.0.1');
@@ -141,7 +142,7 @@ describe('a finding whose list has more than it counts promises no number', () =
   test('for a backlog with retries, of which some are due', async () => {
     await run(several.slice(0, 3).flatMap((name) => jobs(name, 1, { does: 'throw' })));
     await record(several.flatMap((name) => jobs(name, 9, { does: 'hang' })));
-    await until('some are running', async () => (await count('claim_token IS NOT NULL')) >= 2);
+    await until('all slots are taken', async () => (await count('claim_token IS NOT NULL')) === 4);
     await database.query(`
       UPDATE deliveries.deliveries SET due_at = now() - interval '5 min' WHERE claim_token IS NULL AND (attempts = 0 OR lane = 'crm')`);
     const page = await firstPage();
