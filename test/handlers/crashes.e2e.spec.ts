@@ -10,6 +10,7 @@ import { invoicePaid, post, startInboxApp } from './inbox-app';
 import { handlerOf, increment, orderPaid, orders, record, useStage } from './support';
 
 const stage = useStage();
+const clients = ['typeorm', 'prisma', 'drizzle'];
 const count = process.env.TEST_LONG ? 1_000 : 200;
 
 const startChild = (...what: string[]) => startIn(spawnTs, what);
@@ -22,7 +23,7 @@ function startIn(spawn: typeof spawnTs, what: string[]) {
   return stage.keep({ child, close, exited });
 }
 
-it.each(['typeorm', 'prisma', 'drizzle'])(
+it.each(process.env.TEST_LONG ? clients : ['typeorm'])(
   `${count} increments add up to ${count} despite SIGKILL, with %s`,
   async (client) => {
     const handler = handlerOf(orderPaid, { name: 'count' });
@@ -84,23 +85,20 @@ it('a handler runs although its process was killed right after the answer', asyn
   expect(await stage.counter()).toBe(1);
 });
 
-it.each(['typeorm', 'prisma', 'drizzle'])(
-  'another process takes over from one that is frozen in a handler, with %s',
-  async (client) => {
-    const handler = handlerOf(orderPaid, { name: 'count', transactional: true }, (_, { tx }) => tx.query(increment));
-    const recording = await stage.start([handler], { run: [] });
-    const { child } = startChild(client, 'waits');
-    await record(recording, ...orders(1));
-    await once(child, 'message');
-    child.kill('SIGSTOP');
-    const healthy = await stage.start([handler]);
-    await until('it has taken over', async () => (await stage.counter()) === 1);
-    await healthy.close();
+it.each(clients)('another process takes over from one that is frozen in a handler, with %s', async (client) => {
+  const handler = handlerOf(orderPaid, { name: 'count', transactional: true }, (_, { tx }) => tx.query(increment));
+  const recording = await stage.start([handler], { run: [] });
+  const { child } = startChild(client, 'waits');
+  await record(recording, ...orders(1));
+  await once(child, 'message');
+  child.kill('SIGSTOP');
+  const healthy = await stage.start([handler]);
+  await until('it has taken over', async () => (await stage.counter()) === 1);
+  await healthy.close();
 
-    // It survives the loss of its transaction, and writes nothing of it.
-    child.kill('SIGCONT');
-    await record(recording, ...orders(1));
-    await stage.ended();
-    expect(await stage.counter()).toBe(2);
-  },
-);
+  // It survives the loss of its transaction, and writes nothing of it.
+  child.kill('SIGCONT');
+  await record(recording, ...orders(1));
+  await stage.ended();
+  expect(await stage.counter()).toBe(2);
+});

@@ -1,2 +1,2 @@
-// In the long run, these tests run with more events.
+// In the long run, these tests run with more events and clients.
 import './crashes.e2e.spec';

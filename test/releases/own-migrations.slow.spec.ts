@@ -57,11 +57,13 @@ describe('the printed SQL', () => {
     expect(await rowsOf(database)).toHaveLength(1);
   });
 
+  // Of the versions before that of 1.2.0, only the long run has those that no release had.
   it('applies what is missing at every earlier version', async () => {
     const database = await databaseAt(0);
     const client = await connect(database.url);
     for (let version = 1; version <= currentVersion; version += 1) {
       await migrateTo(client, version);
+      if (!process.env.TEST_LONG && version < 37 && ![2, 3, 13, 21, 26].includes(version)) continue;
       await database.query(`BEGIN; ${script}`);
       expect({ version, schema: await describeSchema(database) }).toEqual({ version, schema: newest });
       await database.query('ROLLBACK');

@@ -3,13 +3,16 @@ import { DataSource } from 'typeorm';
 import { runCommand } from '../operations/commands/support';
 import type { TestDatabase } from '../support/test-database';
 import { booked, messageOf, reminderSet } from './support/bookings';
-import { withBookings } from './support/checkout';
+import { releases, withBookings } from './support/checkout';
 import { restore } from './support/fixture';
 import { type Installation, installationOf } from './support/installation';
 import { startShop } from './support/shop';
 import { startingPoints } from './support/starting-points';
 
-describe.each(startingPoints)('a database of $name', ({ release, prepare }) => {
+/** The longest upgrade and the usual one. The long run tries every way from the other databases, too. */
+const inEveryWay = ['0.1.0', Object.keys(releases).at(-1)];
+
+describe.each(startingPoints)('a database of $name', ({ name, release, prepare }) => {
   let template: TestDatabase;
   let old: Installation;
   beforeAll(async () => void (template = await restore(release)));
@@ -39,6 +42,8 @@ describe.each(startingPoints)('a database of $name', ({ release, prepare }) => {
     await old.expectWhole();
     await expectDrainedOnce();
   });
+
+  if (!process.env.TEST_LONG && !inEveryWay.includes(name)) return;
 
   it('is upgraded by three applications that start and send at once', async () => {
     await Promise.all([1, 2, 3].map(() => old.start({ migrate: true })));

@@ -127,7 +127,8 @@ test('the defaults give the expected results', async () => {
   await expectWorking((await databaseWith([])).url);
 });
 
-test.each(harmless)('%s changes nothing', async (setting) => {
+// The next test has the others. Its second DateStyle replaces the first.
+test.each(process.env.TEST_LONG ? harmless : harmless.slice(0, 1))('%s changes nothing', async (setting) => {
   await expectWorking((await databaseWith([setting])).url);
 });
 
