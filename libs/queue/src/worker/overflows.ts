@@ -2,7 +2,7 @@ import type { Visit } from '../claim/scan-cursor';
 
 /**
  * The handlers whose deliveries wait for room in this process. The other processes hear of each once, when the wait begins, because
- * every such call makes all of them scan. While it lasts, they are told of the handler's new deliveries.
+ * every such call makes all of them scan. During the wait, this process notifies them of the handler's new deliveries.
  */
 export class Overflows {
   private readonly handlers = new Set<string>();

@@ -10,7 +10,7 @@ interface Job {
   readonly n: number;
 }
 
-/** `sure` is the number of runs that a process owes the handler, however slow it is and whatever else waits. */
+/** A process has room for at least `sure` runs of the handler, even if it is slow and other handlers wait. */
 const kinds = [
   { name: 'plain', sure: 7, options: {} },
   { name: 'capped', sure: 2, options: { concurrency: 2 } },
