@@ -64,7 +64,7 @@ function compile(source, filename, format) {
       cachedData,
     });
   } catch {
-    // It may be an ES module that doesn't say so.
+    // It may be an ES module in a package that declares no type.
     return compileWithNode.call(this, source, filename, format);
   }
   const result = script
