@@ -108,23 +108,49 @@ describe('the search for handlers that lag', () => {
   const lagging = async () => (await app.get(QueueState).load()).lagging.map(({ lane }) => lane);
 
   /** Deliveries of one handler that have waited for five minutes. The arguments are SQL. */
-  const insertLate = (count: number, key: string, due: string) =>
+  const insertLate = (count: number, key: string, due: string, name = 'late') =>
     database.query(`
       INSERT INTO deliveries.deliveries (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal, payload, created_at, waiting_since, due_at)
-      SELECT gen_random_uuid(), gen_random_uuid(), 'handlers', 'late (order_paid)', 'late', 'late', key, CASE WHEN key IS NOT NULL THEN 1 END, '{}', at, at, ${due}
+      SELECT gen_random_uuid(), gen_random_uuid(), 'handlers', '${name} (order_paid)', '${name}', '${name}', key, CASE WHEN key IS NOT NULL THEN 1 END, '{}', at, at, ${due}
         FROM generate_series(1, ${count}) n, LATERAL (SELECT now() - interval '5 minutes' AS at, (${key})::text AS key) each`);
 
-  afterEach(() => database.query(`DELETE FROM deliveries.deliveries WHERE ${isLate}`));
+  async function pagesOfSearch(expected: string[]): Promise<number> {
+    const runs = await watch(async () => expect(await lagging()).toEqual(expected));
+    const searches = runs.filter(({ statement }) => statement.includes('lagging AS'));
+    expect(searches).toHaveLength(1);
+    return totalOf(searches);
+  }
+
+  const failedAgo = (name: string, minutes: number) =>
+    database.query(`INSERT INTO deliveries.delivery_receivers (channel, lane, last_failure_at)
+                    VALUES ('handlers', '${name}', now() - interval '${minutes} minutes')`);
+
+  afterEach(() =>
+    database.query(`DELETE FROM deliveries.deliveries WHERE ${isLate}; DELETE FROM deliveries.delivery_receivers`),
+  );
 
   it.each([
     ['without keys', 'NULL'],
     ['with keys', `'key ' || n`],
   ])('does not read the scheduled deliveries for a small backlog %s', async (_, key) => {
     await insertLate(20, key, 'at');
-    const runs = await watch(async () => expect(await lagging()).toEqual(['late']));
-    const searches = runs.filter(({ statement }) => statement.includes('lagging AS'));
-    expect(searches).toHaveLength(1);
-    expect(totalOf(searches)).toBeLessThan(scheduled / 5);
+    expect(await pagesOfSearch(['late'])).toBeLessThan(scheduled / 5);
+  });
+
+  it('does not read them for the many keys of a handler that fails, beside one that lags', async () => {
+    await insertLate(1_100, `'crm ' || n`, `now() + interval '1 hour'`, 'crm');
+    await failedAgo('crm', 59);
+    await insertLate(20, `'key ' || n`, 'at');
+    expect(await pagesOfSearch(['late'])).toBeLessThan(scheduled / 5);
+  });
+
+  it.each([
+    [64, []],
+    [66, ['late']],
+  ])('counts keys that have waited for 5 minutes, %d minutes after a failure, as %j', async (minutes, expected) => {
+    await insertLate(20, `'key ' || n`, 'at');
+    await failedAgo('late', minutes);
+    expect(await lagging()).toEqual(expected);
   });
 
   it.each([20, 1_100])('does not count %d postponed keys', async (count) => {

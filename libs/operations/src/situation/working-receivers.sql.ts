@@ -44,6 +44,17 @@ const parkedForRate = (schema: string): string => `
    WHERE l.channel = $1
      AND l.reason = 'postponed'`;
 
+/** For this long after a failure in a lane, its new ordered deliveries may be waiting behind a retry. */
+const afterFailure = `interval '1 hour'`;
+
+/** Handlers that have just failed are left out in the end. Skipping them here spares the search for postponed keys during an outage. */
+const mayLag = (schema: string): string => `${isWaiting} AND d.lane <> ALL (ARRAY (
+  SELECT f.lane
+    FROM ${schema}.delivery_receivers f
+   WHERE ${ofHandlers('$1')}
+     AND f.channel = $1
+     AND f.last_failure_at >= now() - ${afterFailure}))`;
+
 /** Below this many waiting deliveries with a key, their own rows say which are postponed. */
 const fewInKeys = 1_000;
 
@@ -55,7 +66,7 @@ const postponedKeys = (schema: string): string => `
      WHERE ${ofHandlers('$1')}
        AND ${waits.ordered.where}
        AND d.channel = $1
-       AND ${isWaiting}
+       AND ${mayLag(schema)}
      LIMIT ${fewInKeys})
   SELECT few.ordering_key
     FROM few
@@ -71,9 +82,9 @@ const postponedKeys = (schema: string): string => `
     FROM (${postponedInKeysSql(schema, '$1', '3650 days')}) postponed
    WHERE (SELECT count(*) FROM few) = ${fewInKeys}`;
 
-/** `CASE` keeps PostgreSQL from looking for the keys unless a delivery waits. */
+/** `CASE` keeps PostgreSQL from looking for the keys unless a delivery may lag. */
 const isNotPostponed = (schema: string): string =>
-  `CASE WHEN ${isWaiting} THEN NOT ${hasKeyOf(postponedKeys(schema))} END`;
+  `CASE WHEN ${mayLag(schema)} THEN NOT ${hasKeyOf(postponedKeys(schema))} END`;
 
 const orderedWithoutFailure = (schema: string): string => `
   SELECT o.lane, o.waiting, o.oldest
@@ -83,7 +94,7 @@ const orderedWithoutFailure = (schema: string): string => `
        SELECT FROM ${schema}.delivery_receivers f
         WHERE f.channel = $1
           AND f.lane = o.lane
-          AND f.last_failure_at >= o.oldest - interval '1 hour')`;
+          AND f.last_failure_at >= o.oldest - ${afterFailure})`;
 
 /**
  * The lanes of a channel in which at least ten deliveries could be sent, the first one for over a minute, and whose receiver is not down.
