@@ -1,6 +1,6 @@
 import { EntitySchema, MikroORM } from '@mikro-orm/postgresql';
 import { DeliveryRecorder } from 'nest-deliveries';
-import { DataSource } from 'typeorm';
+import { DataSource, Repository } from 'typeorm';
 import { Propagation, runInTransaction } from 'typeorm-transactional';
 import { startWith } from '../handlers/clients';
 import { handlerOf, orderPaid, record } from '../handlers/support';
@@ -135,6 +135,10 @@ it.each([
   expect(await stage.stored()).toEqual([]);
 });
 
+/** Writes in the current transaction of typeorm-transactional, whose version 0.1 patches only repositories. */
+const writeWith = (source: DataSource, text: string) =>
+  ('manager' in Repository.prototype ? source : source.getRepository(Object)).query(note(text));
+
 it.each(['times out', 'rolls back'])('a REQUIRES_NEW method ends its transaction if its caller %s', async (how) => {
   const [debited, over] = [gate(), gate()];
   const requiresNew = (work: () => Promise<unknown>) =>
@@ -143,12 +147,12 @@ it.each(['times out', 'rolls back'])('a REQUIRES_NEW method ends its transaction
   const options = { name: 'transfer', transactional: true, sendTimeout: '2s', maxAttempts: 1 } as const;
   const handler = handlerOf(orderPaid, options, async () => {
     const transfer = requiresNew(async () => {
-      await source.query(note('debit'));
+      await writeWith(source, 'debit');
       debited.open();
       await over.passed;
-      await source.query(note('credit'));
+      await writeWith(source, 'credit');
     });
-    late = transfer.then(() => requiresNew(() => source.query(note('late'))));
+    late = transfer.then(() => requiresNew(() => writeWith(source, 'late')));
     await (how === 'times out' ? transfer : debited.passed.then(undo));
   });
   const app = await stage.application('typeorm-transactional', [handler]);
@@ -158,13 +162,13 @@ it.each(['times out', 'rolls back'])('a REQUIRES_NEW method ends its transaction
   over.open();
   expect(String(await late)).toMatch(/rolled back or has timed out/);
   expect(await inTransaction()).toEqual([]);
-  await source.query(note('unrelated'));
+  await writeWith(source, 'unrelated');
   expect(['event unrelated', 'credit debit event unrelated']).toContain((await stage.stored()).join(' '));
 });
 
 it('a joined call keeps its transaction beside a REQUIRES_NEW method, and its timer leaves it at the commit', async () => {
   const { recorder, module } = await stage.application('typeorm-transactional');
-  const write = (text: string) => module.get(DataSource).query(note(text));
+  const write = (text: string) => writeWith(module.get(DataSource), text);
   const [begun, over] = [gate(), gate()];
   const order = recorder.transaction(async () => {
     const joined = recorder.transaction(() => begun.passed.then(() => write('undone')));
@@ -182,7 +186,7 @@ it('a joined call keeps its transaction beside a REQUIRES_NEW method, and its ti
 
 it('a REQUIRES_NEW method that is not awaited commits nothing of its caller', async () => {
   const { recorder, module } = await stage.application('typeorm-transactional');
-  const write = (text: string) => module.get(DataSource).query(note(text));
+  const write = (text: string) => writeWith(module.get(DataSource), text);
   const [begun, over] = [gate(), gate()];
   const order = recorder.transaction(async () => {
     const audit = runInTransaction(() => (begun.open(), over.passed.then(() => write('audit'))), {
