@@ -1,5 +1,6 @@
-import { type Delivery, DeliveryChannel, type Outcome, succeeded } from 'nest-deliveries';
+import { type Delivery, DeliveryChannel, type Outcome, postponed, succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
+import { asked, priority, steps } from '../../handlers/jobs/priority-support';
 import { countStarts, leasesDecided, skipWarmUp } from '../../handlers/leases/support';
 import { handlerOf, orderPaid, orders, record } from '../../handlers/support';
 import { poolerLineTo } from '../pooler/pooler-line';
@@ -123,6 +124,56 @@ class CrmChannel {
       await worker.close();
     }
     expect(seen).toEqual(Array.from({ length: 30 }, (_, id) => String(id)));
+  });
+
+  it('runs urgent jobs first, within one limit for two applications', async () => {
+    const runs = steps();
+    const handler = handlerOf(asked, { name: 'quotes', priority, globalConcurrency: 1 }, runs.run);
+    const options = { schema: 'seats_on_citus', migrate: true, pollInterval: '50ms' } as const;
+    const first = await startDeliveriesApp(url!, [handler], options);
+    const second = await startDeliveriesApp(url!, [handler], options);
+    try {
+      await first.recorder.transaction(async (tx) => {
+        await tx.query('INSERT INTO citus_accounts VALUES (3001, 0), (3002, 0)');
+        const quotes = [10, 5, 1, 7].map((level, n) => asked({ n, level }));
+        await first.recorder.record(tx, quotes);
+      });
+      for (let count = 1; count <= 4; count += 1) {
+        await runs.reach(count);
+        await until('the others have run', async () => {
+          return (await second.operations.count({ status: 'succeeded' })).count === count - 1;
+        });
+        expect(runs.started).toHaveLength(count);
+        runs.end();
+      }
+      expect(runs.started.map(({ level }) => level)).toEqual([1, 5, 7, 10]);
+    } finally {
+      runs.open();
+      await first.close();
+      await second.close();
+      await app.dataSource.query('DROP SCHEMA seats_on_citus CASCADE');
+    }
+  });
+
+  it("keeps a job's progress while it is postponed, and gives its result to another application", async () => {
+    const handler = handlerOf(orderPaid, { name: 'export' }, async (_, { delivery }) => {
+      const { output } = await worker.operations.show(delivery.id);
+      await worker.operations.setOutput(delivery, output ? { percent: 100, resumedAt: output } : { percent: 50 });
+      return output ? undefined : postponed('1s', { onlyThis: true });
+    });
+    const worker: DeliveriesApp = await startDeliveriesApp(url!, [handler], {
+      schema: 'deliveries_on_citus',
+      handlers: { subscribe: true },
+    });
+    try {
+      const { eventId } = await app.recorder.emit(orderPaid({ orderId: '1' }));
+      expect(await app.operations.waitFor(eventId, 'export', { timeout: '1m' })).toMatchObject({
+        status: 'succeeded',
+        output: { percent: 100, resumedAt: { percent: 50 } },
+      });
+    } finally {
+      await worker.close();
+    }
   });
 
   it('sends what transactions on distributed tables record, in order', async () => {
