@@ -31,6 +31,7 @@ const fill = `SET LOCAL session_replication_role = replica;
 const longestWait = `SELECT coalesce(max(date_part('epoch', clock_timestamp() - waitstart)), 0) * 1000 AS ms
   FROM pg_locks WHERE NOT granted AND locktype = 'relation' AND mode IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`;
 
+// `test:long` runs it alone: writers also wait while the migration holds its locks, which takes twice as long if other tests use the cores.
 it('upgrades 2 million deliveries, events and messages of d05b1c9e under load, and no write fails or waits a second', async () => {
   // On disk, since the shared server keeps its data in memory.
   const server = await startPostgres({ settings: { max_wal_size: '4GB' } });
@@ -92,7 +93,7 @@ it('upgrades 2 million deliveries, events and messages of d05b1c9e under load, a
   ended.abort();
   await load;
   const notes = results.reduce((sum, result) => sum + result.notes, 0);
-  // A write also waits for a core, which other tests may use. So only its wait for locks has a limit.
+  // A write also waits for a core and for the disk. So only its wait for locks has a limit.
   process.stdout.write(
     `Longest wait for a table: ${Math.round(lockWait)} ms. Slowest write: ${before} ms before, ${during} ms during the upgrade.\n`,
   );
