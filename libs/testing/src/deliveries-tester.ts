@@ -179,17 +179,16 @@ export class DeliveriesTester extends DeprecatedTester {
     await this.sendAllDue(channel, played, atMost);
     while (left > 0) {
       const untilDue = (await this.clock.untilNext()) ?? Infinity;
-      const next = Math.min(untilDue, followsTicks ? Math.max(1, Math.ceil(tickAt - performance.now())) : Infinity);
-      const isInReach = Number.isFinite(next) && next <= left;
-      if (isInReach) {
-        await this.clock.advance(next);
-        left -= next;
-        if (followsTicks) tickAt = await this.recordTicks(true);
-      }
-      // Also without a next time, because that leaves out what has become due since the last claim.
+      // That leaves out what has become due since the last claim, which could expire if the clock moved first.
       const before = played.length;
       await this.sendAllDue(channel, played, atMost);
-      if (!isInReach && played.length === before) break;
+      if (played.length > before) continue;
+      const next = Math.min(untilDue, followsTicks ? Math.max(1, Math.ceil(tickAt - performance.now())) : Infinity);
+      if (!Number.isFinite(next) || next > left) break;
+      await this.clock.advance(next);
+      left -= next;
+      if (followsTicks) tickAt = await this.recordTicks(true);
+      await this.sendAllDue(channel, played, atMost);
     }
     if (Number.isFinite(left) && left > 0) await this.clock.advance(left);
     return played;

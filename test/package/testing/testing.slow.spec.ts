@@ -164,6 +164,18 @@ describe('manual mode', () => {
     expect(outcomes(await app.tester.drain({ until: 'settled' }))).toEqual(['late succeeded']);
   });
 
+  it('plays such a delivery before it moves the clock to a later one', async () => {
+    const inHours = (hours: number) => ({ notBefore: new Date(Date.now() + hours * 3_600_000) });
+    await enqueue(note('late', [], inHours(1)), note('after its maxAge', [], inHours(10 * 24)));
+    const { clock } = app.tester;
+    const untilNext = clock.untilNext.bind(clock);
+    jest.spyOn(clock, 'untilNext').mockImplementationOnce(() => clock.advance('2h').then(untilNext));
+    expect(outcomes(await app.tester.drain({ until: 'settled' }))).toEqual([
+      'late succeeded',
+      'after its maxAge succeeded',
+    ]);
+  });
+
   it('holds a lane after a Retry-After, until a probe succeeds', async () => {
     await enqueue(note('asks', [retry(429, { retryAfter: 600_000 })], { lane: 'a' }));
     expect(outcomes(await app.tester.drain())).toEqual(['asks retried 429']);
