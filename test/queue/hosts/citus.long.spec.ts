@@ -135,7 +135,7 @@ class CrmChannel {
     try {
       await first.recorder.transaction(async (tx) => {
         await tx.query('INSERT INTO citus_accounts VALUES (3001, 0), (3002, 0)');
-        const quotes = [10, 5, 1, 7].map((level, n) => asked({ n, level }));
+        const quotes = [1, 10, 5, 7].map((level, n) => asked({ n, level }));
         await first.recorder.record(tx, quotes);
       });
       for (let count = 1; count <= 4; count += 1) {
