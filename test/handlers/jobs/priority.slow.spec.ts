@@ -226,8 +226,8 @@ describe('the slots', () => {
   });
 
   it('are not divided among the levels', async () => {
-    const { app, runs } = await start({ concurrency: 8 });
-    await record(app, ...quotes(20, 1), ...quotes(20, 10, 20));
+    await record((await start({}, noWorkers)).app, ...quotes(20, 10), ...quotes(20, 1, 20));
+    const { runs } = await start({ concurrency: 8 });
     await runs.reach(8);
     expect(levels(runs.started)).toEqual(Array(8).fill(1));
   });

@@ -129,13 +129,18 @@ class CrmChannel {
   it('runs urgent jobs first, within the global limit', async () => {
     const runs = steps();
     const handler = handlerOf(asked, { name: 'quotes', priority, globalConcurrency: 1 }, runs.run);
-    const limited = await startDeliveriesApp(url!, [handler], { schema: 'seats_on_citus', migrate: true });
+    const web = await startDeliveriesApp(url!, [handler], { schema: 'seats_on_citus', migrate: true, run: [] });
+    const quotes = [10, 5, 1, 7].map((level, n) => asked({ n, level }));
     try {
-      await limited.recorder.transaction(async (tx) => {
+      await web.recorder.transaction(async (tx) => {
         await tx.query('INSERT INTO citus_accounts VALUES (3001, 0), (3002, 0)');
-        const quotes = [1, 10, 5, 7].map((level, n) => asked({ n, level }));
-        await limited.recorder.record(tx, quotes);
+        await web.recorder.record(tx, quotes);
       });
+    } finally {
+      await web.close();
+    }
+    const limited = await startDeliveriesApp(url!, [handler], { schema: 'seats_on_citus' });
+    try {
       for (let count = 1; count <= 4; count += 1) {
         await runs.reach(count);
         await until('the others have run', async () => {
