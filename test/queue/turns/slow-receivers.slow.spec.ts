@@ -6,9 +6,13 @@ import { range } from './support/holds';
 
 type Report = { to: string };
 type Run = (report: Report) => Promise<void>;
+type Pace = (started: number) => unknown;
+type Receivers = [providersOf: (run: Run, names: string[]) => unknown[], eventOf: typeof askedOf];
+
+/** Slow attempts get three quarters of the 20 slots. */
+const slowSlots = 15;
 
 const stage = useStage();
-const names = ['a', 'b', 'c', 'd', 'e', 'f'];
 const asked = deliveryEvent<Report>('report_asked');
 const askedOf = (name: string) => deliveryEvent<Report>(`report_asked_${name}`);
 
@@ -27,19 +31,78 @@ function channelOf(run: Run, tenant?: string) {
   return [Reports];
 }
 
-it.each<[string, (run: Run) => unknown[], typeof askedOf]>([
-  ['handlers', (run) => names.map((name) => handlerOf(askedOf(name), { name }, run)), askedOf],
-  ['tenants of a handler', (run) => [handlerOf(asked, { name: 'report', tenant: ({ to }) => to }, run)], () => asked],
-  ['tenants of a channel', (run) => channelOf(run), () => asked],
-  ['lanes of one tenant', (run) => channelOf(run, 'acme'), () => asked],
-])('six slow %s get about the same number of attempts', async (_, providersOf, eventOf) => {
+const receivers = {
+  handlers: [(run, names) => names.map((name) => handlerOf(askedOf(name), { name }, run)), askedOf],
+  'tenants of a handler': [(run) => [handlerOf(asked, { name: 'report', tenant: ({ to }) => to }, run)], () => asked],
+  'tenants of a channel': [(run) => channelOf(run), () => asked],
+  'lanes of one tenant': [(run) => channelOf(run, 'acme'), () => asked],
+} satisfies Record<string, Receivers>;
+
+/** When the next attempts end, once the slots are full again. With hundreds of slots, some always end before the next scan. */
+const paces = {
+  'before the next scan': () => undefined,
+  'after a while': () => sleep(20),
+  'in waves': (started) => started % 9 === 0 && sleep(20),
+} satisfies Record<string, Pace>;
+
+/** By how much the clock of this process is ahead, in ms. It decides which attempts count as slow. */
+let skipped = 0;
+beforeAll(() => {
+  const now = performance.now.bind(performance);
+  jest.spyOn(performance, 'now').mockImplementation(() => now() + skipped);
+});
+afterAll(() => jest.restoreAllMocks());
+
+/**
+ * Gives each receiver a backlog, and ends the oldest attempts `together` at a time, each after more than a second. Timers would end them in
+ * random bunches, and a turn takes all slots that are free.
+ * @returns who got the attempts after the first fill, which a new process gives to the first names
+ */
+async function attemptsOf(
+  [providersOf, eventOf]: Receivers,
+  { names, count, together, pace }: { names: string[]; count: number; together: number; pace: Pace },
+): Promise<string[]> {
   const started: string[] = [];
-  // Attempts end at different times, so that slots free up one by one.
-  const run: Run = ({ to }) => sleep(started.push(to) > 90 ? 0 : 1_020 + ((started.length * 37) % 300));
-  const api = await stage.start(providersOf(run), { workers: 0, run: [] });
+  const running: (() => void)[] = [];
+  const total = slowSlots + count;
+  const endOldest = async (): Promise<void> => {
+    await pace(started.length);
+    skipped += started.length === slowSlots ? 1_100 : (1_100 * together) / slowSlots;
+    for (const end of running.splice(0, together)) end();
+  };
+  const run: Run = ({ to }) =>
+    new Promise((end) => {
+      running.push(end);
+      if (started.push(to) >= total) for (const each of running.splice(0)) each();
+      else if (running.length === slowSlots) void endOldest();
+    });
+  const api = await stage.start(providersOf(run, names), { workers: 0, run: [] });
   await record(api, ...names.flatMap((to) => range(50).map(() => eventOf(to)({ to }))));
-  await stage.start(providersOf(run));
-  await until('90 have started', () => started.length >= 90, 60_000);
-  const counts = names.map((name) => started.slice(0, 90).filter((each) => each === name).length);
-  expect(counts.map((count) => (count >= 10 && count <= 20 ? 'about 15' : count))).toEqual(names.map(() => 'about 15'));
+  await stage.start(providersOf(run, names));
+  await until(`${total} have started`, () => started.length >= total, 60_000);
+  return started.slice(slowSlots, total);
+}
+
+it.each<[keyof typeof receivers, keyof typeof paces]>([
+  ['handlers', 'before the next scan'],
+  ['handlers', 'after a while'],
+  ['handlers', 'in waves'],
+  ['tenants of a handler', 'in waves'],
+  ['tenants of a channel', 'before the next scan'],
+  ['tenants of a channel', 'in waves'],
+  ['lanes of one tenant', 'after a while'],
+])('six slow %s get about the same number of attempts when those end %s', async (kind, pace) => {
+  const names = ['a', 'b', 'c', 'd', 'e', 'f'];
+  const started = await attemptsOf(receivers[kind], { names, count: 90, together: 1, pace: paces[pace] });
+  const counts = names.map((name) => started.filter((to) => to === name).length);
+  expect(counts.map((count) => (count >= 13 && count <= 17 ? 'about 15' : count))).toEqual(names.map(() => 'about 15'));
+});
+
+it.each([1, 2])('ten slow tenants wait for 30 turns at most when attempts end %i at a time', async (together) => {
+  const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j'];
+  const pace = paces['before the next scan'];
+  const started = await attemptsOf(receivers['tenants of a channel'], { names, count: 150, together, pace });
+  const turns = started.filter((to, index) => to !== started[index - 1]).join('');
+  const waits = names.flatMap((name) => turns.split(name).map(({ length }) => length));
+  expect(Math.max(...waits)).toBeLessThanOrEqual(3 * names.length);
 });

@@ -51,6 +51,13 @@ export interface ScanStart {
   readonly scan: number;
 }
 
+/** Where an extra scan starts. */
+export interface Detour {
+  readonly group: string;
+  /** Default: the group's position */
+  readonly member?: string | undefined;
+}
+
 /** A scan in which a delivery had its turn. */
 export interface Turn extends Pick<ScanReport, 'now'> {
   readonly start: ScanStart;
@@ -72,7 +79,7 @@ export class ScanCursor {
   private scans = 0;
   /** The change after which all groups were seen. */
   private seen: number | undefined;
-  private detour: Pick<Visit, 'group' | 'member'> | undefined;
+  private detour: Detour | undefined;
 
   /** Deliveries may have become due anywhere. */
   changed(): void {
@@ -88,8 +95,13 @@ export class ScanCursor {
     return this.groups.positions().size === 0;
   }
 
-  /** The next scan starts at this member, and leaves the position among the groups as it is. */
-  detourTo(place: Pick<Visit, 'group' | 'member'>): void {
+  /** The group at which the round goes on; empty at its start. */
+  get nextGroup(): string {
+    return this.groups.positions().get('')?.next ?? '';
+  }
+
+  /** The next scan starts there, and leaves the position among the groups as it is. */
+  detourTo(place: Detour): void {
     this.detour = place;
   }
 
@@ -116,7 +128,8 @@ export class ScanCursor {
     this.scans += 1;
     if (!detour) return { group: this.groups.positions().get(''), members, keys, change, scan: this.scans };
     // The position among the members does move on, because a scan of a full group sees only the member there.
-    members.set(detour.group, { next: detour.member, round: members.get(detour.group)?.round, isJump: true });
+    if (detour.member !== undefined)
+      members.set(detour.group, { next: detour.member, round: members.get(detour.group)?.round, isJump: true });
     return { group: { next: detour.group, round: undefined, isJump: true }, members, keys, change, scan: this.scans };
   }
 

@@ -291,8 +291,8 @@ export class LaneScheduler {
     const { cursor, line, levels } = this.scans[path];
     const floors = await this.floors.forScan(path);
     const limits = levels.beforeScan(this.limits());
-    const detour = line.next(limits);
-    if (detour) cursor.detourTo(detour.visit);
+    const detour = line.next(limits, cursor.nextGroup);
+    if (detour) cursor.detourTo(detour);
     const slots = Math.min(free, detour?.slots ?? free);
     if (path === 'ordered')
       return this.claimer.claimHeads(
@@ -334,7 +334,7 @@ export class LaneScheduler {
     if (this.isOfHandlers && scans.overflows.scanned(visits, (visit) => hasRoom(limits(), visit)))
       this.onOverflow?.(path);
     if (scans.cursor.isDone && !scans.hasMore) scans.overflows.clear();
-    scans.line.update(this.shares.counted(visits), (visit) => this.shares.isStuck(limits(), visit));
+    scans.line.update(start, this.shares.counted(visits), limits, (visit) => this.shares.isSlow(limits(), visit));
     if (probesDue) scans.lateAt = 0;
     const isTimeToProbe = (anyHeld || probesDue) && performance.now() >= scans.lateAt;
     if (becameDue || holdsOver || isTimeToProbe || visits.some(({ toPark, blocking }) => toPark || blocking))

@@ -204,11 +204,9 @@ export class Shares {
     return this.waiting.since(performance.now()).size > 0;
   }
 
-  /** Whether a member waits for one of the slots that slow sends may use. */
-  isStuck(limits: Limits, visit: Visit): boolean {
-    const { member } = visit;
-    const isSlow = member !== '' && !this.quick.has(member) && (limits.spare <= 0 || this.slow.has(member));
-    return isSlow && !hasRoom(limits, visit);
+  /** Whether a member needs one of the slots that slow sends may use. An unknown one counts when none is left. */
+  isSlow(limits: Limits, { member }: Place): boolean {
+    return member !== '' && !this.quick.has(member) && (limits.spare <= 0 || this.slow.has(member));
   }
 
   /** How many slots may go to the probes of held lanes, whose receivers are likely to be slow. */
