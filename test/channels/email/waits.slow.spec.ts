@@ -6,6 +6,12 @@ import { record, useStage } from '../../handlers/support';
 import { until } from '../../support/until';
 import { readers, useMail } from './support/harness';
 
+/**
+ * The bound of docs/guarantees.md for 20 slots. A lower number would limit time, because later emails leave while a returned one is claimed again.
+ * An email that loses its place is passed by all that leave, so the tests wait for 30 more than this.
+ */
+const bound = 2 * 20;
+
 /** By how many later emails each of the first `count` was passed, at most. One that hasn't left yet was passed by all later ones. */
 function mostPassed(queued: readonly string[], sent: readonly string[], count: number): number {
   const passing = (address: string, place: number): number =>
@@ -33,8 +39,8 @@ describe('an email of a channel', () => {
     const queued = readers(150);
     const { send } = await mail.start(undefined, { sendTimeout: '2s', email: { transport, ...limit } });
     await send(...queued);
-    await until('forty have left', () => sent.length >= 40, 60_000);
-    expect(mostPassed(queued, sent, 30)).toBeLessThanOrEqual(10);
+    await until('seventy have left', () => sent.length >= bound + 30, 60_000);
+    expect(mostPassed(queued, sent, 30)).toBeLessThanOrEqual(bound);
   });
 });
 
@@ -75,8 +81,8 @@ describe('an email of a tenant', () => {
     await until('twenty have left', () => sent.length >= 20, 60_000);
     await record(app, forgot('ada@example.com'));
     const before = sent.length;
-    await until('twenty more have left', () => sent.length >= before + 20, 60_000);
-    expect(mostPassed(queued, sent, 30)).toBeLessThanOrEqual(10);
+    await until('seventy have left', () => sent.length >= Math.max(bound + 30, before + 10), 60_000);
+    expect(mostPassed(queued, sent, 30)).toBeLessThanOrEqual(bound);
     expect(sent.slice(before, before + 10)).toContain('ada@example.com');
   });
 });
