@@ -6,7 +6,7 @@ import { range } from './support/holds';
 
 type Report = { to: string };
 type Run = (report: Report) => Promise<void>;
-type Pace = (started: number) => unknown;
+type Pace = (started: number, add: (to: string) => Promise<unknown>) => unknown;
 type Receivers = [providersOf: (run: Run, names: string[]) => unknown[], eventOf: typeof askedOf];
 
 /** Slow attempts get three quarters of the 20 slots. */
@@ -33,6 +33,10 @@ function channelOf(run: Run, tenant?: string) {
 
 const receivers = {
   handlers: [(run, names) => names.map((name) => handlerOf(askedOf(name), { name }, run)), askedOf],
+  'handlers with priorities': [
+    (run, names) => names.map((name) => handlerOf(askedOf(name), { name, priority: () => 2 }, run)),
+    askedOf,
+  ],
   'tenants of a handler': [(run) => [handlerOf(asked, { name: 'report', tenant: ({ to }) => to }, run)], () => asked],
   'tenants of a channel': [(run) => channelOf(run), () => asked],
   'lanes of one tenant': [(run) => channelOf(run, 'acme'), () => asked],
@@ -65,21 +69,26 @@ async function attemptsOf(
   const started: string[] = [];
   const running: (() => void)[] = [];
   const total = slowSlots + count;
+  let most = 0;
   const endOldest = async (): Promise<void> => {
-    await pace(started.length);
+    await pace(started.length, (to) => record(api, eventOf(to)({ to })));
     skipped += started.length === slowSlots ? 1_100 : (1_100 * together) / slowSlots;
     for (const end of running.splice(0, together)) end();
   };
   const run: Run = ({ to }) =>
     new Promise((end) => {
+      if (!names.includes(to)) return end(void started.push(to));
       running.push(end);
       if (started.push(to) >= total) for (const each of running.splice(0)) each();
       else if (running.length === slowSlots) void endOldest();
+      most = Math.max(most, running.length);
     });
   const api = await stage.start(providersOf(run, names), { workers: 0, run: [] });
   await record(api, ...names.flatMap((to) => range(50).map(() => eventOf(to)({ to }))));
   await stage.start(providersOf(run, names));
-  await until(`${total} have started`, () => started.length >= total, 60_000);
+  await until(`${total} have started`, () => started.length >= total || most > slowSlots, 60_000);
+  for (const end of running.splice(0)) end();
+  expect(most).toBe(slowSlots);
   return started.slice(slowSlots, total);
 }
 
@@ -87,6 +96,7 @@ it.each<[keyof typeof receivers, keyof typeof paces]>([
   ['handlers', 'before the next scan'],
   ['handlers', 'after a while'],
   ['handlers', 'in waves'],
+  ['handlers with priorities', 'in waves'],
   ['tenants of a handler', 'in waves'],
   ['tenants of a channel', 'before the next scan'],
   ['tenants of a channel', 'in waves'],
@@ -105,4 +115,14 @@ it.each([1, 2])('ten slow tenants wait for 30 turns at most when attempts end %i
   const turns = started.filter((to, index) => to !== started[index - 1]).join('');
   const waits = names.flatMap((name) => turns.split(name).map(({ length }) => length));
   expect(Math.max(...waits)).toBeLessThanOrEqual(3 * names.length);
+});
+
+it('a new tenant with an early name gets its turn while ten slow ones keep the line busy', async () => {
+  const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j'];
+  const comesAt = [30, 65, 100];
+  const next = [...comesAt];
+  const pace: Pace = (started, add) => started >= next[0]! && add(`0-${next.shift()}`);
+  const started = await attemptsOf(receivers['tenants of a channel'], { names, count: 150, together: 1, pace });
+  const waits = comesAt.map((at) => [...started, `0-${at}`].indexOf(`0-${at}`) + slowSlots - at);
+  expect(Math.max(...waits)).toBeLessThanOrEqual(3 * (names.length + 1));
 });

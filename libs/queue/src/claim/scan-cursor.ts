@@ -105,6 +105,11 @@ export class ScanCursor {
     this.detour = place;
   }
 
+  /** The next scan begins at the first group. */
+  restart(): void {
+    this.groups.restart('');
+  }
+
   /** The next scan begins this group at its first member. */
   restartGroup(group: string): void {
     this.members.restart(group);

@@ -335,6 +335,9 @@ export class LaneScheduler {
       this.onOverflow?.(path);
     if (scans.cursor.isDone && !scans.hasMore) scans.overflows.clear();
     scans.line.update(start, this.shares.counted(visits), limits, (visit) => this.shares.isSlow(limits(), visit));
+    // The round makes one step each time the line has been served. Without this, a new group with an early name would wait for all those steps.
+    const sawLastGroup = !start.group?.isJump && scanned.nextGroup === null;
+    if (sawLastGroup && !scans.cursor.isAtStart && scans.line.coversRestOf(visits)) scans.cursor.restart();
     if (probesDue) scans.lateAt = 0;
     const isTimeToProbe = (anyHeld || probesDue) && performance.now() >= scans.lateAt;
     if (becameDue || holdsOver || isTimeToProbe || visits.some(({ toPark, blocking }) => toPark || blocking))

@@ -46,7 +46,8 @@ export class PriorityShares extends Shares {
       const [ofGroup, keepsFree] = groups.get(handler) ?? [limits.anyGroup, 0];
       const [ofMember, sure] = members.get(handler) ?? [limits.ownMember, 1];
       groups.set(handler, [Math.min(ofGroup, ofMember, Math.max(limits.spare, sure)), keepsFree]);
-      for (const level of levelsOf(handler)) members.set(level, [unlimited, unlimited]);
+      // Several slow handlers must not each take the same spare slots. Once those are used up, later levels get nothing either.
+      for (const level of levelsOf(handler)) members.set(level, [unlimited, sure > 0 ? unlimited : 0]);
     }
     return { ...limits, groups, members };
   }

@@ -63,6 +63,12 @@ export class SlowLine {
     }
   }
 
+  /** Whether the line gives a turn to every group that a scan has passed over after its last claim. */
+  coversRestOf(visits: readonly Visit[]): boolean {
+    const rest = visits.slice(visits.findLastIndex(({ taken }) => taken > 0) + 1);
+    return this.isOpen && rest.every(({ group, hasMore }) => !hasMore || this.groups.has(group));
+  }
+
   private takeFirst(limits: Limits): Detour | undefined {
     if (!this.isOpen) return undefined;
     for (const [group, members] of this.groups) {
