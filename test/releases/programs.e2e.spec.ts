@@ -32,6 +32,7 @@ const firstApplications: Record<Release, FirstApplication> = {
   '1.0.0': { first: 'quick-start', ...handlers },
   '1.1.0': { first: 'quick-start', ...handlers },
   '1.2.0': { first: 'quick-start', ...handlers },
+  '1.3.0': { first: 'quick-start', ...handlers },
 };
 
 const allReleases = Object.keys(firstApplications) as Release[];

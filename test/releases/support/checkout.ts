@@ -12,6 +12,7 @@ export const releases = {
   '1.0.0': '1f33be67109b7a1d13b88b6fdd4ebe393c6de774',
   '1.1.0': '565b5750334195f52fd3e6151da7f61da8fe20e3',
   '1.2.0': '5e4162757c0e26a6e5646cb52a959e9b6459f9ab',
+  '1.3.0': '6666847506ffa91fc317afe8e03b27b0fa299dbb',
 } as const;
 
 export type Release = keyof typeof releases;
