@@ -22,18 +22,19 @@ const entities: Readonly<Record<string, string>> = {
 
 /** Escapes all values except nested `Html`, and shows their control characters. Quote attributes: `<a href="${url}">`. */
 export function html(strings: TemplateStringsArray, ...values: readonly HtmlValue[]): Html {
-  return new Html(strings.reduce((text, part, at) => text + render(values[at - 1], text) + part));
+  const isFormValue = formValuesOf(strings);
+  return new Html(strings.reduce((text, part, at) => text + render(values[at - 1], isFormValue[at - 1]!) + part));
 }
 
 /** HTML that is trusted as it is, such as an icon. Never pass data. */
 export const raw = (source: string): Html => new Html(source);
 
-function render(value: HtmlValue, before: string): string {
+function render(value: HtmlValue, isFormValue: boolean): string {
   if (value instanceof Html) return value.toString();
   if (value === undefined || value === null || value === false) return '';
-  if (typeof value === 'object') return value.map((each) => render(each, before)).join('');
+  if (typeof value === 'object') return value.map((each) => render(each, isFormValue)).join('');
   const text = String(value);
-  const isSafe = !acting.test(text) || isFormValue(before);
+  const isSafe = isFormValue || !acting.test(text);
   return (isSafe ? text : shown(text)).replace(/[&<>"']/g, (character) => entities[character]!);
 }
 
@@ -47,5 +48,19 @@ const closedOrActing = new RegExp(`(${closed.source})|${acting.source}`, 'gu');
 const shown = (text: string): string =>
   text.replaceAll(closedOrActing, (found, pair?: string) => pair ?? printable(found));
 
-/** What a form sends back must stay as it is. */
-const isFormValue = (before: string): boolean => /(\bvalue="[^"]*|<textarea[^<]*)$/.test(before);
+const formValues = new WeakMap<TemplateStringsArray, readonly boolean[]>();
+
+/**
+ * For each value of a template, whether a form sends it back, so that its control characters must stay as they are. Only the
+ * template's own text decides this, because a value could imitate the start of an attribute.
+ */
+function formValuesOf(template: TemplateStringsArray): readonly boolean[] {
+  let found = formValues.get(template);
+  if (!found) {
+    found = template.map((_part, at) =>
+      /(\svalue="[^"]*|<textarea[^<]*>[^<]*)$/.test(template.slice(0, at + 1).join('')),
+    );
+    formValues.set(template, found);
+  }
+  return found;
+}

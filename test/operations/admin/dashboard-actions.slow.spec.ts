@@ -105,6 +105,13 @@ describe('the forms of the dashboard', () => {
     expect([search.status, search.html.includes(`value="${long}"`)]).toEqual([400, true]);
   });
 
+  it('show control characters as text in a long subject that ends like an attribute', async () => {
+    await app.record('letters', [{ subject: 'a subject with \u202e that ends in value=' }]);
+    const { html } = await open('messages');
+    expect(html).toContain(String.raw`>a subject with \u202e that ends in value=<`);
+    expect(html).not.toContain('\u202e');
+  });
+
   it('show control characters as text, and send a lane that has them back unchanged', async () => {
     const lane = 'a\u202eb\u001b[2J';
     app.letters.manners.set('שלום', '410');
