@@ -4,6 +4,7 @@ import {
   UseInterceptors,
   VERSION_NEUTRAL,
   type ModuleMetadata,
+  type Provider,
   type Type,
 } from '@nestjs/common';
 import { adminPathToken, DeliveriesOptionsError } from '../../queue/src';
@@ -25,6 +26,7 @@ import {
   type GivenGuards,
   HostGuards,
   hostGuardsToken,
+  SiteRoutes,
 } from '../../pages/src';
 import { Operators } from './operators';
 
@@ -57,11 +59,21 @@ export function adminParts(
           refuse: (advice, cause) => new DeliveriesOptionsError(`DeliveriesModule: admin: ${advice}`, cause),
         } satisfies GivenGuards,
       },
-      ...(resolved.dashboard
-        ? [DashboardPages, ReceiverPages, HandlerPages, DashboardActions, DashboardResponder]
-        : []),
+      ...(dashboard ? dashboardProviders(dashboard, resolved.path) : []),
     ],
   };
+}
+
+function dashboardProviders(controller: Type, path: string): Provider[] {
+  const site = { name: 'dashboard', logContext: 'Deliveries', path, firstPage: 'now', controllers: [controller] };
+  return [
+    DashboardPages,
+    ReceiverPages,
+    HandlerPages,
+    DashboardActions,
+    DashboardResponder,
+    SiteRoutes.providerFor(site),
+  ];
 }
 
 /** Creates a new class for each module, because modules can have different guards and paths. */

@@ -8,6 +8,7 @@ export { type GivenGuards, HostGuards, hostGuardsToken } from './host-guards';
 export { acceptForms, readForm } from './form';
 export { Html, html, type HtmlValue, raw } from './html';
 export { cookieOf, headerOf, type IncomingRequest, pathOf, queryOf, rootOf } from './request';
+export { servedPath, SiteRoutes } from './routes';
 export { formToken, whyForeign } from './same-site';
 export { bodyScript, bodyView } from './look/body';
 export { type Point, type Series, timeChart, type TimeChart } from './look/chart';

@@ -6,9 +6,9 @@ import {
   type OnModuleInit,
   type Provider,
 } from '@nestjs/common';
-import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
+import { HttpAdapterHost } from '@nestjs/core';
 import { WebhookConfigurationError, WebhookKeyring } from 'nest-deliveries/webhooks';
-import { acceptForms, type GivenGuards, hostGuardsToken, injectsReflector } from '../../pages/src';
+import { acceptForms, type GivenGuards, hostGuardsToken, injectsReflector, SiteRoutes } from '../../pages/src';
 import { PortalLinks } from './link/portal-links';
 import { portalControllers } from './serve/controllers';
 import { portalOptions, PortalServer } from './serve/portal-server';
@@ -60,15 +60,17 @@ export class WebhookPortalModule implements OnModuleInit {
 function build(given: EarlyPortalOptions, options: Provider): DynamicModule {
   const early = readEarly(given);
   const { path, session } = early;
+  const controllers = portalControllers(early);
   return {
     module: WebhookPortalModule,
     global: true,
     imports: session?.imports ?? [],
-    controllers: portalControllers(early),
+    controllers,
     providers: [
       options,
       { provide: pathToken, useValue: path },
       PortalServer,
+      SiteRoutes.providerFor({ name: 'portal', logContext: 'Webhooks', path, firstPage: 'endpoints', controllers }),
       ...(session ? [{ provide: hostGuardsToken, useValue: guardsOf(session) }] : []),
       {
         provide: PortalLinks,
@@ -77,9 +79,9 @@ function build(given: EarlyPortalOptions, options: Provider): DynamicModule {
       },
       {
         provide: WebhookPortal,
-        inject: [PortalLinks, ApplicationConfig, portalOptions],
-        useFactory: (links: PortalLinks, application: ApplicationConfig, { baseUrl }: ResolvedPortalOptions) =>
-          new WebhookPortal(links, application, { baseUrl, path }),
+        inject: [PortalLinks, SiteRoutes, portalOptions],
+        useFactory: (links: PortalLinks, routes: SiteRoutes, { baseUrl }: ResolvedPortalOptions) =>
+          new WebhookPortal(links, routes, { baseUrl }),
       },
     ],
     exports: [WebhookPortal],

@@ -1,9 +1,9 @@
-import { ApplicationConfig } from '@nestjs/core';
 import { WebhookInputError } from 'nest-deliveries/webhooks';
 import { integerAsText } from '../../options/src';
+import type { SiteRoutes } from '../../pages/src';
 import { knownZone } from './link/locale';
-import type { PortalLinks, PortalRights } from './link/portal-links';
-import type { ResolvedEarlyOptions, ResolvedPortalOptions } from './webhook-portal.options';
+import { linkRoute, type PortalLinks, type PortalRights } from './link/portal-links';
+import type { ResolvedPortalOptions } from './webhook-portal.options';
 
 export interface PortalLink<Id = string> {
   /** Whose webhooks to show. Check first that the user may act for this tenant. */
@@ -22,8 +22,8 @@ export interface PortalLink<Id = string> {
 export class WebhookPortal {
   constructor(
     private readonly links: PortalLinks,
-    private readonly application: ApplicationConfig,
-    private readonly options: Pick<ResolvedPortalOptions, 'baseUrl'> & Pick<ResolvedEarlyOptions, 'path'>,
+    private readonly routes: SiteRoutes,
+    private readonly options: Pick<ResolvedPortalOptions, 'baseUrl'>,
   ) {}
 
   /**
@@ -39,12 +39,9 @@ export class WebhookPortal {
     if (timeZone !== undefined && !knownZone(timeZone))
       throw WebhookInputError.ofApplication('timeZone', 'a name such as Europe/Berlin');
     const token = this.links.issue({ tenant, rights, locale, timeZone });
-    const page = endpoint === undefined ? 'endpoints' : `endpoints/${encodeURIComponent(endpoint)}`;
-    const { baseUrl, path } = this.options;
-    const steps = [baseUrl, this.application.getGlobalPrefix(), path, 'link', token, page];
-    return steps
-      .map((step) => step.replace(/^\/|\/$/g, ''))
-      .filter(Boolean)
-      .join('/');
+    const page = endpoint === undefined ? 'endpoints' : 'endpoints/:id';
+    const route = this.routes.pathOf(`link/${linkRoute}/${page}`);
+    const path = route.replace(linkRoute, () => token).replace(/:id$/, () => encodeURIComponent(endpoint ?? ''));
+    return this.options.baseUrl.replace(/\/$/, '') + path;
   }
 }

@@ -11,6 +11,7 @@ import {
   queryOf,
   readForm,
   rootOf,
+  SiteRoutes,
   whyForeign,
 } from '../../../pages/src';
 import { codeOf } from '../../../queue/src';
@@ -36,6 +37,7 @@ export class DashboardResponder {
     private readonly host: HttpAdapterHost,
     private readonly operators: Operators,
     private readonly channels: ChannelList,
+    private readonly routes: SiteRoutes,
   ) {}
 
   /** @param depth number of path segments of the page below the root of the dashboard */
@@ -102,8 +104,7 @@ export class DashboardResponder {
 
   /** Redirects from the root of the dashboard, which is usually requested without a trailing slash. */
   start(request: IncomingRequest, response: unknown): void {
-    const path = pathOf(request);
-    this.goTo(response, path.endsWith('/') ? './now' : `./${path.slice(path.lastIndexOf('/') + 1)}/now`);
+    this.goTo(response, `${this.routes.folderFromStart(request)}now`);
   }
 
   /** @param where relative to the URL of the request */

@@ -20,6 +20,7 @@ import {
   pathOf,
   queryOf,
   readForm,
+  SiteRoutes,
   whyForeign,
 } from '../../../pages/src';
 import { adminPathToken } from '../../../queue/src';
@@ -133,6 +134,7 @@ export class SignInFilter extends BaseExceptionFilter implements ExceptionFilter
   constructor(
     private readonly host: HttpAdapterHost,
     @Inject(adminPathToken) private readonly path: string,
+    private readonly routes: SiteRoutes,
   ) {
     super(host.httpAdapter);
   }
@@ -148,8 +150,7 @@ export class SignInFilter extends BaseExceptionFilter implements ExceptionFilter
     // Express ignores the case of paths.
     const start = `${path}/`.toLowerCase().lastIndexOf(`/${this.path.toLowerCase()}/`) + this.path.length + 2;
     const here = path.slice(start);
-    // The start page is usually requested without a trailing slash.
-    const folder = path.length < start ? `./${path.slice(path.lastIndexOf('/') + 1)}/` : './';
+    const folder = here === '' ? this.routes.folderFromStart(request) : './';
     const query = queryOf(request).toString();
     const asked = new URLSearchParams({ back: request.method === 'GET' ? `${here}${query && `?${query}`}` : 'now' });
     if (cookieOf(request, cookieName)) asked.set('refused', '');

@@ -33,6 +33,9 @@ const place = ['portal link'];
 /** A link is cut into this many path segments, because Fastify rejects those of more than 100 characters. */
 export const linkSegments = 4;
 
+/** Those segments in a route. */
+export const linkRoute = ':a/:b/:c/:d';
+
 /**
  * Links that carry the visit, encrypted, so that they need neither a table nor a cookie: browsers block cookies of embedded pages.
  * They are short-lived, because paths end up in access logs.

@@ -21,10 +21,11 @@ import {
   pathOf,
   queryOf,
   rootOf,
+  SiteRoutes,
   whyForeign,
 } from '../../../pages/src';
 import { knownZone } from '../link/locale';
-import { type LinkedVisit, linkSegments, PortalLinks } from '../link/portal-links';
+import { type LinkedVisit, linkRoute, linkSegments, PortalLinks } from '../link/portal-links';
 import { problemPage } from '../pages/view';
 import type { ResolvedSession, ResolvedEarlyOptions, ResolvedPortalOptions } from '../webhook-portal.options';
 import { PortalRoutes } from './portal-routes';
@@ -60,7 +61,7 @@ function assetController(path: string): Type {
 /** The pages behind links. The address identifies the visitor, so forms need no protection against other sites. */
 function linkController(path: string): Type {
   @ApiExcludeController()
-  @Controller({ path: `${path}/link/:a/:b/:c/:d`, version: VERSION_NEUTRAL })
+  @Controller({ path: `${path}/link/${linkRoute}`, version: VERSION_NEUTRAL })
   class PortalLinkController extends PortalRoutes {
     constructor(
       @Inject(PortalServer) private readonly server: PortalServer,
@@ -134,6 +135,7 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
   class PortalSessionController extends PortalRoutes {
     constructor(
       @Inject(PortalServer) private readonly server: PortalServer,
+      @Inject(SiteRoutes) private readonly routes: SiteRoutes,
       @Inject(portalOptions) private readonly options: ResolvedPortalOptions,
     ) {
       super();
@@ -141,11 +143,7 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
 
     @Get()
     start(@Req() request: IncomingRequest, @Res() response: unknown): void {
-      const here = pathOf(request);
-      this.server.goTo(
-        response,
-        here.endsWith('/') ? './endpoints' : `./${here.slice(here.lastIndexOf('/') + 1)}/endpoints`,
-      );
+      this.server.goTo(response, `${this.routes.folderFromStart(request)}endpoints`);
     }
 
     protected async serve(request: IncomingRequest, response: unknown, depth: number, action: Action): Promise<void> {

@@ -1,5 +1,6 @@
 import { HttpException, Injectable, Logger, RequestMethod } from '@nestjs/common';
 import { type AbstractHttpAdapter, ApplicationConfig, DiscoveryService, HttpAdapterHost } from '@nestjs/core';
+import { servedPath } from '../../../pages/src';
 import { WebhookConfigurationError } from '../errors';
 import { markRoute } from '../receive/early-bodies';
 import { ExpressBodies } from '../receive/express-bodies';
@@ -76,7 +77,7 @@ export class InboxRoutes {
       return adapter.reply(response, body, status);
     };
     markRoute(handler, { source, limit, isOwn: true });
-    const fullPath = this.prefixOf(path!) + path!;
+    const fullPath = servedPath(this.config, path!, RequestMethod.POST);
     for (const method of methods) adapter[method](fullPath, handler);
     new Logger('Webhooks').log(`Receiving webhooks from "${source}" at ${fullPath}`);
   }
@@ -99,17 +100,6 @@ export class InboxRoutes {
       if (error instanceof HttpException) return json(error.getStatus(), error.getResponse());
       return json(500, { statusCode: 500, message: 'Internal server error' });
     }
-  }
-
-  private prefixOf(path: string): string {
-    const isExcluded = this.config
-      .getGlobalPrefixOptions()
-      .exclude?.some(
-        ({ pathRegex, requestMethod }) =>
-          [RequestMethod.ALL, RequestMethod.POST].includes(requestMethod) && pathRegex.test(path),
-      );
-    const prefix = this.config.getGlobalPrefix().replaceAll(/^\/+|\/+$/g, '');
-    return prefix === '' || isExcluded ? '' : `/${prefix}`;
   }
 }
 

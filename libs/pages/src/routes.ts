@@ -1,0 +1,115 @@
+import { type FactoryProvider, Logger, type OnModuleInit, RequestMethod, type Type } from '@nestjs/common';
+import { ApplicationConfig, MetadataScanner, ModulesContainer } from '@nestjs/core';
+import { RoutePathFactory } from '@nestjs/core/router/route-path-factory';
+import { type IncomingRequest, pathOf } from './request';
+
+/**
+ * The path at which Nest serves a route without a version: below the global prefix, unless the application has excluded the route.
+ * @param route as it is declared, with parameters such as `:id`, because Nest compares exclusions with that text
+ */
+export function servedPath(config: ApplicationConfig, route: string, method: RequestMethod): string {
+  const metadata = { globalPrefix: config.getGlobalPrefix(), ctrlPath: route };
+  return new RoutePathFactory(config).create(metadata, method)[0]!;
+}
+
+/** A set of pages that link to each other. */
+interface Site {
+  /** For messages, such as `dashboard`. */
+  readonly name: string;
+  readonly logContext: string;
+  /** The option `path`, without leading and trailing slashes. */
+  readonly path: string;
+  /** The page to which the site's own path redirects, such as `now`. */
+  readonly firstPage: string;
+  readonly controllers: readonly Type[];
+}
+
+interface Route {
+  readonly method: RequestMethod;
+  /** Below the module's path. */
+  readonly path: string;
+}
+
+/** Tells where the application serves the pages of a site. A global prefix, its exclusions and `RouterModule` can each move them. */
+export class SiteRoutes implements OnModuleInit {
+  static providerFor(site: Site): FactoryProvider {
+    return {
+      provide: SiteRoutes,
+      inject: [ApplicationConfig, ModulesContainer],
+      useFactory: (config: ApplicationConfig, modules: ModulesContainer) => new SiteRoutes(config, modules, site),
+    };
+  }
+
+  private constructor(
+    private readonly config: ApplicationConfig,
+    private readonly modules: ModulesContainer,
+    private readonly site: Site,
+  ) {}
+
+  /** The absolute path of a page. @param route as it is declared below the site's path, such as `endpoints/:id` */
+  pathOf(route: string): string {
+    return servedPath(this.config, this.inModule(joinSteps(this.site.path, route)), RequestMethod.GET);
+  }
+
+  /**
+   * The folder of the pages, relative to a request for the site's own path. An exclusion such as `webhooks/*path` moves the pages
+   * out of the global prefix, but not that path. The result is relative, so that it works behind a proxy that removes a prefix.
+   */
+  folderFromStart(request: IncomingRequest): string {
+    const requested = pathOf(request);
+    // Nest compares exclusions with the trailing slash of `@Get()`.
+    const start = stepsOf(servedPath(this.config, `${this.inModule(this.site.path)}/`, RequestMethod.GET));
+    const folder = stepsOf(this.pathOf(this.site.firstPage)).slice(0, -1);
+    const hasSlash = requested.endsWith('/');
+    if (start.join('/') === folder.join('/')) {
+      return hasSlash ? './' : `./${stepsOf(requested).at(-1)}/`;
+    }
+    const toRoot = '../'.repeat(hasSlash ? start.length : start.length - 1) || './';
+    return `${toRoot}${folder.join('/')}/`;
+  }
+
+  /** Warns if only some pages are below the global prefix, because their relative links to the others lead nowhere. */
+  onModuleInit(): void {
+    const { controllers, logContext, name, path } = this.site;
+    const routes = controllers.flatMap(routesOf).filter((route) => route.path !== path);
+    const served = routes.map((route) => {
+      const declared = this.inModule(route.path);
+      const actual = servedPath(this.config, declared, route.method);
+      return { text: `${RequestMethod[route.method]} ${actual}`, hasPrefix: actual !== declared };
+    });
+    const inside = served.find(({ hasPrefix }) => hasPrefix);
+    const outside = served.find(({ hasPrefix }) => !hasPrefix);
+    if (inside && outside) {
+      new Logger(logContext).warn(
+        `Links and forms of the ${name} will answer 404, because only some of its routes are excluded from the global prefix: ` +
+          `${inside.text} has the prefix, and ${outside.text} doesn't. Exclude all routes below "${path}" or none, or choose another path.`,
+      );
+    }
+  }
+
+  /** Adds the path that `RouterModule` has given to the site's module. Nest stores it under one of two metadata keys. */
+  private inModule(route: string): string {
+    const [controller] = this.site.controllers;
+    const module = [...this.modules.values()].find(({ controllers }) => controller && controllers.has(controller));
+    const type = module?.metatype ?? Object;
+    const modulePath = (Reflect.getMetadata(`__module_path__${this.modules.applicationId}`, type) ??
+      Reflect.getMetadata('__module_path__', type) ??
+      '') as string;
+    return `/${joinSteps(modulePath, route)}`;
+  }
+}
+
+const stepsOf = (path: string): string[] => path.split('/').filter((step) => step !== '');
+
+const joinSteps = (...paths: string[]): string => paths.flatMap(stepsOf).join('/');
+
+function routesOf(controller: Type): Route[] {
+  const prototype = controller.prototype as Record<string, object>;
+  const base = String(Reflect.getMetadata('path', controller));
+  return new MetadataScanner().getAllMethodNames(prototype).flatMap((name) => {
+    const handler = prototype[name]!;
+    const paths = [(Reflect.getMetadata('path', handler) ?? []) as string | string[]].flat();
+    const method = Reflect.getMetadata('method', handler) as RequestMethod;
+    return paths.map((path) => ({ method, path: joinSteps(base, path) }));
+  });
+}
