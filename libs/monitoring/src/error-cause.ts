@@ -52,7 +52,11 @@ const failures = [
   [/^(ERR_SSL_|EPROTO$)/, 'tls', 'handshake'],
   [/CERT|^ERR_TLS_|^UNABLE_TO_|^INVALID_PURPOSE$|^PATH_LENGTH_EXCEEDED$/, 'tls', 'other'],
   [/^response-too-large$/, 'other', 'closed'],
-  [/^(aborted|withdrawn|crashed|storage_key_missing|seal_broken|message_deleted)$/, 'other', 'interrupted'],
+  [
+    /^(aborted|withdrawn|crashed|storage_key_missing|seal_broken|format_failed|message_deleted)$/,
+    'other',
+    'interrupted',
+  ],
   [/^endpoint_disabled$/, 'other', 'disabled'],
   [/^/, 'other', 'not_connected'],
 ] as const satisfies readonly (readonly [RegExp, ErrorCause, detail: string, Fault?])[];

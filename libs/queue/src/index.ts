@@ -123,7 +123,8 @@ export {
   unnamedKind,
 } from './delivery/outcome';
 export { keepPlaceOf, type PlaceInQueue, placeInQueue } from './send/own-waits';
-export { abortOfOpenAttempt, endOfAttempt, noteThrown, prolong } from './send/send';
+export { abortOfOpenAttempt, endOfAttempt, isProbe, noteThrown, prolong } from './send/send';
+export { framesOf, frameText } from './send/stack-frames';
 export { correctFailureSql, markUnansweredSql } from './change/late-answers.sql';
 export { nameHandlerInSpan } from './process/tracing';
 export { LoggedError } from './send/logged-error';

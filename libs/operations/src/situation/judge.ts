@@ -17,6 +17,7 @@ import {
 import { channelBacklog, laneBacklog } from './handler-backlog';
 import { crashFindings, loopFindings } from './judge-code';
 import { failingFindings, keyErrors, refusingFindings } from './judge-failing';
+import { judgeFormats } from './judge-formats';
 import { withHarm } from './judge-harm';
 import { plannedFindings } from './judge-planned';
 import { mismatchFindings, stoppedAdvice, unattendedFindings } from './judge-processes';
@@ -121,7 +122,8 @@ function worstFirst(a: Finding, b: Finding): number {
   return ranksOf(a).reduce((order, rank, nth) => order || rank - others[nth]!, 0);
 }
 
-function problemsOf(facts: Facts): Finding[] {
+function problemsOf(allFacts: Facts): Finding[] {
+  const { findings: brokenFormats, otherFacts: facts } = judgeFormats(allFacts);
   const all = facts.pauses.filter(({ channel }) => channel === everyChannel);
   const stored = [...ownPauseFindings(facts), ...facts.senders.map(senderFinding)];
   const isNew = ({ isStored, problem }: Facts['obstacles'][number]): boolean =>
@@ -141,6 +143,7 @@ function problemsOf(facts: Facts): Finding[] {
     ...loopFindings(facts),
     ...unansweredFindings(facts),
     ...stored,
+    ...brokenFormats,
     ...(facts.omitted.length > 0 ? [omittedFinding(facts.omitted)] : []),
     ...facts.obstacles.filter(isNew).map(obstacleFinding),
     ...(all.length > 0 ? [allPaused(all, facts.channels)] : pausedFindings(facts)),

@@ -4,7 +4,7 @@ import { inSubjectKeys, isAgeless, pendingInLane } from '../order/subject-keys';
 import type { Lane } from '../pause/lane-holds';
 import { endHoldSql } from '../pause/lane-holds.sql';
 import type { WakeUps } from '../wake-up/wake-ups';
-import { lockByIds } from './change.sql';
+import { cancelLocked, lockByIds } from './change.sql';
 import { hurrySql } from './send-now.sql';
 
 /** Deliveries that one transaction changes. */
@@ -57,6 +57,28 @@ UPDATE ${schema}.deliveries d
   FROM locked
  WHERE ${byId('d', 'locked.id')}`;
 
+/** The pending deliveries of a lane, as far as the limit. $1 channel · $2 tenant · $3 lane · $4 limit for each index */
+const pendingSql = (schema: string): string =>
+  pendingInLane('$3')
+    .map(
+      (where) => `
+(SELECT d.id, d.payload FROM ${schema}.deliveries d
+  WHERE ${where} AND d.channel = $1 AND d.tenant = $2 AND d.lane = $3 AND d.claim_token IS NULL LIMIT $4)`,
+    )
+    .join(' UNION ALL ');
+
+/** Cancels pending deliveries, except those that a worker has claimed meanwhile. $1 ids · $2 their new `last_error` */
+const discardSql = (schema: string): string => `
+WITH ${lockByIds(schema, '$1::uuid[]', `${stillPending('d')} AND d.claim_token IS NULL`, 'SKIP LOCKED')},
+     ${cancelLocked(schema, `'{}'::jsonb`, '$2::text')}
+SELECT count(*) FROM changed`;
+
+/** Makes the next probe of a held lane due, as if the last one had not been made. $1 channel · $2 lane */
+const repeatProbeSql = (schema: string): string => `
+UPDATE ${schema}.delivery_lanes
+   SET turn_at = clock_timestamp(), look_at = clock_timestamp(), probes = greatest(-1, probes - 1)
+ WHERE channel = $1 AND lane = $2 AND held_until > clock_timestamp() AND reason <> 'postponed'`;
+
 /** For libraries that know more about a receiver than its answers tell. Of ordering keys, it only covers those of `subject-keys.ts`. */
 export class LaneControl {
   constructor(
@@ -85,6 +107,30 @@ export class LaneControl {
     const { schema } = this.tables;
     const changed = await this.changeAll(inOrderSql(schema), [channel, tenant, lane], endOrderSql(schema));
     if (changed > 0) this.wakeUps.changed(channel);
+  }
+
+  /** Lists deliveries that wait in a lane: up to `limit` each of the parked, the ordered and the other ones. */
+  pending(
+    { channel, tenant, lane }: Lane & { readonly tenant: string },
+    limit: number,
+  ): Promise<{ readonly id: string; readonly payload: unknown }[]> {
+    const { schema, database } = this.tables;
+    return database.rows(pendingSql(schema), [channel, tenant, lane, limit], timeout);
+  }
+
+  /** Cancels waiting deliveries without an attempt. @param kind their new `last_error` */
+  async discard(channel: string, ids: readonly string[], kind: string): Promise<void> {
+    const { schema, database } = this.tables;
+    await database.transaction((run) => run(discardSql(schema), [ids, kind]), timeout);
+    // One of them may have been the head of an ordering key.
+    this.wakeUps.changed(channel);
+  }
+
+  /** Lets another delivery probe a held lane at once. Call it when a probe has ended without asking the receiver. */
+  async repeatProbe({ channel, lane }: Lane): Promise<void> {
+    const { schema, database } = this.tables;
+    await database.transaction((run) => run(repeatProbeSql(schema), [channel, lane]), timeout);
+    this.wakeUps.changed(channel);
   }
 
   /** Runs `change` for batches of the ids that `find` returns. @returns their number */

@@ -17,6 +17,8 @@ export interface Tuning {
   readonly ignoresEvents?: boolean;
   /** How long the success of a first attempt may wait for others before it is written, in ms. `docs/guarantees.md` promises the limits. */
   readonly successesWait?: number;
+  /** A delivery that the channel cancels with this kind was never meant for its receiver. Logs and metrics leave it out. */
+  readonly filteredKind?: string;
   /** Its lanes are handlers; see `handler-rows.ts`. */
   readonly handlers?: {
     /** The `perSecond` of those that have one, by name. */

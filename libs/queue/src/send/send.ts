@@ -270,6 +270,9 @@ export const claimOfAttempt = (attempt: Attempt): Claim => AttemptInFlight.claim
 export const findClaim = (attempt: Attempt): Claim | undefined =>
   attempt instanceof AttemptInFlight ? claimOfAttempt(attempt) : undefined;
 
+/** Whether the attempt is made despite the hold of its lane. */
+export const isProbe = (attempt: Attempt): boolean => findClaim(attempt)?.inHeldLane === true;
+
 /**
  * Keeps an error for the attempt's row, also if the channel returns an outcome for it. What follows an abort is its consequence.
  * @param method the application's method that was called, such as `CrmHandler.sync`. The first one noted for an attempt counts

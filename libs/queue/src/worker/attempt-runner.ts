@@ -90,7 +90,7 @@ export interface RunnerParts {
   readonly reactions: Reactions;
   readonly rates: HandlerRates;
   readonly seats: HandlerSeats;
-  readonly observer: Pick<AttemptObserver, 'ended'> & { heldBriefly?(): void };
+  readonly observer: Pick<AttemptObserver, 'ended'> & { heldBriefly?(): void; filtered?(): void };
   readonly openTransaction: Queue['transaction'];
   readonly errorDetails?: boolean;
 }
@@ -365,7 +365,7 @@ export class AttemptRunner {
     this.settling.begin();
     return new Promise((resolve) => {
       const onWritten = ({ result, next }: Pick<Ended, 'next'> & { readonly result: SettleResult }): void => {
-        this.report(claim, settlement, sent.times, result);
+        this.report(lease, settlement, sent.times, result);
         // The chain only continues after a success. With `latestOnly`, a newer delivery also follows a failure.
         const isKeyFree =
           hasLatestOnlyKey(delivery) ||
@@ -412,12 +412,15 @@ export class AttemptRunner {
 
   /** Reports the attempt to metrics and logs. */
   private report(
-    { delivery, attempt }: Claim,
+    { channel, claim: { delivery, attempt } }: Lease,
     settlement: Settlement,
     times: SendTimes | undefined,
     result: SettleResult,
   ): void {
     if (result === 'unrecorded') return;
+    if (settlement.status === 'cancelled' && settlement.attempt.error === channel.instance[tuning]?.filteredKind) {
+      return this.parts.observer.filtered?.();
+    }
     const outcome = result === 'lost' ? 'lease_lost' : countedAs[settlement.status];
     const isDropped = settlement.status === 'cancelled' && delivery.lane !== null;
     this.parts.observer.ended(delivery, attempt, outcome, settlement.attempt?.error, times, isDropped);
