@@ -83,7 +83,12 @@ beforeAll(async () => {
   await promisify(execFile)('tar', ['-xzf', tarball.path, '-C', installed, '--strip-components=1']);
   for (const release of allReleases) copyPrograms(release, join(folder, release));
   // These are helpers of the repository's own tests, and no examples.
-  const exclude = ['*/test/docs/parallel', '1.2.0/test/docs/long-jobs/start.ts', '1.2.0/test/docs/*/*.child.ts'];
+  const exclude = [
+    '*/test/docs/parallel',
+    '1.2.0/test/docs/long-jobs/start.ts',
+    '1.2.0/test/docs/*/*.child.ts',
+    '1.3.0/test/docs/*/*.spec.ts',
+  ];
   // Otherwise, `nest-deliveries` would name this repository, and not the installed package.
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'application', private: true }));
   writeFileSync(

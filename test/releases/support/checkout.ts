@@ -29,6 +29,9 @@ export const withBookings = withStories.slice(1);
 /** The releases with schedules and reactions, which `housekeeping.ts` uses. */
 export const withHousekeeping = withBookings.slice(1);
 
+/** The releases with outputs, priorities and seats, which `studio.ts` uses. */
+export const withStudio = withHousekeeping.slice(1);
+
 const root = join(__dirname, '..', '..', '..');
 /** Inside the repository, so that a release finds today's `node_modules`. */
 const cache = join(root, '.data', 'releases');

@@ -6,7 +6,7 @@ import type { Expected } from './fixture';
 import { drinkTaken, housekeeping, inventory, roomLeft, shirtHandedIn } from './housekeeping';
 import { startShop } from './shop';
 
-/** Leaves a schedule with a missed tick, a reaction that waits, a streak of failures, and a handler on hold with parked deliveries. */
+/** Leaves a schedule with a missed tick, a reaction that waits, a streak of failures, and a handler on hold with waiting deliveries. */
 export async function fillHousekeeping(
   url: string,
   query: (text: string) => Promise<unknown[]>,
@@ -40,7 +40,7 @@ export async function fillHousekeeping(
       (await query(`SELECT FROM deliveries.delivery_lanes WHERE lane = 'minibar' AND held_until > now()`)).length > 0,
   );
   await recorder.emit(others.map((drink) => drinkTaken(drink)));
-  await stored(others.length, `lane = 'minibar' AND parked AND attempts = 0`);
+  await stored(others.length, `lane = 'minibar' AND attempts = 0`);
   later.push(...[first!, ...others].map((drink) => messageOf('minibar', drink)));
 
   await module.close();

@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Client } from 'pg';
 import { startMailSink } from '../../support/mail-sink';
 import { until } from '../../support/until';
-import { type Release, withBackOffice, withBookings, withHousekeeping, withStories } from './checkout';
+import { type Release, withBackOffice, withBookings, withHousekeeping, withStories, withStudio } from './checkout';
 import { fixedOrigin } from './fixed-origin';
 import { type Expected, type Fixture, fixtureFile, type Message, readRows } from './fixture';
 import { startReceiver } from './receiver';
@@ -225,6 +225,10 @@ async function main(): Promise<void> {
   await fillWaiting('newer');
   await shop.module.close();
   await fillMoreWaiting?.('newer', 'older');
+
+  if (withStudio.includes(release)) {
+    await (require('./fill-studio') as typeof import('./fill-studio')).fillStudio(url, query, expected);
+  }
 
   shop = await startShop(url, { workers: 1 }, [Slow]);
   await fillInFlight();

@@ -5,13 +5,14 @@ import { createTestDatabase, type TestDatabase } from '../../support/test-databa
 import { until } from '../../support/until';
 import { backOffice, effectsSql, effectsTable, senders, store } from './back-office';
 import { bookings, subscribe } from './bookings';
-import { type Release, withHousekeeping } from './checkout';
+import { type Release, withHousekeeping, withStudio } from './checkout';
 import { copyOfRestored, type Message, moveTimes, readFixture, readRows, restore, type Rows } from './fixture';
 import { housekeeping } from './housekeeping';
 import { startReceiver } from './receiver';
 import { saleEvents } from './release-api';
 import { describeSchema } from './schema';
 import { channelOf, keyringOf, patient, type Shop, startShop } from './shop';
+import { studio } from './studio';
 import { verifiedLogout, verifiedWebhook } from './verify';
 
 const logoutKeys = {
@@ -52,6 +53,7 @@ export async function installationOf(release: Release, template?: TestDatabase) 
   const providers = fixture.backOffice ? [...channels, ...backOffice()] : channels;
   if (fixture.bookings) providers.push(bookings(handled));
   if (withHousekeeping.includes(release)) providers.push(housekeeping(handled));
+  if (withStudio.includes(release)) providers.push(studio(handled));
   if (fixture.backOffice) await database.query(effectsTable);
   const effects = async (): Promise<Message[]> => (fixture.backOffice ? database.query<Message>(effectsSql) : []);
   const signingKeys = () => Object.entries(logoutKeys).map(([alg, { privateKey }]) => ({ kid: alg, alg, privateKey }));
