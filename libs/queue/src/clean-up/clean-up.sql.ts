@@ -7,6 +7,19 @@ import { inBacklog } from '../delivery/states.sql';
 const chosen = (names: string, isAmong: string): string =>
   ` AND (${handlerNameSql('d.destination')} = ANY (${names}::text[])) = ${isAmong}`;
 
+/**
+ * SQL for the rows of a batch that deletes oldest first: those that are `ageMs` old, from the cursor on. Deleted rows stay in
+ * the index until the next vacuum, and without the cursor each batch would walk past all of them. The cursor's own time is
+ * included, because more rows may have it.
+ *
+ * The subqueries hide both times from the planner. It would otherwise walk past the deleted rows too, to find the oldest time.
+ * It then expects few rows, so hide the `LIMIT` as well, or it may read and sort all expired rows for each batch.
+ *
+ * @param cursor a parameter with the `last` of the previous batch, or null in the first batch of a pass
+ */
+const expiredFrom = (time: string, ageMs: string, cursor: string): string =>
+  `${time} >= (SELECT coalesce(${cursor}::timestamptz, '-infinity')) AND ${time} <= (SELECT now() - ${ageMs}::float8 * interval '1 ms')`;
+
 /*
  * The statements that abandon keys, in the order in which they run in one READ COMMITTED transaction. Each statement sees
  * everything that was committed before it started. See README.md for the proof.
@@ -106,19 +119,18 @@ SELECT (SELECT count(*) FROM deleted)::integer AS keys, (SELECT count(*) FROM ca
  * Failed deliveries with an ordering key are left to abandonment, because they still block their key. Cancelled deliveries are
  * kept until the lease of their last attempt ends.
  *
- * $1 channel · $2 status · $3 ms since it ended · $4 maximum number of rows · with `byHandler`, $5 and $6 a `HandlerChoice`, and $7 the
- * `last` of the previous batch, so that a pass reads the deliveries of other handlers only once
+ * $1 channel · $2 status · $3 ms since it ended · $4 maximum number of rows · $5 the cursor · with `byHandler`, $6 and $7 a
+ * `HandlerChoice`
  */
 export const deleteEndedSql = (schema: string, byHandler = false): string => `
 WITH past AS MATERIALIZED (
   SELECT d.id
     FROM ${schema}.deliveries d
-   WHERE d.channel = $1 AND d.status = $2 AND d.status <> 'pending' AND d.settled_at <= now() - $3::float8 * interval '1 ms'
+   WHERE d.channel = $1 AND d.status = $2 AND d.status <> 'pending' AND ${expiredFrom('d.settled_at', '$3', '$5')}
      AND (d.ordering_key IS NULL OR d.status <> 'failed')
-     AND (d.lease_expires_at IS NULL OR d.lease_expires_at <= now())
-     ${byHandler ? `AND d.settled_at >= $7${chosen('$5', '$6')}` : ''}
+     AND (d.lease_expires_at IS NULL OR d.lease_expires_at <= now())${byHandler ? chosen('$6', '$7') : ''}
    ORDER BY d.settled_at
-   LIMIT $4
+   LIMIT (SELECT $4::integer)
      FOR UPDATE SKIP LOCKED
 ), deleted AS (
   DELETE FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (SELECT id FROM past)) RETURNING d.settled_at
@@ -135,28 +147,29 @@ SELECT count(*)::integer AS count, max(settled_at) AS last FROM deleted`;
  * The notes of an event that stays are written again with a later time, because they tell replays which handlers have had it. That time is
  * not after the deletion of its last delivery. Below an hour, nearly each pass would rewrite them, so they are dropped.
  *
- * `seen` in the result is the number of events checked.
+ * Adding an interval of 0 rules out the index of ages, so that the notes of one event are found by the primary key.
  *
- * $1 ms since the last delivery was deleted · $2 maximum number of removals
+ * $1 ms since the last delivery was deleted · $2 maximum number of removals · $3 the cursor
  */
 export const deleteUnreferencedEventsSql = (schema: string): string => `
 WITH lost AS MATERIALIZED (
-  SELECT DISTINCT event_id
-    FROM (SELECT r.event_id
+  SELECT event_id, max(removed_at) AS removed_at
+    FROM (SELECT r.event_id, r.removed_at
             FROM ${schema}.delivery_removals r
-           WHERE r.removed_at <= now() - $1::float8 * interval '1 ms'
+           WHERE ${expiredFrom('r.removed_at', '$1', '$3')}
            ORDER BY r.removed_at
-           LIMIT $2) oldest
+           LIMIT (SELECT $2::integer)) oldest
+   GROUP BY event_id
 ), noted AS (
   DELETE FROM ${schema}.delivery_removals r
-   WHERE r.event_id = ANY (ARRAY (SELECT event_id FROM lost)) AND r.removed_at <= now() - $1::float8 * interval '1 ms'
+   WHERE r.event_id = ANY (ARRAY (SELECT event_id FROM lost)) AND r.removed_at + interval '0' <= now() - $1::float8 * interval '1 ms'
   RETURNING r.event_id, r.delivery_ids, r.handlers
 ), deleted AS (
   DELETE FROM ${schema}.events e
    WHERE e.id = ANY (ARRAY (SELECT event_id FROM lost))
      AND NOT EXISTS (
        SELECT FROM ${schema}.delivery_removals r
-        WHERE r.event_id = e.id AND r.removed_at > now() - $1::float8 * interval '1 ms')
+        WHERE r.event_id = e.id AND r.removed_at + interval '0' > now() - $1::float8 * interval '1 ms')
      AND NOT EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.id = ANY (e.delivery_ids))
      AND e.delivery_ids = (SELECT seen.delivery_ids FROM ${schema}.events seen WHERE seen.id = e.id)
   RETURNING e.id
@@ -164,12 +177,13 @@ WITH lost AS MATERIALIZED (
   INSERT INTO ${schema}.delivery_removals (event_id, delivery_ids, handlers, removed_at)
   SELECT n.event_id, n.delivery_ids, n.handlers, coalesce((
            SELECT max(r.removed_at) FROM ${schema}.delivery_removals r
-            WHERE r.event_id = n.event_id AND r.removed_at > now() - $1::float8 * interval '1 ms' AND r.removed_at < ${purgeMark}), now())
+            WHERE r.event_id = n.event_id AND r.removed_at + interval '0' > now() - $1::float8 * interval '1 ms'
+              AND r.removed_at <> ${purgeMark}), now())
     FROM noted n
    WHERE $1::float8 * interval '1 ms' >= interval '1 hour' AND n.delivery_ids IS NOT NULL AND n.event_id NOT IN (SELECT id FROM deleted)
      AND (SELECT e.type <> 'delivery_enqueued' FROM ${schema}.events e WHERE e.id = n.event_id)
 )
-SELECT (SELECT count(*) FROM deleted)::integer AS count, (SELECT count(*) FROM lost)::integer AS seen`;
+SELECT (SELECT count(*) FROM deleted)::integer AS count, (SELECT max(removed_at) FROM lost) AS last`;
 
 /** As `removed_at` in `delivery_removals`: a delivery of the event was purged while others were left. */
 export const purgeMark = `timestamptz 'infinity'`;
@@ -193,19 +207,19 @@ WITH ended AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count FROM ended`;
 
-/** Deletes the oldest events that match a condition. $1 ms since they occurred · $2 maximum number of events */
+/** Deletes the oldest events that match a condition. $1 ms since they occurred · $2 maximum number of events · $3 the cursor */
 const deleteEvents = (schema: string, condition: string): string => `
 WITH past AS MATERIALIZED (
   SELECT e.id
     FROM ${schema}.events e
-   WHERE ${condition} AND e.occurred_at <= now() - $1::float8 * interval '1 ms'
+   WHERE ${condition} AND ${expiredFrom('e.occurred_at', '$1', '$3')}
    ORDER BY e.occurred_at
-   LIMIT $2
+   LIMIT (SELECT $2::integer)
      FOR UPDATE SKIP LOCKED
 ), deleted AS (
-  DELETE FROM ${schema}.events e WHERE e.id = ANY (ARRAY (SELECT id FROM past)) RETURNING e.id
+  DELETE FROM ${schema}.events e WHERE e.id = ANY (ARRAY (SELECT id FROM past)) RETURNING e.occurred_at
 )
-SELECT count(*)::integer AS count FROM deleted`;
+SELECT count(*)::integer AS count, max(occurred_at) AS last FROM deleted`;
 
 /** Deletes events that never caused a delivery. */
 export const deleteIdleEventsSql = (schema: string): string =>

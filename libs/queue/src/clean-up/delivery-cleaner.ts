@@ -20,21 +20,18 @@ import {
   emptyTally,
   cleanUpInWords,
   type KeptChannel,
-  orderingIdleTime,
 } from './retention';
 import {
   deleteAuditEventsSql,
   deleteEndedSql,
   deleteHistorySql,
   deleteIdleEventsSql,
-  deleteOrderingsSql,
   deleteUnreferencedEventsSql,
   emptyPurgedEventsSql,
-  lockIdleOrderingsSql,
-  pageOfOrderingsSql,
 } from './clean-up.sql';
 import { EventRetention } from './event-retention';
 import { channelsToClean, type HandlerRetentionRow, handlerRetentionSql } from './handler-retention';
+import { IdleKeys } from './idle-keys';
 import { type AbandonCursor, KeyAbandoner } from './key-abandoner';
 
 /** Maximum number of rows that one transaction deletes, which takes about 50 ms. */
@@ -64,8 +61,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   private readonly lock: string;
   private readonly abandoner: KeyAbandoner;
   private readonly eventRetention: EventRetention;
-  /** After a pass that ended early, the next one continues here. */
-  private orderingCursor = { channel: '', key: '' };
+  private readonly idleKeys: IdleKeys;
   private readonly others: CleanUpBatch[] = [];
   private readonly sum = emptyTally();
   private completeAt: number | undefined;
@@ -82,6 +78,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     this.lock = `SELECT pg_try_advisory_xact_lock(hashtextextended('nest-deliveries clean-up of ${options.schema}', 0)) AS alone`;
     this.abandoner = new KeyAbandoner(schema);
     this.eventRetention = new EventRetention(queue);
+    this.idleKeys = new IdleKeys(schema, batchSize);
   }
 
   onApplicationBootstrap(): void {
@@ -113,6 +110,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
    * @returns what was deleted; `complete` is false if another process was cleaning up, or the pass ended early
    */
   runOnce({ signal }: { readonly signal?: AbortSignal } = {}): Promise<CleanUpReport> {
+    this.idleKeys.makeDue();
     return this.loop.runOnce(signal);
   }
 
@@ -145,17 +143,12 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   private async doAll(tally: CleanUpTally, signal: AbortSignal | undefined): Promise<boolean> {
     if (this.loop.isStopped) return false;
     const steps = cleanUpSteps(await this.keptChannels()).map((step) => this.batchOf(step, tally));
-    const own = [
-      ...steps,
-      ...this.eventBatches(tally),
-      this.orderingBatch(tally),
-      this.deleteHistory,
-      this.restoreLanes,
-    ];
+    const own = [...steps, ...this.eventBatches(tally), this.deleteHistory, this.restoreLanes];
     for (const batch of [...own, ...this.others]) {
       if (!(await this.batchAfterBatch(batch, signal))) return false;
     }
-    return true;
+    // The keys come last, so that a `runOnce` that has joined this pass still gets them checked.
+    return !this.idleKeys.isDue || this.batchAfterBatch((run) => this.idleKeys.checkNextPage(run, tally), signal);
   }
 
   /** The channels of handlers are shared with other applications, which have their own retention. */
@@ -195,14 +188,11 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     const { channel, after, handlers } = step;
     if (step.do === 'delete') {
       const text = deleteEndedSql(this.queue.schema, handlers !== undefined);
-      let last = new Date(0);
-      return async (run) => {
-        const values = [channel, step.ending, after, batchSize, ...(handlers ? [...handlers, last] : [])];
-        const [row] = await run<Count & { last: Date }>(text, values);
-        last = row!.last;
+      return oldestFirst(async (run, cursor) => {
+        const [row] = await run<Deleted>(text, [channel, step.ending, after, batchSize, cursor, ...(handlers ?? [])]);
         tally.deleted[step.ending] += row!.count;
-        return row!.count === batchSize;
-      };
+        return lastOfFullBatch(row!);
+      });
     }
     let from: AbandonCursor | undefined;
     return async (run) => {
@@ -215,53 +205,33 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   private eventBatches(tally: CleanUpTally): CleanUpBatch[] {
+    const { schema } = this.queue;
     let eventRetention = Infinity;
     return [
       async (run) => {
-        const [row] = await run<Count>(emptyPurgedEventsSql(this.queue.schema), [batchSize]);
+        const [row] = await run<Count>(emptyPurgedEventsSql(schema), [batchSize]);
         return row!.count === batchSize;
       },
-      async (run) => {
+      oldestFirst(async (run, cursor) => {
         eventRetention = await this.eventRetention.read(run);
-        if (eventRetention === Infinity) return false;
-        const [row] = await run<Count & { seen: number }>(deleteUnreferencedEventsSql(this.queue.schema), [
-          eventRetention,
-          batchSize,
-        ]);
+        if (eventRetention === Infinity) return null;
+        const [row] = await run<Deleted>(deleteUnreferencedEventsSql(schema), [eventRetention, batchSize, cursor]);
         tally.events += row!.count;
-        return row!.seen > 0;
-      },
-      async (run) => {
-        if (eventRetention !== Infinity) {
-          const [idle] = await run<Count>(deleteIdleEventsSql(this.queue.schema), [eventRetention, batchSize]);
-          tally.events += idle!.count;
-          if (idle!.count === batchSize) return true;
-        }
-        const [row] = await run<Count>(deleteAuditEventsSql(this.queue.schema), [auditRetention, batchSize]);
+        // Some of the checked events stay, so the count doesn't show whether the batch was full.
+        return row!.last;
+      }),
+      oldestFirst(async (run, cursor) => {
+        if (eventRetention === Infinity) return null;
+        const [row] = await run<Deleted>(deleteIdleEventsSql(schema), [eventRetention, batchSize, cursor]);
+        tally.events += row!.count;
+        return lastOfFullBatch(row!);
+      }),
+      oldestFirst(async (run, cursor) => {
+        const [row] = await run<Deleted>(deleteAuditEventsSql(schema), [auditRetention, batchSize, cursor]);
         tally.auditEvents += row!.count;
-        return row!.count === batchSize;
-      },
+        return lastOfFullBatch(row!);
+      }),
     ];
-  }
-
-  private orderingBatch(tally: CleanUpTally): CleanUpBatch {
-    return async (run) => {
-      const { channel, key } = this.orderingCursor;
-      const page = await run<OrderingRow>(pageOfOrderingsSql(this.queue.schema), [
-        channel,
-        key,
-        batchSize,
-        orderingIdleTime,
-      ]);
-      const idle = page.filter((row) => row.idle);
-      for (const name of new Set(idle.map((row) => row.channel))) {
-        const keys = idle.filter((row) => row.channel === name).map((row) => row.ordering_key);
-        tally.orderings += await this.deleteOrderings(run, name, keys);
-      }
-      const last = page.length === batchSize ? page.at(-1) : undefined;
-      this.orderingCursor = last ? { channel: last.channel, key: last.ordering_key } : { channel: '', key: '' };
-      return last !== undefined;
-    };
   }
 
   private readonly deleteHistory: CleanUpBatch = async (run) => {
@@ -274,15 +244,6 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     return false;
   };
 
-  private async deleteOrderings(run: WorkerStatement, channel: string, keys: string[]): Promise<number> {
-    const locked = await run<OrderingRow>(lockIdleOrderingsSql(this.queue.schema), [channel, keys, orderingIdleTime]);
-    const [row] = await run<Count>(deleteOrderingsSql(this.queue.schema), [
-      channel,
-      locked.map(({ ordering_key }) => ordering_key),
-    ]);
-    return row!.count;
-  }
-
   private report(error: unknown): void {
     // The connection pool already logs outages.
     if (isOutage(error)) return;
@@ -294,8 +255,22 @@ interface Count {
   readonly count: number;
 }
 
-interface OrderingRow {
-  readonly channel: string;
-  readonly ordering_key: string;
-  readonly idle: boolean;
+interface Deleted extends Count {
+  /** The latest time among the rows of the batch, or null if it had none. */
+  readonly last: Date | null;
+}
+
+const lastOfFullBatch = ({ count, last }: Deleted): Date | null => (count === batchSize ? last : null);
+
+/**
+ * Lets each batch continue at the time where the previous one ended. Create it anew for each pass, because a late commit
+ * can add an older row.
+ * @param deleteFrom returns the cursor for the next batch, or null if nothing is left
+ */
+function oldestFirst(deleteFrom: (run: WorkerStatement, cursor: Date | null) => Promise<Date | null>): CleanUpBatch {
+  let cursor: Date | null = null;
+  return async (run) => {
+    cursor = await deleteFrom(run, cursor);
+    return cursor !== null;
+  };
 }

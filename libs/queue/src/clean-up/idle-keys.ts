@@ -1,0 +1,76 @@
+import type { WorkerStatement } from '../database/worker-database';
+import { deleteOrderingsSql, lockIdleOrderingsSql, pageOfOrderingsSql } from './clean-up.sql';
+import { type CleanUpTally, orderingIdleTime } from './retention';
+
+/** With the default interval of ten minutes, passes begin to skip the walk at about 30,000 keys. */
+const pausePerKeyMs = 20;
+const maxPauseMs = 6 * 3_600_000;
+
+interface OrderingRow {
+  readonly channel: string;
+  readonly ordering_key: string;
+  readonly idle: boolean;
+}
+
+/** How far a walk has come: the last key that it has read, and the number of keys that it has kept. */
+interface Progress {
+  readonly channel: string;
+  readonly key: string;
+  readonly keptKeys: number;
+}
+
+const start: Progress = { channel: '', key: '', keptKeys: 0 };
+
+/**
+ * Deletes the rows of ordering keys that are no longer used. No index finds them, so it walks through all keys. The next walk
+ * is due after a pause that grows with their number. Otherwise, each pass would read every key of the last day.
+ */
+export class IdleKeys {
+  /** After a pass that ended early, the next one continues here. */
+  private progress = start;
+  private dueAt = -Infinity;
+
+  constructor(
+    private readonly schema: string,
+    private readonly pageSize: number,
+  ) {}
+
+  get isDue(): boolean {
+    return performance.now() >= this.dueAt;
+  }
+
+  makeDue(): void {
+    this.dueAt = -Infinity;
+  }
+
+  /** @returns whether there may be more keys */
+  async checkNextPage(run: WorkerStatement, tally: CleanUpTally): Promise<boolean> {
+    const { channel, key } = this.progress;
+    const values = [channel, key, this.pageSize, orderingIdleTime];
+    const page = await run<OrderingRow>(pageOfOrderingsSql(this.schema), values);
+    const idle = page.filter((row) => row.idle);
+    let keptKeys = this.progress.keptKeys + page.length;
+    for (const name of new Set(idle.map((row) => row.channel))) {
+      const keys = idle.filter((row) => row.channel === name).map((row) => row.ordering_key);
+      const deleted = await this.delete(run, name, keys);
+      tally.orderings += deleted;
+      keptKeys -= deleted;
+    }
+
+    const lastOfFullPage = page[this.pageSize - 1];
+    if (lastOfFullPage) {
+      this.progress = { channel: lastOfFullPage.channel, key: lastOfFullPage.ordering_key, keptKeys };
+      return true;
+    }
+    this.progress = start;
+    this.dueAt = performance.now() + Math.min(keptKeys * pausePerKeyMs, maxPauseMs);
+    return false;
+  }
+
+  private async delete(run: WorkerStatement, channel: string, keys: string[]): Promise<number> {
+    const locked = await run<OrderingRow>(lockIdleOrderingsSql(this.schema), [channel, keys, orderingIdleTime]);
+    const lockedKeys = locked.map((row) => row.ordering_key);
+    const [row] = await run<{ count: number }>(deleteOrderingsSql(this.schema), [channel, lockedKeys]);
+    return row!.count;
+  }
+}
