@@ -1,5 +1,7 @@
 import type { Command } from 'commander';
 import {
+  countsLabel,
+  countWords,
   cutWords,
   entryWords,
   type MessageDelivery,
@@ -37,6 +39,9 @@ export class StoryCommand extends OperationsCommand {
 export function printStory(story: Story): void {
   const rows = story.entries.flatMap((entry) => rowsOf(entry, story));
   printTable(['TIME', 'WHAT', 'STATUS', 'ERROR', 'ID'], rows, 80);
+  for (const entry of story.entries.filter((each) => countWords(each).length > 0)) {
+    print(`The rest with the command list and --event-id ${entry.id}\n`);
+  }
   if (story.isCut) print(`${cutWords}\n`);
   if (story.next !== null) print(`Older entries with the command story and --after ${story.next}\n`);
 }
@@ -52,6 +57,13 @@ export function statusWords(delivery: MessageDelivery): string {
 function rowsOf(entry: StoryEntry, story: Story): unknown[][] {
   const { verb, title, origin, note } = entryWords(entry, story);
   const unlisted = unlistedWords(entry);
+  const counts = countWords(entry).map(({ words }, index) => [
+    '',
+    index === 0 ? `  ${countsLabel}` : '',
+    words,
+    '',
+    '',
+  ]);
   const deliveries = entry.deliveries.map((each) => {
     const { name, channel } = recipientWords(each);
     const error = each.replacedBy ? '' : (each.lastError ?? '');
@@ -60,6 +72,7 @@ function rowsOf(entry: StoryEntry, story: Story): unknown[][] {
   return [
     [entry.at, [verb, title, origin, note && `(${note})`].filter(Boolean).join(' '), '', '', ''],
     ...deliveries,
+    ...counts,
     ...(unlisted === '' ? [] : [['', `  ${unlisted}`, '', '', '']]),
   ];
 }

@@ -130,6 +130,7 @@ export type {
   PauseTarget,
   PauseView,
   RetriedDelivery,
+  EventProgress,
   JobStatus,
   WaitOptions,
   SendNowTarget,

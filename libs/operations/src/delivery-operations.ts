@@ -40,6 +40,8 @@ import { Search, type SearchHit, type SearchOptions } from './find/search';
 import { HandlerList, type ListedHandler } from './processes/handler-list';
 import type { ProcessView } from './processes/process';
 import { Processes } from './processes/processes';
+import type { EventProgress } from './progress/event-progress';
+import { ProgressReader } from './progress/progress-reader';
 import type { Replay, ReplayOptions, ReplayPreview, ReplayRequest } from './replay/replay';
 import { Replays } from './replay/replays';
 import type { ExtraRun, ScheduleView } from './schedule/schedule';
@@ -95,6 +97,7 @@ export class DeliveryOperations extends DeprecatedOperations {
     private readonly handlerTable: HandlerTable,
     private readonly waits: Waits,
     private readonly handlerList: HandlerList,
+    private readonly progress: ProgressReader,
   ) {
     super();
     const { schema } = queue;
@@ -155,6 +158,19 @@ export class DeliveryOperations extends DeprecatedOperations {
     options: WaitOptions,
   ): Promise<JobStatus<Output, Payload>> {
     return this.waits.waitFor(eventId, handler, options) as Promise<JobStatus<Output, Payload>>;
+  }
+
+  /**
+   * Counts the deliveries of an event by status, and says whether they have all ended. It includes the events that the named handlers have
+   * recorded for it, to any depth. A delivery that `latestOnly` has replaced counts as its successor.
+   *
+   * @param eventId what `emit` or `record` returned, or `delivery.eventId`. Call this after their commit
+   * @param names of handlers of any application, or of channels. Deliveries with other names are neither counted nor followed
+   * @throws DeliveryNotFoundError if no such event is stored; InvalidRequestError for an unknown name, and for handlers of which none
+   * handles this event; RequestTimeoutError after 30 seconds
+   */
+  eventProgress<Name extends string>(eventId: string, names: Name | readonly Name[]): Promise<EventProgress<Name>> {
+    return this.progress.progressOf(eventId, names);
   }
 
   /**
@@ -488,10 +504,11 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /** Puts the channel and the ids of an argument into their stored spelling. What can't be read stays, and is refused later. */
   private spelled<T>(given: T): Promise<T> {
-    const { id, deliveryId, ids } = Object(given) as Record<string, unknown>;
+    const { id, deliveryId, eventId, ids } = Object(given) as Record<string, unknown>;
     const found = {
       ...(id !== undefined && { id: idOf(id) }),
       ...(deliveryId !== undefined && { deliveryId: idOf(deliveryId) }),
+      ...(eventId !== undefined && { eventId: idOf(eventId) }),
       ...(Array.isArray(ids) && { ids: ids.map(idOf) }),
     };
     return this.channelList.spelled(Object.keys(found).length === 0 ? given : { ...given, ...found });

@@ -24,6 +24,7 @@ export { type FailureFilter, type FailureGroup, Failures } from './failures/fail
 export { optionalDelay } from './background/delay';
 export { hasSucceeded, resultsText } from './background/results';
 export { triedReceivers } from './overview/receivers';
+export type { EventProgress } from './progress/event-progress';
 export type { JobStatus, WaitOptions } from './wait/job-status';
 export { withoutPayload } from './find/hide-payload';
 export {
@@ -69,6 +70,8 @@ export type { Replay, ReplayOptions, ReplayPreview, ReplayRequest, ReplaySkips }
 export { eventsText, previewText, replayText, whyNoReplay } from './replay/replay-words';
 export type { Story, StoryEntry } from './story/story';
 export {
+  countsLabel,
+  countWords,
   cutWords,
   deliveriesIn,
   entryWords,

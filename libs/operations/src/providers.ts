@@ -20,6 +20,7 @@ import { Pauses } from './change/pauses';
 import { HandlerTable } from './handlers/handler-table';
 import { HandlerList } from './processes/handler-list';
 import { Processes } from './processes/processes';
+import { ProgressReader } from './progress/progress-reader';
 import { ReplayPlanner } from './replay/replay-planner';
 import { ReplayTurns } from './replay/replay-turns';
 import { Replays } from './replay/replays';
@@ -74,6 +75,7 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     AuditTrail,
     QueueWatch,
     Waits,
+    ProgressReader,
     ...deprecatedProviders,
   ],
 };

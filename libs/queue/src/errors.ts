@@ -85,21 +85,22 @@ export class DeliveryNotFoundError extends DeliveriesError {
   readonly code = 'DELIVERIES_NOT_FOUND';
 
   /**
-   * @param deliveryId for `waitFor`, the id of the event
+   * @param deliveryId for `waitFor` and `eventProgress`, the id of the event
    * @param abandoned whether clean-up deleted this failed delivery and cancelled the deliveries behind it in its ordering key
    * @param handler the handler that `waitFor` was asked for
    * @param advice replaces the general advice, if more is known about the cause
+   * @param missingKind whether a delivery or an event was looked for
    */
   constructor(
     readonly deliveryId: string,
     readonly abandoned: boolean = false,
     handler?: string,
     advice?: string,
+    missingKind: 'delivery' | 'event' = 'delivery',
   ) {
-    const missing =
-      handler === undefined
-        ? deliveryId
-        : `of event ${JSON.stringify(deliveryId.slice(0, 100))} for handler ${JSON.stringify(handler)}`;
+    const event = (): string => `event ${JSON.stringify(deliveryId.slice(0, 100))}`;
+    const delivery = handler === undefined ? deliveryId : `of ${event()} for handler ${JSON.stringify(handler)}`;
+    const missing = missingKind === 'event' ? event() : `delivery ${delivery}`;
     const general =
       handler === undefined
         ? 'Check the id. Deliveries are deleted after their retention.'
@@ -107,7 +108,7 @@ export class DeliveryNotFoundError extends DeliveriesError {
     super(
       abandoned
         ? `Delivery ${deliveryId} was deleted: its failure was past its retention, so clean-up abandoned its ordering key. Record again what is still needed.`
-        : `There is no delivery ${missing}. ${advice ?? general}`,
+        : `There is no ${missing}. ${advice ?? general}`,
     );
   }
 }

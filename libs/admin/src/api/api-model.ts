@@ -376,6 +376,13 @@ export class StoryEntryModel implements StoryEntry {
   @ApiProperty({ ...textOrNull, description: 'The delivery whose handler recorded it' }) causedBy: string | null;
   @ApiProperty({ type: [MessageDeliveryModel] }) deliveries: readonly MessageDeliveryModel[];
   @ApiProperty({ type: Number, description: 'Further deliveries that are not listed' }) omitted: number;
+  @ApiProperty({
+    type: Object,
+    required: false,
+    description: 'If some are not listed: what the condition eventId selects, by status',
+    example: { pending: 1900, succeeded: 100, failed: 0, cancelled: 0 },
+  })
+  counts?: StoryEntry['counts'];
   @ApiProperty({ type: Number, description: 'Deliveries that are no longer kept' }) deleted: number;
 }
 

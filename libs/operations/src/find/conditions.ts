@@ -147,6 +147,8 @@ export interface DeliveryConditions {
   readonly olderThan?: Duration;
   /** Created at most this long ago. */
   readonly newerThan?: Duration;
+  /** Id of an event. Selects its deliveries, and those of all events that handlers have recorded as a result, to any depth. */
+  readonly eventId?: string;
   /** Ids of deliveries, at most 1,000. */
   readonly ids?: readonly string[];
 }
@@ -190,6 +192,7 @@ export const conditionTexts: Readonly<Record<keyof DeliveryConditions, Condition
   createdBefore: { label: 'Created before', description: 'created before this time', ...instant },
   olderThan: { label: 'Older than', description: 'created at least this long ago', value: 'duration', example: '1h' },
   newerThan: { label: 'Newer than', description: 'created at most this long ago', value: 'duration', example: '7d' },
+  eventId: { label: 'Event id', description: 'of this event, or of the events that followed from it', value: 'id' },
   ids: { label: 'Selected', description: 'with one of these ids, separated by commas', value: 'ids' },
 };
 
@@ -290,6 +293,10 @@ export function requireConditions(conditions: DeliveryConditions, kind: keyof ty
       'state',
       'must not be scheduled: those keep their time, unless you send one by its id',
     );
+  }
+  // Ignoring a missing id would turn the call-off of one event into a cancel of everything that is pending.
+  if ('eventId' in conditions) {
+    read.id(conditions.eventId, 'eventId');
   }
   if (Object.values(conditions).some((value) => value !== undefined)) return;
   throw new InvalidRequestError('conditions', `must select deliveries by at least one of ${conditionNames.join(', ')}`);

@@ -19,7 +19,7 @@ import { countSql, crowdSql, listSql, skipSql, walkSql } from './list.sql';
 import { RecipientShapes } from './recipient-shapes';
 import { type Purpose, Selection } from './selection';
 import { countStates, type StateCounts } from './state-counts';
-import { numberAsText } from './read';
+import { numberAsText, read } from './read';
 
 /** Filter and page of `list`. */
 export interface DeliveryFilter extends DeliveryConditions {
@@ -67,7 +67,8 @@ export class DeliveryFinder {
     const people = customer === undefined ? [] : await this.shapes.of(customer);
     const whole = purpose && { ...purpose, revivable: purpose.kind === 'retry' ? await this.revivable.names() : [] };
     const meant = ofTenant in conditions ? conditions : await this.receivers.resolved(conditions);
-    return (more) => new Selection(this.queue.schema, { ...meant, ...more }, people, whole);
+    const eventId = conditions.eventId === undefined ? undefined : read.id(conditions.eventId, 'eventId');
+    return (more) => new Selection(this.queue.schema, { ...meant, eventId, ...more }, people, whole);
   }
 
   async list(filter: DeliveryFilter): Promise<Required<DeliveryPage>> {

@@ -13,6 +13,7 @@ import {
   unfinished,
 } from '../../../queue/src';
 import { type DeliveryConditions, noPlace, ofTenant, optionalDuration, statesOf } from './conditions';
+import { eventTreeSql } from './event-tree.sql';
 import { idsBetween } from './id-range';
 import { storedChannels } from './incoming.sql';
 import { endedPairsSql, waitingChannelsSql } from './pairs.sql';
@@ -47,7 +48,7 @@ export class Parameters {
 }
 
 /** The condition that selects an index; `none` for the index on all ended rows. */
-type Narrowing = 'none' | 'error' | 'destination' | 'handler' | 'lane' | 'orderingKey' | 'ids' | 'customer';
+type Narrowing = 'none' | 'error' | 'destination' | 'handler' | 'lane' | 'orderingKey' | 'ids' | 'eventId' | 'customer';
 
 /**
  * SQL that selects deliveries, built from the conditions that are given. All parts share the parameters in `values`.
@@ -91,15 +92,19 @@ export class Selection extends Parameters {
     this.from = from && this.add(from, 'timestamptz');
     this.until = until && this.add(until, 'timestamptz');
     const fits = this.fitting(people);
-    this.covered = fits.get(this.narrowing) ?? 'true';
+    const indexed = fits.get(this.narrowing) ?? 'true';
     const tenant = (conditions as { readonly [ofTenant]?: string })[ofTenant];
-    this.others = [
+    const others = [
       ...(tenant === undefined ? [] : [`d.tenant = ${this.add(tenant, 'text')}`]),
       ...[...fits].filter(([name]) => name !== this.narrowing).map(([, sql]) => sql),
       ...(place === undefined ? [] : [`coalesce(${placeOf(schema)}, '${noPlace}') = ${this.add(place, 'text')}`]),
       ...this.ages(),
       ...(purpose ? this.changeable(purpose) : []),
     ];
+    // All deliveries of an event are read anyway, so a page checks them all. IS TRUE keeps the planner on the primary key.
+    const checksAll = this.narrowing === 'eventId' && others.length > 0;
+    this.covered = checksAll ? `${indexed} AND (${others.join(' AND ')}) IS TRUE` : indexed;
+    this.others = checksAll ? [] : others;
   }
 
   /** Whether it selects only scheduled deliveries, which are listed soonest first. */
@@ -189,6 +194,7 @@ export class Selection extends Parameters {
       lane: `d.status = 'failed'`,
       orderingKey: `${unfinished('d')} AND d.status = 'failed'`,
       ids: `d.status <> 'pending'`,
+      eventId: `d.status || '' <> 'pending'`,
       customer: `d.status <> 'pending'`,
     }[this.narrowing];
     return `SELECT ${columns} FROM ${this.schema}.deliveries d
@@ -251,9 +257,9 @@ export class Selection extends Parameters {
       : 'true';
   }
 
-  /** Whether the rows are found by id or recipient, in any status and channel. */
+  /** Whether the rows are found by id, event or recipient, in any status and channel. */
   private get isPicked(): boolean {
-    return this.narrowing === 'ids' || this.narrowing === 'customer';
+    return ['ids', 'eventId', 'customer'].includes(this.narrowing);
   }
 
   /** For picked rows, the conditions are written so that no other index matches. */
@@ -278,7 +284,7 @@ export class Selection extends Parameters {
 
   /** The conditions that an index may cover. */
   private fitting(people: readonly string[]): Map<Narrowing, string> {
-    const { channel, handler, lane, orderingKey, destination, error, ids, customer } = this.conditions;
+    const { channel, handler, lane, orderingKey, destination, error, ids, eventId, customer } = this.conditions;
     const fits = new Map<Narrowing, string>();
     const equal = (name: Narrowing, column: string, value: string | undefined): void => {
       if (value !== undefined) fits.set(name, `d.${column} = ${this.add(value, 'text')}`);
@@ -296,6 +302,14 @@ export class Selection extends Parameters {
     equal('destination', 'destination', destination);
     equal('error', 'last_error', error);
     if (ids !== undefined) fits.set('ids', `d.id = ANY (${this.add(ids, 'uuid[]')})`);
+    if (eventId !== undefined) {
+      const tree = eventTreeSql(this.schema, this.add(eventId, 'uuid'));
+      // An array is for the primary key. As a filter it would be searched once for each row, whereas IN builds a hash table.
+      fits.set(
+        'eventId',
+        this.narrowing === 'eventId' ? `d.id = ANY (ARRAY (${tree}))` : `(d.id IN (${tree})) IS TRUE`,
+      );
+    }
     if (customer !== undefined) {
       const any = people.map((each) => `d.recipient @> ${this.add(each, 'jsonb')}`);
       const asTenant = `d.id = ANY (ARRAY (${ofHandlerTenantSql(this.schema, this.add(customer, 'text'))}))`;
@@ -355,6 +369,7 @@ function narrowingOf(conditions: DeliveryConditions, statuses: readonly Delivery
   const only = (...some: DeliveryStatus[]): boolean => statuses.every((status) => some.includes(status));
   if (conditions.ids !== undefined) return 'ids';
   if (conditions.customer !== undefined) return 'customer';
+  if (conditions.eventId !== undefined) return 'eventId';
   if (conditions.orderingKey !== undefined && only('pending', 'failed')) return 'orderingKey';
   if (conditions.destination !== undefined && only('failed')) return 'destination';
   if (conditions.lane !== undefined && only('failed')) return 'lane';

@@ -6,6 +6,7 @@ import {
   InvalidRequestError,
   OwnDatabase,
   Queue,
+  RequestTimeoutError,
   storedName,
   wholeEvent,
 } from '../../../queue/src';
@@ -15,11 +16,13 @@ import { searchText } from '../find/search-text';
 import type { DeliverySummary } from '../find/views';
 import type { Story, StoryEntry } from './story';
 import { type StoryNodes, StoryPlaces } from './story-places';
-import { type EventRow, eventsSql } from './story.sql';
+import { type EventRow, eventsSql, type StatusCountsRow, statusCountsSql } from './story.sql';
 import { numberAsText } from '../find/read';
 
 /** The deliveries that a page lists of one event, and of all together. Each event gets at least ten. */
 const [mostOfEvent, mostOfPage] = [100, 1_000];
+
+const countTimeoutMs = 1_000;
 
 /** An entry, before the states of its deliveries are read. */
 interface Draft extends Omit<StoryEntry, 'deliveries' | 'deleted' | 'at'> {
@@ -84,11 +87,35 @@ export class Stories {
 
     const all = [...drafts.values()];
     const views = await this.descriptions.messages(all.map(({ message }) => message));
+    const counts = await this.countByStatus(all.filter(({ omitted }) => omitted > 0).map(({ id }) => id));
     const entries = all.map(({ message, at, ...draft }, index): StoryEntry => {
       const { deliveries, createdAt } = views[index]!;
-      return { ...draft, at: at ?? createdAt, deliveries, deleted: message.deliveryIds.length - deliveries.length };
+      return {
+        ...draft,
+        at: at ?? createdAt,
+        deliveries,
+        deleted: message.deliveryIds.length - deliveries.length,
+        ...(counts.has(draft.id) && { counts: counts.get(draft.id) }),
+      };
     });
     return entries.toSorted((a, b) => a.at.getTime() - b.at.getTime() || rank(a) - rank(b) || (a.id < b.id ? -1 : 1));
+  }
+
+  /** Returns no counts if that takes too long, because the story is useful without them. */
+  private async countByStatus(eventIds: readonly string[]): Promise<Map<string, StoryEntry['counts']>> {
+    if (eventIds.length === 0) {
+      return new Map();
+    }
+    try {
+      const text = statusCountsSql(this.queue.schema);
+      const rows = await this.database.rows<StatusCountsRow>(text, [eventIds], countTimeoutMs);
+      return new Map(rows.map(({ id, ...counts }) => [id, counts]));
+    } catch (error) {
+      if (error instanceof RequestTimeoutError) {
+        return new Map();
+      }
+      throw error;
+    }
   }
 
   /** The messages of channels that keep their own, by the ids of these deliveries. They also list what was sent again. */

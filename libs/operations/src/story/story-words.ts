@@ -1,4 +1,11 @@
-import { emailHandlersChannel, handlerChannels, handlerNameOf, handlersChannel } from '../../../queue/src';
+import {
+  type DeliveryStatus,
+  deliveryStatuses,
+  emailHandlersChannel,
+  handlerChannels,
+  handlerNameOf,
+  handlersChannel,
+} from '../../../queue/src';
 import type { MessageDelivery } from '../describe/messages';
 import type { SearchHit } from '../find/search';
 import type { Story, StoryEntry } from './story';
@@ -49,11 +56,25 @@ export function entryWords(
   };
 }
 
-/** What an entry doesn't list; empty if nothing. */
-export function unlistedWords({ deliveries, omitted, deleted }: StoryEntry): string {
+/** The statuses that the deliveries of a large event have, each with words such as `1,900 pending`. Empty if they weren't counted. */
+export function countWords({ counts }: StoryEntry): { status: DeliveryStatus; words: string }[] {
+  if (counts === undefined) {
+    return [];
+  }
+  return deliveryStatuses
+    .filter((status) => counts[status] > 0)
+    .map((status) => ({ status, words: `${counts[status].toLocaleString('en-GB')} ${status}` }));
+}
+
+export const countsLabel = 'All deliveries that followed from this event';
+
+/** What an entry neither lists nor counts; empty if nothing. */
+export function unlistedWords(entry: StoryEntry): string {
+  const { deliveries, omitted, deleted } = entry;
   const count = (number: number, more = ''): string => `${number} ${more}${number === 1 ? 'delivery' : 'deliveries'}`;
   if (deliveries.length + omitted + deleted === 0) return 'No deliveries';
-  return [omitted > 0 && `${count(omitted, 'more ')} not shown`, deleted > 0 && `${count(deleted)} no longer kept`]
+  const isUncounted = omitted > 0 && countWords(entry).length === 0;
+  return [isUncounted && `${count(omitted, 'more ')} not shown`, deleted > 0 && `${count(deleted)} no longer kept`]
     .filter(Boolean)
     .join(', ');
 }

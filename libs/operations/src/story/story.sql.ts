@@ -1,9 +1,10 @@
-import { handlersChannel, wholeEvent } from '../../../queue/src';
+import { type DeliveryStatus, deliveryStatuses, handlersChannel, wholeEvent } from '../../../queue/src';
+import { eventTreeSql } from '../find/event-tree.sql';
 import { mostCauses } from '../find/subject.sql';
 
 /*
- * A place is an event with one of its deliveries, or with `wholeEvent`. Each statement follows indexes and has limits, so its cost depends
- * neither on the size of the tables nor on that of the story.
+ * A place is an event with one of its deliveries, or with `wholeEvent`. Each statement follows indexes, so its cost doesn't depend on
+ * the size of the tables. All but `statusCountsSql` have limits, so it doesn't depend on the size of the story either.
  */
 
 /** The places with a name, newest first. The ordering key of a received message is stored as a digest. $1 name · $2 digest · $3 before */
@@ -74,3 +75,12 @@ SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
          SELECT d.payload || jsonb_build_object('destination', d.destination) FROM ${schema}.deliveries d
           WHERE d.id = ANY (e.delivery_ids) LIMIT 1) END AS received
   FROM ${schema}.events e WHERE e.id = ANY ($1::uuid[])`;
+
+/** A row of {@link statusCountsSql}. */
+export type StatusCountsRow = { readonly id: string } & Readonly<Record<DeliveryStatus, number>>;
+
+/** Counts what the condition `eventId` selects for each event. $1 events */
+export const statusCountsSql = (schema: string): string => `
+SELECT given.id, counts.* FROM unnest($1::uuid[]) AS given (id) CROSS JOIN LATERAL (
+  SELECT ${deliveryStatuses.map((status) => `count(*) FILTER (WHERE d.status = '${status}')::integer AS ${status}`).join(', ')}
+    FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (${eventTreeSql(schema, 'given.id')}))) counts`;

@@ -1,3 +1,4 @@
+import type { DeliveryStatus } from '../../../queue/src';
 import type { MessageDelivery } from '../describe/messages';
 
 /** What happened to a subject in all channels, with what led to it and what followed from it. */
@@ -32,6 +33,11 @@ export interface StoryEntry {
   readonly deliveries: readonly MessageDelivery[];
   /** Number of further deliveries that are not listed, because there are too many. */
   readonly omitted: number;
+  /**
+   * The deliveries that the condition `eventId` selects for this event, by status. Only set if deliveries are omitted, and left out if
+   * counting takes too long.
+   */
+  readonly counts?: Readonly<Record<DeliveryStatus, number>>;
   /** Number of deliveries that clean-up or a purge has deleted without keeping their outcome. */
   readonly deleted: number;
 }

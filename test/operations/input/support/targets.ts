@@ -41,7 +41,7 @@ export function samplesOf({ ids }: Stage): Values {
     ...all('subject search q text', 'ord_1'),
     ...all('limit perSecond', 5),
     ...all('failed failing active ordered restartAgeBehind', true),
-    ...all('deliveryId id', ids.waiting),
+    ...all('deliveryId eventId id', ids.waiting),
     ...all('endpoint lane', ids.failing),
     ids: ids.waiting,
     message: ids.message,

@@ -25,8 +25,18 @@ export const filterValues = (view: View, conditions: DeliveryConditions): Filter
   ...(conditions.until && { until: view.clock.input(conditions.until) }),
 });
 
-const forHandlers: readonly Name[] = ['handler', 'error', 'orderingKey', 'from', 'until'];
-const forAll: readonly Name[] = ['channel', 'handler', 'lane', 'error', 'destination', 'orderingKey', 'from', 'until'];
+const forHandlers: readonly Name[] = ['handler', 'error', 'orderingKey', 'eventId', 'from', 'until'];
+const forAll: readonly Name[] = [
+  'channel',
+  'handler',
+  'lane',
+  'error',
+  'destination',
+  'orderingKey',
+  'eventId',
+  'from',
+  'until',
+];
 
 /** Conditions that come only from links are hidden fields, unless they were refused. */
 export function filterForm(view: View, { values, channels, error }: Filter): Html {

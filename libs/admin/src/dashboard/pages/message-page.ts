@@ -248,7 +248,10 @@ function detailsOf(view: View, facts: MessageFacts): Fact[] {
     ['Last error', lastError !== null && all(lastError, { channel, error: lastError })],
     [hasHandlers(channel) ? 'Run before' : 'Send before', deadline && view.clock.time(deadline)],
     ['Message id', message && message.id !== id && html`<code>${message.id}</code>`],
-    ['Event id', event && eventId !== message?.id && html`<code>${eventId}</code>`],
+    [
+      'Event id',
+      event && eventId !== message?.id && link(view, messagesHref({ eventId }), html`<code>${eventId}</code>`),
+    ],
     ['Delivery id', html`<code>${id}</code>`],
   ];
 }

@@ -37,6 +37,8 @@ const kindOf = (hit: OtherHit): string =>
 function hrefOf(hit: SearchHit): string | undefined {
   if (hit.kind === 'delivery') return messageHref(hit.id);
   if (hit.kind === 'receiver') return receiverHref(hit.receiver);
+  // The ids of a few hundred deliveries would make the address too long for the server.
+  if (hit.kind === 'event') return messagesHref({ eventId: hit.value });
   if (hit.kind !== 'message') return messagesHref(hit.conditions);
   const kept = hit.message.deliveries.filter(({ isDeleted, isLatest }) => isLatest && !isDeleted);
   const shown = kept.find(({ status }) => status !== 'succeeded') ?? kept[0];
@@ -55,6 +57,10 @@ export function onlyPlaceOf(hits: readonly SearchHit[], story: Story | undefined
 const isOneDelivery = (story: Story): boolean =>
   story.entries.length === 1 && story.entries[0]!.subject !== story.text && deliveriesIn(story).length === 1;
 
+const hasPending = (story: Story): boolean =>
+  deliveriesIn(story).some(({ status }) => status === 'pending') ||
+  story.entries.some(({ counts }) => counts !== undefined && counts.pending > 0);
+
 /** A story, messages with their state at each receiver, and everything else that the text can mean. */
 export function searchPage(view: View, facts: SearchFacts): PageContent {
   const { text, customer, story, hits, hindrances } = facts;
@@ -68,7 +74,7 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
     const title = html`The story of “<bdi>${text}</bdi>”`;
     return {
       title: `The story of ${text}`,
-      refresh: deliveriesIn(story).some(({ status }) => status === 'pending') ? 5_000 : 0,
+      refresh: hasPending(story) ? 5_000 : 0,
       main: html`${heading({ title, details: [storySummary(story, hindrances)], isLive: true })}
       ${storyView(view, story, hindrances)} ${parts.toReversed()}`,
     };

@@ -1,5 +1,7 @@
 import { card, html, type Html } from '../../../../pages/src';
 import {
+  countsLabel,
+  countWords,
   cutWords,
   deliveriesIn,
   entryWords,
@@ -9,7 +11,7 @@ import {
   type StoryEntry,
   unlistedWords,
 } from '../../../../operations/src';
-import { messageHref, withQuery } from '../view/links';
+import { messageHref, messagesHref, withQuery } from '../view/links';
 import { link, live, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
 import { stateView } from './message-table';
@@ -64,9 +66,19 @@ function stepView(view: View, story: Story, entry: StoryEntry, hindrances: Hindr
     </div>
     <ul>
       ${entry.deliveries.map((each) => deliveryView(view, each, hindrances))}
+      ${countsView(view, entry)}
       ${unlisted !== '' && html`<li class="dim">${unlisted}</li>`}
     </ul>
   </li>`;
+}
+
+/** The counts of an event with too many deliveries to list. Each links to the list of those deliveries. */
+function countsView(view: View, entry: StoryEntry): Html | false {
+  const links = countWords(entry).map(({ status, words }, index) => {
+    const href = messagesHref({ eventId: entry.id, status });
+    return html`${index > 0 && ', '}${link(view, href, words)}`;
+  });
+  return links.length > 0 && html`<li><span class="dim">${countsLabel}</span> <span>${links}</span></li>`;
 }
 
 function deliveryView(view: View, delivery: MessageDelivery, hindrances: Hindrances): Html {

@@ -1,0 +1,93 @@
+import { handlerNameSql, ofHandlers, replacedBySql } from '../../../queue/src';
+import { shownChannelSql } from '../find/incoming.sql';
+import type { EventProgress } from './event-progress';
+
+export type CountedOutcome = keyof EventProgress['counts'][string];
+
+/** The number of deliveries with one name and outcome. */
+export interface OutcomeGroup {
+  /** Null for deleted deliveries. */
+  readonly name: string | null;
+  readonly outcome: CountedOutcome;
+  readonly count: number;
+  readonly isActive: boolean | null;
+}
+
+/** The handlers and channels of all applications. */
+export interface Catalog {
+  /** A handler has one entry for each event type. The type is null for the inbox and for schedules. */
+  readonly handlers: readonly { readonly name: string; readonly type: string | null }[];
+  readonly channels: readonly string[];
+}
+
+/** The only row of {@link progressSql}. */
+export interface ProgressRow extends Catalog {
+  /** Null if the event isn't stored. */
+  readonly eventType: string | null;
+  /** Whether the caller has passed the id of a delivery by mistake. */
+  readonly isDeliveryId: boolean;
+  readonly groups: readonly OutcomeGroup[];
+}
+
+/** The handler of the delivery `d`, or else its channel. The lane can't tell, because older releases store emails without one. */
+const nameSql = `CASE WHEN ${ofHandlers(shownChannelSql('d.channel'))} THEN ${handlerNameSql('d.destination')} ELSE d.channel END`;
+
+/** A success clears `last_error`, and a skip stores its reason there. */
+const outcomeSql = `CASE WHEN d.status = 'succeeded' AND d.last_error IS NOT NULL THEN 'skipped' ELSE d.status END`;
+
+/** A cancel keeps the lease of a running attempt, which may record events until it ends. */
+const isActiveSql = `(d.status = 'pending' OR d.lease_expires_at > now())`;
+
+/**
+ * The rows for the deliveries of the event in `walk`, or for the successor of the replaced delivery in `walk`. A deleted delivery has a
+ * row without a name. LIMIT makes the planner look up each id in the primary key.
+ */
+const deliveriesSql = (schema: string): string => `
+    SELECT d.event_id, wanted.id, coalesce(walk.counts_for, wanted.id), d.name, d.outcome, d.is_active, d.successor_id
+      FROM unnest(CASE WHEN walk.delivery_id IS NULL THEN (SELECT e.delivery_ids FROM ${schema}.events e WHERE e.id = walk.event_id)
+                       WHEN walk.successor_id IS NOT NULL THEN ARRAY[walk.successor_id] END) AS wanted (id)
+      LEFT JOIN LATERAL (
+        SELECT d.event_id, (${nameSql}) COLLATE "C" AS name, (${outcomeSql}) COLLATE "C" AS outcome, ${isActiveSql} AS is_active,
+               (${replacedBySql(schema)})::uuid AS successor_id
+          FROM ${schema}.deliveries d WHERE d.id = wanted.id LIMIT 1) d ON true
+     WHERE d.name IS NULL OR d.name = ANY ($2::text[])`;
+
+/**
+ * The rows for the events that named handlers have recorded for the event in `walk`, or that the successor in `walk` has recorded. A
+ * deleted delivery has no name to check. Its events are followed, because that can delay the end but never report it early.
+ */
+const recordedEventsSql = (schema: string): string => `
+    SELECT c.event_id, NULL, NULL, NULL, NULL, NULL, NULL
+      FROM ${schema}.delivery_causes c
+     WHERE c.cause_event_id = walk.event_id
+       AND CASE WHEN walk.delivery_id IS NOT NULL THEN c.cause_delivery_id = walk.delivery_id
+                ELSE coalesce((SELECT ${nameSql} = ANY ($2::text[]) FROM ${schema}.deliveries d WHERE d.id = c.cause_delivery_id), true) END`;
+
+/**
+ * Counts the deliveries of an event and of the events that the named handlers have recorded, and reads what is needed to check the names.
+ *
+ * It must stay one statement. A handler's events commit before its end or with it, so one snapshot shows either the unfinished handler or
+ * all of its events. Two snapshots could show neither.
+ *
+ * A row of `walk` is an event if it has no `delivery_id`, and otherwise a delivery. A delivery that `latestOnly` has replaced leads to its
+ * successor, whose row `counts_for` it. Successors can lead to an event twice, so the walk uses UNION.
+ *
+ * $1 event · $2 names
+ */
+export const progressSql = (schema: string): string => `
+WITH RECURSIVE walk (event_id, delivery_id, counts_for, name, outcome, is_active, successor_id) AS (
+  SELECT $1::uuid, NULL::uuid, NULL::uuid, NULL::text COLLATE "C", NULL::text COLLATE "C", NULL::boolean, NULL::uuid
+   UNION
+  SELECT next.* FROM walk CROSS JOIN LATERAL (${deliveriesSql(schema)}
+     UNION ALL ${recordedEventsSql(schema)}
+    OFFSET 0) next
+   WHERE walk.delivery_id IS NULL OR walk.successor_id IS NOT NULL OR walk.delivery_id <> walk.counts_for
+), outcome_group AS (
+  SELECT name, outcome, count(*) AS count, bool_or(is_active) AS "isActive"
+    FROM walk WHERE delivery_id IS NOT NULL AND successor_id IS NULL GROUP BY name, outcome
+)
+SELECT (SELECT e.type FROM ${schema}.events e WHERE e.id = $1::uuid AND NOT e.audit) AS "eventType",
+       EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.id = $1::uuid) AS "isDeliveryId",
+       (SELECT coalesce(json_agg(g), '[]') FROM outcome_group g) AS groups,
+       (SELECT coalesce(json_agg(json_build_object('name', h.name, 'type', h.type)), '[]') FROM ${schema}.delivery_handlers h) AS handlers,
+       (SELECT coalesce(json_agg(c.channel), '[]') FROM ${schema}.delivery_channels c) AS channels`;
