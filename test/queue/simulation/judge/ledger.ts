@@ -1,0 +1,198 @@
+import { defaults, type LanePlan, type Plan } from '../plan';
+
+/** A delivery as the scenario knows it. The judge never reads the library's tables or memory. */
+export interface Job {
+  readonly id: number;
+  readonly lane: Lane;
+  readonly key?: string;
+  readonly tenant?: string;
+  readonly priority?: number;
+  readonly account?: string;
+  /** When the application began to record it. */
+  readonly recordedAt: number;
+  /** When the application saw the commit. A worker may start the job before that. */
+  committedAt: number;
+  dueAt: number;
+  /** `blocked`: it waits in `handlers.around`, which takes a slot. `replaced`: a newer job with its `latestOnly` key has started. */
+  state: 'recording' | 'pending' | 'blocked' | 'running' | 'done' | 'replaced';
+  attempts: number;
+  firstStartAt?: number;
+  /** The process of its last attempt. */
+  process?: Process;
+  /** Its process has died, perhaps before it stored the outcome. */
+  mayRepeat?: boolean;
+  /** How often its process has died during an attempt. */
+  crashes: number;
+}
+
+export interface Process {
+  readonly name: string;
+  /** The index of a worker; undefined for a web server. */
+  readonly worker: number | undefined;
+  isUp: boolean;
+  /** The limits that `setConcurrency` has set, by handler. */
+  readonly concurrency: Map<string, { readonly limit: number; readonly since: number }>;
+}
+
+export class Lane {
+  /** The jobs that are committed and have not ended, in the order of their commits. */
+  readonly open = new Set<Job>();
+  readonly startTimes: number[] = [];
+  lastEndAt = -Infinity;
+  /** The end of its last hold or pause. */
+  closedUntil = -Infinity;
+  /** The time in which an operator's pause is certainly in force. */
+  pause: { readonly from: number; readonly until: number } | undefined;
+
+  constructor(
+    readonly plan: LanePlan,
+    /** The slots of its channel in each process. */
+    readonly slots: number,
+  ) {}
+
+  get name(): string {
+    return this.plan.name;
+  }
+
+  get channel(): 'handlers' | 'webhooks' {
+    return this.plan.customer ? 'webhooks' : 'handlers';
+  }
+}
+
+/** What was recorded, what runs and what waits. The scenario writes it, and the rules read it. */
+export class Ledger {
+  readonly lanes: readonly Lane[];
+  readonly jobs: Job[] = [];
+  readonly processes: Process[] = [];
+  /** The jobs that take a slot. */
+  readonly active = new Set<Job>();
+  /** After a crash, claims that the dead process never started are invisible to the judge until their leases expire. */
+  recoveringUntil = -Infinity;
+  runningDrains = 0;
+
+  constructor(
+    readonly plan: Plan,
+    private readonly clock: { readonly now: number },
+  ) {
+    const slotsOf = ({ customer }: LanePlan): number =>
+      customer ? defaults.endpointSlots : (plan.slots ?? defaults.slots);
+    this.lanes = plan.lanes.map((lane) => new Lane(lane, slotsOf(lane)));
+  }
+
+  get now(): number {
+    return this.clock.now;
+  }
+
+  get isRecovering(): boolean {
+    return this.now < this.recoveringUntil;
+  }
+
+  lane(name: string): Lane {
+    const lane = this.lanes.find((each) => each.name === name);
+    if (!lane) {
+      throw new Error(`The plan has no lane "${name}".`);
+    }
+    return lane;
+  }
+
+  /** Counts the jobs that take a slot and meet the condition. */
+  countActive(condition: (job: Job) => boolean): number {
+    return [...this.active].filter(condition).length;
+  }
+
+  /** How many jobs of a lane a process may run at once. */
+  concurrencyOf(lane: Lane, process: Process): number {
+    if (process.worker !== undefined && lane.plan.offIn?.includes(process.worker)) {
+      return 0;
+    }
+    return process.concurrency.get(lane.name)?.limit ?? lane.plan.concurrency ?? lane.slots;
+  }
+
+  /** The workers that are up and run this lane. */
+  workersOf(lane: Lane): Process[] {
+    return this.processes.filter(
+      (each) => each.isUp && each.worker !== undefined && this.concurrencyOf(lane, each) > 0,
+    );
+  }
+
+  /** The due jobs of a lane that no other job of their key keeps from starting. */
+  waiting(lane: Lane): Job[] {
+    const heads = new Map<string | Job, Job>();
+    for (const job of lane.open) {
+      const queue = job.key ?? job;
+      const head = heads.get(queue);
+      if (!head || this.active.has(job) || (lane.plan.latestOnly && !this.active.has(head))) {
+        heads.set(queue, job);
+      }
+    }
+    return [...heads.values()].filter((job) => job.state === 'pending' && job.dueAt <= this.now);
+  }
+
+  committed(job: Job): void {
+    job.committedAt = this.now;
+    if (job.state === 'recording') {
+      job.state = 'pending';
+      job.dueAt = this.now;
+      job.lane.open.add(job);
+    }
+  }
+
+  blocked(job: Job, process: Process): void {
+    job.state = 'blocked';
+    job.process = process;
+    job.lane.open.add(job);
+    this.active.add(job);
+  }
+
+  started(job: Job, process: Process): void {
+    const { lane } = job;
+    this.blocked(job, process);
+    job.state = 'running';
+    job.attempts += 1;
+    job.firstStartAt ??= this.now;
+    lane.startTimes.push(this.now);
+    if (lane.plan.latestOnly && job.key !== undefined) {
+      for (const other of lane.open) {
+        if (other.key === job.key && other.state === 'pending' && isRecordedBefore(other, job)) {
+          other.state = 'replaced';
+          lane.open.delete(other);
+        }
+      }
+    }
+  }
+
+  /** @param dueInMs when the job runs again, unless it is done */
+  ended(job: Job, dueInMs?: number): void {
+    this.active.delete(job);
+    job.lane.lastEndAt = this.now;
+    if (dueInMs === undefined) {
+      job.state = 'done';
+      job.lane.open.delete(job);
+    } else {
+      job.state = 'pending';
+      job.dueAt = this.now + dueInMs;
+    }
+  }
+
+  /** The process has died, or has stopped. @param recoveryMs how long its claims may still be leased */
+  lost(process: Process, recoveryMs: number): void {
+    process.isUp = false;
+    this.recoveringUntil = Math.max(this.recoveringUntil, this.now + recoveryMs);
+    for (const job of this.jobs.filter((each) => each.process === process)) {
+      job.mayRepeat = true;
+      if (this.active.has(job)) {
+        job.crashes += 1;
+        this.ended(job, recoveryMs);
+      }
+    }
+  }
+}
+
+/** Whether the first job was certainly recorded before the second. Of two overlapping transactions, either may be first. */
+export function isRecordedBefore(first: Job, second: Job): boolean {
+  const isSameBatch = first.recordedAt === second.recordedAt && first.committedAt === second.committedAt;
+  return isSameBatch ? first.id < second.id : first.committedAt < second.recordedAt;
+}
+
+/** The queue of a job, as in "Turns" in docs/guarantees.md. */
+export const queueOf = (job: Job): string => job.key ?? `${job.tenant ?? ''} ${job.priority ?? ''}`.trim();

@@ -1,0 +1,90 @@
+// Rules about what must never happen.
+import { defaults } from '../plan';
+import type { Rule } from './judge';
+import { isRecordedBefore, type Job, type Ledger } from './ledger';
+
+/** A claim that was under way at a change of limits or at a pause may still start for this long. */
+const inFlightMs = 700;
+
+export const nothingLost = (ledger: Ledger): Rule => ({
+  atEnd() {
+    const left = ledger.plan.leavesBacklog ? [] : ledger.lanes.flatMap(({ open }) => [...open]);
+    return left[0] && `${left.length} jobs never ended, such as job ${left[0].id} of ${left[0].lane.name}`;
+  },
+});
+
+export const noRepeats = (): Rule => ({
+  beforeStart(job) {
+    const hasRun = job.state === 'done' || job.state === 'running';
+    return hasRun && !job.mayRepeat ? `job ${job.id} runs twice, although no process has died` : undefined;
+  },
+});
+
+export const keyOrder = (ledger: Ledger): Rule => ({
+  beforeStart(job) {
+    if (job.key === undefined) {
+      return undefined;
+    }
+    if (job.state === 'replaced') {
+      return `job ${job.id} starts after a newer one with the key ${job.key}`;
+    }
+    const others = [...job.lane.open].filter((other) => other !== job && other.key === job.key);
+    const running = others.find((other) => ledger.active.has(other));
+    if (running) {
+      return `job ${job.id} starts while job ${running.id} of the key ${job.key} runs`;
+    }
+    // A job whose process died may have been stored as a success just before.
+    const earlier = others.find((other) => isRecordedBefore(other, job) && !other.mayRepeat);
+    return earlier && !job.lane.plan.latestOnly ? `job ${job.id} starts before job ${earlier.id}` : undefined;
+  },
+});
+
+export const concurrencyLimits = (ledger: Ledger): Rule => ({
+  beforeStart(job, process) {
+    const { lane } = job;
+    const isFull = (limit: number | undefined, counts: (other: Job) => boolean): boolean =>
+      ledger.countActive((other) => other.state === 'running' && counts(other)) >= (limit ?? Infinity);
+    const isHere = (other: Job): boolean => other.process === process;
+    const hasNewLimit = ledger.now < (process.concurrency.get(lane.name)?.since ?? -Infinity) + inFlightMs;
+    // The workers of a drain have their own slots.
+    const hasDrains = ledger.plan.steps?.some(({ action }) => action === 'drain');
+    const transactions = ledger.plan.transactions ?? defaults.transactions;
+    const exceeded = {
+      concurrency:
+        !hasNewLimit &&
+        !hasDrains &&
+        isFull(ledger.concurrencyOf(lane, process), (other) => isHere(other) && other.lane === lane),
+      slots: !hasDrains && isFull(lane.slots, (other) => isHere(other) && other.lane.channel === lane.channel),
+      globalConcurrency: isFull(lane.plan.globalConcurrency, (other) => other.lane === lane),
+      handlerTransactions:
+        lane.plan.transactional && isFull(transactions, (other) => isHere(other) && !!other.lane.plan.transactional),
+    };
+    const [limit] = Object.entries(exceeded).find(([, isExceeded]) => isExceeded) ?? [];
+    return limit && `job ${job.id} exceeds ${limit} in ${process.name}`;
+  },
+});
+
+export const rateLimit = (ledger: Ledger): Rule => ({
+  beforeStart({ lane }) {
+    const { perSecond = Infinity } = lane.plan;
+    const inLastSecond = lane.startTimes.filter((time) => ledger.now - time < 1_000).length + 1;
+    return inLastSecond > perSecond + 1 ? `${inLastSecond} attempts start within a second` : undefined;
+  },
+});
+
+export const pauses = (ledger: Ledger): Rule => ({
+  beforeStart({ id, lane: { pause } }) {
+    const isPaused = pause && ledger.now > pause.from + inFlightMs && ledger.now < pause.until;
+    return isPaused ? `job ${id} starts ${Math.round(ledger.now - pause.from)} ms into a pause` : undefined;
+  },
+});
+
+export const completeDrains = (ledger: Ledger): Rule => ({
+  afterDrain(lane, drainBeganAt) {
+    const isExcused = lane.closedUntil > drainBeganAt || ledger.isRecovering;
+    const due = ledger.waiting(lane).filter(({ dueAt }) => dueAt < drainBeganAt).length;
+    // Permanent workers and other drains may have claimed that many without starting them yet.
+    const mayBeClaimed = (ledger.workersOf(lane).length + ledger.runningDrains) * lane.slots;
+    return !isExcused && due > mayBeClaimed ? `a drain reports "complete" while ${due} jobs are due` : undefined;
+  },
+});

@@ -1,0 +1,139 @@
+import { defaults, type LanePlan, type Plan, type Step } from './plan';
+import { Random } from './random';
+
+type Feature = (random: Random, workers: number) => Partial<LanePlan>;
+
+/** A random handler has two or three of these. Add a new option here, and it is mixed with all others. */
+const features = {
+  priority: () => ({ priorities: [1, 5, 5, 10], tenants: undefined }),
+  tenant: (random) => ({ tenants: random.pick([2, 6, 'rising']), priorities: undefined }),
+  orderingKey: (random) => ({ keys: random.pick([1, 5, 30, 'rising']), withoutKey: random.pick([0, 0, 0.5]) }),
+  latestOnly: (random) => ({ keys: random.pick([3, 30, 'rising']), latestOnly: true }),
+  concurrency: (random) => ({ concurrency: random.pick([1, 2, 4]) }),
+  globalConcurrency: (random) => ({ globalConcurrency: random.pick([1, 2, 5]) }),
+  perSecond: (random) => ({ perSecond: random.pick([1, 4, 15]) }),
+  transactional: () => ({ transactional: true }),
+  postpones: (random) => ({ postpones: random.pick([0.1, 0.5]) }),
+  holds: (random) => ({ holds: 0.04, holdMs: random.pick([2_000, 8_000]) }),
+  throws: () => ({ throws: 0.1 }),
+  switchedOff: (random, workers) => ({ offIn: workers > 1 ? [random.below(workers)] : [] }),
+} satisfies Record<string, Feature>;
+
+const endpointFeatures: readonly Partial<LanePlan>[] = [
+  {},
+  { perSecond: 4 },
+  { keys: 5 },
+  { holds: 0.04 },
+  { perSecond: 4, keys: 30 },
+];
+
+/** The plan of a seed. Two in three are short and busy, and the others have jobs that take minutes. */
+export function randomPlan(seed: number): Plan {
+  const random = new Random(`${seed} plan`);
+  return random.chance(1 / 3) ? planWithLongJobs(random) : busyPlan(random);
+}
+
+function busyPlan(random: Random): Plan {
+  const durationMs = 8_000;
+  const workers = random.pick([1, 1, 2, 2, 3]);
+  const slots = random.pick([defaults.slots, defaults.slots, 4, 8]);
+  const handlers = times(random.pick([1, 2, 2, 3]), (index) => randomHandler(random, index, workers));
+  const endpoints = times(random.pick([0, 0, 0, 1, 2]), (index) => ({
+    name: `endpoint-${index}`,
+    customer: random.pick(['a', 'b']),
+    takesMs: random.pick([20, 300, 1_500]),
+    varies: true,
+    ...random.pick(endpointFeatures),
+  }));
+  return {
+    workers,
+    webServers: random.pick([0, 0, 1]),
+    slots,
+    warmUpMs: random.pick([0, 5_000]),
+    durationMs,
+    latencyMs: random.pick([0.1, 0.1, 1]),
+    lostNotifications: random.pick([0, 0, 0, 0.3]),
+    lanes: [...handlers, ...endpoints].map((lane) => withTraffic(random, lane, workers, slots)),
+    steps: times(random.pick([0, 0, 1, 2]), () => ({
+      atMs: 1_000 + random.below(durationMs - 2_000),
+      worker: random.below(workers),
+      ...randomAction(random, random.pick(handlers).name),
+    })),
+  };
+}
+
+/** Light traffic beside jobs that outlast the run, with single slow runs and jobs that kill their process. */
+function planWithLongJobs(random: Random): Plan {
+  const workers = random.pick([1, 1, 2]);
+  const kills = random.pick([0, 0, 3]);
+  const handlers = times(random.pick([1, 2]), (index) => ({
+    ...randomHandler(random, index, workers),
+    jobsPerSecond: 0.15,
+    bursts: [
+      { atMs: 4_000, count: random.pick([0, 1, 2]), takesMs: 1_100 },
+      { atMs: 1_000, count: index === 0 && kills > 0 ? 1 : 0, kills },
+    ].filter(({ count }) => count > 0),
+  }));
+  const { priority, tenant, transactional, concurrency, globalConcurrency, switchedOff } = features;
+  const feature: Feature = random.pick([
+    priority,
+    tenant,
+    transactional,
+    transactional,
+    concurrency,
+    globalConcurrency,
+    switchedOff,
+  ]);
+  const long = {
+    name: 'long',
+    takesMs: 20 * 60_000,
+    sendTimeoutMs: 60 * 60_000,
+    bursts: [{ atMs: 2_500, count: random.pick([1, 30]) }],
+    ...feature(random, workers),
+  };
+  return {
+    workers,
+    webServers: 1,
+    durationMs: kills > 0 ? 75_000 : 35_000,
+    leavesBacklog: true,
+    lanes: [...handlers, long],
+  };
+}
+
+function randomHandler(random: Random, index: number, workers: number): LanePlan {
+  const all: readonly Feature[] = Object.values(features);
+  const options = times(random.pick([2, 2, 3]), () => random.pick(all)(random, workers));
+  const takesMs = random.pick([5, 300, 700, 1_500, 3_000]);
+  return Object.assign({ name: `handler-${index}`, takesMs, varies: true }, ...options);
+}
+
+/** Gives a lane traffic around what it can handle, so that some lanes have a backlog and others are idle. */
+function withTraffic(random: Random, lane: LanePlan, workers: number, slots: number): LanePlan {
+  const perWorker = lane.concurrency ?? (lane.transactional ? 3 : slots / 3);
+  const keys = typeof lane.keys === 'number' ? lane.keys : Infinity;
+  const atOnce = Math.min(lane.globalConcurrency ?? Infinity, perWorker * (workers - (lane.offIn?.length ?? 0)), keys);
+  const capacityPerSecond = Math.min(lane.perSecond ?? Infinity, (atOnce * 1_000) / (lane.takesMs + 5));
+  const backlog = Math.ceil(Math.min(25, capacityPerSecond * random.pick([0, 6])));
+  return {
+    ...lane,
+    jobsPerSecond: Number(Math.min(2, capacityPerSecond * random.pick([0.3, 0.7, 1.2, 1.2])).toFixed(2)),
+    batchSize: random.pick([1, 1, 1, 5]),
+    bursts: backlog > 0 ? [{ atMs: 0, count: backlog }] : [],
+    recordsInTransaction: random.chance(0.3),
+  };
+}
+
+type Action<Each = Step> = Each extends Step ? Omit<Each, 'atMs' | 'worker'> : never;
+
+function randomAction(random: Random, lane: string): Action {
+  return random.pick<Action>([
+    { action: 'crash' },
+    { action: 'restart' },
+    { action: 'pause', lane, forMs: 3_000 },
+    { action: 'setConcurrency', lane, to: random.pick([1, 3, 4]) },
+    { action: 'drain', forMs: 5_000 },
+  ]);
+}
+
+const times = <T>(count: number, create: (index: number) => T): T[] =>
+  Array.from({ length: count }, (_, index) => create(index));

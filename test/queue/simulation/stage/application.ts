@@ -1,0 +1,135 @@
+import { type INestApplicationContext, Module, type Type } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { TypeOrmModule } from '@nestjs/typeorm';
+import { DeliveriesModule, deliveryEvent, DeliveryHandler, postponed, retry } from 'nest-deliveries';
+import { eventType, WebhookKeyring, WebhooksModule } from 'nest-deliveries/webhooks';
+import type { Server } from '../driver/server';
+import { defaults, type LanePlan, type Plan } from '../plan';
+
+/** What a job's event or message carries. */
+export interface Payload {
+  readonly id: number;
+  readonly key?: string;
+  readonly tenant?: string;
+  readonly priority?: number;
+}
+
+/** How an attempt ends. `hold` and `refuse` both stop the whole lane, but only `refuse` counts as an attempt. */
+export type Answer =
+  | { readonly kind: 'succeed' | 'throw' }
+  | { readonly kind: 'postpone' | 'hold' | 'refuse'; readonly forMs: number };
+
+export interface ApplicationSettings {
+  readonly plan: Plan;
+  readonly server: Server;
+  readonly database: string;
+  /** The index of a worker; undefined for a web server. */
+  readonly worker: number | undefined;
+  /** Replace the options that follow from the plan. */
+  readonly moduleOptions?: object;
+  readonly handlerOptions?: object;
+  runJob(id: number): Promise<Answer>;
+  around(id: number, run: () => Promise<unknown>): Promise<unknown>;
+  log(line: string): void;
+}
+
+const retryDelays = Array.from({ length: 30 }, () => defaults.retryMs);
+
+export const eventOf = (lane: LanePlan) => deliveryEvent<Payload>(lane.name);
+
+/** Starts what a user would write for the plan. It uses only the public API, so that it also runs on a release. */
+export function startApplication(settings: ApplicationSettings): Promise<INestApplicationContext> {
+  const { plan, server, database } = settings;
+  const { host, port, user: username } = server.address;
+  const handlers = plan.lanes.filter(({ customer }) => !customer);
+  const endpoints = plan.lanes.filter(({ customer }) => customer);
+
+  @Module({
+    imports: [
+      TypeOrmModule.forRoot({ type: 'postgres', host, port, username, database, installExtensions: false }),
+      DeliveriesModule.forRoot({ ...moduleOptionsOf(settings), ...settings.moduleOptions }),
+      ...(endpoints.length > 0 ? [webhooksModuleOf(endpoints)] : []),
+    ],
+    providers: handlers.map((lane) => handlerOf(lane, settings)),
+  })
+  class AppModule {}
+
+  const log = (message: unknown): void => settings.log(String(message));
+  const logger = { log: () => undefined, warn: log, error: log };
+  return NestFactory.createApplicationContext(AppModule, { abortOnError: false, logger });
+}
+
+function moduleOptionsOf(settings: ApplicationSettings): object {
+  const { plan, worker } = settings;
+  const switchedOff = plan.lanes.filter(({ offIn }) => worker !== undefined && offIn?.includes(worker));
+  const around = ({ payload }: { payload: Payload }, run: () => Promise<unknown>) => settings.around(payload.id, run);
+  const webhooks = { lease: defaults.leaseMs, sendTimeout: '10s', retry: retryDelays };
+  return withoutUndefined({
+    lease: defaults.leaseMs,
+    metrics: false,
+    logAttempts: 'none',
+    run: worker === undefined ? [] : undefined,
+    handlerTransactions: plan.transactions,
+    channels: plan.lanes.some(({ customer }) => customer) ? { webhooks } : undefined,
+    handlers: withoutUndefined({
+      concurrency: plan.slots,
+      around: plan.mutexPerAccount ? around : undefined,
+      byName:
+        switchedOff.length > 0
+          ? Object.fromEntries(switchedOff.map(({ name }) => [name, { concurrency: 0 }]))
+          : undefined,
+    }),
+  });
+}
+
+function handlerOf(lane: LanePlan, settings: ApplicationSettings): Type {
+  const keyOf = lane.keys ? ({ key }: Payload) => key : undefined;
+  const options = withoutUndefined({
+    name: lane.name,
+    retry: retryDelays,
+    concurrency: lane.concurrency,
+    globalConcurrency: lane.globalConcurrency,
+    perSecond: lane.perSecond,
+    transactional: lane.transactional,
+    sendTimeout: lane.sendTimeoutMs,
+    orderingKey: lane.latestOnly ? undefined : keyOf,
+    latestOnly: lane.latestOnly ? keyOf : undefined,
+    tenant: lane.tenants ? ({ tenant }: Payload) => tenant : undefined,
+    priority: lane.priorities ? ({ priority }: Payload) => priority : undefined,
+    ...settings.handlerOptions,
+  });
+
+  class Handler {
+    @DeliveryHandler(eventOf(lane), options as { name: string })
+    async handle({ id }: Payload) {
+      const answer = await settings.runJob(id);
+      switch (answer.kind) {
+        case 'throw':
+          throw new Error('The job failed on purpose.');
+        case 'postpone':
+          return postponed(answer.forMs, { onlyThis: true });
+        case 'hold':
+          return postponed(answer.forMs);
+        case 'refuse':
+          return retry(429, { retryAfter: answer.forMs });
+        default:
+          return undefined;
+      }
+    }
+  }
+  return Handler;
+}
+
+function webhooksModuleOf(endpoints: readonly LanePlan[]) {
+  const type = eventType({ description: 'A job of the simulation.', example: {} });
+  return WebhooksModule.forRoot({
+    keyring: WebhookKeyring.from(`simulation:${Buffer.alloc(32, 7).toString('base64')}`),
+    http: { testMode: true },
+    eventTypes: Object.fromEntries(endpoints.map(({ name }) => [name, type])),
+  });
+}
+
+/** A release refuses options that it doesn't know, even if they are undefined. */
+function withoutUndefined(options: object): object {
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
+}

@@ -1,0 +1,175 @@
+import type { INestApplicationContext } from '@nestjs/common';
+import type { Network } from '../driver/network';
+import { outside, type Owner, world } from '../driver/world';
+import { Judge } from '../judge/judge';
+import { type Job, Ledger, type Process } from '../judge/ledger';
+import { rules } from '../judge/rules';
+import { defaults, type Plan } from '../plan';
+import { type Answer, type ApplicationSettings, startApplication } from './application';
+
+/** How long the platform takes to replace a process. */
+const replacementMs = 1_000;
+/** The library adds some time to each delay, and needs some to store it. */
+const delaySlackMs = 200;
+/** After a lease has expired, the next poll finds its job within this time. */
+const pollSlackMs = 1_500;
+const expectedLogs = /on purpose|enableShutdownHooks|data source with the default name/;
+
+export interface RunningProcess extends Process, Owner {
+  app: INestApplicationContext;
+}
+
+/** What the attempts of one job do. */
+export interface Script {
+  readonly takesMs: number;
+  /** The first attempts follow this list, and all later ones succeed. */
+  readonly mishaps: readonly ('kill' | 'postpone' | 'hold' | 'throw')[];
+}
+
+export type StageSettings = Pick<ApplicationSettings, 'database' | 'moduleOptions' | 'handlerOptions'>;
+
+/** The processes of one run, and the code of their jobs. */
+export class Stage {
+  readonly ledger: Ledger;
+  readonly judge: Judge;
+  readonly scripts = new Map<Job, Script>();
+  readonly logs: string[] = [];
+  /** When the traffic began. */
+  beganAt = 0;
+  private readonly processes: RunningProcess[] = [];
+  /** By process and account: the end of the line for its mutex. */
+  private readonly mutexes = new Map<string, Promise<unknown>>();
+  /** By lane and window. */
+  private readonly quotaCalls = new Map<string, number>();
+
+  constructor(
+    readonly plan: Plan,
+    private readonly network: Network,
+    private readonly settings: StageSettings,
+  ) {
+    this.ledger = new Ledger(plan, world);
+    this.judge = new Judge(this.ledger, rules);
+  }
+
+  /** The web servers, or else the workers that are up. */
+  get recorders(): RunningProcess[] {
+    const up = this.processes.filter(({ isUp }) => isUp);
+    const webServers = up.filter(({ worker }) => worker === undefined);
+    return webServers.length > 0 ? webServers : up;
+  }
+
+  findWorker(index: number): RunningProcess | undefined {
+    return this.processes.find(({ isUp, worker }) => isUp && worker === index);
+  }
+
+  /** @param worker the index of a worker; undefined for a web server */
+  async start(worker: number | undefined): Promise<void> {
+    const name = `${worker === undefined ? 'web' : 'worker'}-${this.processes.length}`;
+    const process = { name, worker, startedAt: world.now, isUp: false, concurrency: new Map() } as RunningProcess;
+    this.processes.push(process);
+    this.ledger.processes.push(process);
+    process.app = await world.runIn(process, () =>
+      startApplication({
+        ...this.settings,
+        plan: this.plan,
+        server: this.network.server,
+        worker,
+        runJob: (id) => this.runJob(id),
+        around: (id, run) => this.runWithMutex(id, run),
+        log: (line) => void (expectedLogs.test(line) || this.logs.push(`${Math.round(world.now)} ${name}: ${line}`)),
+      }),
+    );
+    process.isUp = true;
+  }
+
+  async crash(process: RunningProcess): Promise<void> {
+    if (process.isDead) {
+      return;
+    }
+    world.note(`${process.name} crashes`);
+    this.network.kill(process);
+    this.ledger.lost(process, defaults.leaseMs + pollSlackMs);
+    await this.replace(process);
+  }
+
+  async restart(process: RunningProcess): Promise<void> {
+    process.isUp = false;
+    await world.runIn(process, () => process.app.close());
+    this.network.kill(process);
+    // The shutdown has given up on the jobs that outlasted its grace period.
+    if (this.ledger.countActive((job) => job.process === process) > 0) {
+      this.ledger.lost(process, defaults.leaseMs + pollSlackMs);
+    }
+    await this.replace(process);
+  }
+
+  /** The body of every handler and receiver. */
+  async runJob(id: number): Promise<Answer> {
+    const process = world.current as RunningProcess;
+    const job = this.ledger.jobs[id]!;
+    const { lane } = job;
+    const script = this.scripts.get(job)!;
+    const mishap = script.mishaps[job.attempts];
+    this.judge.beforeStart(job, process);
+    this.ledger.started(job, process);
+    world.note(`${process.name} starts job ${id} of ${lane.name} ${mishap ?? ''}`);
+    if (mishap === 'kill') {
+      world.schedule(world.now + 5, outside, () => void this.crash(process));
+      return new Promise(() => undefined);
+    }
+    const refusedUntil = this.callApi(job);
+    await world.sleep(mishap === 'postpone' ? Math.min(script.takesMs, 20) : script.takesMs);
+
+    if (refusedUntil === undefined && !mishap) {
+      this.ledger.ended(job);
+      return { kind: 'succeed' };
+    }
+    const kind = refusedUntil === undefined ? mishap! : 'refuse';
+    const holdMs =
+      refusedUntil === undefined ? lane.plan.holdMs : Math.ceil((refusedUntil - world.now) / 1_000) * 1_000;
+    const holdsLane = kind === 'hold' || kind === 'refuse';
+    const forMs = holdsLane ? Math.max(1_000, holdMs ?? defaults.retryMs) : defaults.retryMs;
+    this.ledger.ended(job, Math.max(forMs, defaults.retryMs) * 1.1 + delaySlackMs);
+    if (holdsLane) {
+      lane.closedUntil = Math.max(lane.closedUntil, world.now + forMs + delaySlackMs);
+    }
+    return { kind, forMs };
+  }
+
+  /** @returns until when the lane's API refuses calls, if it refuses this one */
+  private callApi({ lane }: Job): number | undefined {
+    const { quota } = lane.plan;
+    if (!quota) {
+      return undefined;
+    }
+    const window = Math.floor((world.now - this.beganAt) / quota.windowMs);
+    const calls = (this.quotaCalls.get(`${lane.name} ${window}`) ?? 0) + 1;
+    this.quotaCalls.set(`${lane.name} ${window}`, calls);
+    return calls > (quota.calls[window] ?? Infinity) ? this.beganAt + (window + 1) * quota.windowMs : undefined;
+  }
+
+  private async runWithMutex(id: number, run: () => Promise<unknown>): Promise<unknown> {
+    const process = world.current as RunningProcess;
+    const job = this.ledger.jobs[id]!;
+    const mutex = `${process.name} ${job.account ?? id}`;
+    this.ledger.blocked(job, process);
+    const result = (this.mutexes.get(mutex) ?? Promise.resolve()).then(run);
+    this.mutexes.set(
+      mutex,
+      result.catch(() => undefined),
+    );
+    try {
+      return await result;
+    } finally {
+      // The attempt has ended without a call of the handler, for example by its timeout.
+      if (job.state === 'blocked') {
+        this.ledger.ended(job, defaults.retryMs + delaySlackMs);
+      }
+    }
+  }
+
+  private async replace(process: RunningProcess): Promise<void> {
+    await world.sleep(replacementMs);
+    await this.start(process.worker);
+  }
+}

@@ -1,0 +1,114 @@
+import { DeliveryRecorder } from 'nest-deliveries';
+import { Webhooks } from 'nest-deliveries/webhooks';
+import { DataSource } from 'typeorm';
+import { world } from '../driver/world';
+import type { Job, Lane } from '../judge/ledger';
+import type { Burst, LanePlan } from '../plan';
+import { Random } from '../random';
+import { eventOf, type Payload } from './application';
+import type { RunningProcess, Script, Stage } from './stage';
+
+/** Creates the lane's webhook endpoint, if it is one. */
+export async function createEndpoint(stage: Stage, { name, customer, perSecond, keys }: LanePlan): Promise<void> {
+  const [process] = stage.recorders;
+  if (customer && process) {
+    const endpoint = { url: `http://127.0.0.1:9/${name}`, eventTypes: [name], perSecond, ordered: Boolean(keys) };
+    await world.runIn(process, () => process.app.get(Webhooks).of(customer).create(endpoint));
+  }
+}
+
+/** Schedules all jobs of a lane. They don't depend on the engine, so two releases get the same ones. */
+export function scheduleTraffic(stage: Stage, lane: Lane, onError: (error: unknown) => void): void {
+  const random = new Random(`${world.seed} traffic ${lane.name}`);
+  const { bursts = [], jobsPerSecond = 0, batchSize = 1 } = lane.plan;
+  const all = [...bursts];
+  const nextGapMs = (): number => random.exponential((1_000 * batchSize) / jobsPerSecond);
+  for (let atMs = nextGapMs(); atMs < stage.plan.durationMs; atMs += nextGapMs()) {
+    all.push({ atMs, count: batchSize });
+  }
+  for (const burst of all) {
+    world
+      .sleep(burst.atMs)
+      .then(() => record(stage, lane, burst, random))
+      .catch(onError);
+  }
+}
+
+async function record(stage: Stage, lane: Lane, burst: Burst, random: Random): Promise<void> {
+  const jobs = Array.from({ length: burst.count }, () => {
+    const job = createJob(stage.ledger.jobs.length, lane, burst, random);
+    stage.ledger.jobs.push(job);
+    stage.scripts.set(job, createScript(lane.plan, burst, random));
+    return job;
+  });
+  const process: RunningProcess | undefined = random.pick(stage.recorders);
+  if (!process) {
+    return;
+  }
+  const payloads = jobs.map(({ id, key, tenant, priority }) => ({ id, key, tenant, priority }));
+  try {
+    await world.runIn(process, () => write(process, lane.plan, payloads));
+  } catch (error) {
+    // A process that shuts down refuses to record.
+    if (process.isUp) {
+      throw error;
+    }
+    return;
+  }
+  for (const job of jobs) {
+    stage.ledger.committed(job);
+  }
+}
+
+function write({ app }: RunningProcess, lane: LanePlan, payloads: readonly Payload[]): Promise<unknown> {
+  const { customer: tenant, name: type } = lane;
+  if (tenant) {
+    const messages = payloads.map(({ id, key }) => ({ tenant, type, subject: key, data: { id } }));
+    return app.get(DataSource).transaction((tx) => app.get(Webhooks).publish(tx, messages));
+  }
+  const recorder = app.get(DeliveryRecorder);
+  const events = payloads.map((payload) => eventOf(lane)(payload));
+  if (!lane.recordsInTransaction) {
+    return recorder.emit(events);
+  }
+  return recorder.transaction(async () => {
+    await recorder.emit(events);
+    await world.sleep(3);
+  });
+}
+
+function createJob(id: number, lane: Lane, { account }: Burst, random: Random): Job {
+  const { keys, tenants, priorities, withoutKey } = lane.plan;
+  const choose = (count: number | 'rising'): number => (count === 'rising' ? id : random.below(count));
+  const key = keys && !random.chance(withoutKey) ? choose(keys) : undefined;
+  // All jobs of a key belong to one tenant.
+  const tenant = tenants && (key === undefined ? choose(tenants) : key % (tenants === 'rising' ? Infinity : tenants));
+  const nameOf = (prefix: string, number: number): string => `${prefix}-${String(number).padStart(4, '0')}`;
+  return {
+    id,
+    lane,
+    key: key === undefined ? undefined : nameOf('key', key),
+    tenant: tenant === undefined ? undefined : nameOf('tenant', tenant),
+    priority: priorities && random.pick(priorities),
+    account,
+    recordedAt: world.now,
+    committedAt: Infinity,
+    dueAt: Infinity,
+    state: 'recording',
+    attempts: 0,
+    crashes: 0,
+  };
+}
+
+function createScript(lane: LanePlan, burst: Burst, random: Random): Script {
+  const chances = [
+    ['postpone', lane.postpones],
+    ['hold', lane.holds],
+    ['throw', lane.throws],
+  ] as const;
+  const kills = Array.from({ length: burst.kills ?? 0 }, () => 'kill' as const);
+  return {
+    takesMs: burst.takesMs ?? lane.takesMs * (lane.varies ? 0.5 + random.next() : 1),
+    mishaps: [...kills, ...chances.filter(([, probability]) => random.chance(probability)).map(([mishap]) => mishap)],
+  };
+}
