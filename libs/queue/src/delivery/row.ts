@@ -1,4 +1,5 @@
 import type { Delivery } from './delivery';
+import type { Outcome } from './outcome';
 import { handlerMemberOf, shownTenantOf } from './handler-rows';
 
 /** A delivery that this process may send until its lease expires. */
@@ -31,6 +32,10 @@ export interface Claim {
   readonly sharesAs?: { readonly group: string; readonly member: string } | undefined;
   /** Set when the channel is called, by `performance.now()`. */
   calledAt?: number;
+  /** Set when it has got a slot of a worker. */
+  slot?: SlotWaits;
+  /** Set if a `StartLimit` applies to it. Waits for a place in that limit, or resolves to the outcome that postpones the delivery. */
+  enterLimit?: (maxWaitMs: number) => Promise<Outcome | undefined>;
   /** Set when the send has written its success in its own transaction. */
   isSettled?: boolean;
   /** The output of a transactional handler as JSON, which is written with its success. */
@@ -39,6 +44,17 @@ export interface Claim {
   thrown?: { readonly error: unknown; readonly method: string };
   /** Of an extra attempt: when the next regular one is due, in ms since 1970. Otherwise null. */
   readonly plannedAt: number | null;
+}
+
+/** How an attempt tells its worker what it waits for, so that the worker claims only what can start soon. */
+export interface SlotWaits {
+  /** The channel waits for a turn under the rate limit of the delivery's lane. */
+  paces(perSecond: number): void;
+  /**
+   * The wait is over, or has made room for others.
+   * @param restMs for how long a further delivery of the lane would be claimed too early for its turn
+   */
+  gotTurn(restMs?: number): void;
 }
 
 /** What the row of an attempt keeps of a thrown value. */

@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BatchLoader } from '../database/batch-loader';
+import type { Attempt } from '../delivery/delivery';
 import { type Outcome, postponed } from '../delivery/outcome';
+import { findClaim } from '../send/send';
 
 /** The part of the limit that is used. The rest absorbs differences in the time that requests take to arrive. */
 export const usedRate = 0.96;
@@ -102,14 +104,19 @@ export class Pacer {
 
   /**
    * Like {@link wait}, for a request that takes time to prepare and connect. It resolves shortly before the turn.
+   * @param attempt if the limit is that of its delivery's lane. Its worker then claims only the deliveries whose turns come soon
    * @returns the outcome to return instead of sending, or a function to await just before the first byte is written. That waits for the
    *   turn, or for another one if it has passed, and never rejects
    */
-  async approach(key: string, perSecond: number): Promise<Outcome | (() => Promise<void>)> {
+  async approach(key: string, perSecond: number, attempt?: Attempt): Promise<Outcome | (() => Promise<void>)> {
+    const slot = attempt && findClaim(attempt)?.slot;
+    slot?.paces(perSecond);
     const wish = wishOf(key, perSecond);
     let turn = await this.firstTurn(wish);
     if (!turn.isReserved) return later(turn.at - this.clock.now() - lead);
     await this.sleepUntil(turn.at - lead);
+    // The next turn may be too far ahead to be reserved yet.
+    slot?.gotTurn(wish.gap + lead > longestWait ? wish.gap - lead / 2 : 0);
     return async () => {
       for (let missed = 0; !(await this.isInTime(turn, wish)) && missed < mostSecondTurns; missed += 1) {
         const next = await this.secondTurns.load(wish).catch(() => undefined);

@@ -1,7 +1,7 @@
 import type { Attempt } from '../delivery/delivery';
 import { type Outcome, postponed } from '../delivery/outcome';
 import type { Claim } from '../delivery/row';
-import { findClaim } from './send';
+import { findClaim, whileClockStopped } from './send';
 
 /*
  * A claimed delivery may wait for a limit of this package: a transaction, a connection to the relay, or the rate of emails. If that takes too
@@ -24,6 +24,40 @@ export const keepPlaceOf = (attempt: Attempt): Outcome => waitedInVain(findClaim
 
 /** @param delay of the attempt's outcome, which the application's code may have replaced */
 export const hasWaitedInVain = (claim: Claim, delay: number): boolean => inVain.has(claim) && delay === nominalDelay;
+
+/** How long an attempt keeps a place in a start limit that it doesn't use yet, in ms. A query or two take less. */
+const keepUnusedPlaceMs = 250;
+
+/** The place of an attempt in a start limit, while the application's code runs before the work that needs it. */
+export interface LentPlace {
+  /** Call just before that work. @returns undefined when the attempt has a place; otherwise the outcome that postpones the delivery */
+  take(): Promise<Outcome | undefined> | undefined;
+  /** Call when the attempt ends. */
+  close(): void;
+}
+
+/**
+ * Gives the attempt's place to others if the application's code waits, for example for a mutex. Otherwise, attempts that all wait for one
+ * thing could fill the limit.
+ * @param withdraw frees the place in the limit
+ */
+export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void): LentPlace {
+  const claim = findClaim(attempt);
+  let isLent = false;
+  const timer = setTimeout(() => {
+    isLent = true;
+    withdraw();
+    claim?.slot?.gotTurn();
+  }, keepUnusedPlaceMs);
+  const close = (): void => clearTimeout(timer);
+  return {
+    close,
+    take() {
+      close();
+      return isLent && claim?.enterLimit ? whileClockStopped(attempt, claim.enterLimit) : undefined;
+    },
+  };
+}
 
 /** Where a delivery stands. Due times are only compared within a queue, so that a newsletter can't block other handlers or tenants. */
 export interface PlaceInQueue {

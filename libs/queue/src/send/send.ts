@@ -171,6 +171,9 @@ async function outcomeOf(
   }
 }
 
+/** How long the clock of an attempt may be stopped, in ms. */
+const maxStoppedMs = 60_000;
+
 /** Attempts that started in this turn of the event loop. */
 let begun: AttemptInFlight[] = [];
 
@@ -188,7 +191,7 @@ class AttemptInFlight implements Attempt {
   /** The worker no longer waits for a result. */
   hasEnded = false;
   readonly #lease: SendLease;
-  private readonly endsAt: number;
+  private endsAt: number;
   private controller: AbortController | undefined;
   private timer: NodeJS.Timeout | undefined;
   private kind: string | undefined;
@@ -256,7 +259,25 @@ class AttemptInFlight implements Attempt {
     else (this.listeners ??= []).push(listener);
   }
 
+  /** Runs a wait that doesn't count towards the time limit, as far as the lease and the delivery's deadline allow. */
+  async whileClockStopped<T>(wait: (maxWaitMs: number) => Promise<T>): Promise<T> {
+    const lease = this.#lease;
+    const remainingMs = this.remaining();
+    const untilDeadlineMs = (lease.claim.delivery.deadline?.getTime() ?? Infinity) - Date.now();
+    const untilLeaseEndMs = lease.renews ? Infinity : lease.left() - abortGrace - writeMargin;
+    const spareMs = Math.min(maxStoppedMs, untilDeadlineMs - remainingMs, untilLeaseEndMs - remainingMs);
+    const beganAt = performance.now();
+    clearTimeout(this.timer);
+    try {
+      return await wait(Math.max(spareMs, Math.min(maxStoppedMs, remainingMs / 4)));
+    } finally {
+      this.endsAt += Math.max(0, Math.min(spareMs, performance.now() - beganAt));
+      this.arm();
+    }
+  }
+
   arm(): void {
+    clearTimeout(this.timer);
     if (!this.hasEnded && this.kind === undefined) this.timer = setTimeout(this.onDeadline, this.remaining());
   }
 }
@@ -281,6 +302,10 @@ export function noteThrown(attempt: Attempt, error: unknown, method: string): vo
   if (attempt instanceof AttemptInFlight && attempt.abortedFor === undefined)
     claimOfAttempt(attempt).thrown ??= { error, method };
 }
+
+/** See {@link AttemptInFlight.whileClockStopped}. The attempt must have a claim. */
+export const whileClockStopped = <T>(attempt: Attempt, wait: (maxWaitMs: number) => Promise<T>): Promise<T> =>
+  (attempt as AttemptInFlight).whileClockStopped(wait);
 
 /** Why the signal has aborted, if it has and a result still counts. */
 export function abortOfOpenAttempt(attempt: Attempt): string | undefined {

@@ -131,7 +131,8 @@ export class EndpointSender {
       await log({ duration: null, status: null, error: 'disabled' });
       return trigger === 'test' ? cancelled('endpoint_disabled') : failed('endpoint_disabled');
     }
-    const turn = shipment.per_second === null ? undefined : await this.pacer.approach(shipment.id, shipment.per_second);
+    const turn =
+      shipment.per_second === null ? undefined : await this.pacer.approach(shipment.id, shipment.per_second, attempt);
     if (typeof turn === 'object') return turn;
     const request = await this.requestOf(shipment, shipment.type, delivery);
     if ('type' in request) {
