@@ -1,0 +1,99 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { BadRequestException } from '@nestjs/common';
+import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { useApplications } from '../../handlers/subscriptions/support';
+import { handlerOf } from '../../handlers/support';
+import { CustomerReports, reportDue } from './customer-reports';
+
+// Runs the example "Schedules that customers choose" of docs/schedules.md.
+
+const page = readFileSync(join(__dirname, '../../../docs/schedules.md'), 'utf8');
+const stage = useApplications();
+const year = new Date().getUTCFullYear() + 1;
+const hourMs = 3_600_000;
+
+/** Midnight UTC on the last Sunday of a month, when the clocks in Europe change an hour later. */
+function lastSundayOf(month: number): number {
+  const lastDay = new Date(Date.UTC(year, month, 0));
+  return lastDay.getTime() - lastDay.getUTCDay() * 24 * hourMs;
+}
+
+/** Saves a schedule in Berlin for each account, and lets their first reports run at `startsAt`. */
+async function start(startsAt: number, crons: Record<string, string>) {
+  await stage.database.query(/```sql\n(CREATE TABLE report_schedules.*?)```/s.exec(page)![1]!);
+  const reports: string[] = [];
+  const report = handlerOf(reportDue, { name: 'report' }, ({ accountId, dueAt }) => {
+    reports.push(`${accountId} ${(Date.parse(dueAt) - startsAt) / hourMs}`);
+  });
+  const app = await stage.start('shop', [CustomerReports, report], { imports: [DeliveriesTestingModule] });
+  const service = app.module.get(CustomerReports);
+  const deliveries = app.module.get(DeliveriesTester);
+  const save = (accountId: string, cron: string, timeZone = 'Europe/Berlin') =>
+    app.dataSource.transaction((tx) => service.save(tx, { accountId, cron, timeZone }));
+  for (const [accountId, cron] of Object.entries(crons)) {
+    await save(accountId, cron);
+  }
+  await deliveries.clock.advance(startsAt - Date.now());
+  await deliveries.drain();
+  reports.length = 0;
+
+  /** Runs one tick after each half hour. Returns the new reports, each with its planned time in hours after `startsAt`. */
+  async function pass(hours: number): Promise<string[]> {
+    for (let step = 0; step < 2 * hours; step += 1) {
+      await deliveries.clock.advance('30m');
+      await deliveries.drain();
+    }
+    return reports.splice(0).toSorted();
+  }
+  return { service, deliveries, save, pass };
+}
+
+it('records each report once, also after a failed tick and after downtime, until its row is deleted', async () => {
+  const { service, deliveries, pass } = await start(Date.UTC(year, 0, 20, 5, 10), {
+    ada: '10 7 * * *',
+    bob: '10 * * * *',
+  });
+  jest.spyOn(service, 'recordDue').mockImplementation(async (tick, handling) => {
+    await CustomerReports.prototype.recordDue.call(service, tick, handling);
+    throw new Error('after the events were recorded');
+  });
+  expect(await pass(1)).toEqual([]);
+  jest.spyOn(service, 'recordDue').mockRestore();
+  expect(await pass(1)).toEqual(['ada 1', 'bob 1', 'bob 2']);
+
+  await deliveries.clock.advance('3d');
+  expect(await pass(0.5)).toEqual(['ada 25', 'bob 3']);
+  await stage.database.query(`DELETE FROM report_schedules WHERE account_id = 'bob'`);
+  expect(await pass(2)).toEqual([]);
+});
+
+it.each([
+  ['back', 10, ['at 02:30 1.5', 'at 03:00 3']],
+  ['forward', 3, ['at 02:30 2.5', 'at 03:00 2']],
+])('runs a daily time once when the clocks go %s', async (_, month, expected) => {
+  const { pass } = await start(lastSundayOf(month) - hourMs, { 'at 02:30': '30 2 * * *', 'at 03:00': '0 3 * * *' });
+  expect(await pass(6)).toEqual(expected);
+});
+
+it('keeps the minute that H has chosen', async () => {
+  const { pass } = await start(Date.UTC(year, 0, 20), { ada: 'H * * * *' });
+  const hours = (await pass(4)).map((report) => Number(report.split(' ')[1]));
+  expect(hours).toHaveLength(4);
+  expect(new Set(hours.map((hour) => Math.round(hour * 60) % 60)).size).toBe(1);
+});
+
+it('refuses a schedule that would stop the tick, or run more often than it seems to', async () => {
+  const { save } = await start(Date.UTC(year, 0, 20), {});
+  for (const cron of ['', '5', '* * * * * *', '61 * * * *', '0 0 31 2 *', '0 0 31 2,4 *', 'at five in the morning']) {
+    await expect(save('ada', cron)).rejects.toThrow(BadRequestException);
+  }
+  for (const timeZone of ['', 'Europe/Atlantis']) {
+    await expect(save('ada', '0 3 * * *', timeZone)).rejects.toThrow(BadRequestException);
+  }
+  expect(await stage.database.query('SELECT FROM report_schedules')).toEqual([]);
+
+  await save('ada', '0 3 * * *');
+  await save('ada', ' 0 4 * * MON ');
+  expect(await stage.database.query('SELECT FROM report_schedules')).toHaveLength(1);
+});
