@@ -65,14 +65,14 @@ function stepView(view: View, story: Story, entry: StoryEntry, hindrances: Hindr
       <small class="dim">${view.clock.precise(entry.at)}</small>
     </div>
     <ul>
-      ${entry.deliveries.map((each) => deliveryView(view, each, hindrances))}
       ${countsView(view, entry)}
+      ${entry.deliveries.map((each) => deliveryView(view, each, hindrances))}
       ${unlisted !== '' && html`<li class="dim">${unlisted}</li>`}
     </ul>
   </li>`;
 }
 
-/** The counts of an event with too many deliveries to list. Each links to the list of those deliveries. */
+/** The counts of an event with too many deliveries to list. They come first, because a hundred rows may follow. */
 function countsView(view: View, entry: StoryEntry): Html | false {
   const links = countWords(entry).map(({ status, words }, index) => {
     const href = messagesHref({ eventId: entry.id, status });
