@@ -7,6 +7,7 @@ import { useRelease } from './support/release-process';
 
 const stage = useApplications();
 const startOld = useRelease('1.1.0');
+const startWithoutEventId = useRelease('1.3.0');
 
 it('changes no further deliveries when 1.1.0 continues an operation by state and handler, and the replay of one event', async () => {
   await stage.database.query('CREATE TABLE handled (handler text, order_id text)');
@@ -37,4 +38,26 @@ it('changes no further deliveries when 1.1.0 continues an operation by state and
   expect(await stage.rows(`status = 'cancelled'`)).toMatchObject([{ lane: 'crm', payload: { orderId: '0' } }]);
   expect(await stage.rows(`status = 'pending'`)).toHaveLength(5);
   expect(await stage.database.query('SELECT order_id FROM handled')).toEqual([{ order_id: '1' }]);
+});
+
+it('changes only the deliveries of one event when 1.3.0 continues a cancel by eventId, and counts what 1.3.0 runs', async () => {
+  await stage.database.query('CREATE TABLE handled (handler text, order_id text)');
+  const handlers = [handlerOf(orderPaid, { name: 'ledger' }), handlerOf(orderPaid, { name: 'reminder', delay: '7d' })];
+  const app = await stage.start('shop', handlers, { run: [] });
+  // Leaves all turns to the old process.
+  await app.module.get(OperationRunner).beforeApplicationShutdown();
+  const [calledOff, other] = await record(app, ...orders(2));
+  const conditions = { eventId: calledOff!.eventId, state: 'scheduled' } as const;
+  await app.operations.begin('cancel', conditions, { actor: 'ada', startIn: 0 });
+
+  const old = await startWithoutEventId('orders.hosted.ts', [stage.database.url, 'ledger']);
+  stage.afterwards(old.stop);
+  await old.ask([]);
+  await stage.reach(2);
+  await stage.reach(1, 'cancelled');
+  expect(await app.operations.eventProgress(calledOff!.eventId, ['ledger', 'reminder'])).toMatchObject({
+    hasEnded: true,
+    counts: { ledger: { succeeded: 1 }, reminder: { cancelled: 1 } },
+  });
+  expect(await stage.rows(`status = 'pending'`)).toMatchObject([{ event_id: other!.eventId }]);
 });
