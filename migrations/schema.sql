@@ -408,7 +408,7 @@ CREATE TABLE delivery_removals (
   handlers text[],
   -- For clean-up: whether a later delivery of the event was deleted
   CONSTRAINT delivery_removals_pkey PRIMARY KEY (event_id, removed_at, id)
-);
+) WITH (autovacuum_vacuum_scale_factor=0.02);
 -- For clean-up: events whose last delivery may have been deleted long enough ago
 CREATE INDEX delivery_removals_age_idx ON delivery_removals USING btree (removed_at);
 CREATE TRIGGER drop_unused_subjects AFTER INSERT ON delivery_removals REFERENCING NEW TABLE AS noted FOR EACH STATEMENT EXECUTE FUNCTION drop_unused_subjects();
@@ -540,7 +540,7 @@ CREATE TABLE events (
   -- What handlers get if payload is {}: JSON null or {}. Without it, such an event was purged, or is older than this column
   empty_payload jsonb,
   CONSTRAINT events_pkey PRIMARY KEY (id)
-);
+) WITH (autovacuum_vacuum_scale_factor=0.02);
 -- For the audit trail, newest first, and for the clean-up of audit events and events without deliveries
 CREATE INDEX events_age_idx ON events USING btree (audit, occurred_at, id) WHERE audit OR delivery_ids = '{}'::uuid[];
 -- For show: actions of operators on a delivery, and whether its key was abandoned
@@ -578,7 +578,7 @@ CREATE TABLE webhook_attempts (
   -- Of a failed attempt, encrypted like the body of a message: the request's headers, the target of a redirect, the start of the response
   detail bytea,
   CONSTRAINT webhook_attempts_pkey PRIMARY KEY (endpoint_id, message_id, started_at)
-);
+) WITH (autovacuum_vacuum_scale_factor=0.02);
 
 CREATE TABLE webhook_endpoints (
   id uuid NOT NULL,
@@ -648,7 +648,7 @@ CREATE TABLE webhook_messages (
   -- Endpoint, status and last error of each delivery that has been deleted, by its id. Null in messages that are older than this column
   outcomes jsonb DEFAULT '{}'::jsonb,
   CONSTRAINT webhook_messages_pkey PRIMARY KEY (tenant, id)
-);
+) WITH (autovacuum_vacuum_scale_factor=0.02);
 -- For searches: the messages with a key, of any tenant
 CREATE INDEX webhook_messages_any_key_idx ON webhook_messages USING btree (key) WHERE key IS NOT NULL AND type <> ''::text;
 CREATE UNIQUE INDEX webhook_messages_key_idx ON webhook_messages USING btree (tenant, key) WHERE key IS NOT NULL;
@@ -2098,75 +2098,39 @@ REVOKE ALL ON FUNCTION webhook_take_ordinals() FROM PUBLIC;
 
 -- Generated from a statement of the workers: worker_claim_held_36299ccf;
 
--- Generated from a statement of the workers: worker_claim_held_ac14c22c;
-
--- Generated from a statement of the workers: worker_claim_held_handlers_179b61d7;
-
 -- Generated from a statement of the workers: worker_claim_held_handlers_deb6d7d1;
-
--- Generated from a statement of the workers: worker_claim_held_known_37bdeb81;
 
 -- Generated from a statement of the workers: worker_claim_held_known_8d5711f9;
 
 -- Generated from a statement of the workers: worker_claim_lanes_5bb16d4d;
 
--- Generated from a statement of the workers: worker_claim_lanes_905e52c4;
-
--- Generated from a statement of the workers: worker_claim_lanes_floors_0b9b3e44;
-
 -- Generated from a statement of the workers: worker_claim_lanes_floors_fdc54b4a;
 
 -- Generated from a statement of the workers: worker_claim_lanes_floors_handlers_441387aa;
 
--- Generated from a statement of the workers: worker_claim_lanes_floors_handlers_c1c042c5;
-
 -- Generated from a statement of the workers: worker_claim_lanes_floors_known_0f9555fd;
-
--- Generated from a statement of the workers: worker_claim_lanes_floors_known_911a5014;
 
 -- Generated from a statement of the workers: worker_claim_lanes_handlers_1fa7acda;
 
--- Generated from a statement of the workers: worker_claim_lanes_handlers_961371cf;
-
 -- Generated from a statement of the workers: worker_claim_lanes_known_63ca08c8;
-
--- Generated from a statement of the workers: worker_claim_lanes_known_8b322d29;
 
 -- Generated from a statement of the workers: worker_claim_recorded_lane_45c7ae40;
 
--- Generated from a statement of the workers: worker_claim_recorded_lane_490000ed;
-
 -- Generated from a statement of the workers: worker_claim_recorded_lane_handlers_93380b23;
-
--- Generated from a statement of the workers: worker_claim_recorded_lane_handlers_a4057fd9;
-
--- Generated from a statement of the workers: worker_claim_recorded_lane_known_e08f339f;
 
 -- Generated from a statement of the workers: worker_claim_recorded_lane_known_e6dc1f73;
 
 -- Generated from a statement of the workers: worker_claim_recorded_lane_shipments_06f0edbd;
 
--- Generated from a statement of the workers: worker_claim_recorded_lane_shipments_937a116f;
-
--- Generated from a statement of the workers: worker_claim_recorded_ordered_91e91f91;
-
 -- Generated from a statement of the workers: worker_claim_recorded_ordered_f9f0291b;
 
--- Generated from a statement of the workers: worker_claim_recorded_ordered_handlers_3f2644df;
-
 -- Generated from a statement of the workers: worker_claim_recorded_ordered_handlers_cde445d2;
-
--- Generated from a statement of the workers: worker_claim_recorded_ordered_known_8b2eb5ce;
 
 -- Generated from a statement of the workers: worker_claim_recorded_ordered_known_cfef0c1d;
 
 -- Generated from a statement of the workers: worker_claim_recorded_ordered_shipments_94a0147f;
 
--- Generated from a statement of the workers: worker_claim_recorded_ordered_shipments_c2e87eb6;
-
 -- Generated from a statement of the workers: worker_claim_recorded_plain_50168473;
-
--- Generated from a statement of the workers: worker_claim_recorded_plain_d1874a48;
 
 -- Generated from a statement of the workers: worker_confirm_61af0e40;
 
@@ -2176,35 +2140,25 @@ REVOKE ALL ON FUNCTION webhook_take_ordinals() FROM PUBLIC;
 
 -- Generated from a statement of the workers: worker_give_back_7b88b83a;
 
--- Generated from a statement of the workers: worker_heads_0476a99e;
-
 -- Generated from a statement of the workers: worker_heads_6f69ea9f;
 
 -- Generated from a statement of the workers: worker_heads_floors_57024c13;
 
--- Generated from a statement of the workers: worker_heads_floors_b4f7feda;
-
 -- Generated from a statement of the workers: worker_heads_floors_handlers_263d5738;
 
--- Generated from a statement of the workers: worker_heads_floors_handlers_ddb1f466;
-
 -- Generated from a statement of the workers: worker_heads_floors_known_3a4b7b8d;
-
--- Generated from a statement of the workers: worker_heads_floors_known_d135f495;
-
--- Generated from a statement of the workers: worker_heads_handlers_64b49c89;
 
 -- Generated from a statement of the workers: worker_heads_handlers_e3b267a1;
 
 -- Generated from a statement of the workers: worker_heads_known_49c3fcc6;
-
--- Generated from a statement of the workers: worker_heads_known_dd2fb462;
 
 -- Generated from a statement of the workers: worker_hold_lane_76269c53;
 
 -- Generated from a statement of the workers: worker_incoming_791cd77a;
 
 -- Generated from a statement of the workers: worker_is_valid_65285136;
+
+-- Generated from a statement of the workers: worker_job_status_363fb57b;
 
 -- Generated from a statement of the workers: worker_make_ready_733f80d6;
 
@@ -2230,19 +2184,11 @@ REVOKE ALL ON FUNCTION webhook_take_ordinals() FROM PUBLIC;
 
 -- Generated from a statement of the workers: worker_settle_successes_8ff004fc;
 
--- Generated from a statement of the workers: worker_settle_thrown_adc709bf;
-
 -- Generated from a statement of the workers: worker_waiting_0cc4499f;
 
 -- Generated from a statement of the workers: worker_wake_8dfc9e77;
 
 -- Generated from a statement of the workers: worker_wake_all_914a30d9;
-
--- Generated from a statement of the workers: worker_wake_b4e3fd5a;
-
--- Generated from a statement of the workers: worker_wake_handlers_b4e3fd5a;
-
--- Generated from a statement of the workers: worker_wake_known_40c9adc8;
 
 -- Generated from a statement of the workers: worker_webhooks_attempts_1a987efd;
 

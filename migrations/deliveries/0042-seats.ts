@@ -1,5 +1,5 @@
 import type { MigrationStep } from './step';
-import { createWorkerFunction, type FunctionSettings } from './worker-function';
+import { createWorkerFunction, type FunctionSettings, type WorkerFunction } from './worker-function';
 
 /** They run as their owner, so that no role needs a new right. */
 const asOwner = `STRICT LANGUAGE plpgsql SECURITY DEFINER
@@ -58,12 +58,7 @@ END $$`,
     `COMMENT ON FUNCTION ${schema}.taken_seats IS 'How many attempts of a handler hold a seat now'`,
 
     // What workers call behind a pooler. It needs take_seat, so no earlier migration can have it.
-    createWorkerFunction(schema, settings, {
-      name: 'worker_seat_681547b0',
-      parameters: 'text, integer, uuid, uuid, jsonb',
-      columns: '"free" integer',
-      text: `SELECT ${schema}.take_seat($1::text, $2::integer, $3::uuid, $4::uuid, $5::jsonb) AS free`,
-    }),
+    ...functions(schema).map((each) => createWorkerFunction(schema, settings, each)),
   ],
 };
 
@@ -89,3 +84,12 @@ const settings: FunctionSettings = {
     bytea_output: 'hex',
   },
 };
+
+const functions = (schema: string): WorkerFunction[] => [
+  {
+    name: 'worker_seat_681547b0',
+    parameters: 'text, integer, uuid, uuid, jsonb',
+    columns: '"free" integer',
+    text: `SELECT ${schema}.take_seat($1::text, $2::integer, $3::uuid, $4::uuid, $5::jsonb) AS free`,
+  },
+];

@@ -1,5 +1,5 @@
-// The workers' functions are variants of a few statements, and older ones are kept for older processes. Printed in full, they make the
-// script longer than 1 MiB, which is all that `execSync` captures by default. So the script has each long line of them only once.
+// The workers' functions are variants of a few statements, and those of the previous release are kept too. Printed in full, they can make
+// the script longer than 1 MiB, which is all that `execSync` captures by default. So the script has each long line of them only once.
 import { isWorkerFunction } from './worker-function';
 
 /** Shorter lines stay in place, so that the outline of a function can be read. */

@@ -41,6 +41,8 @@ import { workerFunctionsStep40 } from './0040-worker-functions';
 import { scheduleSwitchesStep } from './0041-schedule-switches';
 import { seatsStep } from './0042-seats';
 import { linearReportsStep } from './0043-linear-reports';
+import { vacuumSettingsStep } from './0044-vacuum-settings';
+import { workerFunctionsStep45 } from './0045-worker-functions';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */
@@ -88,6 +90,8 @@ export const migrationSteps: readonly MigrationStep[] = [
   scheduleSwitchesStep,
   seatsStep,
   linearReportsStep,
+  vacuumSettingsStep,
+  workerFunctionsStep45,
 ];
 
 /** The schema version that this release requires. */

@@ -43,4 +43,22 @@ END IF;
 END $$`;
 }
 
+/**
+ * Drops those of the named functions that exist. Only a database that an earlier release has migrated has them, and `IF EXISTS` would
+ * print a notice for each one in all others. Migrations depend on this text, so it must not change.
+ *
+ * The drop waits for no caller. A process that still calls one of them runs its statement in a transaction from then on.
+ */
+export function dropWorkerFunctions(schema: string, names: readonly string[]): string {
+  return `DO $$
+DECLARE superseded regprocedure;
+BEGIN
+  FOR superseded IN SELECT oid FROM pg_catalog.pg_proc WHERE pronamespace = '${schema}'::regnamespace AND proname = ANY (ARRAY[
+    ${names.map((name) => `'${name}'`).join(',\n    ')}]::name[])
+  LOOP
+    EXECUTE format('DROP FUNCTION %s', superseded);
+  END LOOP;
+END $$`;
+}
+
 export const isWorkerFunction = (statement: string): boolean => /^CREATE FUNCTION "\w+"\.worker_/.test(statement);

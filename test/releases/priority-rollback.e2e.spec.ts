@@ -22,6 +22,8 @@ it('after a rollback, 1.2.0 runs the deliveries of every level, and a postponed 
   );
   await until('all due ones have run', async () => (await app.operations.count({ status: 'succeeded' })).count >= 60);
   expect((await old.ask<number[]>([])).toSorted((a, b) => a - b)).toEqual(numbers);
+  // The upgrade guide warns of this.
+  expect(await old.ask('tenants')).toContain('priority:\t05');
   await clockOf(app).advance('1h');
   expect(await stage.ended()).toMatchObject(Array(61).fill({ status: 'succeeded', attempts: 1 }));
 });

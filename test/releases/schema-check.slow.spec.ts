@@ -37,6 +37,11 @@ it('refuses to start on the tables of 1.0.0-rc.1', async () => {
   await expectRefused(`is at version 3 of ${currentVersion}. Set the option migrate: true`);
 });
 
+it('refuses to start on the tables of 1.3.0', async () => {
+  await open('1.3.0');
+  await expectRefused(`is at version 43 of ${currentVersion}. Set the option migrate: true`);
+});
+
 it('refuses tables of 0.1.0 that are recorded as upgraded, and upgrades them', async () => {
   const database = await open('0.1.0');
   await applyVersion3(database);

@@ -7,6 +7,7 @@ import {
   textOf,
   type Variant,
 } from '../../../libs/queue/src/claim/statements';
+import { statusSql as jobStatusSql } from '../../../libs/operations/src/wait/status.sql';
 import { scanPaths } from '../../../libs/queue/src/delivery/row';
 import { checkBacklogSql } from '../../../libs/queue/src/incoming/backlog.sql';
 import { waitingHandlersSql } from '../../../libs/queue/src/incoming/prepare.sql';
@@ -74,6 +75,7 @@ export function frequentStatements(schema: string): [name: string, text: string]
     ['deliveries_seat', takeSeatSql(schema)],
     ['deliveries_xact_status', statusSql],
     ['deliveries_notify', notifySql],
+    ['deliveries_job_status', jobStatusSql(schema)],
     ['webhooks_shipments', shipmentsSql(schema)],
     ['webhooks_body', bodySql(schema)],
     ['webhooks_health', currentSql(schema)],

@@ -2,7 +2,7 @@ import { migrationScript, migrationSteps } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
 import { functionNameOf } from '../../../libs/queue/src/database/pooled-statements';
 import { functionSettings } from '../../../libs/queue/src/database/worker-settings';
-import { createWorkerFunction } from '../../../migrations/deliveries/worker-function';
+import { createWorkerFunction, isWorkerFunction } from '../../../migrations/deliveries/worker-function';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { frequentStatements } from './frequent-statements';
 import { describeStatement, writeFunctions } from './write-functions';
@@ -27,7 +27,7 @@ if (process.env.WRITE_FUNCTIONS) {
     expect(writeFunctions(client, Number(process.env.WRITE_FUNCTIONS))).resolves.toBeUndefined());
 } else {
   describe('a migration has the function of each statement; otherwise, see "Change a statement of the workers" in CONTRIBUTING.md', () => {
-    const migrated = migrationSteps.flatMap((step) => step.up(schema));
+    const migrated = migrationSteps.flatMap((step) => step.up(schema)).filter(isWorkerFunction);
 
     it.each(frequentStatements(schema))('%s', async (name, text) => {
       const described = await describeStatement(client, name, text);

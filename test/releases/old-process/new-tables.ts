@@ -1,8 +1,10 @@
-import { currentVersion, migrationScript } from 'nest-deliveries/migrations';
+/* oxlint-disable jest/no-standalone-expect -- testWithPgBouncer declares a test */
+import { applyMigrations, currentVersion, migrationScript } from 'nest-deliveries/migrations';
+import { startPgBouncer, testWithPgBouncer } from '../../queue/pooler/pgbouncer';
 import { startMailSink } from '../../support/mail-sink';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import type { Release } from '../support/checkout';
+import { type Release, withBookings } from '../support/checkout';
 import type { Message, Secrets } from '../support/fixture';
 import { installationOf } from '../support/installation';
 import { startReceiver } from '../support/receiver';
@@ -10,23 +12,35 @@ import type { StartOld } from '../support/release-process';
 import { namespaceSecrets } from '../support/shop';
 import { verifiedWebhook } from '../support/verify';
 
+/** The first migration that drops worker functions. */
+const firstDropVersion = 45;
+
+/** Stops the claims of lanes while the test holds the advisory lock 1. Their functions have changed in most releases. */
+const claimGate = `
+CREATE FUNCTION wait_for_test() RETURNS trigger LANGUAGE plpgsql AS
+  'BEGIN PERFORM pg_advisory_xact_lock_shared(1); RETURN NEW; END';
+CREATE TRIGGER wait_for_test BEFORE UPDATE ON deliveries.deliveries FOR EACH ROW
+  WHEN (NEW.lane = 'north' AND NEW.attempts > OLD.attempts) EXECUTE FUNCTION wait_for_test()`;
+
 export function testNewTables(release: Release, start: StartOld): void {
   const cleanUps: (() => unknown)[] = [];
   afterEach(async () => {
     for (const cleanUp of cleanUps.splice(0).toReversed()) await cleanUp();
   });
 
-  async function startProcess(database: TestDatabase, port: number) {
+  async function startProcess(url: string, port: number) {
     const mail = await startMailSink();
-    const { started, ask, stop } = await start<Secrets>('letters.hosted', [database.url, String(port), mail.url]);
+    const { started, ask, stop } = await start<Secrets>('letters.hosted', [url, String(port), mail.url]);
     cleanUps.push(() => mail.close(), stop);
     return { secrets: started, stop, record: (text: string) => ask<Message[]>(text) };
   }
 
-  async function startOn(database: TestDatabase) {
+  async function startOn(database: TestDatabase, { isPooled = false } = {}) {
     const receiver = await startReceiver();
     cleanUps.push(() => database.drop(), receiver.close);
-    const { secrets, record } = await startProcess(database, receiver.port);
+    const bouncer = isPooled ? await startPgBouncer(database.url, { serverConnections: 10 }) : undefined;
+    cleanUps.push(() => bouncer?.close());
+    const { secrets, record } = await startProcess(bouncer?.url ?? database.url, receiver.port);
     return async function expectWorking(text: string): Promise<void> {
       const recorded = await record(text);
       const statuses = () =>
@@ -59,13 +73,44 @@ export function testNewTables(release: Release, start: StartOld): void {
     await expectWorking('after');
   });
 
+  testWithPgBouncer('starts on the newest tables behind PgBouncer, and sends', async () => {
+    const expectWorking = await startOn(await createTestDatabase(), { isPooled: true });
+    await expectWorking('first');
+  });
+
+  testWithPgBouncer('goes on behind PgBouncer when functions are dropped in the middle of its claims', async () => {
+    const database = await createTestDatabase({ empty: true });
+    const expectWorking = await startOn(database, { isPooled: true });
+    await expectWorking('before');
+    // Earlier steps may lock the deliveries, so they would wait for the claims.
+    await database.query('BEGIN');
+    await applyMigrations((sql, values) => database.query(sql, values), 'deliveries', firstDropVersion - 1);
+    await database.query(`${claimGate}; COMMIT; SELECT pg_advisory_lock(1)`);
+
+    const working = expectWorking('during');
+    const claimsAtGate = `SELECT query FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`;
+    const { query } = await until(
+      'a claim waits',
+      async () => (await database.query<{ query: string }>(claimsAtGate))[0],
+    );
+    await database.query(migrationScript('deliveries'));
+    const callee = /worker_\w+/.exec(query)?.[0];
+    const isDropped = (await database.query('SELECT FROM pg_proc WHERE proname = $1', [callee])).length === 0;
+    // Workers call functions since 1.1.0.
+    expect(callee !== undefined).toBe(withBookings.includes(release));
+    expect(isDropped || !['1.1.0', '1.2.0'].includes(release)).toBe(true);
+    await database.query('SELECT pg_advisory_unlock(1)');
+    await working;
+    await expectWorking('after');
+  });
+
   if (release !== '1.0.0-rc.1') return;
 
   it('retries the messages of 0.1.0 that are not converted yet, and fails none', async () => {
     const old = await installationOf('0.1.0');
     cleanUps.push(() => old.close());
     await old.database.query(migrationScript('deliveries', 2));
-    const { stop } = await startProcess(old.database, old.receiver.port);
+    const { stop } = await startProcess(old.database.url, old.receiver.port);
     const due = old.fixture.due.filter(({ to }) => to.startsWith('/hooks/'));
     const tried = () =>
       old.database.query(
