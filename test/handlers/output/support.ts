@@ -54,7 +54,10 @@ export function useExports() {
   return Object.assign(stage, { startExports: start, storedOutput });
 }
 
-/** Collects the statements that match, and how many were under way at once, until the test ends. */
+/**
+ * Collects the statements that match, and how many were under way at once, until the test ends. `waitFor` repeats a late read on a
+ * connection for operations, which depends on the machine. So those repeats count only as `underWay`.
+ */
 export function useStatements(pattern: RegExp) {
   const seen = {
     count: 0 /** The length of the first parameter of each. */,
@@ -66,16 +69,29 @@ export function useStatements(pattern: RegExp) {
   let spy: jest.SpyInstance;
   beforeEach(() => {
     Object.assign(seen, { count: 0, sizes: [], underWay: 0, mostAtOnce: 0, before: undefined });
+    const counted = new WeakSet<unknown[]>();
+    let atOnce = 0;
     const query = Reflect.get(Client.prototype, 'query');
     spy = jest.spyOn(Client.prototype, 'query').mockImplementation(function (this: Client, ...given: any[]) {
       if (!pattern.test(given[0].text ?? given[0])) return Reflect.apply(query, this, given);
       const callback = typeof given.at(-1) === 'function' ? given.pop() : undefined;
-      seen.count += 1;
-      seen.sizes.push(given[0].values[0].length);
-      seen.mostAtOnce = Math.max(seen.mostAtOnce, (seen.underWay += 1));
+      if (!counted.has(given[0].values)) {
+        counted.add(given[0].values);
+        seen.count += 1;
+        seen.sizes.push(given[0].values[0].length);
+      }
+      const isOfOperations =
+        Reflect.get(this, 'connectionParameters').application_name === 'nest-deliveries operations';
+      const weight = isOfOperations ? 0 : 1;
+      seen.underWay += 1;
+      atOnce += weight;
+      seen.mostAtOnce = Math.max(seen.mostAtOnce, atOnce);
       const result = Promise.resolve(seen.before?.())
         .then(() => Reflect.apply(query, this, given))
-        .finally(() => (seen.underWay -= 1));
+        .finally(() => {
+          seen.underWay -= 1;
+          atOnce -= weight;
+        });
       return callback ? callbackify(() => result)(callback) : result;
     });
   });

@@ -157,10 +157,10 @@ describe('if PostgreSQL fails', () => {
     expect(await waiting).toMatchObject({ status: 'succeeded' });
   });
 
-  it('throws if it has seen nothing yet', async () => {
+  it('throws with a timeout of 0', async () => {
     const app = await stage.startExports(echo, {}, noWorkers);
     reads.before = reset;
-    await expect(app.endOf(await app.ask())).rejects.toThrow('reset');
+    await expect(app.statusOf(await app.ask())).rejects.toThrow('reset');
   });
 });
 

@@ -2,35 +2,55 @@ import { Injectable, type OnModuleDestroy } from '@nestjs/common';
 import { didYouMean, uuidIn } from '../../../options/src';
 import {
   BatchLoader,
+  codeOf,
   DeliveryNotFoundError,
   inOwnContext,
+  isUnreachable,
   KnownHandlers,
   OwnDatabase,
   Queue,
+  RequestTimeoutError,
+  tlsProblemOf,
   within,
+  WorkerDatabase,
 } from '../../../queue/src';
 import { read } from '../find/read';
 import type { JobStatus, WaitOptions } from './job-status';
 import { PollTicks } from './poll-ticks';
-import { statusSql, storedDeliveriesSql } from './status.sql';
+import { type StatusQuestion, StatusReader } from './status-reader';
+import { storedDeliveriesSql } from './status.sql';
+import { unreadStatus } from './unread-status';
 
-/** The pauses between the polls of a wait, in ms. The last one repeats. */
-const pauses = [25, 25, 25, 25, 50, 50, 50, 50, 100, 100, 100, 100, 250, 250, 250, 250, 500];
+/** The pauses between the first polls of a wait. */
+const firstPausesMs = [25, 25, 25, 25, 50, 50, 50, 50, 100, 100, 100, 100, 250, 250, 250, 250];
+const longestPauseMs = 500;
 
-/** How long a shutdown waits for the last poll, in ms. */
-const lastPoll = 1_000;
+/** How long a read may take even if its wait is over. The first one may have to open a connection. */
+const readGraceMs = 500;
+const firstReadGraceMs = 1_000;
+/** A grace is counted in steps, so that a blocked event loop uses up only one of them. */
+const graceStepMs = 100;
 
-interface Question {
+/** How long a shutdown waits for the last poll. */
+const shutdownGraceMs = 1_000;
+
+/** lock_not_available, which a role with a `lock_timeout` gets for a locked table. */
+const lockTimeoutCode = '55P03';
+/** The SQLSTATE classes of a refused login and of an unknown database. */
+const wrongSettingCodes = /^(28|3D)/;
+
+interface Wait {
   readonly eventId: string;
   readonly handler: string;
-  /** Whether it needs the output and the payload even if the delivery is pending. */
-  readonly isWhole: boolean;
+  /** By `performance.now()`. */
+  readonly endsAt: number;
+  readonly signal: AbortSignal | undefined;
 }
 
-/** Waits for deliveries by polling. One statement is under way at a time, and answers all waits that are due. */
+/** Waits for deliveries by polling. One statement answers all waits that are due. */
 @Injectable()
 export class Waits implements OnModuleDestroy {
-  private readonly statuses: BatchLoader<Question, JobStatus | undefined>;
+  private readonly statuses: StatusReader;
   private readonly isDelivery: BatchLoader<string, boolean>;
   private readonly ticks = new PollTicks();
   private readonly running = new Set<Promise<JobStatus>>();
@@ -39,15 +59,10 @@ export class Waits implements OnModuleDestroy {
   constructor(
     { schema }: Queue,
     database: OwnDatabase,
+    workerDatabase: WorkerDatabase,
     private readonly handlers: KnownHandlers,
   ) {
-    const text = statusSql(schema);
-    this.statuses = new BatchLoader(async (questions) => {
-      const values = (['eventId', 'handler', 'isWhole'] as const).map((key) => questions.map((each) => each[key]));
-      const rows = await inOwnContext(() => database.rows<JobStatus & { n: number }>(text, values));
-      const found = new Map(rows.map(({ n, ...status }) => [n, status]));
-      return questions.map((_, index) => found.get(index + 1));
-    });
+    this.statuses = new StatusReader(schema, workerDatabase, database);
     this.isDelivery = new BatchLoader(async (ids) => {
       const rows = await inOwnContext(() => database.rows<{ id: string }>(storedDeliveriesSql(schema), [ids]));
       const stored = new Set(rows.map(({ id }) => id));
@@ -57,40 +72,88 @@ export class Waits implements OnModuleDestroy {
 
   async waitFor(id: unknown, name: unknown, options: WaitOptions): Promise<JobStatus> {
     const { timeout, signal } = Object(options) as Partial<WaitOptions>;
-    const endsAt = performance.now() + read.duration(timeout, 'timeout');
+    const timeoutMs = read.duration(timeout, 'timeout');
     const handler = read.text(name, 'handler');
     if (signal !== undefined && !(signal instanceof AbortSignal)) read.refuse('signal', 'must be an AbortSignal');
     const eventId = uuidIn(id);
     if (eventId === undefined) throw this.notFound(String(id), handler);
     // Node warns of a leak if many waits listen to one signal.
-    const wait = this.poll({ eventId, handler, isWhole: true }, endsAt, signal && AbortSignal.any([signal]));
-    this.running.add(wait);
-    return wait.finally(() => this.running.delete(wait));
+    const wait = {
+      eventId,
+      handler,
+      endsAt: performance.now() + timeoutMs,
+      signal: signal && AbortSignal.any([signal]),
+    };
+    const result = timeoutMs === 0 ? this.readOnce(wait) : this.poll(wait);
+    this.running.add(result);
+    return result.finally(() => this.running.delete(result));
   }
 
   /** Runs after the workers have stopped, and before the HTTP server waits for its open requests. */
   async onModuleDestroy(): Promise<void> {
     this.isClosing = true;
     this.ticks.wakeAll();
-    await within(lastPoll, Promise.allSettled(this.running));
+    await within(shutdownGraceMs, Promise.allSettled(this.running));
   }
 
-  private async poll(question: Question, endsAt: number, signal: AbortSignal | undefined): Promise<JobStatus> {
-    const isOver = (): boolean => this.isClosing || signal?.aborted === true || performance.now() >= endsAt;
-    const known = await this.statusOf(question);
-    if (known.status !== 'pending' || isOver()) return known;
+  /** A timeout of 0 asks for the status, so only the signal or a shutdown cuts this read short. */
+  private async readOnce(wait: Wait): Promise<JobStatus> {
+    const status = await this.readInTime({ ...wait, endsAt: Infinity }, true, firstReadGraceMs);
+    return status ?? unreadStatus(undefined);
+  }
+
+  private async poll(wait: Wait): Promise<JobStatus> {
+    /** The result of the first read that succeeded. Later ones leave out the output and the payload, until the wait is over. */
+    let known: JobStatus | undefined;
+    let failure: unknown;
     for (let polls = 0; ; polls += 1) {
-      if (!isOver()) await this.ticks.next(pauses[polls] ?? pauses.at(-1)!, endsAt - performance.now(), signal);
-      const isLast = isOver();
-      const found = await this.statusOf({ ...question, isWhole: isLast }).catch(unlessNotFound);
-      if (found && (isLast || found.status !== 'pending')) return found;
-      // The job outlasts a restart of PostgreSQL, so the wait does too. The delivery was pending when it was last seen.
-      if (!found && isOver()) return known;
+      const isWhole = !known || this.isOver(wait);
+      try {
+        const status = await this.readInTime(wait, isWhole, polls === 0 ? firstReadGraceMs : readGraceMs);
+        if (!status) {
+          break;
+        }
+        if (status.status !== 'pending' || (isWhole && this.isOver(wait))) {
+          return status;
+        }
+        known ??= status;
+      } catch (error) {
+        // The job outlasts a restart of PostgreSQL, so the wait does too.
+        if (error instanceof DeliveryNotFoundError || !(known || isTransient(error))) {
+          throw error;
+        }
+        failure = error;
+        if (this.isOver(wait)) {
+          break;
+        }
+      }
+      if (!this.isOver(wait)) {
+        await this.pause(wait, firstPausesMs[polls] ?? longestPauseMs);
+      }
     }
+    return known ?? unreadStatus(failure);
   }
 
-  private async statusOf(question: Question): Promise<JobStatus> {
-    const found = await this.statuses.load(question);
+  /** @returns undefined if the wait is over, and the read has used up its grace. The statement then ends by its own timeout */
+  private async readInTime(wait: Wait, isWhole: boolean, graceMs: number): Promise<JobStatus | undefined> {
+    const reading = this.statusOf({ eventId: wait.eventId, handler: wait.handler, isWhole });
+    let status: JobStatus | undefined;
+    for (let waitedMs = 0; !status && (waitedMs < graceMs || !this.isOver(wait)); waitedMs += graceStepMs) {
+      status = await within(graceStepMs, reading);
+    }
+    return status;
+  }
+
+  private pause({ endsAt, signal }: Wait, pauseMs: number): Promise<void> {
+    return this.ticks.next(pauseMs, endsAt - performance.now(), signal);
+  }
+
+  private isOver({ endsAt, signal }: Wait): boolean {
+    return this.isClosing || signal?.aborted === true || performance.now() >= endsAt;
+  }
+
+  private async statusOf(question: StatusQuestion): Promise<JobStatus> {
+    const found = await this.statuses.read(question);
     if (found) return found;
     const { eventId, handler } = question;
     // It only improves the advice, so its failure must not replace the error.
@@ -108,7 +171,9 @@ export class Waits implements OnModuleDestroy {
   }
 }
 
-function unlessNotFound(error: unknown): undefined {
-  if (error instanceof DeliveryNotFoundError) throw error;
-  return undefined;
+/** Whether a later read may succeed. A missing right, a wrong setting or a closed pool must reach the caller at once. */
+function isTransient(error: unknown): boolean {
+  const code = codeOf(error);
+  const isMisconfigured = wrongSettingCodes.test(code) || tlsProblemOf(error) !== undefined;
+  return error instanceof RequestTimeoutError || code === lockTimeoutCode || (isUnreachable(error) && !isMisconfigured);
 }

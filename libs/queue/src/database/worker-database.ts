@@ -112,6 +112,11 @@ export class WorkerDatabase implements OnApplicationShutdown {
     return this.trouble === undefined && this.shortages.isEmpty && this.pool.hasConnection;
   }
 
+  /** Whether the pool is large enough that one statement can hang without stopping the claims. */
+  get hasSeveralConnections(): boolean {
+    return this.config.max !== 1;
+  }
+
   /** Whether a statement has revealed a pooler in transaction mode. */
   get isPooled(): boolean {
     return this.pooled !== undefined;
@@ -134,11 +139,12 @@ export class WorkerDatabase implements OnApplicationShutdown {
     values: unknown[],
     { mayRepeat = false } = {},
   ): Promise<Row[]> {
-    return this.watched(name, () =>
-      this.pastPoolers(async () =>
-        (this.pooled ?? this.pool).query<Row & Record<string, unknown>>({ name, text, values }, mayRepeat),
-      ).then(takeRows),
-    );
+    return this.watched(name, () => this.run<Row>(name, text, values, mayRepeat));
+  }
+
+  /** Like {@link query}, for a read that is not part of sending. Its failure is not reported as an outage of the workers. */
+  readQuietly<Row extends object>(name: string, text: string, values: unknown[]): Promise<Row[]> {
+    return inOwnContext(() => this.run<Row>(name, text, values, true));
   }
 
   /**
@@ -190,6 +196,12 @@ export class WorkerDatabase implements OnApplicationShutdown {
   /** See {@link ConnectionPool.sendAtExit}. */
   sendAtExit(text: string): void {
     this.pool.sendAtExit(text);
+  }
+
+  private run<Row extends object>(name: string, text: string, values: unknown[], mayRepeat: boolean): Promise<Row[]> {
+    return this.pastPoolers(async () =>
+      (this.pooled ?? this.pool).query<Row & Record<string, unknown>>({ name, text, values }, mayRepeat),
+    ).then(takeRows);
   }
 
   private open(config: PoolConfig): ConnectionPool {

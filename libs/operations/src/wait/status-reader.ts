@@ -1,0 +1,74 @@
+import { BatchLoader, inOwnContext, type OwnDatabase, within, type WorkerDatabase } from '../../../queue/src';
+import type { JobStatus } from './job-status';
+import { statusSql } from './status.sql';
+
+/** How long the prepared statement may take before the same read starts on a connection for operations. */
+const fallbackDelayMs = 500;
+
+export interface StatusQuestion {
+  readonly eventId: string;
+  readonly handler: string;
+  /** Whether it needs the output and the payload even if the delivery is pending. */
+  readonly isWhole: boolean;
+}
+
+type StatusRow = JobStatus & { readonly n: number };
+
+/**
+ * Reads the status of jobs, with one statement for all questions that are due.
+ *
+ * It is a prepared statement on a connection of the workers, because planning it costs over ten times as much as running it. If that fails
+ * or is late, a connection for operations repeats the read. That pool has shorter timeouts, and its errors say what to do.
+ */
+export class StatusReader {
+  private readonly text: string;
+  private readonly loader = new BatchLoader((questions: readonly StatusQuestion[]) => this.readAll(questions));
+  /** A statement that hangs keeps its connection, and the workers need their other ones for claims. */
+  private isUsingWorkerConnection = false;
+
+  /** @param schema quoted */
+  constructor(
+    schema: string,
+    private readonly workerDatabase: WorkerDatabase,
+    private readonly ownDatabase: OwnDatabase,
+  ) {
+    this.text = statusSql(schema);
+  }
+
+  /** @returns undefined if no such delivery is stored */
+  read(question: StatusQuestion): Promise<JobStatus | undefined> {
+    return this.loader.load(question);
+  }
+
+  private async readAll(questions: readonly StatusQuestion[]): Promise<(JobStatus | undefined)[]> {
+    const values = (['eventId', 'handler', 'isWhole'] as const).map((key) => questions.map((each) => each[key]));
+    const rows = await inOwnContext(() => this.query(values));
+    const statuses = new Map(rows.map(({ n, ...status }) => [n, status]));
+    return questions.map((_, index) => statuses.get(index + 1));
+  }
+
+  private async query(values: unknown[]): Promise<StatusRow[]> {
+    const prepared = this.queryPrepared(values);
+    const rows = await within(fallbackDelayMs, prepared);
+    if (rows) {
+      return rows;
+    }
+    const fallback = this.ownDatabase.rows<StatusRow>(this.text, values);
+    return Promise.race([fallback, prepared.then((lateRows) => lateRows ?? fallback)]);
+  }
+
+  /** @returns undefined if the statement has failed, or if the workers can't spare a connection */
+  private async queryPrepared(values: unknown[]): Promise<StatusRow[] | undefined> {
+    if (this.isUsingWorkerConnection || !this.workerDatabase.hasSeveralConnections) {
+      return undefined;
+    }
+    this.isUsingWorkerConnection = true;
+    try {
+      return await this.workerDatabase.readQuietly<StatusRow>('deliveries_job_status', this.text, values);
+    } catch {
+      return undefined;
+    } finally {
+      this.isUsingWorkerConnection = false;
+    }
+  }
+}
