@@ -48,7 +48,7 @@ it("an upgrade drops superseded functions, but none of the application's or of a
   afterTest(() => old.drop());
   const current = await workerFunctionsOf(database);
   const before = await workerFunctionsOf(old);
-  const superseded = before.find((name) => !current.includes(name));
+  const superseded = before.find((name) => !current.includes(name))!;
   expect(superseded).toBeDefined();
   const kept = before.find((name) => current.includes(name));
   await old.query(`

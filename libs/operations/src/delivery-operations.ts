@@ -148,6 +148,8 @@ export class DeliveryOperations extends DeprecatedOperations {
    * Waits until a handler's delivery has succeeded, failed or was cancelled, in whichever process it runs. At the timeout or a shutdown,
    * it resolves with the status `pending`. It follows replacements by `latestOnly`, and after a replay it reads the newest delivery.
    *
+   * It keeps waiting while PostgreSQL doesn't answer. If it could read nothing until the timeout, the result's `id` and `payload` throw.
+   *
    * @param eventId what `emit` or `record` returned. Call this after their commit
    * @param handler the `name` in `@DeliveryHandler` or `@EmailHandler`
    * @throws DeliveryNotFoundError if no such delivery is stored; InvalidRequestError
