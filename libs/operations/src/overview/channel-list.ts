@@ -27,6 +27,8 @@ export interface ChannelState {
   readonly scheduled: number;
   readonly oldestWaitingSince: Date | null;
   readonly failed: number;
+  /** Of those, the ones whose receiver is disabled or removed, which need no operator. Missing if there are none. */
+  readonly failedAtDisabled?: number;
   /** Set if messages are due: how their number develops. */
   readonly backlog: Backlog | null;
 }
@@ -106,6 +108,11 @@ export class ChannelList {
       const [oldest = null] = parts.flatMap((each) => each.oldest ?? []).toSorted((a, b) => a.getTime() - b.getTime());
       const minutes = parts.flatMap((each) => each.minutes);
       const own = pauses.filter((pause) => pause.channel === channel);
+      const disabled = facts.failing.filter((each) => each.channel === channel && each.cause === 'disabled');
+      const failedAtDisabled = Math.min(
+        failed,
+        sumOf(disabled, (each) => each.failed),
+      );
       // A replay refills the backlog, whose size then has no trend.
       const isRefilled = replays.some((each) => each.channel === channel && !each.endedAt);
       return {
@@ -118,6 +125,7 @@ export class ChannelList {
         scheduled: pending - waiting,
         oldestWaitingSince: oldest,
         failed,
+        ...(failedAtDisabled > 0 && { failedAtDisabled }),
         backlog:
           due === 0
             ? null

@@ -230,7 +230,9 @@ export class FactsReading {
       ...row,
       cause: causeOf(row.error ?? '', this.registry.describerOf(row.channel)?.disabledErrors),
     }));
-    const failing = erring.filter(({ isDown }) => isDown);
+    // A receiver that is switched off needs no further attempts as proof.
+    const isOff = ({ cause }: FailingFacts): boolean => cause === 'disabled';
+    const failing = erring.filter((each) => each.isDown || isOff(each));
     const crowded = facts.channels.filter(
       ({ channel }) => failing.filter((it) => it.channel === channel).length >= many,
     );
@@ -242,7 +244,7 @@ export class FactsReading {
       each.successes = receivers?.successes ?? [];
     }
     facts.failing = failing;
-    facts.refusing = erring.filter(({ isDown, waiting }) => !isDown && waiting > 0);
+    facts.refusing = erring.filter((each) => !each.isDown && !isOff(each) && each.waiting > 0);
   }
 
   private async readPaused(run: WorkerStatement): Promise<void> {

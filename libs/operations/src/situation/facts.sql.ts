@@ -152,7 +152,8 @@ WITH failing AS MATERIALIZED (
   SELECT *
     FROM ${schema}.delivery_receivers r
    WHERE r.failing_since IS NOT NULL
-     AND (${isDown('r')} OR ${isFaultOf('either', 'r.last_error')} OR r.last_error = 'pool_timeout')
+     AND (${isDown('r')} OR ${isFaultOf('either', 'r.last_error')} OR r.last_error = 'pool_timeout'
+          OR (r.channel = 'webhooks' AND r.last_error IN ('endpoint_disabled', 'format_failed')))
 )
 SELECT ${isDown('r')} AS "isDown",
        r.channel,

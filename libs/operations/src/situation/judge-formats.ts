@@ -24,9 +24,11 @@ export function judgeFormats(facts: Facts): { readonly findings: Finding[]; read
 
   const waiting = sumOf([...stuck, ...down], (endpoint) => endpoint.waiting);
   const failed = sumOf(affected, (endpoint) => endpoint.failed);
+  // A format that fails for single messages wakes no operator at night.
+  const stopsEndpoint = facts.failing.some((endpoint) => hasBrokenFormat(endpoint) && endpoint.waiting > 0);
   const finding: Finding = {
     kind: 'obstacle',
-    severity: waiting > 0 ? 'critical' : 'warning',
+    severity: stopsEndpoint ? 'critical' : 'warning',
     channel: webhooksChannel,
     since: earliest(affected.map(({ since }) => since)),
     error: formatFailed,

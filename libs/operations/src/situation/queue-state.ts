@@ -5,6 +5,7 @@ import type { HandlerFacts } from '../handlers/handler-health';
 import type { ReceiverHealth } from '../overview/receivers';
 import type { Facts } from './facts';
 import { type Counted, FactsReading } from './facts-reading';
+import { isSame } from './finding';
 import { ReceiverNames } from './receiver-names';
 import { StuckReceivers } from './stuck-receivers';
 
@@ -58,13 +59,15 @@ export class QueueState {
     ]);
     const existing = <T extends Facts['stumbling'][number]>(list: readonly T[]): T[] =>
       list.filter((each) => !isRemoved(each));
+    const disabled = failing.filter(({ cause }) => cause === 'disabled');
     return {
       ...facts,
       failing: failing.map((each) => (isRemoved(each) ? { ...each, cause: 'disabled' } : each)),
       obstacles: this.obstacles.current,
       refusing: existing(refusing),
       stumbling: existing(stumbling),
-      stuck: existing(stuck),
+      // Only its owner can enable a receiver and unblock its ordering keys.
+      stuck: existing(stuck).filter((each) => !disabled.some((receiver) => isSame(receiver, each))),
       back: existing(back),
       recovered: existing(recovered),
       lagging: existing(lagging),

@@ -79,8 +79,16 @@ function numbers(view: View, { chart, window, channels, handlers }: NowFacts): H
           ? html`and ${link(view, messagesHref({ state: 'scheduled' }), `${numberText(sum('scheduled'))} scheduled`)}`
           : 'to be sent or retried',
     },
-    { label: 'Failed', value: numberText(sum('failed')), href: href('failed'), note: 'and given up' },
+    { label: 'Failed', value: numberText(sum('failed')), href: href('failed'), note: failedNote(channels) },
   ]);
+}
+
+/** Messages to an endpoint that its customer has switched off keep failing, and that is no task for operators. */
+function failedNote(channels: readonly ChannelState[]): string {
+  const failed = channels.reduce((total, each) => total + each.failed, 0);
+  const atDisabled = channels.reduce((total, each) => total + (each.failedAtDisabled ?? 0), 0);
+  if (atDisabled === 0) return 'and given up';
+  return `${atDisabled === failed ? 'all' : numberText(atDisabled)} at disabled receivers, which need no action`;
 }
 
 const chartCard = (view: View, { chart, window }: NowFacts): HtmlValue =>
