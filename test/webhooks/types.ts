@@ -1,4 +1,4 @@
-import { eventType, type Webhooks } from 'nest-deliveries/webhooks';
+import { eventType, type Webhooks, type WebhookFormat, WebhooksModule } from 'nest-deliveries/webhooks';
 import type { EntityManager } from 'typeorm';
 import { z } from 'zod';
 
@@ -58,3 +58,28 @@ export async function publish(
   // @ts-expect-error there is no tenant
   await webhooks.publish(tx, { type: 'order.paid', data });
 }
+
+const shipping = {
+  'order.paid': eventType<{ shop: string; paidAt: Date }>({
+    description: 'Paid',
+    example: { shop: 'a', paidAt: new Date() },
+  }),
+  'parcel.sent': eventType<{ shop: string; grams: number }>({ description: 'Sent', example: { shop: 'a', grams: 1 } }),
+};
+
+const typedFormat: WebhookFormat<typeof shipping> = {
+  filter: ({ data, endpoint }) => data.shop.toLowerCase() === endpoint.metadata.shop,
+  body({ type, data }) {
+    if (type === 'order.paid') return data.paidAt satisfies string;
+    // @ts-expect-error The test without a type has no shop
+    data.shop satisfies string;
+    return JSON.stringify({ shop: data.shop });
+  },
+  // @ts-expect-error The functions are synchronous
+  headers: () => Promise.resolve({}),
+};
+
+WebhooksModule.forRoot({
+  eventTypes: shipping,
+  endpoints: { formats: { typedFormat, inline: { body: ({ data }) => data.anything } }, disableAfter: '30d' },
+});

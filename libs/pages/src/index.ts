@@ -10,7 +10,7 @@ export { Html, html, type HtmlValue, raw } from './html';
 export { cookieOf, headerOf, type IncomingRequest, pathOf, queryOf, rootOf } from './request';
 export { servedPath, SiteRoutes } from './routes';
 export { formToken, whyForeign } from './same-site';
-export { bodyScript, bodyView } from './look/body';
+export { bodyScript, bodyView, readableText } from './look/body';
 export { type Point, type Series, timeChart, type TimeChart } from './look/chart';
 export { badge, card, type Fact, facts, heading, type Stat, stats, type Tab, tabs, type Tone } from './look/parts';
 export { type Column, type Row, table } from './look/table';

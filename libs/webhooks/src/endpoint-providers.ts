@@ -3,7 +3,7 @@ import { channelIn, deliveriesToken, DeliveryCleaner, DeliveryOperations, Delive
 import { LaneControl, QueueSeam, WakeUps } from '../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import type { Catalog } from './catalog/event-type';
-import { readCatalog } from './catalog/read-catalog';
+import { type CatalogEntry, readCatalog } from './catalog/read-catalog';
 import { EndpointChannel } from './deprecated/endpoint.channel';
 import { TenantMessages } from './deprecated/tenant-messages';
 import { webhookEndpointsProvider } from './deprecated/webhook-endpoints';
@@ -11,6 +11,9 @@ import { EndpointHealth } from './endpoint/endpoint-health';
 import { EndpointStore } from './endpoint/endpoint-store';
 import { EndpointSummaries } from './endpoint/endpoint-summaries';
 import { PatternExpander } from './endpoint/subscription';
+import { FilteredBacklog } from './format/filtered-backlog';
+import { FormatExamples } from './format/format-examples';
+import { Formats } from './format/formats';
 import { AttemptDetails } from './message/attempt-details';
 import { AttemptList } from './message/attempt-list';
 import { AttemptLog } from './message/attempt-log';
@@ -23,15 +26,26 @@ import { Resender } from './message/resender';
 import { Turns } from './message/tenant-tables';
 import { cleanUpOfOrder, MessageOrder } from './order/message-order';
 import { FailedMessages } from './tenant/failed-messages';
+import { MistakeWarnings } from './tenant/mistake-warnings';
 import { Recoveries } from './tenant/recoveries';
 import { Repeats } from './tenant/repeats';
 import { httpToken, optionsToken, tenantDatabaseToken } from './tokens';
 import { Webhooks } from './webhooks';
-import { reachesInternalHosts, requireKeyring, type ResolvedWebhooksOptions } from './webhooks.options';
+import {
+  defaultDisableAfterMs,
+  reachesInternalHosts,
+  requireKeyring,
+  type ResolvedWebhooksOptions,
+} from './webhooks.options';
 
 function detailsOf(options: ResolvedWebhooksOptions, { userAgent }: OutboundHttp): AttemptDetails {
   const rules = { responses: options.endpoints.responses, locations: !reachesInternalHosts(options), userAgent };
   return new AttemptDetails(requireKeyring(options.keyring, 'endpoints'), rules);
+}
+
+function withExampleBody(entry: CatalogEntry, examples: FormatExamples): CatalogEntry {
+  const exampleBody = examples.requestOf(entry.type)?.body;
+  return exampleBody === undefined ? entry : { ...entry, exampleBody };
 }
 
 /** The providers for tenants' endpoints. @param deliveries name of the `DeliveriesModule` */
@@ -53,6 +67,28 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
         new AttemptLog(seam, detailsOf(options, http)),
     },
     {
+      provide: Formats,
+      inject: [optionsToken],
+      useFactory: ({ endpoints }: ResolvedWebhooksOptions) => new Formats(endpoints.formats, endpoints.defaultFormat),
+    },
+    {
+      provide: FormatExamples,
+      inject: [Formats, optionsToken],
+      useFactory: (formats: Formats, { eventTypes = {} }: ResolvedWebhooksOptions) =>
+        new FormatExamples(formats, eventTypes),
+    },
+    {
+      provide: FilteredBacklog,
+      inject: [ofDeliveries(QueueSeam), tenantDatabaseToken, LaneControl, optionsToken, Formats],
+      useFactory: (
+        { schema }: QueueSeam,
+        database: QueueSeam['database'],
+        lanes: LaneControl,
+        { keyring }: ResolvedWebhooksOptions,
+        formats: Formats,
+      ) => new FilteredBacklog({ schema, database }, lanes, requireKeyring(keyring, 'endpoints'), formats),
+    },
+    {
       provide: channelClass,
       inject: [
         ofDeliveries(QueueSeam),
@@ -62,6 +98,8 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
         optionsToken,
         TenantMessages,
         LaneControl,
+        Formats,
+        FilteredBacklog,
       ],
       useFactory: (
         seam: QueueSeam,
@@ -71,15 +109,19 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
         { keyring, endpoints }: ResolvedWebhooksOptions,
         tenantMessages: TenantMessages,
         lanes: LaneControl,
+        formats: Formats,
+        filteredBacklog: FilteredBacklog,
       ) =>
         new channelClass(
           tenantMessages,
           seam,
           keyring!,
           http,
-          new EndpointHealth(seam, recorder, lanes),
+          new EndpointHealth(seam, recorder, lanes, endpoints.disableAfter ?? defaultDisableAfterMs),
           log,
           endpoints.legacyHeaders,
+          formats,
+          filteredBacklog,
         ),
     },
     {
@@ -115,6 +157,9 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
         httpToken,
         optionsToken,
         LaneControl,
+        Formats,
+        FormatExamples,
+        FilteredBacklog,
       ],
       useFactory: async (
         seam: QueueSeam,
@@ -125,9 +170,14 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
         http: OutboundHttp,
         options: ResolvedWebhooksOptions,
         lanes: LaneControl,
+        formats: Formats,
+        examples: FormatExamples,
+        filteredBacklog: FilteredBacklog,
       ) => {
         const { eventTypes = {}, endpoints } = options;
         const keyring = options.keyring!;
+        const disableAfterMs = endpoints.disableAfter ?? defaultDisableAfterMs;
+        const catalog = await readCatalog(eventTypes);
         const tables = { schema: seam.schema, database };
         const publisher = new Publisher(seam, recorder, channelClass, keyring, {
           eventTypes: new Set(Object.keys(eventTypes)),
@@ -142,7 +192,7 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
           store,
           log: new MessageLog(tables, keyring, details),
           attempts: new AttemptList(tables, details),
-          summaries: new EndpointSummaries(tables, details),
+          summaries: new EndpointSummaries(tables, details, disableAfterMs),
           recoveries: new Recoveries(tables, operations),
           repeats: new Repeats(tables, turns),
           tables,
@@ -158,7 +208,12 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
             ports: options.http?.testMode ? undefined : endpoints.ports,
             eventTypes: new Set(Object.keys(eventTypes)),
           },
-          catalog: await readCatalog(eventTypes),
+          catalog: catalog.map((entry) => withExampleBody(entry, examples)),
+          formats,
+          examples,
+          filteredBacklog,
+          warnings: new MistakeWarnings(),
+          disableAfterMs,
           maxPerTenant: endpoints.maxPerTenant,
         });
       },

@@ -1,5 +1,5 @@
 import type { QueueSeam } from '../../queue/src';
-import { endpointPlace, type EndpointRow } from './endpoint/endpoint-store';
+import { type EndpointRow, openContent, sealContent } from './endpoint/endpoint-store';
 import { WebhookConfigurationError } from './errors';
 import { resealInbox } from './inbox/reseal-inbox';
 import { storageKeySql } from './message/old-messages';
@@ -24,9 +24,17 @@ export interface StorageKeyUse {
 
 type Row = EndpointRow & { readonly namespace: string; readonly name: string; readonly seal: Sealed };
 
+/** Returns the row's sealed value under the primary key, as JSON. @throws SealBrokenError */
+type Reseal = (keyring: WebhookKeyring, row: Row) => string;
+
+const resealEndpoint: Reseal = (keyring, row) => sealContent(keyring, row, openContent(keyring, row));
+
+const resealNamespace: Reseal = (keyring, { namespace, seal }) =>
+  JSON.stringify(keyring.seal(controlPlace(namespace), keyring.open(controlPlace(namespace), seal)));
+
 const tables = [
-  { table: 'webhook_endpoints', name: 'id', seal: 'sealed', place: (row: Row) => endpointPlace(row) },
-  { table: 'webhook_namespaces', name: 'namespace', seal: 'control', place: (row: Row) => controlPlace(row.namespace) },
+  { table: 'webhook_endpoints', name: 'id', seal: 'sealed', reseal: resealEndpoint },
+  { table: 'webhook_namespaces', name: 'namespace', seal: 'control', reseal: resealNamespace },
 ];
 
 const pageSize = 500;
@@ -71,7 +79,7 @@ export class WebhookStorage {
 
   private async resealTable(
     keyring: WebhookKeyring,
-    { table, name, seal, place }: (typeof tables)[number],
+    { table, name, seal, reseal }: (typeof tables)[number],
   ): Promise<void> {
     const from = `${this.seam.schema}.${table}`;
     const pageSql = `
@@ -86,10 +94,10 @@ SELECT *, ${name}::text AS name, ${seal} AS seal FROM ${from}
       page = await this.seam.database.transaction((run) => run<Row>(pageSql, values));
       for (const row of page) {
         after = row.name;
-        const renewed = renew(keyring, place(row), row.seal);
+        const renewed = unlessSealBroken(() => reseal(keyring, row));
         // One transaction per row, so that sends and calls never wait for a whole page.
         if (!renewed) continue;
-        const change = [row.name, JSON.stringify(row.seal), JSON.stringify(renewed)];
+        const change = [row.name, JSON.stringify(row.seal), renewed];
         await this.seam.database.transaction((run) => run(resealSql, change), 10_000);
       }
     } while (page.length === pageSize);
@@ -97,9 +105,9 @@ SELECT *, ${name}::text AS name, ${seal} AS seal FROM ${from}
 }
 
 /** Returns undefined if the value can't be opened. */
-function renew(keyring: WebhookKeyring, place: readonly string[], sealed: Sealed): Sealed | undefined {
+function unlessSealBroken(reseal: () => string): string | undefined {
   try {
-    return keyring.seal(place, keyring.open(place, sealed));
+    return reseal();
   } catch (error) {
     if (error instanceof SealBrokenError) return undefined;
     throw error;

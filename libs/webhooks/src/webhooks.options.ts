@@ -21,11 +21,12 @@ import {
 import { type ResolvedTenantApi, tenantApi, type TenantApiOptions } from './api/api-options';
 import type { Catalog } from './catalog/event-type';
 import type { MessagesOf } from './deprecated/tenant-messages';
-import type { LegacyHeaders } from './endpoint/endpoint.channel';
 import { WebhookConfigurationError } from './errors';
+import { formatsRule } from './format/format-options';
 import { outboxOptions, type WebhookHttpOptions, webhookHttpOptions } from './outbox/webhook-outboxes';
 import { verifierOptions, type WebhookVerifierOptions } from './receive/webhook-verifier';
 import { WebhookKeyring } from './seal/keyring';
+import type { LegacyHeaders } from './send/endpoint-requests';
 
 /** A namespace that is opened at startup. */
 export interface OutboxOptions extends Given<typeof outboxOptions> {}
@@ -59,6 +60,16 @@ const endpoints = {
   responses: byDefault(false, flag),
   /** Ports that endpoints may use. */
   ports: byDefault([443, 8443], listOf(count(1, 65_535), 100)),
+  /** How long an endpoint may fail without a success before it is disabled: 5 to 3,650 days. Default: five days. */
+  disableAfter: duration('5d', '3650d'),
+  /** Your own bodies, signatures and filters, by name: `{ acme: { filter, body, headers } }`. An endpoint can have one of them. */
+  formats: formatsRule,
+  /** The format of new endpoints, also in the portal and the JSON API. Default: none, which is Standard Webhooks. */
+  defaultFormat: like<string>(
+    (value) => typeof value === 'string',
+    'must be the name of a format',
+    "Write defaultFormat: 'acme'",
+  ),
   /**
    * `({ body, secrets, timestamp, id, type }) => headers`: adds headers in the format that you used before, so that receivers can change
    * to the standard ones later.
@@ -95,7 +106,7 @@ export interface EarlyOptions extends Given<typeof early> {}
 const lateOptions = {
   /** Storage keys that encrypt events, endpoints and the inbox. Required unless you only verify webhooks. */
   keyring: instanceOf(WebhookKeyring),
-  /** Settings of your customers' endpoints: `{ maxPerTenant, maxMessageSize, keep, responses, ports, legacyHeaders }`. */
+  /** Settings of your customers' endpoints: `{ maxPerTenant, maxMessageSize, keep, responses, ports, disableAfter, formats, defaultFormat, legacyHeaders }`. */
   endpoints: group(endpoints),
   /**
    * Outboxes to open at startup, one per receiver: `{ config, signingKey, workers, concurrency }`. `WebhookOutboxes` opens more at runtime.
@@ -125,6 +136,12 @@ export function readOptions(given: WebhooksOptions): ResolvedWebhooksOptions {
   const read = place.read(webhooksOptions, given);
   if (read.outboxes.length > 0) requireKeyring(read.keyring, 'outboxes');
   if (read.eventTypes || read.endpoints.messages) requireKeyring(read.keyring, 'messages');
+  const { formats = {}, defaultFormat } = read.endpoints;
+  if (defaultFormat !== undefined && !Object.hasOwn(formats, defaultFormat)) {
+    const names = Object.keys(formats).map((name) => JSON.stringify(name));
+    const advice = names.length > 0 ? `Name one of ${names.join(', ')}` : 'Add the format';
+    place.at('endpoints.defaultFormat').refuse(defaultFormat, 'must be one of endpoints.formats', advice);
+  }
   if (read.endpoints.responses && reachesInternalHosts(read)) {
     throw new WebhookConfigurationError(
       'WebhooksModule: endpoints.responses must be off with http.allow, since customers could read the answers of the internal hosts that it allows. Remove one of the two.',
@@ -132,6 +149,9 @@ export function readOptions(given: WebhooksOptions): ResolvedWebhooksOptions {
   }
   return read;
 }
+
+/** The default isn't part of `webhooksOptionDefaults.endpoints`, whose value and type programs may rely on. */
+export const defaultDisableAfterMs = 5 * 86_400_000;
 
 /** Whether customers can point an endpoint at internal hosts. */
 export const reachesInternalHosts = ({ http }: ResolvedWebhooksOptions): boolean => (http?.allow?.length ?? 0) > 0;

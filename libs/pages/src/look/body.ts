@@ -19,6 +19,9 @@ function isJson(text: string): boolean {
   }
 }
 
+/** Indents JSON, and leaves other text as it is. */
+export const readableText = (text: string): string => (isJson(text) ? indented(text) : text);
+
 /**
  * A signed body: indented, raw, and with its exact bytes to copy or download. HTML changes line breaks and can't hold every character, so
  * those are in the link.
@@ -30,7 +33,7 @@ export function bodyView(body: Buffer, texts: BodyTexts, most = Infinity): Html 
   const block = (shown: string, label: HtmlValue): Html =>
     html`<pre tabindex="0" role="group" aria-label="${label}">${shown.length > most ? `${shown.slice(0, most)}…` : shown}</pre>`;
   return html`<div class="signed">
-    ${isText && block(isJson(text) ? indented(text) : text, texts.label)}
+    ${isText && block(readableText(text), texts.label)}
     <details ${!isText && html`open`}>
       <summary>${texts.raw}</summary>
       ${block(isText ? text : body.toString('hex').replaceAll(/..(?!$)/g, '$& '), texts.raw)}

@@ -1,4 +1,10 @@
-import type { EndpointAttempt, MessageAtEndpoint, MessageState, WebhookAttempt } from 'nest-deliveries/webhooks';
+import type {
+  EndpointAttempt,
+  MessageAtEndpoint,
+  MessageState,
+  WebhookAttempt,
+  WebhookEndpoint,
+} from 'nest-deliveries/webhooks';
 import { badge, type Column, html, type Html, type HtmlValue, raw, table, type Tone } from '../../../pages/src';
 import type { PlainPhraseName } from '../texts/phrases';
 import { adviceOf, answerOf, requestOf, resultBadge } from './causes';
@@ -6,11 +12,11 @@ import { messageLink } from './names';
 import { given, time, type View } from './view';
 
 /** The attempts of an endpoint, each with its message. */
-export function endpointAttempts(view: View, attempts: readonly EndpointAttempt[]): Html {
+export function endpointAttempts(view: View, endpoint: WebhookEndpoint, attempts: readonly EndpointAttempt[]): Html {
   const { t } = view;
   const rows = attempts.map((attempt) => {
     const { messageId, type, subject } = attempt;
-    const message = html`${messageLink(view, messageId, type)}
+    const message = html`${messageLink(view, messageId, type, endpoint.format === undefined ? undefined : endpoint.id)}
     ${subject !== undefined && html`<span class="dim">${given(subject)}</span>`}`;
     return { cells: [message, ...outcomeOf(view, attempt, false), timeOf(view, attempt)] };
   });

@@ -78,7 +78,12 @@ const disabledTexts = { manual: 'disabledByYou', gone: 'disabledGone', failing: 
 
 function disabledNotice(view: View, { id, disabledReason, disabledAt }: EndpointSummary, why: HtmlValue): Html {
   const { t, canManage } = view;
-  const title = t(disabledTexts[disabledReason ?? 'manual'], { at: time(view, disabledAt!) });
+  const at = time(view, disabledAt!);
+  // The older text names five days, and has been translated by applications.
+  const hasOtherDays = disabledReason === 'failing' && view.disableAfterDays !== 5;
+  const title = hasOtherDays
+    ? t('disabledFailingFor', { days: view.disableAfterDays, at })
+    : t(disabledTexts[disabledReason ?? 'manual'], { at });
   const actions = canManage && button(view, `endpoints/${id}/enable`, t('enable'), 'key');
   return notice({ tone: 'warn', title, actions }, html`<p>${t('thenResend')}</p>`, disabledReason === 'failing' && why);
 }

@@ -107,7 +107,7 @@ ${input.headers}</textarea>`,
     <details ${isMore && raw('open')}>
       <summary>${t('more')}</summary>
       ${headers}${line('perSecond', html`inputmode="decimal" ${technical}`)}
-      ${isNew && line('secret', technical, t('ownSecretHint'))}
+      ${isNew && line('secret', technical, t(view.hasOwnSignature ? 'ownTextSecretHint' : 'ownSecretHint'))}
     </details>
   `;
 }

@@ -16,8 +16,9 @@ import { typesOf, urlOf } from './endpoints-page';
 import { titleOf } from './names';
 import { blockingCard } from './order';
 import { missedNotice, recoveryNotice, resendNotice } from './recovery';
+import { overlapText } from './rotate-page';
 import { performance, type Performance } from './statistics';
-import { button, form, given, joined, live, news, notice, type Page, paragraph, time, type View } from './view';
+import { button, form, given, joined, live, news, notice, type Page, paragraph, type View } from './view';
 
 export interface EndpointView extends Performance {
   readonly endpoint: EndpointSummary;
@@ -27,7 +28,7 @@ export interface EndpointView extends Performance {
   readonly isOlder: boolean;
   readonly catalog: readonly CatalogEntry[];
   /** The test that the visitor has sent: its attempt, or whether the page still waits for that. */
-  readonly test: WebhookAttempt | 'pending' | 'not_sent' | undefined;
+  readonly test: WebhookAttempt | 'pending' | 'not_sent' | 'interrupted' | undefined;
   readonly recovery: Recovery | undefined;
   readonly progress: ResendProgress | undefined;
   /** Whether the visitor has just resent the messages of a time span. */
@@ -65,13 +66,13 @@ export function endpointPage(view: View, shown: EndpointView): Page {
 
 function settingsOf(view: View, endpoint: EndpointSummary): Html {
   const { t } = view;
-  const { ordered, perSecond, headerNames, oldSecretsExpireAt } = endpoint;
+  const { ordered, perSecond, headerNames } = endpoint;
   const all = [
     typesOf(view, endpoint, 8),
     ordered && t('inOrder'),
     perSecond !== undefined && t('perSecondLimit', { count: perSecond }),
     headerNames.length > 0 && t('headerNames', { names: headerNames.join(', ') }),
-    oldSecretsExpireAt && t('oldSecretsUntil', { until: time(view, oldSecretsExpireAt) }),
+    overlapText(view, endpoint),
   ];
   return joined(all, ' · ');
 }
@@ -99,6 +100,7 @@ function testNotice(view: View, test: EndpointView['test']): HtmlValue {
   if (test === undefined) return false;
   if (test === 'pending') return notice({ tone: 'info', title: t('testPending') });
   if (test === 'not_sent') return notice({ tone: 'warn', title: t('testNotSent') });
+  if (test === 'interrupted') return notice({ tone: 'warn', title: t('testInterrupted', { name: view.name }) });
   if (!test.accepted) return notice({ tone: 'bad', title: t('testFailed') }, diagnosis(view, test));
   const duration = test.duration !== undefined && view.times.duration(test.duration);
   return notice({ tone: 'good', title: t('testAccepted') }, paragraph(html`${resultBadge(view, test)} ${duration}`));
@@ -118,7 +120,7 @@ function attemptsCard(view: View, { attempts: { items, next }, onlyFailed, isOld
   ];
   return card(
     { title: t('attempts'), beside: choice, isFlush: true },
-    items.length > 0 ? endpointAttempts(view, items) : html`<p class="dim">${none}</p>`,
+    items.length > 0 ? endpointAttempts(view, endpoint, items) : html`<p class="dim">${none}</p>`,
     links.some(Boolean) && html`<footer>${links}</footer>`,
   );
 }

@@ -2,7 +2,7 @@ import type { EndpointSummary, MessageDetail, WebhookAttempt } from 'nest-delive
 import { bodyView, card, facts, heading, html, type Html } from '../../../pages/src';
 import { messageAttempts, stateBadge } from './attempts';
 import { urlOf } from './endpoints-page';
-import { endpointLink, namesOf } from './names';
+import { endpointLink, messageLink, namesOf } from './names';
 import { messageActions, orderOf } from './order';
 import { code, given, hidden, joined, live, news, notice, type Page, paragraph, time, type View } from './view';
 
@@ -10,6 +10,8 @@ export interface MessageView {
   readonly message: MessageDetail;
   /** Those that still exist. */
   readonly endpoints: readonly EndpointSummary[];
+  /** The endpoint in whose format the message has its body. */
+  readonly bodyEndpointId: string | undefined;
   /** It was sent again, and the attempt has not ended. */
   readonly isPending: boolean;
 }
@@ -19,9 +21,10 @@ export const lastByHand = (attempts: readonly WebhookAttempt[]): number =>
   attempts.find(({ manual }) => manual)?.at.getTime() ?? 0;
 
 /** What happened to a message at each endpoint. */
-export function messagePage(view: View, { message, endpoints, isPending }: MessageView): Page {
+export function messagePage(view: View, shown: MessageView): Page {
+  const { message, endpoints, isPending } = shown;
   const { t, root } = view;
-  const { id, type, subject, key, createdAt, body: content } = message;
+  const { id, type, subject, key, createdAt } = message;
   const names = namesOf(endpoints);
   const cards = message.endpoints.flatMap((at) => {
     const endpoint = endpoints.find((each) => each.id === at.endpointId);
@@ -37,7 +40,6 @@ export function messagePage(view: View, { message, endpoints, isPending }: Messa
     [t('key'), key !== undefined && code(key)],
     [t('created'), time(view, createdAt, 'exact')],
   ]);
-  const texts = { label: t('content'), raw: t('raw'), copy: t('copy'), copied: t('copied'), download: t('download') };
   const body = html`${heading({
     above: html`<a href="${root}messages">${t('messages')}</a>`,
     title: [given(type), subject !== undefined && html` <span class="dim">${given(subject)}</span>`],
@@ -46,9 +48,33 @@ export function messagePage(view: View, { message, endpoints, isPending }: Messa
     ${live('endpoints', cards.length > 0 ? cards : notice({ tone: 'plain', title: t('notSent') }))}
     <div class="columns">
       ${card({ title: t('details') }, about)}
-      ${card({ title: t('content') }, content === undefined ? paragraph(t('unreadable')) : bodyView(Buffer.from(content), texts))}
+      ${contentCard(view, shown, names)}
     </div>`;
   return { title: type, nav: 'messages', body, isWaiting: isPending };
+}
+
+/** The body. If the message's endpoints get different ones, the card says whose it shows, and links to the others. */
+function contentCard(
+  view: View,
+  { message, endpoints, bodyEndpointId }: MessageView,
+  names: ReadonlyMap<string, string>,
+): Html {
+  const { t } = view;
+  const texts = { label: t('content'), raw: t('raw'), copy: t('copy'), copied: t('copied'), download: t('download') };
+  const nameOf = ({ id }: EndpointSummary): string => names.get(id) ?? id;
+  const current = endpoints.find(({ id }) => id === bodyEndpointId);
+  const others = endpoints.filter(
+    (each) => each !== current && message.endpoints.some(({ endpointId }) => endpointId === each.id),
+  );
+  const mayDiffer = others.length > 0 && [current, ...others].some((each) => each?.format !== undefined);
+  const links = joined(others.map((each) => messageLink(view, message.id, nameOf(each), each.id)));
+  const choice =
+    mayDiffer &&
+    current &&
+    html`<p class="dim">${t('contentFor', { endpoint: given(nameOf(current)) })} ${t('contentForOthers', { endpoints: links })}</p>`;
+  const missing = current?.format === undefined ? 'unreadable' : 'contentUnavailable';
+  const content = message.body === undefined ? paragraph(t(missing)) : bodyView(Buffer.from(message.body), texts);
+  return card({ title: t('content') }, choice ? html`<div class="stack">${choice}${content}</div>` : content);
 }
 
 function endpointCard(

@@ -30,5 +30,6 @@ export function namesOf(endpoints: readonly Named[]): ReadonlyMap<string, string
 export const endpointLink = ({ root }: View, endpoint: Named, name: string = titleOf(endpoint)): Html =>
   html`<a href="${root}endpoints/${endpoint.id}">${given(name)}</a>`;
 
-export const messageLink = ({ root }: View, id: string, label: string = id): Html =>
-  html`<a href="${root}messages/${id}">${given(label)}</a>`;
+/** @param endpointId whose format the page shows the body in */
+export const messageLink = ({ root }: View, id: string, label: string = id, endpointId?: string): Html =>
+  html`<a href="${root}messages/${id}${endpointId && `?endpoint=${endpointId}`}">${given(label)}</a>`;

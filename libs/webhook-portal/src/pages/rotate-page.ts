@@ -1,8 +1,27 @@
-import type { EndpointSummary } from 'nest-deliveries/webhooks';
+import type { EndpointSummary, WebhookEndpoint } from 'nest-deliveries/webhooks';
 import { card, heading, html, type Html } from '../../../pages/src';
 import { option } from './field';
 import { endpointLink } from './names';
 import { button, form, hidden, notice, type Page, time, type View } from './view';
+
+/** Whether the endpoint's format signs its requests. That uses one secret, while Standard Webhooks signs with all valid ones. */
+export const hasOwnSignature = ({ schemes }: WebhookEndpoint): boolean => schemes.length === 0;
+
+/** How requests are signed until the overlap of a rotation ends. Undefined without an overlap. */
+export function overlapText(view: View, endpoint: WebhookEndpoint): Html | undefined {
+  const { oldSecretsExpireAt } = endpoint;
+  const text = hasOwnSignature(endpoint) ? 'oldSecretSignsUntil' : 'oldSecretsUntil';
+  return oldSecretsExpireAt && view.t(text, { until: time(view, oldSecretsExpireAt) });
+}
+
+/** The button that ends the overlap of a rotation. */
+export const revokeButton = (view: View, endpoint: WebhookEndpoint): Html =>
+  button(
+    view,
+    `endpoints/${endpoint.id}/revoke`,
+    view.t(hasOwnSignature(endpoint) ? 'switchSecretNow' : 'revokeOldSecrets'),
+    'danger',
+  );
 
 /** Replaces the secret, or ends earlier ones. @param hasRevoked whether the visitor has just ended them */
 export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: boolean): Page {
@@ -11,10 +30,11 @@ export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: bo
   const path = `endpoints/${id}`;
   const choice = (value: string, label: Html, hint: Html): Html =>
     option({ type: 'radio', name: 'old', value, isChecked: value === 'keep' }, label, hint);
+  const keepHint = t(hasOwnSignature(endpoint) ? 'keepOldSigningHint' : 'keepOldSecretHint');
   const fields = html`${hidden('replaces', secretId)}
     <fieldset class="described">
       <legend>${t('whyRotate')}</legend>
-      ${choice('keep', t('keepOldSecret'), t('keepOldSecretHint'))}${choice('end', t('endOldSecret'), t('endOldSecretHint'))}
+      ${choice('keep', t('keepOldSecret'), keepHint)}${choice('end', t('endOldSecret'), t('endOldSecretHint'))}
     </fieldset>
     <div class="buttons">
       <button class="key">${t('rotateSecret')}</button><a class="button" href="${root}${path}">${t('cancel')}</a>
@@ -22,8 +42,8 @@ export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: bo
   const earlier = oldSecretsExpireAt
     ? notice({
         tone: 'plain',
-        title: t('oldSecretsUntil', { until: time(view, oldSecretsExpireAt) }),
-        actions: button(view, `${path}/revoke`, t('revokeOldSecrets'), 'danger'),
+        title: overlapText(view, endpoint),
+        actions: revokeButton(view, endpoint),
       })
     : hasRevoked && notice({ tone: 'good', title: t('onlyCurrentSecret') });
   const body = html`<div class="stack narrow">

@@ -1,10 +1,11 @@
-import type { ShownSecrets } from 'nest-deliveries/webhooks';
+import type { ShownSecrets, WebhookEndpoint } from 'nest-deliveries/webhooks';
 import { card, heading, html, type Html, type HtmlValue, raw } from '../../../pages/src';
+import { hasOwnSignature, revokeButton } from './rotate-page';
 import { verification } from './verification';
 import { type Page, paragraph, type View } from './view';
 
 export interface SecretView {
-  readonly endpointId: string;
+  readonly endpoint: WebhookEndpoint;
   /** Empty when the form was sent again much later. */
   readonly secrets: ShownSecrets;
   /** The state of the old secret after a rotation. */
@@ -12,10 +13,12 @@ export interface SecretView {
 }
 
 /** Shows a secret. It is the answer to the form itself, so the secret never appears in a URL or a cookie. */
-export function secretPage(view: View, { endpointId, secrets, aboutOld }: SecretView): Page {
+export function secretPage(view: View, { endpoint, secrets, aboutOld }: SecretView): Page {
   const { t, root, name } = view;
+  const canSwitch = hasOwnSignature(endpoint) && endpoint.oldSecretsExpireAt !== undefined;
+  const hasStandardSignature = secrets.secret !== undefined && !hasOwnSignature(endpoint);
   const onwards = html`<div class="buttons">
-    <a class="button key" href="${root}endpoints/${endpointId}">${t('done')}</a>
+    <a class="button key" href="${root}endpoints/${endpoint.id}">${t('done')}</a>${canSwitch && revokeButton(view, endpoint)}
   </div>`;
   const known = Object.entries(secrets) as [keyof ShownSecrets, string][];
   const fields = known.map(([each, value]) => secretField(view, each, value, known.length > 1));
@@ -23,7 +26,7 @@ export function secretPage(view: View, { endpointId, secrets, aboutOld }: Secret
   const examples = Object.entries(verification).map(([language, code], at) => example(language, code, at === 0));
   const body = html`<div class="stack narrow">
     ${heading({ title: t('secret') })}${card({}, html`<div class="stack">${text}${fields}${onwards}</div>`)}
-    ${secrets.secret !== undefined && card({ title: t('verify') }, paragraph(t('verifyText', { name })), examples)}
+    ${hasStandardSignature && card({ title: t('verify') }, paragraph(t('verifyText', { name })), examples)}
   </div>`;
   return { title: t('secret'), nav: 'endpoints', body };
 }

@@ -12,6 +12,10 @@ export interface View {
   /** Relative path to the first page, with a trailing slash. */
   readonly root: string;
   readonly canManage: boolean;
+  /** Whether the format of new endpoints signs their requests, so that their secrets are any text. */
+  readonly hasOwnSignature: boolean;
+  /** How many days an endpoint may fail before it is disabled. */
+  readonly disableAfterDays: number;
   /** Protects forms where a cookie identifies the visitor. */
   readonly formToken?: string | undefined;
 }

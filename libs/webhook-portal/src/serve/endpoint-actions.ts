@@ -43,7 +43,7 @@ export async function createEndpoint({ view, webhooks, catalog, form }: Visit): 
       ...(perSecond !== null && { perSecond }),
       ...(input.secret && { secret: input.secret }),
     });
-    return secretPage(view, { endpointId: endpoint.id, secrets });
+    return secretPage(view, { endpoint, secrets });
   } catch (error) {
     return newEndpointPage(view, id, { ...withErrors(view, input, error), catalog });
   }
@@ -85,6 +85,10 @@ async function testOf(
     const { createdAt, endpoints } = await webhooks.message(messageId);
     const [at] = endpoints;
     const attempt = at?.attempts.find(({ manual, reason }) => manual && reason !== 'interrupted');
+    // Other interruptions are repeated. A test ends like this only if the application's format fails.
+    if (at && !attempt && at.state === 'failed' && at.attempts.length > 0) {
+      return { endpointId: at.endpointId, result: 'interrupted' };
+    }
     const isPending = at?.state !== 'not_sent' && Date.now() - createdAt.getTime() < longestWait;
     return at && { endpointId: at.endpointId, result: attempt ?? (isPending ? 'pending' : 'not_sent') };
   } catch (error) {

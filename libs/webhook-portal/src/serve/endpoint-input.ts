@@ -37,7 +37,8 @@ export function enteredInput(form: URLSearchParams): EndpointInput {
     // Not trimmed, so that errors name the right line.
     headers: form.get('headers') ?? '',
     perSecond: value('perSecond'),
-    secret: value('secret'),
+    // Not trimmed, because receivers sign with each character of a text secret. The API cleans one that begins with `whsec_`.
+    secret: value('secret') && (form.get('secret') ?? ''),
   };
 }
 

@@ -43,12 +43,16 @@ export async function exportMessages(visit: Visit): Promise<Download | GoTo> {
 
 /** The parameter `pending` has the endpoint, when the previous attempt by hand began, and when the visitor asked for the next. */
 export async function showMessage({ view, webhooks, query }: Visit, id: string): Promise<Page> {
-  const message = await webhooks.message(id);
+  const endpoints = await allEndpoints(webhooks);
+  // A link may name an endpoint that has been removed since.
+  const chosenId = endpoints.find((each) => each.id === uuidIn(query.get('endpoint')))?.id;
+  const message = await webhooks.message(id, { endpoint: chosenId });
+  const bodyEndpointId = chosenId ?? message.endpoints[0]?.endpointId;
   const [endpoint = '', after, asked] = (query.get('pending') ?? '').split('.');
   const isKnown = message.endpoints.some(({ endpointId }) => endpointId === endpoint);
   const isPending =
     isKnown && lastByHand(attemptsAt(message, endpoint)) <= Number(after) && Date.now() - Number(asked) < longestWait;
-  return messagePage(view, { message, endpoints: await allEndpoints(webhooks), isPending });
+  return messagePage(view, { message, endpoints, bodyEndpointId, isPending });
 }
 
 export async function resendMessage({ webhooks, form }: Visit, given: string): Promise<GoTo> {

@@ -135,7 +135,7 @@ export abstract class PortalRoutes {
 
   @Get('events')
   events(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, 1, ({ view, catalog }) => eventsPage(view, catalog));
+    return this.serve(request, response, 1, ({ view, catalog, exampleOf }) => eventsPage(view, catalog, exampleOf));
   }
 }
 

@@ -95,6 +95,7 @@ export class PortalServer {
 
   private viewOf(request: IncomingRequest, visitor: Visitor, depth: number): View & { language: Language } {
     const { name, texts } = this.options;
+    const { formats, disableAfterMs } = this.webhooks.parts;
     const language = languageOf(visitor.locale, headerOf(request, 'accept-language'), texts);
     return {
       name,
@@ -103,6 +104,8 @@ export class PortalServer {
       times: timesOf(language.locale, visitor.timeZone ?? 'UTC'),
       root: rootOf(request, depth),
       canManage: visitor.canManage,
+      hasOwnSignature: formats.has(formats.defaultName, 'headers'),
+      disableAfterDays: Math.floor(disableAfterMs / 86_400_000),
       formToken: visitor.formToken,
     };
   }
@@ -116,6 +119,7 @@ export class PortalServer {
         view,
         webhooks: this.webhooks.of(visitor.tenant, { limited: true }),
         catalog: this.webhooks.catalog,
+        exampleOf: (type) => this.webhooks.parts.examples.requestOf(type),
         maxEndpoints: this.webhooks.maxPerTenant,
         query: queryOf(request),
         form: isForm ? await readForm(request) : new URLSearchParams(),

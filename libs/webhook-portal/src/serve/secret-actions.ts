@@ -1,5 +1,5 @@
 import { WebhookStateError } from 'nest-deliveries/webhooks';
-import { rotatePage } from '../pages/rotate-page';
+import { hasOwnSignature, rotatePage } from '../pages/rotate-page';
 import { secretPage } from '../pages/secret-page';
 import { type GoTo, type Page, time } from '../pages/view';
 import { toEndpoint } from './endpoint-actions';
@@ -16,15 +16,17 @@ export async function rotateSecret({ view, webhooks, form }: Visit, id: string):
   const overlap = read.choice(form.get('old') ?? 'keep', 'old', ['keep', 'end']) === 'keep' ? '1d' : 0;
   try {
     const secrets = await webhooks.rotateSecret(id, { overlap, replaces, ...onceOf(form) });
-    const { id: endpointId, oldSecretsExpireAt: until } = await webhooks.endpoint(id);
-    const aboutOld = until ? t('secretRotated', { until: time(view, until) }) : t('secretEnded');
-    return secretPage(view, { endpointId, secrets, aboutOld });
+    const endpoint = await webhooks.endpoint(id);
+    const until = endpoint.oldSecretsExpireAt;
+    const duringOverlap = hasOwnSignature(endpoint) ? 'oldSecretSignsUntil' : 'secretRotated';
+    const aboutOld = until ? t(duringOverlap, { until: time(view, until) }) : t('secretEnded');
+    return secretPage(view, { endpoint, secrets, aboutOld });
   } catch (error) {
     if (!(error instanceof WebhookStateError)) throw error;
     // The page was reloaded much later, which sends the form again.
-    const { id: endpointId, secretId } = await webhooks.endpoint(id);
-    if (secretId === replaces) throw error;
-    return secretPage(view, { endpointId, secrets: {} });
+    const endpoint = await webhooks.endpoint(id);
+    if (endpoint.secretId === replaces) throw error;
+    return secretPage(view, { endpoint, secrets: {} });
   }
 }
 

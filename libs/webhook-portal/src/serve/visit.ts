@@ -1,5 +1,6 @@
 import type { StreamableFile } from '@nestjs/common';
 import type { CatalogEntry, EndpointSummary, TenantWebhooks } from 'nest-deliveries/webhooks';
+import type { ExampleOf } from '../pages/events-page';
 import type { GoTo, Page, View } from '../pages/view';
 
 /** A request to the portal, with everything that an action needs. */
@@ -8,6 +9,7 @@ export interface Visit {
   /** Only the visitor's own endpoints and messages. */
   readonly webhooks: TenantWebhooks;
   readonly catalog: readonly CatalogEntry[];
+  readonly exampleOf: ExampleOf;
   readonly maxEndpoints: number;
   readonly query: URLSearchParams;
   /** Empty unless a form was sent. */

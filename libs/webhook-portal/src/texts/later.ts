@@ -36,6 +36,7 @@ export const later = {
     other: '{count} messages wait for an earlier one with the same subject, which was not accepted.',
   },
   blockedAdvice: 'Make your endpoint accept the earlier message, or open that message and skip it.',
+  disabledFailingFor: 'Every attempt failed for {days} days, so it was disabled on {at}. Repair it, then enable it.',
   unconfirmedText: 'No request has been accepted with these settings yet.',
   perSecondLimit: { one: 'At most {count} message per second', other: 'At most {count} messages per second' },
   headerNames: 'Headers: {names}',
@@ -61,6 +62,7 @@ export const later = {
   didYouMean: 'Did you mean {name}?',
   unknownChoice: 'There is no {value} to choose.',
   unknownParameter: 'The address has the unknown parameter {name}, which was ignored.',
+  ownTextSecretHint: 'Only if your application has one already: any text of at least 16 characters.',
   untilBeforeFrom: 'It must be later than From.',
 
   // Secret
@@ -73,11 +75,15 @@ export const later = {
   secretEnded: 'The earlier secrets have ended. Requests are signed only with this one.',
   oldSecretsUntil: 'Requests are also signed with an earlier secret until {until}.',
   revokeOldSecrets: 'End earlier secrets now',
+  keepOldSigningHint: 'It signs requests until then, so you have time to make your application accept both secrets.',
+  oldSecretSignsUntil: 'The old secret signs until {until}. Accept both, or switch now.',
+  switchSecretNow: 'Switch now',
   onlyCurrentSecret: 'Requests are signed only with the current secret.',
 
   // Test
   testAccepted: 'Your endpoint accepted the test.',
   testFailed: 'The test failed.',
+  testInterrupted: 'The test was not sent, because of a problem at {name}. Your endpoint is not at fault.',
   testNotSent: 'The test has not been sent yet. Its result will be among the attempts.',
 
   // Statistics
@@ -188,6 +194,9 @@ export const later = {
   messageId: 'Message ID',
   created: 'Created',
   raw: 'Raw, as it was signed',
+  contentFor: 'As it is sent to {endpoint}.',
+  contentForOthers: 'Show it for {endpoints}.',
+  contentUnavailable: 'The content can’t be shown at the moment.',
   download: 'Download',
   exportCsv: 'Export CSV',
   clearFilter: 'Clear',

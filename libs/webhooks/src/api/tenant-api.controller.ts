@@ -136,7 +136,7 @@ export class TenantApiController implements OnModuleInit {
     @Body() body: unknown,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<ShownSecrets> {
-    const options = readGiven(body, { overlap: 'any', replaces: 'text' });
+    const options = readGiven(body, { overlap: 'any', replaces: 'text', secret: 'any' });
     return (await this.own(request)).rotateSecret(id, { ...options, idempotencyKey });
   }
 
@@ -236,9 +236,15 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('messages/:message')
-  @summary('Shows a message with its body and attempts')
-  async message(@Req() request: unknown, @Param('message') id: string): Promise<MessageDetail> {
-    return (await this.own(request)).message(id);
+  @summary('Shows a message with its attempts, and with its body as the first or the given `endpoint` gets it')
+  async message(
+    @Req() request: unknown,
+    @Param('message') id: string,
+    @Query() query: unknown,
+  ): Promise<MessageDetail> {
+    // Other parameters have always been ignored on this route.
+    const { endpoint } = readGiven({ endpoint: Object(query).endpoint }, { endpoint: 'text' });
+    return (await this.own(request)).message(id, { endpoint });
   }
 
   @Post('messages/:message/endpoints/:endpoint/resend')

@@ -1,3 +1,4 @@
+import type { ExampleRequest, FormatExamples } from '../format/format-examples';
 import type { CatalogEntry } from './read-catalog';
 
 /** The part of an OpenAPI 3.1 document that describes webhooks. Merge it into the document of your API. */
@@ -5,47 +6,63 @@ export interface OpenApiWebhooks {
   readonly webhooks: Readonly<Record<string, object>>;
 }
 
+const standardHeaders = ['webhook-id', 'webhook-timestamp', 'webhook-signature'];
+
 /** Describes each event type as OpenAPI 3.1 does: as a request that your customers receive. */
-export const openApiOf = (catalog: readonly CatalogEntry[]): OpenApiWebhooks => ({
+export const openApiOf = (catalog: readonly CatalogEntry[], examples: FormatExamples): OpenApiWebhooks => ({
   webhooks: Object.fromEntries(
-    catalog.map(({ type, description, example, schema = {}, deprecated }) => [
-      type,
-      {
-        post: {
-          operationId: type,
-          summary: description,
-          ...(deprecated && { deprecated }),
-          parameters: ['webhook-id', 'webhook-timestamp', 'webhook-signature'].map((name) => ({
-            name,
-            in: 'header',
-            required: true,
-            schema: { type: 'string' },
-          })),
-          requestBody: {
-            required: true,
-            content: {
-              'application/json': {
-                schema: {
-                  type: 'object',
-                  required: ['type', 'timestamp', 'data'],
-                  properties: {
-                    type: { const: type },
-                    timestamp: { type: 'string', format: 'date-time' },
-                    test: { const: true, description: 'Only in test messages, whose data is an example.' },
-                    data: schema,
-                  },
-                },
-                example: { type, timestamp: '2026-01-31T12:00:00.000Z', data: example },
-              },
-            },
-          },
-          responses: {
-            '2XX': { description: 'The message was accepted.' },
-            '410': { description: 'The endpoint is gone, and gets no further messages.' },
-            default: { description: 'The message is sent again.' },
-          },
-        },
-      },
-    ]),
+    catalog.map((entry) => [entry.type, { post: operationOf(entry, examples.requestOf(entry.type)) }]),
   ),
 });
+
+/** @param request undefined without a default format */
+function operationOf(entry: CatalogEntry, request: ExampleRequest | undefined): object {
+  const { type, description, deprecated } = entry;
+  const ownHeaders = request?.headerNames;
+  const contentType = request?.contentType ?? 'application/json';
+  return {
+    operationId: type,
+    summary: description,
+    ...(deprecated && { deprecated }),
+    parameters: (ownHeaders ?? standardHeaders).map((name) => ({
+      name,
+      in: 'header',
+      // A format may leave a header out, such as the signature for an endpoint without a secret.
+      ...(!ownHeaders && { required: true }),
+      schema: { type: 'string' },
+    })),
+    requestBody: {
+      required: true,
+      content: { [contentType]: request?.body === undefined ? envelopeMedia(entry) : ownMedia(request.body) },
+    },
+    responses: {
+      '2XX': { description: 'The message was accepted.' },
+      '410': { description: 'The endpoint is gone, and gets no further messages.' },
+      default: { description: 'The message is sent again.' },
+    },
+  };
+}
+
+const envelopeMedia = ({ type, example, schema = {} }: CatalogEntry): object => ({
+  schema: {
+    type: 'object',
+    required: ['type', 'timestamp', 'data'],
+    properties: {
+      type: { const: type },
+      timestamp: { type: 'string', format: 'date-time' },
+      test: { const: true, description: 'Only in test messages, whose data is an example.' },
+      data: schema,
+    },
+  },
+  example: { type, timestamp: '2026-01-31T12:00:00.000Z', data: example },
+});
+
+/** The body of a format has no schema, because the catalogue only describes `data`. @param body null if there is no example */
+function ownMedia(body: string | null): object {
+  if (body === null) return {};
+  try {
+    return { example: JSON.parse(body) };
+  } catch {
+    return { example: body };
+  }
+}

@@ -9,6 +9,8 @@ export interface CatalogEntry {
   readonly description: string;
   /** An example of `data`. */
   readonly example: unknown;
+  /** The example as `endpoints.defaultFormat` sends it. Missing if that has no `body`, and null if it fails for the example. */
+  readonly exampleBody?: string | null;
   readonly schema: JsonSchema | undefined;
   readonly deprecated: boolean;
 }

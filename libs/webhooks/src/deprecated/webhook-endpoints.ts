@@ -90,7 +90,12 @@ export class WebhookEndpoints {
     kinds,
     schemes = ['standard'],
   }: EndpointRegistration): Promise<{ endpoint: RegisteredEndpoint; secrets: ShownSecrets }> {
-    const { endpoint, secrets } = await this.of(tenant, checkKinds(kinds)).create({ url, eventTypes: kinds, schemes });
+    const { endpoint, secrets } = await this.of(tenant, checkKinds(kinds)).create({
+      url,
+      eventTypes: kinds,
+      schemes,
+      format: null,
+    });
     return { endpoint: endpointOf(await this.rowOf(tenant, endpoint.id)), secrets };
   }
 

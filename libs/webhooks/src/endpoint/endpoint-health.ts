@@ -12,7 +12,7 @@ import {
 import { BatchLoader, type LaneControl, type QueueSeam, within } from '../../../queue/src';
 import { Turns } from '../message/tenant-tables';
 import { endpointChannel, type EndpointName } from './endpoint-store';
-import { disableAfter, type Health, isRepair, nextHealth, type Result } from './health';
+import { type Health, isRepair, nextHealth, type Result } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 
 /** $1 ids */
@@ -54,6 +54,7 @@ export class EndpointHealth {
     private readonly seam: QueueSeam,
     private readonly recorder: DeliveryRecorder,
     private readonly lanes: LaneControl,
+    private readonly disableAfterMs: number,
   ) {}
 
   /** Makes the request. @returns the outcome of the delivery */
@@ -68,7 +69,11 @@ export class EndpointHealth {
         overlap.accepted += 1;
         if (trigger !== 'test' && endpoint.health.failingSince === null && overlap.failed === failed) return outcome;
         const type = trigger === 'test' ? 'test_accepted' : 'accepted';
-        const changed = this.change(endpoint, () => ({ type, seen: endpoint.health }));
+        const changed = this.change(endpoint, () => ({
+          type,
+          seen: endpoint.health,
+          disableAfterMs: this.disableAfterMs,
+        }));
         // Restarting a large backlog continues afterwards.
         await within(
           attempt.remaining() / 2,
@@ -98,7 +103,12 @@ export class EndpointHealth {
     const resultNow = (): Result | undefined =>
       isOvertaken() || (trigger === 'person' && !isGone)
         ? undefined
-        : { type: isGone ? 'gone' : 'failed', seen: endpoint.health, isResent: trigger === 'resent' };
+        : {
+            type: isGone ? 'gone' : 'failed',
+            seen: endpoint.health,
+            isResent: trigger === 'resent',
+            disableAfterMs: this.disableAfterMs,
+          };
     try {
       const current = await this.current.load(endpoint.id);
       const isChange = current && this.next(current, resultNow()) !== current.health;
@@ -138,7 +148,7 @@ export class EndpointHealth {
   private async write(endpoint: EndpointName, before: Health, after: Health): Promise<boolean> {
     const text = changeHealthSql(this.seam.schema);
     const values = [endpoint.id, JSON.stringify(before), JSON.stringify(after)];
-    const event = eventOf(endpoint, before, after);
+    const event = eventOf(endpoint, before, after, this.disableAfterMs);
     if (!event) return (await this.seam.database.transaction((run) => run(text, values), 10_000)).length > 0;
     return this.recorder.transaction(async (tx) => {
       const open = openTransaction(tx);
@@ -162,10 +172,15 @@ export class EndpointHealth {
   }
 }
 
-function eventOf({ id: endpointId, tenant }: EndpointName, before: Health, after: Health): DeliveryEvent | undefined {
+function eventOf(
+  { id: endpointId, tenant }: EndpointName,
+  before: Health,
+  after: Health,
+  disableAfterMs: number,
+): DeliveryEvent | undefined {
   const { disabledFor: reason, failingSince, warnings } = after;
   if (reason !== null) return { type: 'webhook_endpoint_disabled', payload: { endpointId, tenant, reason } };
   if (warnings <= before.warnings) return undefined;
-  const [since, disabledFrom] = [0, disableAfter].map((ms) => new Date(failingSince! + ms).toISOString());
+  const [since, disabledFrom] = [0, disableAfterMs].map((ms) => new Date(failingSince! + ms).toISOString());
   return { type: 'webhook_endpoint_failing', payload: { endpointId, tenant, failingSince: since, disabledFrom } };
 }

@@ -3,9 +3,9 @@ import { uuidIn } from '../../../options/src';
 import type { LaneControl } from '../../../queue/src';
 import { WebhookNotFoundError } from '../errors';
 import type { TenantTables } from '../message/tenant-tables';
-import { SealBrokenError, type Sealed, type WebhookKeyring } from '../seal/keyring';
+import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import type { DisabledReason, WebhookEndpoint } from './endpoint-views';
-import { type Action, disableAfter, type Health, isRepair, nextHealth } from './health';
+import { type Action, type Health, isRepair, nextHealth } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 import { endOfOverlap, type EndpointScheme, type StoredSecret } from './secrets';
 import { shownSubscription } from './subscription';
@@ -24,7 +24,8 @@ export interface EndpointRow {
   readonly metadata: Readonly<Record<string, string>>;
   readonly per_second: number | null;
   readonly ordered: boolean;
-  readonly sealed: Sealed;
+  /** Open it with {@link openContent}. */
+  readonly sealed: unknown;
   readonly status: 'enabled' | 'disabled';
   readonly disabled_reason: DisabledReason | null;
   readonly disabled_at: Date | null;
@@ -44,28 +45,48 @@ export interface EndpointContent {
   /** Newest first. */
   readonly secrets: readonly StoredSecret[];
   readonly headers: Readonly<Record<string, string>>;
+  /** The name of the endpoint's format, with a copy of the row's `metadata`, which the workers' statements don't read. */
+  readonly format?: { readonly name: string; readonly metadata: Readonly<Record<string, string>> };
 }
 
 /** Identifies the endpoint that content is sealed for. Take it from the row: callers may pass an id in upper case. */
 export type EndpointName = Pick<EndpointRow, 'id' | 'tenant'>;
 
-export const endpointPlace = ({ id, tenant }: EndpointName): string[] => ['endpoint', id, tenant];
+/**
+ * The version in the seal of an endpoint with a format. Releases up to 1.3.0 can't open it. So they retry its messages instead of sending
+ * them without the format, and can't drop the format by changing the endpoint.
+ */
+const sealVersionWithFormat = 2;
 
-export const sealContent = (keyring: WebhookKeyring, endpoint: EndpointName, content: EndpointContent): string =>
-  JSON.stringify(keyring.seal(endpointPlace(endpoint), Buffer.from(JSON.stringify(content))));
+/** The context that the content is bound to. It differs with a format, so that changing the version in the row opens nothing. */
+const sealContext = ({ id, tenant }: EndpointName, hasFormat: boolean): string[] =>
+  hasFormat ? ['endpoint', id, tenant, 'format'] : ['endpoint', id, tenant];
+
+/** @returns JSON for the column `sealed` */
+export function sealContent(keyring: WebhookKeyring, endpoint: EndpointName, content: EndpointContent): string {
+  const hasFormat = content.format !== undefined;
+  const sealed = keyring.seal(sealContext(endpoint, hasFormat), Buffer.from(JSON.stringify(content)));
+  return JSON.stringify(hasFormat ? { ...sealed, v: sealVersionWithFormat } : sealed);
+}
 
 /** @throws SealBrokenError */
-export const openContent = (
+export function openContent(
   keyring: WebhookKeyring,
-  endpoint: EndpointName & Pick<EndpointRow, 'sealed'>,
-): EndpointContent => ({
+  endpoint: EndpointName & { readonly sealed: unknown },
+): EndpointContent {
+  const sealed = Object(endpoint.sealed) as { readonly v?: unknown };
+  const hasFormat = sealed.v === sealVersionWithFormat;
+  const json = keyring.open(sealContext(endpoint, hasFormat), hasFormat ? { ...sealed, v: 1 } : sealed);
   // Release 0.1.0 stored no headers.
-  headers: {},
-  ...JSON.parse(keyring.open(endpointPlace(endpoint), endpoint.sealed).toString('utf8')),
-});
+  return { headers: {}, ...JSON.parse(json.toString('utf8')) };
+}
 
 /** @param content undefined if it can't be opened */
-export const endpointOf = (row: CurrentRow, content: EndpointContent | undefined): WebhookEndpoint => ({
+export const endpointOf = (
+  row: CurrentRow,
+  content: EndpointContent | undefined,
+  disableAfterMs: number,
+): WebhookEndpoint => ({
   id: row.id,
   url: content?.url,
   description: row.description ?? undefined,
@@ -75,6 +96,7 @@ export const endpointOf = (row: CurrentRow, content: EndpointContent | undefined
   perSecond: row.per_second ?? undefined,
   ordered: row.ordered,
   schemes: row.schemes,
+  ...(content?.format && { format: content.format.name }),
   secretId: content?.secrets[0]?.id,
   oldSecretsExpireAt: content && endOfOverlap(content.secrets, row.now),
   status: row.status,
@@ -82,7 +104,7 @@ export const endpointOf = (row: CurrentRow, content: EndpointContent | undefined
   disabledAt: row.disabled_at ?? undefined,
   failingSince: row.failing_since ?? undefined,
   disablesAt:
-    row.failing_since && row.status === 'enabled' ? new Date(row.failing_since.getTime() + disableAfter) : undefined,
+    row.failing_since && row.status === 'enabled' ? new Date(row.failing_since.getTime() + disableAfterMs) : undefined,
   createdAt: row.created_at,
 });
 

@@ -84,6 +84,7 @@ export class EndpointSummaries {
   constructor(
     private readonly tables: TenantTables,
     private readonly details: AttemptDetails,
+    private readonly disableAfterMs: number,
   ) {}
 
   async of(tenant: string, endpoints: readonly StoredEndpoint[]): Promise<EndpointSummary[]> {
@@ -95,7 +96,7 @@ export class EndpointSummaries {
 
   private summaryOf({ row, content }: StoredEndpoint, found: Row): EndpointSummary {
     return {
-      ...endpointOf(row, content),
+      ...endpointOf(row, content, this.disableAfterMs),
       recent: { accepted: found.accepted_today, failed: found.failed_today, capped: found.attempts === mostAttempts },
       lastAttempt: found.last ? this.details.attemptOf(found.last) : undefined,
       condition: conditionOf({

@@ -7,7 +7,7 @@ import type { EndpointScheme } from './secrets';
  * Why an endpoint is disabled:
  * - `manual`: by a call of `disable`
  * - `gone`: it answered 410
- * - `failing`: no request succeeded for five days
+ * - `failing`: no request succeeded for five days, or as long as the option `endpoints.disableAfter` says
  */
 export type DisabledReason = 'manual' | 'gone' | 'failing';
 
@@ -26,7 +26,10 @@ export interface WebhookEndpoint {
   readonly perSecond: number | undefined;
   /** Whether messages with the same subject are sent in order. */
   readonly ordered?: boolean;
+  /** Empty if the `headers` of its format sign its requests. */
   readonly schemes: readonly EndpointScheme[];
+  /** The name of its format in `endpoints.formats`, if it has one. */
+  readonly format?: string;
   /** Identifies the current secret, without revealing it. */
   readonly secretId: string | undefined;
   /** While secrets from before a rotation still sign: when the last one ends. */
@@ -74,10 +77,15 @@ export interface EndpointSettings {
 export interface NewEndpoint extends EndpointSettings, Repeatable {
   /** A new UUID. Repeating the call with the same id creates nothing. Default: generated. */
   readonly id?: string;
-  /** An existing secret that receivers already know: `whsec_…`. Default: generated. */
+  /**
+   * An existing secret that receivers already know: `whsec_…`. If the format has `headers`, it is any text of up to 1,024
+   * characters, and `''` for none. Default: generated.
+   */
   readonly secret?: string;
-  /** Default: `['standard']`. */
+  /** Default: `['standard']`. Leave it out if the format has `headers`. */
   readonly schemes?: readonly EndpointScheme[];
+  /** One of `endpoints.formats`, or `null` for none. It can't be changed later. Default: `endpoints.defaultFormat`. */
+  readonly format?: string | null;
 }
 
 /** Settings to change. */

@@ -11,6 +11,7 @@ import {
 } from 'nest-deliveries';
 import {
   BatchLoader,
+  isProbe,
   isSubjectKey,
   Pacer,
   type QueueSeam,
@@ -20,7 +21,9 @@ import {
 } from '../../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { validate } from 'uuid';
-import type { SentRequest } from '../message/attempt-details';
+import { type FilteredBacklog, filteredKind } from '../format/filtered-backlog';
+import { FormatError, FormatErrorLog } from '../format/format-error';
+import type { Formats, IdentifiedMessage } from '../format/formats';
 import { type AttemptLog, type ShownResult, successesWait } from '../message/attempt-log';
 import { openStoredMessage } from '../message/old-messages';
 import { LargeBodies } from '../message/large-bodies';
@@ -29,32 +32,13 @@ import { EndpointDescriber } from '../operators/endpoint-describer';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import { toEndpoints } from '../send/endpoint-http';
 import { endpointOutcome } from '../send/endpoint-outcome';
-import { postWebhook, signedHeaders } from '../send/post-webhook';
-import type { SignedHeaders } from '../sign/signing-key';
-import { messageIdOf } from '../sign/values';
+import { EndpointRequests, type LegacyHeaders } from '../send/endpoint-requests';
+import { postWebhook } from '../send/post-webhook';
 import type { EndpointHealth, Trigger } from './endpoint-health';
 import { endpointsAt } from './endpoint-hosts';
 import { endpointChannel } from './endpoint-store';
 import { OpenedEndpoints } from './opened-endpoints';
 import { type Shipment, shipmentOfDeliverySql, shipmentsSql } from './shipment.sql';
-
-/** What the application's own headers are made of. */
-export interface LegacySignature {
-  /** `msg_…` */
-  readonly id: string;
-  readonly type: string;
-  /** The exact bytes of the body. */
-  readonly body: Buffer;
-  /** Seconds since 1970, as in the header `webhook-timestamp`. */
-  readonly timestamp: number;
-  /** The bytes of the valid secrets, newest first. There are several during a rotation. */
-  readonly secrets: readonly Buffer[];
-  /** The headers of the endpoint's schemes, such as `webhook-signature`. */
-  readonly headers: Readonly<Record<string, string>>;
-}
-
-/** Returns headers in the format that the application used before, beside the standard ones. */
-export type LegacyHeaders = (message: LegacySignature) => Readonly<Record<string, string>>;
 
 /**
  * A claim is checked again before the request only if it is older than this, in ms. Its lease can't have expired by then, and a cancel
@@ -62,8 +46,11 @@ export type LegacyHeaders = (message: LegacySignature) => Readonly<Record<string
  */
 const freshClaim = 250;
 
-/** Marks a message that an ordered endpoint gets outside the order of its subject. */
-const outOfOrder = { 'webhook-out-of-order': 'true' };
+/** The error of an attempt for which the application's format or `legacyHeaders` failed. */
+const formatFailed = 'format_failed';
+
+/** A shipment whose message exists. `uuid` is the message's. */
+type MessageShipment = Shipment & { readonly type: string; readonly uuid: string };
 
 /** The delays are the example of the Standard Webhooks specification: ten attempts in 75 hours outlast a weekend. */
 export const senderOptions: DeliveryChannelOptions = {
@@ -79,12 +66,14 @@ export const senderOptions: DeliveryChannelOptions = {
 /** Sends messages to the endpoints of tenants. URL and secrets are read at each attempt, so changes apply to waiting messages too. */
 export class EndpointSender {
   /** @internal */
-  readonly [tuning]: Tuning = { reads: { name: 'shipments', sql: shipmentOfDeliverySql }, successesWait };
+  readonly [tuning]: Tuning = { reads: { name: 'shipments', sql: shipmentOfDeliverySql }, successesWait, filteredKind };
   private readonly shipments = new BatchLoader((all: readonly Delivery<MessageReference>[]) => this.read(all));
   private readonly largeBodies: LargeBodies;
   private readonly opened: OpenedEndpoints;
   private readonly pacer: Pacer;
   private readonly describer: EndpointDescriber;
+  private readonly formatErrors = new FormatErrorLog();
+  private readonly requests: EndpointRequests;
 
   constructor(
     private readonly seam: QueueSeam,
@@ -92,12 +81,20 @@ export class EndpointSender {
     private readonly http: OutboundHttp,
     private readonly health: EndpointHealth,
     private readonly log: AttemptLog,
-    private readonly legacyHeaders: LegacyHeaders | undefined,
+    legacyHeaders: LegacyHeaders | undefined,
+    private readonly formats: Formats,
+    private readonly filteredBacklog: FilteredBacklog,
   ) {
+    this.requests = new EndpointRequests(formats, legacyHeaders, this.formatErrors);
     this.largeBodies = new LargeBodies(seam);
     this.opened = new OpenedEndpoints(keyring);
     this.pacer = new Pacer(seam);
-    this.describer = new EndpointDescriber(seam, keyring, (text, limit) => endpointsAt(seam, keyring, text, limit));
+    this.describer = new EndpointDescriber(
+      seam,
+      keyring,
+      (text, limit) => endpointsAt(seam, keyring, text, limit),
+      formats,
+    );
   }
 
   async send(
@@ -126,6 +123,15 @@ export class EndpointSender {
     const trigger = triggerOf(delivery, attempt);
     const isAutomatic = trigger === 'schedule' || trigger === 'resent';
     if (isAutomatic && needsSubscription && !shipment.is_subscribed) return cancelled('unsubscribed');
+    const notSent = async (outcome: Outcome): Promise<Outcome> => {
+      if (outcome.type !== 'retry') return outcome;
+      await log({ duration: null, status: null, error: 'interrupted', cause: outcome.kind });
+      return trigger === 'test' && outcome.kind === formatFailed ? cancelled('test_failed') : outcome;
+    };
+    const stored = { ...shipment, type: shipment.type, uuid: delivery.payload.message };
+    // The filter comes first, so that a filtered message neither fails at a disabled endpoint nor uses up its rate limit.
+    const wanted = trigger !== 'test' && this.hasFilter(shipment) ? await this.filter(stored, attempt) : undefined;
+    if (wanted && 'type' in wanted) return notSent(wanted);
     // Fail instead of waiting: after enabling the endpoint, its failed messages can be sent again.
     if (shipment.health.disabledFor !== null) {
       await log({ duration: null, status: null, error: 'disabled' });
@@ -134,12 +140,11 @@ export class EndpointSender {
     const turn =
       shipment.per_second === null ? undefined : await this.pacer.approach(shipment.id, shipment.per_second, attempt);
     if (typeof turn === 'object') return turn;
-    const request = await this.requestOf(shipment, shipment.type, delivery);
-    if ('type' in request) {
-      if (request.type === 'retry')
-        await log({ duration: null, status: null, error: 'interrupted', cause: request.kind });
-      return request;
-    }
+    const message = wanted ?? (await this.openMessage(stored));
+    if ('type' in message) return notSent(message);
+    const facts = { number: attempt.number, isOutOfOrder: shipment.expects_order && delivery.orderingKey === null };
+    const request = this.orRetry(stored, () => this.requests.build(this.opened.open(shipment), message, facts));
+    if ('type' in request) return notSent(request);
     return this.health.judge(shipment, trigger, attempt, async () => {
       let began = performance.now();
       // The wait for the turn is no part of the endpoint's duration.
@@ -165,35 +170,47 @@ export class EndpointSender {
     });
   }
 
-  /** Returns an outcome if the message can't be sent. */
-  private async requestOf(
-    shipment: Shipment,
-    storedType: string,
-    delivery: Delivery<MessageReference>,
-  ): Promise<Request | Outcome> {
-    const { message } = delivery.payload;
-    const sealed = shipment.body ?? (await this.largeBodies.read(shipment.tenant, message));
-    if (sealed === null) return failed('message_deleted');
-    if (sealed === 'busy') return postponed(1_000);
+  private hasFilter(shipment: Shipment): boolean {
+    if (this.formats.isEmpty) return false;
+    const endpoint = this.orRetry(shipment, () => this.opened.open(shipment));
+    return !('type' in endpoint) && this.formats.has(endpoint.format?.name, 'filter');
+  }
+
+  /** Returns the message if the endpoint's filter lets it pass, and an outcome otherwise. */
+  private async filter(shipment: MessageShipment, attempt: Attempt): Promise<IdentifiedMessage | Outcome> {
+    const message = await this.openMessage(shipment);
+    if ('type' in message) return message;
+    const endpoint = this.opened.open(shipment);
+    const passes = this.orRetry(shipment, () => this.formats.apply(endpoint, message)?.passesFilter() !== false);
+    if (passes !== false) return passes === true ? message : passes;
+    // If this fails, the next probe only comes at its usual time.
+    if (isProbe(attempt)) await this.filteredBacklog.replaceProbe(endpoint).catch(() => undefined);
+    return cancelled(filteredKind);
+  }
+
+  /** Returns an outcome if the message can't be read. */
+  private async openMessage(shipment: MessageShipment): Promise<IdentifiedMessage | Outcome> {
+    const { tenant, uuid, type } = shipment;
+    const body = shipment.body ?? (await this.largeBodies.read(tenant, uuid));
+    if (body === null) return failed('message_deleted');
+    if (body === 'busy') return postponed(1_000);
+    return this.orRetry(shipment, () => ({
+      ...openStoredMessage(this.keyring, { tenant, id: uuid, type, body }),
+      uuid,
+    }));
+  }
+
+  /** Turns an error that is the application's fault into a retry. The code or key may be repaired, or another process may have it. */
+  private orRetry<T>({ id, type }: Shipment, work: () => T): T | Outcome {
     try {
-      const stored = { tenant: shipment.tenant, id: message, type: storedType, body: sealed };
-      const { kind: type, body } = openStoredMessage(this.keyring, stored);
-      const { url, keys, headers } = this.opened.open(shipment, shipment.now);
-      const [id, now] = [messageIdOf(message), Date.now()];
-      const mark = shipment.expects_order && delivery.orderingKey === null ? outOfOrder : undefined;
-      const signed = { ...signedHeaders(keys, { id, kind: type, body }, now), ...mark };
-      const timestamp = Math.floor(now / 1_000);
-      const legacy = this.legacyHeaders?.({ id, type, body, timestamp, secrets: keys.secrets, headers: signed });
-      return {
-        url,
-        body,
-        signed,
-        headers: Object.assign({}, legacy ? without(headers, legacy) : headers, legacy, signed),
-      };
+      return work();
     } catch (error) {
-      if (!(error instanceof SealBrokenError)) throw error;
-      // The right key may come back, or another process may have it.
-      return retry(error.reason === 'unknown_key' ? 'storage_key_missing' : 'seal_broken');
+      if (error instanceof SealBrokenError) {
+        return retry(error.reason === 'unknown_key' ? 'storage_key_missing' : 'seal_broken');
+      }
+      if (!(error instanceof FormatError)) throw error;
+      this.formatErrors.add(error, { type: type ?? '', endpointId: id }, 'Nothing was sent.');
+      return retry(formatFailed);
     }
   }
 
@@ -226,15 +243,4 @@ function triggerOf({ payload, retriedAt }: Delivery<MessageReference>, { manual,
   if (payload.test) return 'test';
   if (manual || (payload.manual && number === 1)) return 'person';
   return payload.manual || retriedAt !== null ? 'resent' : 'schedule';
-}
-
-interface Request extends SentRequest {
-  readonly url: string;
-  readonly body: Buffer;
-}
-
-/** The customer's headers, except those that the application sets. Their names may differ in case, and must not be sent twice. */
-function without(headers: SignedHeaders, others: SignedHeaders): SignedHeaders {
-  const names = new Set(Object.keys(others).map((name) => name.toLowerCase()));
-  return Object.fromEntries(Object.entries(headers).filter(([name]) => !names.has(name.toLowerCase())));
 }

@@ -2,11 +2,8 @@ import type { DisabledReason } from './endpoint-views';
 
 const day = 86_400_000;
 
-/** The tenant is warned at these times, in ms since the first failure. */
-const warnAfter = [1 * day, 3 * day, 4 * day] as const;
-
-/** An endpoint is disabled after this long without a success, in ms since its first failure. */
-export const disableAfter = 5 * day;
+/** When the tenant is warned, in ms since the first failure: after one day, after three, and a day before the endpoint is disabled. */
+const warningTimesMs = (disableAfterMs: number): number[] => [1 * day, 3 * day, disableAfterMs - day];
 
 /** What is known about an endpoint. It is working, failing (`failingSince` is set) or disabled (`disabledFor` is set). */
 export interface Health {
@@ -28,6 +25,8 @@ export interface Result {
   readonly seen: Health;
   /** The message had ended, and a person sent it again. Without that, an idle endpoint would have stayed enabled. */
   readonly isResent?: boolean;
+  /** The option `endpoints.disableAfter`: how long after its first failure an endpoint without a success is disabled. */
+  readonly disableAfterMs: number;
 }
 
 /**
@@ -59,9 +58,9 @@ export function nextHealth(health: Health, event: Action | Result, now: number):
       if (event.type === 'gone') return { ...health, disabledFor: 'gone' };
       if (failingSince === null) return { ...health, failingSince: now };
       // Always warn before disabling: a quiet endpoint may fail for the first time in a week.
-      const isOverdue = now - failingSince >= disableAfter && warnings > 0;
+      const isOverdue = now - failingSince >= event.disableAfterMs && warnings > 0;
       if (isOverdue && !event.isResent) return { ...health, disabledFor: 'failing' };
-      const due = warnAfter.filter((after) => now - failingSince >= after).length;
+      const due = warningTimesMs(event.disableAfterMs).filter((after) => now - failingSince >= after).length;
       return due > warnings ? { ...health, warnings: due } : health;
     }
   }

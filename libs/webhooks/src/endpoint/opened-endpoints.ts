@@ -1,18 +1,17 @@
 import type { WebhookKeyring } from '../seal/keyring';
-import { type EndpointContent, type EndpointRow, openContent } from './endpoint-store';
-import { type EndpointKeys, keysOf } from './secrets';
+import { type EndpointContent, type EndpointName, openContent } from './endpoint-store';
+import { type EndpointKeys, type EndpointScheme, keysOf } from './secrets';
 
 /** What a send reads of an endpoint. `sealed` and `schemes` are JSON, which is only parsed if it has changed. */
 export type TargetRow = Readonly<Record<'id' | 'tenant' | 'sealed' | 'schemes', string>>;
 
 /** What a send needs of an endpoint. */
-interface Target {
-  readonly url: string;
+export interface OpenedEndpoint extends EndpointName, Omit<EndpointContent, 'secrets'> {
+  readonly schemes: readonly EndpointScheme[];
   readonly keys: EndpointKeys;
-  readonly headers: Readonly<Record<string, string>>;
 }
 
-interface Opened extends Target {
+interface Opened extends OpenedEndpoint {
   readonly row: TargetRow;
   /** When the first of the keys expires, in ms since 1970. */
   readonly until: number;
@@ -28,18 +27,27 @@ export class OpenedEndpoints {
   constructor(private readonly keyring: WebhookKeyring) {}
 
   /**
-   * @param now in ms since 1970
+   * @param row with the database's time in ms since 1970, which decides which secrets are valid
    * @throws SealBrokenError
    */
-  open(row: TargetRow, now: number): Target {
+  open(row: TargetRow & { readonly now: number }): OpenedEndpoint {
+    const { now } = row;
     const known = this.#byId.get(row.id);
     if (known && now < known.until && isSame(known.row, row)) return known;
     this.#byId.delete(row.id);
     const { id, tenant, sealed, schemes } = row;
-    const { url, secrets, headers } = openContent(this.keyring, { id, tenant, sealed: JSON.parse(sealed) });
-    const keys = keysOf(secrets, JSON.parse(schemes) as EndpointRow['schemes'], now);
-    // A copy of the row, without the message that was read with it.
-    const opened = { row: { id, tenant, sealed, schemes }, url, headers, keys, until: firstExpiry(secrets, now) };
+    const { secrets, ...content } = openContent(this.keyring, { id, tenant, sealed: JSON.parse(sealed) });
+    const parsedSchemes = JSON.parse(schemes) as readonly EndpointScheme[];
+    const opened: Opened = {
+      ...content,
+      id,
+      tenant,
+      schemes: parsedSchemes,
+      keys: keysOf(secrets, parsedSchemes, now),
+      // A copy of the row, without the message that was read with it.
+      row: { id, tenant, sealed, schemes },
+      until: firstExpiry(secrets, now),
+    };
     this.#byId.set(row.id, opened);
     if (this.#byId.size > mostOpened) this.#byId.delete(this.#byId.keys().next().value!);
     return opened;

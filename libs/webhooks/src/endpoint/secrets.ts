@@ -13,6 +13,8 @@ export interface StoredSecret {
   readonly shared: string;
   /** 32 bytes in base64, for Ed25519. */
   readonly seed: string;
+  /** A secret that was imported as text, for the `headers` of a format. */
+  readonly text?: string;
   /** In ms since 1970; undefined for the current one. */
   readonly expiresAt?: number;
   /** The call with an idempotency key that made it. */
@@ -32,7 +34,7 @@ export const shownAgainFor = 600_000;
 
 /** What a tenant needs to verify requests. Returned only by the call that creates the secret, and by its repeats for ten minutes. */
 export interface ShownSecrets {
-  /** For `standard`: `whsec_…`. */
+  /** For `standard`: `whsec_…`. For a format with `headers`: the text that it signs with. */
   readonly secret?: string;
   /** For `ed25519`: `whpk_…`, a public key. */
   readonly publicKey?: string;
@@ -44,19 +46,35 @@ export interface ShownSecrets {
 /** The maximum number of secrets per endpoint, expiring ones included. */
 const mostSecrets = 5;
 
+const maxTextLength = 1_024;
+/** Customers can't choose a shorter text. The application can, because it must import the secrets that exist. */
+const minCustomerTextLength = 16;
+
 /**
+ * @param schemes empty if the endpoint's format signs its requests
  * @param imported a secret that receivers already know
+ * @param isFromCustomer whether a customer has entered it
  * @throws WebhookInputError
  */
-export function newSecret(schemes: readonly EndpointScheme[], imported?: string): StoredSecret {
+export function newSecret(
+  schemes: readonly EndpointScheme[],
+  imported: string | undefined,
+  isFromCustomer: boolean,
+): StoredSecret {
   const generated = {
     id: `key-${randomBytes(6).toString('hex')}`,
     shared: randomBytes(32).toString('base64'),
     seed: randomBytes(32).toString('base64'),
   };
   if (imported === undefined) return generated;
+  if (schemes.length === 0) return { ...generated, text: checkSecretText(imported, isFromCustomer) };
   const length = StandardSecret.lengthOf(imported);
-  if (length === undefined) throw new WebhookInputError('secret', StandardSecret.rule, 'secret');
+  if (length === undefined) {
+    const advice = isFromCustomer
+      ? ''
+      : '. To keep other secrets, give the endpoint a format with headers (the option endpoints.formats)';
+    throw new WebhookInputError('secret', StandardSecret.rule + advice, 'secret');
+  }
   const shared = cleaned(imported).slice('whsec_'.length);
   if (schemes.includes('rullst-v1') && length !== 32) {
     throw new WebhookInputError(
@@ -68,12 +86,23 @@ export function newSecret(schemes: readonly EndpointScheme[], imported?: string)
   return { ...generated, shared };
 }
 
+/** The text is never trimmed, because receivers sign with each of its characters. @throws WebhookInputError */
+function checkSecretText(given: unknown, isFromCustomer: boolean): string {
+  const minLength = isFromCustomer ? minCustomerTextLength : 0;
+  const isText = typeof given === 'string' && !/\p{Surrogate}/u.test(given);
+  if (isText && given.length >= minLength && given.length <= maxTextLength) return given;
+  const rule = isFromCustomer
+    ? `text of ${minLength} to 1,024 characters`
+    : "text of at most 1,024 characters, or '' for none";
+  throw new WebhookInputError('secret', rule, 'secret');
+}
+
 /** The secrets that have not expired. @param secrets newest first @param now in ms since 1970 */
 const liveSecrets = (secrets: readonly StoredSecret[], now: number): StoredSecret[] =>
   secrets.filter(({ expiresAt }) => expiresAt === undefined || expiresAt > now);
 
 /**
- * Adds a new secret. None of the old ones outlives the new overlap: an overlap of 0 disables a leaked secret immediately, even if an
+ * Adds the secret `next`. None of the old ones outlives the new overlap: an overlap of 0 disables a leaked secret immediately, even if an
  * earlier rotation gave it longer.
  *
  * @param secrets newest first
@@ -83,7 +112,7 @@ const liveSecrets = (secrets: readonly StoredSecret[], now: number): StoredSecre
  */
 export function rotated(
   secrets: readonly StoredSecret[],
-  schemes: readonly EndpointScheme[],
+  next: StoredSecret,
   now: number,
   overlap: number,
   call?: string,
@@ -92,8 +121,7 @@ export function rotated(
     secrets.map((old) => ({ ...old, expiresAt: Math.min(old.expiresAt ?? Infinity, now + overlap) })),
     now,
   );
-  if (outgoing.length < mostSecrets)
-    return [{ ...newSecret(schemes), ...(call && { origin: { call, at: now } }) }, ...outgoing];
+  if (outgoing.length < mostSecrets) return [{ ...next, ...(call && { origin: { call, at: now } }) }, ...outgoing];
   throw new WebhookStateError(
     `The endpoint has ${mostSecrets} valid secrets already. Wait until one expires, or rotate with an overlap of 0, which ends them all.`,
   );
@@ -124,6 +152,8 @@ export function endOfOverlap(secrets: readonly StoredSecret[], now: number): Dat
 export interface EndpointKeys extends SigningKeys {
   /** The valid shared secrets, newest first, for headers of the application's own. */
   readonly secrets: readonly Buffer[];
+  /** The oldest valid secret as it was imported or shown, for the `headers` of a format. */
+  readonly secretText: string;
 }
 
 /**
@@ -147,16 +177,19 @@ export function keysOf(
       ...(schemes.includes('ed25519') ? live.map(({ seed }) => new StandardPrivateKey(`whsk_${seed}`)) : []),
     ],
     secrets: live.map(({ shared }) => Buffer.from(shared, 'base64')),
+    secretText: textOf(oldest),
   };
 }
 
 export function shownOf(secret: StoredSecret, schemes: readonly EndpointScheme[]): ShownSecrets {
   return {
-    ...(schemes.includes('standard') && { secret: `whsec_${secret.shared}` }),
+    ...((schemes.length === 0 || schemes.includes('standard')) && { secret: textOf(secret) }),
     ...(schemes.includes('ed25519') && { publicKey: new StandardPrivateKey(`whsk_${secret.seed}`).publicKey }),
     ...(schemes.includes('rullst-v1') && { keyId: secret.id, signingKey: keyTextOf(secret) }),
   };
 }
+
+const textOf = ({ text, shared }: StoredSecret): string => text ?? `whsec_${shared}`;
 
 const keyTextOf = ({ shared }: StoredSecret): string => Buffer.from(shared, 'base64').toString('base64url');
 

@@ -1,4 +1,5 @@
-import { integerAsText, isObject } from '../../../options/src';
+import { closest } from 'fastest-levenshtein';
+import { integerAsText, isObject, shown } from '../../../options/src';
 import { storableText } from '../../../queue/src';
 import { WebhookInputError } from '../errors';
 import { checkContent, type CheckedContent, type Content } from './content';
@@ -55,13 +56,20 @@ export function checkMessages(given: readonly unknown[], rules: MessageRules): C
 export function checkMessage(given: unknown, { eventTypes, maxSize }: MessageRules, path = ''): CheckedMessage {
   if (!isObject(given)) throw new WebhookInputError(path.slice(0, -1) || 'message', 'an object', 'message');
   const { tenant, type, key, subject, data, body } = given as Content & Record<'tenant' | 'key' | 'subject', unknown>;
-  if (!eventTypes.has(type)) throw new WebhookInputError(`${path}type`, 'in the catalogue', 'type');
+  if (!eventTypes.has(type)) throw new WebhookInputError(`${path}type`, unknownTypeRule(type, eventTypes), 'type');
   return {
     tenant: checkTenant(tenant, `${path}tenant`),
     key: optionalName(key, 'key', path),
     subject: optionalName(subject, 'subject', path),
     content: checkContent({ type, data, body }, maxSize, path),
   };
+}
+
+/** Only the application sees this error, so it may name the type. */
+function unknownTypeRule(given: unknown, known: ReadonlySet<string>): string {
+  const type = typeof given === 'string' ? given.slice(0, longestName) : given;
+  const nearest = typeof type === 'string' && known.size > 0 ? `; the nearest is "${closest(type, [...known])}"` : '';
+  return `in the catalogue (${Array.isArray(type) ? 'a list' : shown(type)} is not${nearest})`;
 }
 
 /** Checks a key or a subject. @throws WebhookInputError */

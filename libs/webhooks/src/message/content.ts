@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { strictJson } from '../../../queue/src';
 import { WebhookInputError } from '../errors';
 import { isJson } from '../sign/values';
+import { envelopeOf, startsLikeEnvelope } from './envelope';
 
 /** What the application publishes: data for the usual envelope, or a whole body. */
 export interface Content {
@@ -17,7 +18,9 @@ export interface CheckedContent {
   readonly type: string;
   /** Of the body, in bytes. */
   readonly size: number;
-  /** The bytes that every endpoint gets, in every attempt. @param time in ms since 1970 */
+  /** Whether it is the application's own body, and could be taken for an envelope. */
+  readonly mimicsEnvelope: boolean;
+  /** The bytes that every endpoint without a format gets, in every attempt. @param time in ms since 1970 */
   bodyAt(time: number): Buffer;
   /** Whether another body has the same content. The envelopes of equal data differ in their timestamp. */
   isSameAs(other: Buffer): boolean;
@@ -41,17 +44,23 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
     if (!(body instanceof Uint8Array && isJson(body)))
       refuse(`${path}body`, 'the bytes of one valid JSON text in UTF-8');
     const bytes = Buffer.from(body);
-    return { type, size: bytes.length, bodyAt: () => bytes, isSameAs: (other) => other.equals(bytes) };
+    return {
+      type,
+      size: bytes.length,
+      mimicsEnvelope: startsLikeEnvelope(bytes),
+      bodyAt: () => bytes,
+      isSameAs: (other) => other.equals(bytes),
+    };
   }
   if (data === undefined) refuse(`${path}data`, 'given; use null for no data');
-  const envelope = (time: number, json: string): string =>
-    `${JSON.stringify({ type, timestamp: new Date(time), test }).slice(0, -1)},"data":${json}}`;
+  const envelope = (time: number, json: string): string => envelopeOf(type, time, test, json);
   const around = envelope(0, '').length;
   const rules = { limit: limit - around, refuse, tooLarge, mayLeaveOut: true, isJsonb: false };
   const json = wellFormed(strictJson(data, `${path}data`, rules));
   return {
     type,
     size: around + Buffer.byteLength(json),
+    mimicsEnvelope: false,
     bodyAt: (time) => Buffer.from(envelope(time, json)),
     isSameAs: (other) =>
       isDeepStrictEqual(JSON.parse(json), Object(JSON.parse(wellFormed(other.toString('utf8')))).data),

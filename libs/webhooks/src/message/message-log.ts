@@ -3,7 +3,7 @@ import { isBlocking } from './order.sql';
 import { read } from '../read';
 import { WebhookInputError, WebhookNotFoundError } from '../errors';
 import type { WebhookKeyring } from '../seal/keyring';
-import { kindPattern, messageIdOf, messageIdPattern, uuidOf } from '../sign/values';
+import { kindPattern, messageIdOf, messageIdPattern, timeOfUuid, uuidOf } from '../sign/values';
 import { type AttemptDetails, attemptJson, type AttemptJson } from './attempt-details';
 import { bytesOf, openedBody } from './body';
 import { optionalName } from './check-message';
@@ -100,16 +100,13 @@ const summaryOf = ({ id, type, subject, key, endpoints }: MessageRow): MessageSu
   type,
   subject: subject ?? undefined,
   key: key ?? undefined,
-  createdAt: timeOf(id),
+  createdAt: timeOfUuid(id),
   endpoints: endpoints.map(({ endpointId, state, dueAt }) => ({
     endpointId,
     state,
     nextAttemptAt: dueAt === null ? undefined : new Date(dueAt),
   })),
 });
-
-/** The time in a UUID of version 7: its first 48 bits, in ms since 1970. */
-const timeOf = (id: string): Date => new Date(parseInt(id.slice(0, 8) + id.slice(9, 13), 16));
 
 const states = ['waiting', 'accepted', 'failed', 'not_sent', 'blocking'] as const;
 

@@ -19,6 +19,7 @@ import { messageIdOf } from '../sign/values';
 import { openedBody, sealBody } from './body';
 import type { CheckedMessage } from './check-message';
 import type { DatabaseClock } from './database-clock';
+import { markAsOwnBody } from './envelope';
 
 /** What `publish` returns. */
 export interface Published {
@@ -140,7 +141,7 @@ export class MessageStore {
     const messages = new Map<string, CheckedMessage>();
     const rows = given.map((message) => {
       const { tenant, key, subject, content } = message;
-      const id = this.clock.newId();
+      const id = content.mimicsEnvelope ? markAsOwnBody(this.clock.newId()) : this.clock.newId();
       messages.set(id, message);
       const body = sealBody(this.keyring, tenant, id, content.bodyAt(time)).toString('base64');
       return { id, tenant, type: content.type, key, subject, body };

@@ -88,7 +88,7 @@ export interface EndpointAttempt extends WebhookAttempt {
   readonly subject?: string | undefined;
 }
 
-/** `not_sent`: it was cancelled, or the endpoint was disabled or had unsubscribed when it was due. */
+/** `not_sent`: it was cancelled or filtered, or the endpoint was disabled or had unsubscribed when it was due. */
 export type MessageState = 'waiting' | 'accepted' | 'failed' | 'not_sent';
 
 /** A message at one endpoint. */
@@ -119,7 +119,7 @@ export interface MessageSummary {
 }
 
 export interface MessageDetail extends MessageSummary {
-  /** The exact text that is sent. `undefined` if its storage key is missing from the keyring. */
+  /** The exact text that is sent. `undefined` if its storage key is missing from the keyring, or the endpoint's format fails. */
   readonly body: string | undefined;
   readonly endpoints: readonly (MessageAtEndpoint & {
     /** Newest first. */

@@ -9,10 +9,14 @@ import type {
   MessageQuery,
   QueueSeam,
 } from '../../../queue/src';
+import { type EndpointRow, openContent } from '../endpoint/endpoint-store';
+import type { Formats } from '../format/formats';
 import { openStoredMessage } from '../message/old-messages';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import { messageIdOf } from '../sign/values';
-import { endpointsSql, findSql, messagesSql, namesSql, removedSql } from './search.sql';
+import { endpointsSql, sealedEndpointsSql, findSql, messagesSql, namesSql, removedSql } from './search.sql';
+
+type SealedEndpoint = Pick<EndpointRow, 'id' | 'tenant' | 'sealed'>;
 
 interface MessageRow {
   readonly tenant: string;
@@ -39,6 +43,7 @@ export class EndpointDescriber implements ChannelDescriber {
     private readonly tables: Pick<QueueSeam, 'schema' | 'database'>,
     private readonly keyring?: WebhookKeyring,
     readonly findByHost?: ChannelDescriber['findByHost'],
+    private readonly formats?: Formats,
   ) {}
 
   async describe(
@@ -52,11 +57,13 @@ export class EndpointDescriber implements ChannelDescriber {
     const values = [deliveries.map(({ tenant }): unknown => tenant), ids];
     const rows = await this.tables.database.rows<MessageRow>(messagesSql(this.tables.schema, inDetail), values);
     const byId = new Map(rows.map((row) => [row.id, row]));
-    return deliveries.map(({ tenant }, at) => {
+    const endpoints = inDetail ? await this.sealedEndpoints(deliveries) : [];
+    return deliveries.map(({ tenant, lane }, at) => {
       const id = ids[at];
       if (!id) return undefined;
       const row = byId.get(id);
-      return row ? { ...messageOf(row), body: this.bodyOf(row) } : { id: messageIdOf(id), customer: tenant };
+      const endpoint = endpoints.find((each) => each.id === lane && each.tenant === tenant);
+      return row ? { ...messageOf(row), body: this.bodyOf(row, endpoint) } : { id: messageIdOf(id), customer: tenant };
     });
   }
 
@@ -81,11 +88,21 @@ export class EndpointDescriber implements ChannelDescriber {
     return (await this.tables.database.rows<{ id: string }>(removedSql(this.tables.schema), [ids])).map(({ id }) => id);
   }
 
-  /** Null if the body can't be decrypted. */
-  private bodyOf({ body, ...row }: MessageRow): Buffer | null | undefined {
+  /** The endpoints of the deliveries, if any of them can have a format. */
+  private async sealedEndpoints(deliveries: readonly Delivery[]): Promise<SealedEndpoint[]> {
+    if (!this.formats || this.formats.isEmpty) return [];
+    const ids = deliveries.map(({ lane }) => lane).filter((lane) => validate(lane));
+    return this.tables.database.rows<SealedEndpoint>(sealedEndpointsSql(this.tables.schema), [ids]);
+  }
+
+  /** The body that the endpoint gets, or the stored one if its format fails. Null if it can't be decrypted. */
+  private bodyOf({ body, ...row }: MessageRow, endpoint: SealedEndpoint | undefined): Buffer | null | undefined {
     if (body === undefined) return undefined;
+    if (!this.keyring) return null;
     try {
-      return this.keyring ? openStoredMessage(this.keyring, { ...row, body }).body : null;
+      const message = { ...openStoredMessage(this.keyring, { ...row, body }), uuid: row.id };
+      const text = endpoint && this.formats?.bodyFor({ ...endpoint, ...openContent(this.keyring, endpoint) }, message);
+      return text === undefined ? message.body : Buffer.from(text);
     } catch (error) {
       if (error instanceof SealBrokenError) return null;
       throw error;

@@ -72,3 +72,7 @@ export const endpointsSql = (schema: string): string => `
  UNION ALL
 (SELECT e.id, false FROM ${schema}.webhook_endpoints e
   WHERE e.tenant > $1 AND e.tenant < $1 || chr(1114111) ORDER BY e.tenant, e.id LIMIT $3)`;
+
+/** $1 ids */
+export const sealedEndpointsSql = (schema: string): string =>
+  `SELECT e.id, e.tenant, e.sealed FROM ${schema}.webhook_endpoints e WHERE e.id = ANY ($1::uuid[])`;

@@ -51,6 +51,9 @@ export function deliveryIdOf(messageId: unknown): string {
   return uuidOf(checked(messageId, messageIdPattern, 'message id', 'msg_ and 32 hexadecimal digits'));
 }
 
+/** The time in a UUID of version 7: its first 48 bits, in ms since 1970. */
+export const timeOfUuid = (uuid: string): Date => new Date(parseInt(uuid.slice(0, 8) + uuid.slice(9, 13), 16));
+
 /** Converts a valid message id to its UUID. */
 export function uuidOf(messageId: string): string {
   const hex = messageId.slice(4);

@@ -1,5 +1,5 @@
 import type { WorkerStatement } from '../../../queue/src';
-import { endpointPlace } from '../endpoint/endpoint-store';
+import { openContent } from '../endpoint/endpoint-store';
 import { inboxPlace } from '../inbox/inbox.sql';
 import { bytesOf } from '../message/body';
 import { openStoredMessage, storageKeySql } from '../message/old-messages';
@@ -39,7 +39,7 @@ const sources: readonly Source[] = [
     tables: ['webhook_endpoints'],
     sql: (schema, end) =>
       `SELECT id, tenant, sealed FROM ${schema}.webhook_endpoints WHERE sealed->>'key' = $1 ORDER BY id ${end}`,
-    open: (keyring, row) => keyring.open(endpointPlace(row), row.sealed),
+    open: openContent,
   },
   {
     tables: ['webhook_messages'],

@@ -12,6 +12,7 @@ import type {
 import { headersAfter } from '../endpoint/kept-headers';
 import { readHeaders } from '../endpoint/read-headers';
 import {
+  type EndpointScheme,
   newSecret,
   type Origin,
   rotated,
@@ -32,12 +33,14 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   const { parts, tenant } = scope;
   const settings = readSettings({ ...given, url: given?.url ?? '' }, parts.rules);
   const { url, eventTypes = '*', metadata = {}, description = null, perSecond = null, ordered = false } = settings;
-  const schemes = checkSchemes(given.schemes ?? ['standard']);
+  const format = parts.formats.choose(given.format);
+  const schemes = schemesOf(given, parts.formats.has(format, 'headers'));
   // Here, there are no values to keep.
   const headers = readHeaders(settings.headers ?? {}, false);
   const call = callOf(given, tenant, 'create');
   const origin = call === undefined ? undefined : { call, settings: digestOf(settings, schemes, given.secret) };
-  const secret = { ...newSecret(schemes, given.secret), ...(origin && { origin }) };
+  const secret = { ...newSecret(schemes, given.secret, scope.limited), ...(origin && { origin }) };
+  if (schemes.length > 0 && !scope.limited) parts.warnings.checkImportedSecret(given.secret);
   const existing = given.id === undefined ? undefined : await findCreated(scope, given.id, origin);
   if (existing) return existing;
   await scope.limit('changes');
@@ -47,7 +50,7 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
     metadata,
     per_second: perSecond,
     ordered,
-    content: { url, headers, secrets: [secret] },
+    content: { url, headers, secrets: [secret], ...(format !== undefined && { format: { name: format, metadata } }) },
   };
   const claimed = given.id === undefined && call !== undefined ? await parts.repeats.claim(tenant, call) : undefined;
   const id = given.id === undefined ? (claimed?.id ?? uuidv7()) : checkNewId(given.id);
@@ -62,9 +65,25 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
     if (row === 'taken') row = await insert(uuidv7());
   }
   if (typeof row !== 'string') {
-    return { endpoint: endpointOf(row, written.content), secrets: shownOf(secret, schemes), existed: false };
+    return {
+      endpoint: endpointOf(row, written.content, parts.disableAfterMs),
+      secrets: shownOf(secret, schemes),
+      existed: false,
+    };
   }
   throw new WebhookStateError(`There are ${parts.maxPerTenant} endpoints, which is the limit. Remove one first.`);
+}
+
+/** @param hasOwnSignature whether the endpoint's format has `headers` @throws WebhookInputError */
+function schemesOf({ schemes }: NewEndpoint, hasOwnSignature: boolean): readonly EndpointScheme[] {
+  if (!hasOwnSignature) return checkSchemes(schemes ?? ['standard']);
+  // An empty list is what such an endpoint shows, so a copy of one has it.
+  if (schemes === undefined || schemes === null || (Array.isArray(schemes) && schemes.length === 0)) return [];
+  throw new WebhookInputError(
+    'list of schemes',
+    "left out, because the endpoint's format signs its requests",
+    'schemes',
+  );
 }
 
 async function findCreated(
@@ -82,7 +101,11 @@ async function findCreated(
     );
   }
   const isRepeat = secret && row.now - row.created_at.getTime() < shownAgainFor;
-  return { endpoint: endpointOf(row, content), secrets: isRepeat ? shownOf(secret, row.schemes) : {}, existed: true };
+  return {
+    endpoint: endpointOf(row, content, scope.parts.disableAfterMs),
+    secrets: isRepeat ? shownOf(secret, row.schemes) : {},
+    existed: true,
+  };
 }
 
 export async function updateEndpoint(
@@ -95,7 +118,13 @@ export async function updateEndpoint(
   const { url, eventTypes, metadata, description, perSecond, ordered } = settings;
   let opened: StoredEndpoint['content'];
   const row = await scope.change(id, (old, content) => {
-    opened = { ...content, url: url ?? content.url, headers: headersAfter(settings, content) };
+    const format = content.format && { ...content.format, metadata: metadata ?? content.format.metadata };
+    opened = {
+      ...content,
+      url: url ?? content.url,
+      headers: headersAfter(settings, content),
+      ...(format && { format }),
+    };
     return {
       event_types:
         eventTypes === undefined ? old.event_types : storedSubscription(eventTypes, scope.parts.rules.eventTypes),
@@ -106,7 +135,9 @@ export async function updateEndpoint(
       content: opened,
     };
   });
-  return endpointOf(row, opened);
+  const endpoint = endpointOf(row, opened, scope.parts.disableAfterMs);
+  scope.parts.warnings.checkUpdate(settings as Partial<NewEndpoint>, endpoint);
+  return endpoint;
 }
 
 export async function rotateSecret(
@@ -114,12 +145,13 @@ export async function rotateSecret(
   id: string,
   overlap: Duration,
   replaces: string | undefined,
-  options: Repeatable,
+  options: Repeatable & Pick<NewEndpoint, 'secret'>,
 ): Promise<ShownSecrets> {
   const ms = read.duration(overlap, 'overlap');
   if (ms > longestOverlap)
     throw new WebhookInputError('overlap', "a duration of at most 30 days, such as '1d'", 'overlap');
-  const call = callOf(options, scope.tenant, 'rotate', ms);
+  const { secret } = options;
+  const call = callOf(options, scope.tenant, 'rotate', ms, ...(secret === undefined ? [] : [secret]));
   await scope.limit('changes');
   let shown: ShownSecrets = {};
   await scope.change(id, (row, content) => {
@@ -131,7 +163,7 @@ export async function rotateSecret(
     if (replaces !== undefined && replaces !== content.secrets[0]!.id) {
       throw new WebhookStateError('The secret has been rotated in the meantime. Rotate again to get a new one.');
     }
-    const secrets = rotated(content.secrets, row.schemes, row.now, ms, call);
+    const secrets = rotated(content.secrets, newSecret(row.schemes, secret, scope.limited), row.now, ms, call);
     shown = shownOf(secrets[0], row.schemes);
     return { ...row, content: { ...content, secrets } };
   });

@@ -3,6 +3,9 @@ import type { EndpointRules } from '../endpoint/check-endpoint';
 import type { EndpointStore, StoredEndpoint } from '../endpoint/endpoint-store';
 import type { EndpointSummaries } from '../endpoint/endpoint-summaries';
 import { WebhookStateError } from '../errors';
+import type { FilteredBacklog } from '../format/filtered-backlog';
+import type { FormatExamples } from '../format/format-examples';
+import type { Formats } from '../format/formats';
 import type { AttemptList } from '../message/attempt-list';
 import type { MessageLog } from '../message/message-log';
 import type { Limit, TenantPaces } from '../message/paces';
@@ -11,6 +14,7 @@ import type { TenantTables, Turns } from '../message/tenant-tables';
 import type { Resender } from '../message/resender';
 import type { MessageOrder } from '../order/message-order';
 import type { FailedMessages } from './failed-messages';
+import type { MistakeWarnings } from './mistake-warnings';
 import type { Recoveries } from './recoveries';
 import type { Repeats } from './repeats';
 
@@ -31,7 +35,12 @@ export interface TenantParts {
   readonly turns: Turns;
   readonly rules: EndpointRules;
   readonly catalog: readonly CatalogEntry[];
+  readonly formats: Formats;
+  readonly examples: FormatExamples;
+  readonly filteredBacklog: FilteredBacklog;
+  readonly warnings: MistakeWarnings;
   readonly maxPerTenant: number;
+  readonly disableAfterMs: number;
 }
 
 /** Runs the calls of one tenant. If they are `limited`, they take turns and count against its limits. */

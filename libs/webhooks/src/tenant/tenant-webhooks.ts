@@ -3,6 +3,7 @@ import { NIL } from 'uuid';
 import { choiceIn, uuidIn } from '../../../options/src';
 import { testType } from '../catalog/read-catalog';
 import { checkNewId } from '../endpoint/check-endpoint';
+import type { StoredEndpoint } from '../endpoint/endpoint-store';
 import type {
   CreatedEndpoint,
   EndpointChanges,
@@ -27,7 +28,7 @@ import type {
   WebhookPage,
 } from '../message/message-views';
 import { read } from '../read';
-import { messageIdOf } from '../sign/values';
+import { messageIdOf, uuidOf } from '../sign/values';
 import { createEndpoint, rotateSecret, updateEndpoint } from './endpoint-changes';
 import { nothingToSend, type Recovery, type RecoveryOptions } from './recoveries';
 import { callOf } from './repeats';
@@ -116,8 +117,10 @@ export class TenantWebhooks {
 
   /**
    * Creates a new secret. Earlier secrets stay valid until the overlap ends, at the latest. Until then, Standard Webhooks
-   * requests carry a signature for each secret; `rullst-v1` requests carry only one, made with the oldest secret.
+   * requests carry a signature for each secret; `rullst-v1` requests carry only one, made with the oldest secret. The `headers`
+   * of a format get the oldest secret too.
    *
+   * - `secret`: the new secret, in the same form as for {@link create}. Default: generated
    * - `overlap`: at most 30 days. Default: one day. Use 0 for a leaked secret
    * - `replaces`: the `secretId` of the endpoint. If it has changed, the call throws, so that a repeated request rotates once
    * - `idempotencyKey`: a repeat within ten minutes returns the same secrets, also with `replaces`
@@ -131,7 +134,7 @@ export class TenantWebhooks {
       overlap = '1d',
       replaces,
       ...options
-    }: { readonly overlap?: Duration; readonly replaces?: string } & Repeatable = {},
+    }: { readonly overlap?: Duration; readonly replaces?: string; readonly secret?: string } & Repeatable = {},
   ): Promise<ShownSecrets> {
     return rotateSecret(this.scope, id, overlap, replaces, options);
   }
@@ -219,10 +222,29 @@ export class TenantWebhooks {
     });
   }
 
-  /** Returns a message with its body and attempts. @throws WebhookNotFoundError */
-  message(id: string): Promise<MessageDetail> {
+  /**
+   * Returns a message with its body and attempts.
+   * @param options.endpoint whose format the body has. Default: the message's first endpoint
+   * @throws WebhookNotFoundError
+   */
+  message(id: string, options?: { readonly endpoint?: string | undefined }): Promise<MessageDetail> {
     const { log, order } = this.parts;
-    return this.scope.inTurn(async () => (await order.describe(this.tenant, [await log.one(this.tenant, id)]))[0]!);
+    return this.scope.inTurn(async () => {
+      const message = (await order.describe(this.tenant, [await log.one(this.tenant, id)]))[0]!;
+      return { ...message, body: await this.bodyAt(message, options?.endpoint) };
+    });
+  }
+
+  /** The body that an endpoint gets. @throws WebhookNotFoundError for a chosen endpoint that doesn't exist */
+  private async bodyAt(message: MessageDetail, chosenId: string | undefined): Promise<string | undefined> {
+    const { store, formats } = this.parts;
+    const firstId = formats.isEmpty ? undefined : message.endpoints[0]?.endpointId;
+    let endpoint: StoredEndpoint | undefined;
+    if (chosenId !== undefined) endpoint = await store.require(this.tenant, chosenId);
+    else if (firstId !== undefined) endpoint = await store.find(this.tenant, firstId);
+    if (message.body === undefined || !endpoint?.content?.format) return message.body;
+    const stored = { uuid: uuidOf(message.id), kind: message.type, body: Buffer.from(message.body) };
+    return formats.bodyFor({ ...endpoint.row, ...endpoint.content }, stored);
   }
 
   /**
@@ -252,11 +274,14 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint
    */
   async recover(endpointId: string, options: RecoveryOptions = {}): Promise<Recovery> {
-    const { recoveries, repeats, turns } = this.parts;
-    const { row } = await this.scope.admit('resends', () => this.scope.requireEnabled(endpointId));
+    const { filteredBacklog, recoveries, repeats, turns } = this.parts;
+    const { row, content } = await this.scope.admit('resends', () => this.scope.requireEnabled(endpointId));
     let begun: Recovery | undefined;
     await repeats.once(this.tenant, callOf(options, this.tenant, 'recover', row.id), async () => {
-      begun = await turns.take(this.tenant, () => recoveries.begin(row, options));
+      begun = await turns.take(this.tenant, async () => {
+        if (content) await filteredBacklog.discard({ ...row, ...content });
+        return recoveries.begin(row, options);
+      });
     });
     return begun ?? (await this.recovery(row.id)) ?? nothingToSend();
   }

@@ -1,0 +1,91 @@
+import { validate } from 'uuid';
+import type { LaneControl } from '../../../queue/src';
+import { endpointChannel, type EndpointName } from '../endpoint/endpoint-store';
+import { mostBytesInBatch } from '../message/large-bodies';
+import { openStoredMessage } from '../message/old-messages';
+import type { TenantTables } from '../message/tenant-tables';
+import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
+import { FormatError } from './format-error';
+import type { Formats, FormatTarget } from './formats';
+
+/** The `last_error` of a delivery that its endpoint's format has filtered. */
+export const filteredKind = 'filtered';
+
+/** One call looks at this many waiting messages. Later calls and the workers get to the others. */
+const maxDeliveries = 20_000;
+const batchSize = 250;
+/** One call ends after this long, well within the time limit of an attempt. */
+const maxDurationMs = 5_000;
+
+/** Large bodies are left to the workers, which read them one at a time. $1 tenant · $2 ids */
+const messagesSql = (schema: string): string => `
+SELECT m.*
+  FROM unnest($2::uuid[]) AS wanted (id)
+ CROSS JOIN LATERAL (SELECT m.id, m.type, m.body FROM ${schema}.webhook_messages m
+                      WHERE m.tenant = $1 AND m.id = wanted.id AND octet_length(m.body) <= ${mostBytesInBatch} LIMIT 1) m`;
+
+interface MessageRow {
+  readonly id: string;
+  readonly type: string;
+  readonly body: string;
+}
+
+/**
+ * Cancels the waiting messages of an endpoint that its format filters, in batches.
+ *
+ * Workers filter one message per attempt. That is too slow where attempts are scarce: a held endpoint gets one probe at a time, and a
+ * recovery sends 25 messages per second. Thousands of filtered messages would then delay the few that the endpoint wants.
+ */
+export class FilteredBacklog {
+  constructor(
+    private readonly tables: TenantTables,
+    private readonly lanes: LaneControl,
+    private readonly keyring: WebhookKeyring,
+    private readonly formats: Formats,
+  ) {}
+
+  /** Does nothing, and runs no statement, if the endpoint has no filter. */
+  async discard(endpoint: FormatTarget): Promise<void> {
+    if (!this.formats.has(endpoint.format?.name, 'filter')) return;
+    const endsAt = performance.now() + maxDurationMs;
+    const pending = await this.lanes.pending(laneOf(endpoint), maxDeliveries);
+    const deliveries = pending.flatMap(({ id, payload }) => {
+      const { message, test } = Object(payload) as { readonly message: string; readonly test?: true };
+      return validate(message) && !test ? [{ id, message }] : [];
+    });
+    for (let start = 0; start < deliveries.length && performance.now() < endsAt; start += batchSize) {
+      const batch = deliveries.slice(start, start + batchSize);
+      const values = [endpoint.tenant, batch.map(({ message }) => message)];
+      const rows = await this.tables.database.rows<MessageRow>(messagesSql(this.tables.schema), values);
+      const filtered = new Set(rows.filter((row) => this.isFiltered(endpoint, row)).map(({ id }) => id));
+      const ids = batch.filter(({ message }) => filtered.has(message)).map(({ id }) => id);
+      if (ids.length > 0) await this.lanes.discard(endpointChannel, ids, filteredKind);
+    }
+  }
+
+  /** Call it when the probe of a held endpoint was filtered. The next probe is due at once, and is a message that the endpoint wants. */
+  async replaceProbe(endpoint: FormatTarget): Promise<void> {
+    try {
+      await this.discard(endpoint);
+    } finally {
+      await this.lanes.repeatProbe(laneOf(endpoint));
+    }
+  }
+
+  private isFiltered(endpoint: FormatTarget, row: MessageRow): boolean {
+    try {
+      const message = openStoredMessage(this.keyring, { ...row, tenant: endpoint.tenant });
+      return this.formats.apply(endpoint, { ...message, uuid: row.id })?.passesFilter() === false;
+    } catch (error) {
+      // The message stays, and its attempt reports the error.
+      if (error instanceof FormatError || error instanceof SealBrokenError) return false;
+      throw error;
+    }
+  }
+}
+
+const laneOf = ({ id, tenant }: EndpointName): Parameters<LaneControl['pending']>[0] => ({
+  channel: endpointChannel,
+  tenant,
+  lane: id,
+});

@@ -1,0 +1,101 @@
+import { Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
+import { v7 as uuidv7 } from 'uuid';
+import type { Catalog } from '../catalog/event-type';
+import { envelopeOf } from '../message/envelope';
+import { callApplication, FormatError } from './format-error';
+import type { Formats } from './formats';
+import { mergeHeaders } from './merge-headers';
+
+/** The time of all examples, in ms since 1970. */
+const exampleTime = Date.parse('2026-01-31T12:00:00.000Z');
+
+const exampleUuid = uuidv7({ msecs: exampleTime, random: new Uint8Array(16) });
+
+const exampleEndpoint = { id: exampleUuid, tenant: 'example', url: 'https://example.com/webhooks' };
+
+/** Over a second, so that a body with the current time differs even if it counts whole seconds. */
+const secondRenderingDelayMs = 1_100;
+
+/** How the default format sends the example of an event type. */
+export interface ExampleRequest {
+  /** Undefined if the format sends the usual envelope, and null if it fails for the example. */
+  readonly body: string | null | undefined;
+  readonly contentType: string;
+  /** The names of the format's headers, except `Content-Type` and `User-Agent`. Undefined if requests have our signature. */
+  readonly headerNames: readonly string[] | undefined;
+}
+
+/** Renders the catalogue's examples with the application's formats: for the documentation of events, and as a check after the start. */
+export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
+  private timer: NodeJS.Timeout | undefined;
+
+  constructor(
+    private readonly formats: Formats,
+    private readonly eventTypes: Catalog,
+  ) {}
+
+  /** Undefined without a default format. */
+  requestOf(type: string): ExampleRequest | undefined {
+    const name = this.formats.defaultName;
+    if (name === undefined) return undefined;
+    const body = this.bodyOf(name, type);
+    const headers = Object.entries(this.headersOf(name, type, body ?? '') ?? {});
+    const names = headers.map(([header]) => header).filter((header) => !/^(content-type|user-agent)$/i.test(header));
+    return {
+      body: this.formats.has(name, 'body') ? (body ?? null) : undefined,
+      contentType: headers.find(([header]) => /^content-type$/i.test(header))?.[1] ?? 'application/json',
+      headerNames: this.formats.has(name, 'headers') ? names : undefined,
+    };
+  }
+
+  /** Logs each format whose body differs between two calls, because its retries would not repeat the first attempt. */
+  onApplicationBootstrap(): void {
+    const types = Object.keys(this.eventTypes);
+    const names = this.formats.names.filter((name) => this.formats.has(name, 'body'));
+    if (names.length === 0) return;
+    const firstRenderings = names.map((name) => ({ name, bodies: types.map((type) => this.bodyOf(name, type)) }));
+    const compare = (): void => {
+      for (const { name, bodies } of firstRenderings) {
+        const changedType = types.find((type, index) => this.bodyOf(name, type) !== bodies[index]);
+        if (changedType === undefined) continue;
+        new Logger('Webhooks').error(
+          `endpoints.formats.${name}.body returned two different bodies for the example of ${changedType}, so a retry differs from ` +
+            "the first attempt. Use the message's createdAt and id instead of the current time or random values.",
+        );
+      }
+    };
+    this.timer = setTimeout(compare, secondRenderingDelayMs).unref();
+  }
+
+  onModuleDestroy(): void {
+    clearTimeout(this.timer);
+  }
+
+  private bodyOf(name: string, type: string): string | undefined {
+    return unlessFormatFails(() => this.formatted(name, type)?.body());
+  }
+
+  private headersOf(name: string, type: string, body: string): Record<string, string> | undefined {
+    const signing = { body, secret: 'example-secret', attempt: 1 };
+    return unlessFormatFails(() => mergeHeaders(name, this.formatted(name, type)?.headers(signing)));
+  }
+
+  private formatted(name: string, type: string): ReturnType<Formats['apply']> {
+    const json = callApplication(name, () => JSON.stringify(this.eventTypes[type]?.example));
+    const body = Buffer.from(envelopeOf(type, exampleTime, undefined, json));
+    return this.formats.apply(
+      { ...exampleEndpoint, format: { name, metadata: {} } },
+      { uuid: exampleUuid, kind: type, body },
+    );
+  }
+}
+
+/** A format may fail for an example and work for real messages, for example because it needs an endpoint's `metadata`. */
+function unlessFormatFails<T>(render: () => T): T | undefined {
+  try {
+    return render();
+  } catch (error) {
+    if (error instanceof FormatError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,40 @@
+/*
+ * A message that is published as `data` is stored in its envelope, and one that is published as `body` as those bytes. Formats must
+ * tell the two apart, and the tables have no column for that. The start of the text decides. If the application's own body starts like
+ * an envelope, its id gets a mark instead.
+ */
+
+const envelopeStart = /^\{"type":"[^"]+","timestamp":"[^"]{24}",("test":true,)?"data":/;
+
+/** No envelope's start is longer than this. */
+const maxStartBytes = 256;
+
+/** Replaces the last 32 bits of an id, which are random otherwise. */
+const ownBodyMark = 'b0d1b0d1';
+
+/** @param time in ms since 1970 @param json the data as JSON */
+export const envelopeOf = (type: string, time: number, test: true | undefined, json: string): string =>
+  `${JSON.stringify({ type, timestamp: new Date(time), test }).slice(0, -1)},"data":${json}}`;
+
+/** Whether a body that the application published could be taken for an envelope. */
+export const startsLikeEnvelope = (body: Buffer): boolean =>
+  envelopeStart.test(body.toString('latin1', 0, maxStartBytes));
+
+/** Marks the UUID of a message whose own body starts like an envelope. */
+export const markAsOwnBody = (uuid: string): string => uuid.slice(0, -ownBodyMark.length) + ownBodyMark;
+
+/** What a stored body contains. */
+export interface StoredContent {
+  /** False if the message was published as `body`. */
+  readonly isEnvelope: boolean;
+  readonly isTest: boolean;
+  /** The `data` of an envelope, or the whole body. */
+  readonly dataJson: string;
+}
+
+/** @param uuid of the message */
+export function readStoredContent(uuid: string, body: string): StoredContent {
+  const start = uuid.endsWith(ownBodyMark) ? null : envelopeStart.exec(body);
+  if (!start) return { isEnvelope: false, isTest: false, dataJson: body };
+  return { isEnvelope: true, isTest: start[1] !== undefined, dataJson: body.slice(start[0].length, -1) };
+}

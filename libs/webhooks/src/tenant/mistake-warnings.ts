@@ -1,0 +1,38 @@
+import { isDeepStrictEqual } from 'node:util';
+import { Logger } from '@nestjs/common';
+import type { NewEndpoint, WebhookEndpoint } from '../endpoint/endpoint-views';
+
+/** Warns of calls that succeed, but probably don't do what the application meant. Each warning appears once. */
+export class MistakeWarnings {
+  private readonly logger = new Logger('Webhooks');
+  private readonly logged = new Set<string>();
+
+  /** Call it for a secret that an endpoint signs with by Standard Webhooks. */
+  checkImportedSecret(secret: string | undefined): void {
+    if (secret === undefined || !/^whsec_[0-9a-f]{32,}$/i.test(secret.trim())) return;
+    this.warnOnce(
+      'An imported secret is whsec_ and hexadecimal digits. Standard Webhooks reads it as base64, and signs with those bytes. ' +
+        'If receivers use the text of the secret as their key, give the endpoint a format with headers (the option endpoints.formats).',
+    );
+  }
+
+  /** Callers may pass a whole endpoint to `update`, so only values that differ from the stored ones count. */
+  checkUpdate(changes: Partial<NewEndpoint>, stored: WebhookEndpoint): void {
+    if (changes.secret !== undefined) {
+      this.warnOnce('update() ignores secret. Call rotateSecret(id, { secret }) instead.');
+    }
+    const changesFormat = changes.format !== undefined && (changes.format ?? undefined) !== stored.format;
+    const changesSchemes = changes.schemes !== undefined && !isDeepStrictEqual(changes.schemes, stored.schemes);
+    if (changesFormat || changesSchemes) {
+      this.warnOnce(
+        'update() ignores format and schemes, which are fixed at creation. Create another endpoint instead.',
+      );
+    }
+  }
+
+  private warnOnce(text: string): void {
+    if (this.logged.has(text)) return;
+    this.logged.add(text);
+    this.logger.warn(text);
+  }
+}

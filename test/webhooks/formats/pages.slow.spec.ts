@@ -1,0 +1,189 @@
+import { WebhookPortalModule } from 'nest-deliveries/webhook-portal';
+import { eventType } from 'nest-deliveries/webhooks';
+import { until } from '../../support/until';
+import { open } from '../webhook-portal/support/visitor';
+import { acme, hmac, logged, publishMessage, useFormats } from './support';
+
+const formats = useFormats();
+
+const eventTypes = {
+  'order.paid': eventType<{ n: number }>({ description: 'Paid', example: { n: 1 }, schema: { title: 'OrderSchema' } }),
+};
+
+const start = (format = acme, more = {}) =>
+  formats.start(
+    { formats: { acme: format }, defaultFormat: 'acme', ...more },
+    {
+      workers: true,
+      webhooks: { eventTypes, api: { guards: [{ canActivate: () => true }], tenantOf: () => 'a' } },
+      deliveries: { imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })] },
+    },
+  );
+
+const operationOf = (stage) => stage.webhooks.openApi().webhooks['order.paid'].post;
+
+describe('the catalogue, OpenAPI and the page of events', () => {
+  it('show the body and the names of the headers of the default format, without a schema', async () => {
+    const stage = await start({ ...acme, headers: ({ secret }) => ({ 'X-Secret': secret, 'User-Agent': 'Acme' }) });
+
+    const example = { event: 'order.paid', payload: { n: 1 } };
+    expect(stage.webhooks.catalog).toMatchObject([{ example: { n: 1 }, exampleBody: JSON.stringify(example) }]);
+    expect(operationOf(stage).requestBody.content).toEqual({ 'application/json': { example } });
+    expect(operationOf(stage).parameters).toEqual([{ name: 'X-Secret', in: 'header', schema: { type: 'string' } }]);
+    const { text } = await open(stage, { tenant: 'a' }, 'events');
+    expect(text).toContain('{ "event": "order.paid", "payload": { "n": 1 } }');
+    expect(text).toContain('Content-Type: application/json X-Secret: …');
+    expect(text).not.toMatch(/timestamp|OrderSchema|example-secret/);
+  });
+
+  it('show a body that is no JSON with its content type', async () => {
+    const headers = () => ({ 'content-type': 'application/x-www-form-urlencoded' });
+    const stage = await start({ body: ({ data }) => `n=${data.n}&<b>`, headers });
+
+    expect(operationOf(stage).requestBody.content).toEqual({
+      'application/x-www-form-urlencoded': { example: 'n=1&<b>' },
+    });
+    expect((await open(stage, { tenant: 'a' }, 'events')).html).toContain('n=1&amp;&lt;b&gt;');
+  });
+
+  it('keep the envelope and its schema, or the standard headers, if the format has none of its own', async () => {
+    const [signed, shaped] = [await start({ headers: acme.headers }), await start({ body: acme.body })];
+
+    expect(signed.webhooks.catalog[0]).not.toHaveProperty('exampleBody');
+    expect(operationOf(signed).requestBody.content['application/json'].schema.properties.data).toEqual({
+      title: 'OrderSchema',
+    });
+    expect(operationOf(shaped).parameters.map(({ name }) => name)).toEqual([
+      'webhook-id',
+      'webhook-timestamp',
+      'webhook-signature',
+    ]);
+  });
+
+  it('only leave out the example if the format throws for it', async () => {
+    const errors = logged('error');
+    const stage = await start({ ...acme, body: ({ endpoint }) => endpoint.metadata.template!.trim() });
+
+    expect(operationOf(stage)).toMatchObject({ summary: 'Paid', parameters: [{ name: 'X-Acme-Signature' }] });
+    expect(operationOf(stage).requestBody.content).toEqual({ 'application/json': {} });
+    const { text } = await open(stage, { tenant: 'a' }, 'events');
+    expect(text).toContain('Paid');
+    expect(text).not.toContain('Example');
+    expect(errors).toEqual([]);
+  });
+});
+
+describe('the portal', () => {
+  it('creates an endpoint in the default format, with the secret as it was typed and no standard samples', async () => {
+    const stage = await start();
+    const receiver = await stage.receiver();
+    const secret = 'sixteen or more characters ';
+    const form = await open(stage, { tenant: 'a' }, 'endpoints/new');
+    expect(form.text).toContain('any text of at least 16 characters');
+
+    const refused = await form.press('Add endpoint', { url: receiver.url, which: 'all', secret: 'short' });
+    const created = await form.press('Add endpoint', { url: receiver.url, which: 'all', secret });
+    const tested = await (await created.follow('Continue')).press('Send test');
+
+    expect(refused.error('secret')).toBe('It must be text of 16 to 1,024 characters.');
+    expect(created.value('secret')).toBe(secret);
+    expect(created.text).not.toContain('standardwebhooks');
+    await until('the test is accepted', async () => (await tested.reload()).text.includes('accepted the test'));
+    const { body, headers } = receiver.arrivals[0]!;
+    expect([String(body), headers['x-acme-signature']]).toEqual([
+      '{"event":"webhook.test","payload":{"test":true}}',
+      hmac(secret, body),
+    ]);
+  });
+
+  it('says that the old secret signs until the overlap ends, and offers to switch', async () => {
+    const stage = await start();
+    const { own, id, tenant } = await stage.customer();
+
+    const rotated = await (await open(stage, { tenant }, `endpoints/${id}/rotate`)).press('Rotate secret');
+
+    expect(rotated.text).toMatch(/The old secret signs until .+\. Accept both, or switch now\./);
+    expect((await rotated.follow('Continue')).text).toContain('The old secret signs until');
+    expect((await rotated.press('Switch now')).text).toContain('signed only with the current secret');
+    expect((await own.endpoint(id)).oldSecretsExpireAt).toBeUndefined();
+  });
+
+  it('shows the body of one endpoint, and links to those of the others', async () => {
+    const stage = await start();
+    const { own, tenant, receiver } = await stage.customer({ description: 'Old' });
+    const { endpoint } = await own.create({ url: receiver.url, description: 'New', format: null });
+    const message = await publishMessage(stage, tenant, { data: { n: 7 } });
+
+    const first = await open(stage, { tenant }, `messages/${message}`);
+    expect(first.html).toContain(`messages/${message}?endpoint=${endpoint.id}`);
+    const second = await open(stage, { tenant }, `messages/${message}?endpoint=${endpoint.id}`);
+    await own.remove(endpoint.id);
+
+    expect(first.text).toMatch(/As it is sent to Old\. Show it for New\..*"payload"/);
+    expect(second.text).toMatch(/As it is sent to New\. Show it for Old\..*"timestamp"/);
+    expect((await second.reload()).text).toContain('"payload"');
+  });
+
+  it('tells the customer that a test of a broken format is not their fault', async () => {
+    const stage = await start({ body: () => '' });
+    const { id, tenant } = await stage.customer();
+    logged('error');
+
+    const tested = await (await open(stage, { tenant }, `endpoints/${id}`)).press('Send test');
+
+    const page = await until('the page has the result', async () => {
+      const again = await tested.reload();
+      return !again.reloads && again;
+    });
+    expect(page.text).toContain('because of a problem at Acme. Your endpoint is not at fault.');
+    expect((await page.follow('webhook.test')).text).toContain('The content can’t be shown at the moment.');
+  });
+
+  it('names the days of disableAfter', async () => {
+    const stage = await start(acme, { disableAfter: '30d' });
+    const { id, tenant } = await stage.customer();
+    await formats
+      .database()
+      .query(
+        "UPDATE deliveries.webhook_endpoints SET status = 'disabled', disabled_reason = 'failing', disabled_at = now()",
+      );
+
+    expect((await open(stage, { tenant }, `endpoints/${id}`)).text).toContain('Every attempt failed for 30 days');
+  });
+});
+
+it('the JSON API uses the default format, takes a secret at a rotation, and shows the body of an endpoint', async () => {
+  const stage = await start();
+  const { url } = await stage.receiver();
+  const call = async (path: string, body?: object) => {
+    const init = body && {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    };
+    return (await fetch(`${await stage.app.getUrl()}/api/webhooks/${path}`, init)).json();
+  };
+
+  const { endpoint } = await call('endpoints', { url });
+  const { endpoint: standard } = await stage.webhooks.of('a').create({ url, format: null });
+  const message = await publishMessage(stage, 'a', { data: 1 });
+
+  expect(endpoint).toMatchObject({ format: 'acme', schemes: [] });
+  expect(await call('endpoints', { url, format: null })).toMatchObject({ statusCode: 400 });
+  expect(await call(`endpoints/${endpoint.id}/rotate-secret`, { secret: 'x'.repeat(16) })).toEqual({
+    secret: 'x'.repeat(16),
+  });
+  expect((await call(`messages/${message}?ignored=1`)).body).toBe('{"event":"order.paid","payload":1}');
+  expect((await call(`messages/${message}?endpoint=${standard.id}`)).body).toMatch(/^\{"type":/);
+});
+
+it('operators see the body that was sent', async () => {
+  const stage = await start();
+  const { tenant } = await stage.customer();
+  await publishMessage(stage, tenant, { data: 1 });
+  const { deliveries } = await stage.operations.list({ channel: 'webhooks' });
+
+  const { body } = await stage.operations.show(deliveries[0]!.id);
+
+  expect(body).toEqual({ text: '{"event":"order.paid","payload":1}', encoding: 'utf8' });
+});
