@@ -1,0 +1,147 @@
+import { createHmac } from 'node:crypto';
+import { DeliveryRecorder } from 'nest-deliveries';
+import { OutboundHttpModule } from 'nest-deliveries/outbound-http';
+import { WebhooksModule } from 'nest-deliveries/webhooks';
+import { DataSource } from 'typeorm';
+import { compileDeliveriesApp } from '../support/deliveries-app';
+import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { until } from '../support/until';
+import { type Arrival, startTestReceiver } from '../webhooks/support/receiver';
+import { Stage } from '../webhooks/support/stage';
+import { newKeyring } from '../webhooks/support/webhooks-app';
+import { importEndpoints } from './move-webhooks/import-endpoints';
+import { OrderWebhooks, registerFormat } from './move-webhooks/order-webhooks';
+import { SubscriptionsChannel } from './move-webhooks/subscriptions.channel';
+
+const account = { id: 'acct_1', name: 'Globex' };
+const subscription = { id: 1, secret: 'chosen by the customer', events: ['order.paid'], shop: null, active: true };
+
+let database: TestDatabase;
+let documented;
+
+beforeEach(async () => {
+  database = await createTestDatabase();
+  const forRoot = jest.spyOn(WebhooksModule, 'forRoot');
+  registerFormat(newKeyring());
+  [documented] = forRoot.mock.lastCall!;
+});
+
+afterEach(() => database.drop());
+
+/** The check of a receiver that was written for the old sender. */
+function isSigned({ body, headers }: Arrival): boolean {
+  const [, time, signature] = /^t=(\d+),v1=(\w+)$/.exec(headers['x-acme-signature'] ?? '') ?? [];
+  return signature === createHmac('sha256', subscription.secret).update(`${time}.`).update(body).digest('hex');
+}
+
+it('a rehearsal lists what cannot move, sends nothing, and leaves nothing behind', async () => {
+  const stage = await Stage.start(database.url, { webhooks: { ...documented, http: {} } });
+  const rows = [
+    { url: 'https://customer.example/hooks' },
+    { url: 'http://customer.example/hooks' },
+    { url: 'https://customer.example:3000/hooks' },
+    { url: 'https://localhost/hooks' },
+    { url: 'no address' },
+    { url: 'https://customer.example/hooks', events: ['order.payed'] },
+  ].map((row, id) => ({ ...subscription, id, ...row }));
+  try {
+    const refused = await importEndpoints(stage.webhooks as never, account, rows);
+
+    expect(refused).toEqual(
+      [/1: .*https:\/\//, /2: .*port 443/, /3: .*public/, /4: /, /5: .*did you mean "order.paid"/].map((text) =>
+        expect.stringMatching(text),
+      ),
+    );
+    expect((await stage.webhooks.of(account.id).endpoints()).items).toMatchObject([{ description: 'Globex' }]);
+    await stage.webhooks.forget(account.id);
+    expect((await stage.webhooks.of(account.id).endpoints()).items).toEqual([]);
+    expect((await stage.operations.list()).deliveries).toEqual([]);
+  } finally {
+    await stage.close();
+  }
+});
+
+it('each event goes out once through a switch and a rollback, while orders keep coming', async () => {
+  await database.query(
+    'CREATE TABLE accounts (id text, webhooks_moved boolean); CREATE TABLE old_queue (order_id text)',
+  );
+  await database.query('INSERT INTO accounts VALUES ($1, false)', [account.id]);
+  const stage = await Stage.start(database.url, { workers: true, webhooks: documented });
+  const [receiver, unsigned, others] = [await stage.receiver(), await stage.receiver(), await stage.receiver()];
+  const rows = [
+    { url: receiver.url.replace('//', '//ada:p%40ss%@') },
+    { url: unsigned.url, secret: null, shop: 'berlin' },
+    { url: others.url, shop: 'paris' },
+    { url: others.url, active: false },
+  ].map((row, id) => ({ ...subscription, id, ...row }));
+  const oldSender = {
+    enqueue: (tx, _account, _event, { orderId }) => tx.query('INSERT INTO old_queue VALUES ($1)', [orderId]),
+  };
+  const orders = new OrderWebhooks(stage.webhooks as never, oldSender);
+  const paid: string[] = [];
+  const pay = () => {
+    const orderId = `ord_${paid.length}`;
+    paid.push(orderId);
+    return stage.app.get(DataSource).transaction((tx) => orders.orderPaid(tx, account.id, { orderId, shop: 'berlin' }));
+  };
+  const duringOrders = (step: () => Promise<unknown>) => Promise.all([pay(), pay(), step().then(pay), pay(), pay()]);
+  try {
+    for (let run = 0; run < 2; run += 1)
+      await duringOrders(async () => expect(await importEndpoints(stage.webhooks as never, account, rows)).toEqual([]));
+    await duringOrders(() => database.query('UPDATE accounts SET webhooks_moved = true'));
+    await duringOrders(() => database.query('UPDATE accounts SET webhooks_moved = false'));
+    await stage.tester.settled({ within: '1m' });
+
+    const byOld = (await database.query<{ order_id: string }>('SELECT * FROM old_queue')).map((row) => row.order_id);
+    const byUs: string[] = receiver.arrivals.map(({ body }) => JSON.parse(body.toString()).data.orderId);
+    expect([...byOld, ...byUs].toSorted()).toEqual(paid.toSorted());
+    expect(byUs.length).toBeGreaterThan(0);
+    expect(byOld).toContain(paid.at(-1));
+    expect(receiver.arrivals.filter(isSigned)).toHaveLength(byUs.length);
+    expect(receiver.arrivals[0]!.headers).toMatchObject({
+      authorization: `Basic ${btoa('ada:p@ss%')}`,
+      'user-agent': 'Acme/1.0',
+    });
+    expect(unsigned.arrivals.map(({ headers }) => headers['x-acme-signature'])).toEqual(byUs.map(() => undefined));
+    expect(others.arrivals).toEqual([]);
+  } finally {
+    await stage.close();
+  }
+});
+
+it('a channel sends to the old table, with the same body in a retry', async () => {
+  const receiver = await startTestReceiver();
+  await database.query(
+    'CREATE TABLE subscriptions (id integer, account_id text, url text, secret text, events text[], active boolean)',
+  );
+  await database.query("INSERT INTO subscriptions VALUES (1, $1, $2, $3, '{order.paid}', true)", [
+    account.id,
+    receiver.url,
+    subscription.secret,
+  ]);
+  const imports = [OutboundHttpModule.forRoot({ testMode: true })];
+  const app = await compileDeliveriesApp(database.url, [SubscriptionsChannel], {
+    imports,
+    channels: { subscriptions: { retry: [10] } },
+  });
+  await app.init();
+  try {
+    receiver.answer(() => (receiver.arrivals.length === 1 ? 503 : 204));
+    const recorder = app.get(DeliveryRecorder);
+    await recorder.transaction((tx) =>
+      recorder.record(tx, { type: 'order_paid', payload: { accountId: account.id, orderId: 'ord_1' } }),
+    );
+
+    await until(
+      'it is accepted',
+      async () => (await database.query("SELECT FROM deliveries.deliveries WHERE status = 'succeeded'")).length,
+    );
+    const [first, retry] = receiver.arrivals;
+    expect(receiver.arrivals.map(isSigned)).toEqual([true, true]);
+    expect(retry!.body).toEqual(first!.body);
+    expect(JSON.parse(first!.body.toString())).toMatchObject({ event: 'order.paid', data: { orderId: 'ord_1' } });
+  } finally {
+    await app.close();
+    receiver.close();
+  }
+});
