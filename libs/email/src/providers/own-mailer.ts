@@ -16,16 +16,12 @@ import { marked } from '../relay/refusal-marks';
 import type { MailerOptions, Parcel, TransportResult } from '../relay/transport';
 import { addressesIn, checkAddresses } from './mailer-addresses';
 import { MailerContents } from './mailer-contents';
+import { MailerRendering, type RenderingMailer, TemplateError } from './mailer-rendering';
 import { type NodemailerMailer, providerIdOf, resultOfTransportError, withoutTimeLimit } from './nodemailer-transport';
 
 /** The private settings of `MailerService` that are used here. A mock has none. */
 interface MailerSettings {
   readonly defaults?: MailerOptions;
-  readonly template?: { readonly adapter?: Adapter };
-}
-
-interface Adapter {
-  compile(mail: unknown, done: (error?: unknown) => void, options: unknown): unknown;
 }
 
 /** The class `MailerService`, if its package is installed. */
@@ -41,13 +37,14 @@ export function mailerServiceClass(): Function | undefined {
 export class OwnMailer {
   private readonly logger = new Logger('Email');
   private readonly settings: MailerSettings;
+  private readonly rendering: MailerRendering;
 
   constructor(
     private readonly mailer: NodemailerMailer,
     private readonly accountReplies: RegExp | undefined,
   ) {
     this.settings = (mailer as { mailerOptions?: MailerSettings }).mailerOptions ?? {};
-    if (this.settings.template?.adapter) reportOnce(this.settings.template.adapter);
+    this.rendering = new MailerRendering(mailer as RenderingMailer);
   }
 
   /** The application can add transports while it runs. */
@@ -110,13 +107,15 @@ export class OwnMailer {
       (Object(answer) as RelayFailure).rejectedErrors?.find(({ recipient }) => isSame(String(recipient), to));
     try {
       if (contents.streamError) throw contents.streamError as Error;
-      const receipt = Object(await this.mailer.sendMail(withoutTimeLimit(this.mailer, mail))) as RelayFailure;
+      const sendMail = (): Promise<unknown> => this.mailer.sendMail(withoutTimeLimit(this.mailer, mail));
+      const receipt = Object(await this.rendering.watch(mail, sendMail)) as RelayFailure;
       const rejection = rejectionIn(receipt);
       if (rejection) return this.resultOf(rejection, from);
       logRejectedCopies(id, receipt.rejectedErrors);
       return { outcome: succeeded(), providerId: providerIdOf(receipt) };
     } catch (error) {
       contents.discard();
+      if (error instanceof TemplateError) return this.resultOfTemplateError(error, id);
       const place = contents.placeOf(error);
       if (place) return this.logged(id, `could not read ${place}`, resultOfSmtpError(error));
       const failure = rejectionIn(error) ?? (Object(error) as RelayFailure);
@@ -152,6 +151,13 @@ export class OwnMailer {
     return resultOfSmtpError(failure);
   }
 
+  /** The email is retried, since a deployment can correct its template. */
+  private resultOfTemplateError({ template, cause }: TemplateError, id: string): TransportResult {
+    const reason = describeCause(cause);
+    this.logger.error(`Delivery ${id}: the mailer failed with the template "${String(template)}": ${reason}`);
+    return { outcome: retry('template_error') };
+  }
+
   /** An error that no server has caused. It is retried, since a deployment can correct it. */
   private resultOfBug(error: unknown, { template }: MailerOptions, id: string): TransportResult {
     const { stack, name, code, syscall } = Object(error) as Partial<NodeJS.ErrnoException>;
@@ -165,28 +171,13 @@ export class OwnMailer {
   }
 }
 
-/**
- * If a template is missing, the Handlebars adapter reports that and then throws as well. nodemailer's promise is then rejected without a
- * handler, which ends the process, and every retry would end the next one.
- */
-function reportOnce(adapter: Adapter): void {
-  const compile = adapter.compile.bind(adapter);
-  adapter.compile = (mail, done, options) => {
-    let hasFailed = false;
-    try {
-      return compile(
-        mail,
-        (error) => {
-          hasFailed ||= Boolean(error);
-          done(error);
-        },
-        options,
-      );
-    } catch (error) {
-      if (hasFailed) return undefined;
-      throw error;
-    }
-  };
+/** The stack of an error from native code may lack its message. */
+function describeCause(cause: unknown): string {
+  const { stack, message } = Object(cause) as Partial<Error>;
+  if (typeof message !== 'string') {
+    return String(cause);
+  }
+  return stack?.includes(message) ? stack : message;
 }
 
 const isSame = (one: string, other: string): boolean =>

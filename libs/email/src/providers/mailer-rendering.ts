@@ -1,0 +1,193 @@
+import { asyncValue, withAsyncValue } from '../../../queue/src';
+import type { MailerOptions } from '../relay/transport';
+
+type Done = (error?: unknown) => void;
+
+/** What nodemailer passes to its plugins, and the mailer to its adapter. */
+interface Mail {
+  readonly data: MailerOptions;
+}
+
+interface Adapter {
+  compile(mail: Mail, done: Done, options: unknown): unknown;
+}
+
+interface Resolver {
+  resolve(...request: unknown[]): unknown;
+}
+
+interface Transporter {
+  readonly transporter?: { readonly name?: string };
+  use?(step: 'stream', plugin: (mail: Mail, done: Done) => void): unknown;
+}
+
+/** The private members of `MailerService` that are used here. A mock has none. */
+export interface RenderingMailer {
+  readonly mailerOptions?: {
+    readonly defaults?: MailerOptions;
+    readonly template?: { readonly adapter?: Adapter; readonly resolver?: Resolver };
+  };
+  readonly transporter?: Transporter;
+  readonly transporters?: ReadonlyMap<string, Transporter>;
+}
+
+/** One email of this module on its way through the mailer. The application's own calls of `sendMail` have none. */
+interface Rendering {
+  failure?: TemplateError;
+}
+
+/** The template of an email could not be rendered, so the email was not sent. */
+export class TemplateError extends Error {
+  constructor(
+    readonly template: unknown,
+    cause: unknown,
+  ) {
+    super('The template could not be rendered.', { cause });
+  }
+}
+
+/** The names of nodemailer's transports that deliver a message as it is. A provider's transport may render templates itself. */
+const plainTransports = ['SMTP', 'SMTP (pool)', 'Sendmail', 'SESTransport'];
+
+/** The options of `sendMail` that give an email a body. */
+const bodyOptions = ['html', 'text', 'raw', 'amp', 'watchHtml', 'icalEvent', 'alternatives'];
+
+/** Inlining CSS wraps an empty template in these tags. */
+const blankBody = /^(?:\s|<\/?(?:html|head|body)>)*$/;
+
+/** Tells errors of rendering from those of sending, and stops an email whose template has given it no body. */
+export class MailerRendering {
+  private readonly guarded = new WeakSet<Transporter>();
+
+  constructor(private readonly mailer: RenderingMailer) {
+    const { adapter, resolver } = mailer.mailerOptions?.template ?? {};
+    if (adapter) {
+      this.watchAdapter(adapter);
+    }
+    if (resolver) {
+      this.watchResolver(resolver);
+    }
+  }
+
+  /** @throws TemplateError, or what `send` throws */
+  async watch<T>(mail: MailerOptions, send: () => Promise<T>): Promise<T> {
+    if (!templateOf({ ...this.mailer.mailerOptions?.defaults, ...mail })) {
+      return send();
+    }
+    // The application can add transports while it runs.
+    const name: string | undefined = mail['transporterName'];
+    this.guard(name ? this.mailer.transporters?.get(name) : this.mailer.transporter);
+    const rendering: Rendering = {};
+    try {
+      return await withAsyncValue(this, rendering, send);
+    } catch (error) {
+      throw rendering.failure ?? error;
+    }
+  }
+
+  private get current(): Rendering | undefined {
+    return asyncValue(this) as Rendering | undefined;
+  }
+
+  /**
+   * After reporting an error, the mailer's adapters also report a success or throw. nodemailer would then send a blank
+   * email, or end the process with an unhandled rejection. So only the first result counts.
+   */
+  private watchAdapter(adapter: Adapter): void {
+    const compile = adapter.compile.bind(adapter);
+    adapter.compile = (mail, done, options) => {
+      const rendering = this.current;
+      let result: 'failed' | 'rendered' | undefined;
+      const finish: Done = (error) => {
+        if (result) {
+          return;
+        }
+        result = error ? 'failed' : 'rendered';
+        if (error && rendering) {
+          rendering.failure = new TemplateError(templateOf(mail.data), error);
+        }
+        done(error);
+      };
+      const onThrown = (error: unknown): void => {
+        // `done` runs the next steps of nodemailer, whose errors are not the adapter's.
+        if (result === 'rendered') {
+          throw error;
+        }
+        finish(error ?? new Error('The adapter has thrown without a reason.'));
+      };
+      try {
+        const returned = compile(mail, finish, options);
+        return isPromise(returned) ? returned.then(undefined, onThrown) : returned;
+      } catch (error) {
+        return onThrown(error);
+      }
+    };
+  }
+
+  private watchResolver(resolver: Resolver): void {
+    const resolve = resolver.resolve.bind(resolver);
+    resolver.resolve = (template, ...rest) => {
+      const rendering = this.current;
+      if (!rendering) {
+        return resolve(template, ...rest);
+      }
+      return (async () => resolve(template, ...rest))().catch((error: unknown) => {
+        rendering.failure = new TemplateError(template, error);
+        throw error;
+      });
+    };
+  }
+
+  /** Plugins of the step `stream` run after all that can render, including the application's own. */
+  private guard(transporter: Transporter | undefined): void {
+    if (!transporter?.use || this.guarded.has(transporter)) {
+      return;
+    }
+    this.guarded.add(transporter);
+    transporter.use('stream', ({ data }, done) => {
+      const rendering = this.current;
+      const problem = rendering && this.whyBlank(data, transporter);
+      if (!rendering || !problem) {
+        return done();
+      }
+      rendering.failure = new TemplateError(templateOf(data), problem);
+      return done(rendering.failure);
+    });
+  }
+
+  /** Undefined if the email may be sent. */
+  private whyBlank(mail: MailerOptions, { transporter }: Transporter): string | undefined {
+    if (!templateOf(mail) || bodyOptions.some((name) => hasContent(mail[name]))) {
+      return undefined;
+    }
+    const { adapter, resolver } = this.mailer.mailerOptions?.template ?? {};
+    if (typeof mail['html'] === 'string' && (adapter || resolver)) {
+      // An adapter needs a template even for an email that only has attachments.
+      return hasContent(mail['attachments']) ? undefined : 'the template is empty, so the email would be blank.';
+    }
+    if (!mail['template']) {
+      return 'the text template is missing or empty, so the email would be blank.';
+    }
+    if (adapter) {
+      return (
+        'the adapter has returned no HTML, so the email would be blank. Check that the stylesheets of the template can be ' +
+        'loaded, because version 1 of @nestjs-modules/mailer hides errors of inlining CSS.'
+      );
+    }
+    return resolver || plainTransports.includes(transporter?.name ?? '')
+      ? 'nothing has rendered it, so the email would be blank. Set template.adapter in MailerModule.'
+      : undefined;
+  }
+}
+
+const templateOf = (mail: MailerOptions): unknown => mail['template'] || mail['textTemplate'];
+
+const isPromise = (value: unknown): value is Promise<unknown> =>
+  typeof (value as Promise<unknown> | undefined)?.then === 'function';
+
+function hasContent(value: unknown): boolean {
+  if (typeof value === 'string') {
+    return !blankBody.test(value);
+  }
+  return Array.isArray(value) ? value.length > 0 : Boolean(value);
+}

@@ -1,0 +1,87 @@
+import { HandlebarsAdapter } from '@nestjs-modules/mailer/adapters/handlebars.adapter';
+import { invoice, notRendered, useRendering } from './support/rendering';
+
+type Done = (error?: unknown) => void;
+type Mail = { data: Record<string, unknown> };
+
+const { dir, attempt } = useRendering();
+const withHandlebars = () => ({ template: { dir, adapter: new HandlebarsAdapter() } });
+const withAdapter = (compile: (mail: Mail, done: Done) => unknown) => ({ template: { adapter: { compile } } });
+const withResolver = (resolve: () => unknown) => ({ template: { resolver: { resolve } } });
+/** It looks like an error of a provider's API, which would fail the email. */
+const storeError = () => Object.assign(new Error('The store has no such key'), { code: 'NoSuchKey', statusCode: 422 });
+
+function throwStoreError(): never {
+  throw storeError();
+}
+
+describe('an email that did not render is retried as template_error, and nothing is sent', () => {
+  it.each([
+    ['a stylesheet that cannot be loaded', withHandlebars, 'styled', 'missing.css'],
+    ['an empty template', withHandlebars, 'empty', 'the template is empty'],
+    ['an adapter that reports an error', () => withAdapter((_, done) => done(storeError())), 'hello', 'no such key'],
+    ['an adapter that reports a text', () => withAdapter((_, done) => done('No layout')), 'hello', 'No layout'],
+    ['an adapter that throws', () => withAdapter(throwStoreError), 'hello', 'no such key'],
+    ['an adapter that rejects', () => withAdapter(() => Promise.reject(storeError())), 'hello', 'no such key'],
+    ['an adapter that hides its error', () => withAdapter((_, done) => done()), 'hello', 'has returned no HTML'],
+    ['a resolver that rejects', () => withResolver(() => Promise.reject(storeError())), 'hello', 'no such key'],
+    ['a resolver without content', () => withResolver(() => ({})), 'hello', 'would be blank'],
+    ['no adapter', () => ({}), 'hello', 'Set template.adapter in MailerModule'],
+  ])('with %s', async (_, mailer, template, cause) => {
+    const result = await attempt(mailer(), { template });
+    expect(result).toMatchObject(notRendered);
+    expect(result.log).toContain(`the template "${template}"`);
+    expect(result.log).toContain(cause);
+  });
+
+  it('with no adapter, even if it has attachments', async () => {
+    expect(await attempt({}, { template: 'hello', attachments: [invoice] })).toMatchObject(notRendered);
+  });
+
+  it('with a text template that is missing', async () => {
+    expect(await attempt({ template: { dir } }, { textTemplate: 'missing' })).toMatchObject(notRendered);
+  });
+});
+
+describe('an email is still sent', () => {
+  const withAttachment = { attachments: [{ filename: invoice.filename }] };
+  const renderInPlugin = ({ data }: Mail, done: Done) => {
+    data['html'] = `<p>${String(data['template'])}</p>`;
+    done();
+  };
+
+  it.each([
+    ['if it only has attachments', () => ({}), { attachments: [invoice] }, withAttachment],
+    [
+      'if it has attachments and an empty template',
+      withHandlebars,
+      { template: 'empty', attachments: [invoice] },
+      withAttachment,
+    ],
+    ['if it only has a subject', () => ({}), {}, { subject: 'Hello' }],
+    [
+      'if it has its own text beside a template without an adapter',
+      () => ({}),
+      { template: 'hello', text: 'Hi' },
+      { text: 'Hi\n' },
+    ],
+    [
+      'if a plugin of nodemailer renders its template',
+      () => ({ plugins: [{ step: 'compile', plugin: renderInPlugin }] }),
+      { template: 'hello' },
+      { html: expect.stringContaining('<p>hello</p>') },
+    ],
+  ])('%s', async (_, mailer, letter, received) => {
+    expect(await attempt(mailer(), letter)).toMatchObject({ status: 'succeeded', received: [received] });
+  });
+
+  it('if the transport of a provider renders its template', async () => {
+    const templates: unknown[] = [];
+    const send = ({ data }: Mail, done: (error: null, receipt: object) => void) => {
+      templates.push(data['template']);
+      done(null, {});
+    };
+    const result = await attempt({ transport: { name: 'provider', version: '1', send } }, { template: 'hello' });
+    expect([result.status, templates[0]]).toEqual(['succeeded', 'hello']);
+  });
+});
