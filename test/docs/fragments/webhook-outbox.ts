@@ -48,6 +48,16 @@ export async function complete(
   });
 }
 
+export async function decideOnFailures(outbox: WebhookOutbox): Promise<void> {
+  for (const { id, code } of await outbox.failed()) {
+    if (code === '410') {
+      await outbox.cancel(id, { actor: 'ada' });
+    } else {
+      await outbox.retryFailed(id, { actor: 'ada' });
+    }
+  }
+}
+
 export async function byHand(outbox: WebhookOutbox): Promise<void> {
   for (;;) {
     const { type } = await outbox.dispatchNext('worker-1'); // idle, accepted, retryScheduled, failed
