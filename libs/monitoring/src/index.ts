@@ -18,6 +18,7 @@ export { type PendingCount, QueueCounter } from './queue-counter';
 export { type Part, readInBulk, readInParts } from './reading';
 export { delayBounds } from './receiver-tally';
 export { inOrderSql, isDown, pendingOfReceiver, withWaiting } from './receivers.sql';
+export { isRefusedAddress, isRefusedAddressSql } from './refused-addresses';
 export { endsStreak, longestGap, mayReadSenders, type SenderTrouble, senderTroubleSql } from './senders.sql';
 export { fromFailingKeys } from './streaks.sql';
 export { type StuckRow, stuckSql } from './stuck.sql';

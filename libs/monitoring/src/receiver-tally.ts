@@ -1,4 +1,5 @@
-import type { EndedSend } from '../../queue/src';
+import { emailHandlersChannel, type EndedSend } from '../../queue/src';
+import { isRefusedAddress } from './refused-addresses';
 
 /**
  * Upper bounds of the histogram of delays, in ms. With 2, 5 and 10 in each decade, "half of them within 100 ms" is close enough.
@@ -59,14 +60,19 @@ export class ReceiverTally {
   private channels = new Map<string, ChannelCount>();
 
   add({ channel, lane, handler, deliveryId, outcome, error, times }: EndedSend): void {
-    const { report, count: ofLane } = this.entryOf(channel, lane ?? '', deliveryId);
+    const receiver = (): ReceiverEntry => this.entryOf(channel, lane ?? '', deliveryId);
     const total = this.countOf(channel);
-    const count = handler === undefined ? ofLane : countOfHandler(total, handler);
-    report.deliveryId = deliveryId;
+    const count = handler === undefined ? receiver().count : countOfHandler(total, handler);
     count[outcome] += 1;
     count.took += times.took;
     total[outcome] += 1;
     total.took += times.took;
+    // Otherwise, a few mistyped addresses in a row would look like an outage of a handler that rarely runs.
+    if (channel === emailHandlersChannel && isRefusedAddress(channel, error)) {
+      return;
+    }
+    const { report } = receiver();
+    report.deliveryId = deliveryId;
     if (outcome === 'succeeded') {
       total.delays[bucketOf(times.waited + times.took)]! += 1;
       succeeded(report, times.endedAt);

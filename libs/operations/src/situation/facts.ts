@@ -167,6 +167,8 @@ export interface Work {
 export interface LostWork extends Work {
   readonly failed: number;
   readonly sameError: boolean;
+  /** Whether the newest ones are all emails whose address was refused. */
+  readonly areAddressesRefused: boolean;
 }
 
 /** Pending deliveries that are not scheduled for later. The error and the next attempt are those of the oldest that was examined. */

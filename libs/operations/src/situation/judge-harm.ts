@@ -1,4 +1,4 @@
-import { causeOf } from '../../../monitoring/src';
+import { causeOf, isRefusedAddress } from '../../../monitoring/src';
 import {
   emailHandlersChannel,
   everyChannel,
@@ -66,7 +66,7 @@ const isAbout = ({ kind, channel, handler, receiver, receivers }: Finding, work:
   handler === work.handler &&
   (handler !== null || (receiver ? receiver.lane === null : !receivers && kind !== 'failed'));
 
-/** Email handlers without a lane share one receiver. An error in code is about one of them if no other has it. */
+/** The emails that older releases record without a lane share one receiver. An error in code is about one handler if no other has it. */
 function handlerOf({ receiver, error, cause, messages }: Finding, { lost, waiting }: Facts): string | null {
   if (!receiver || !hasHandlers(receiver.channel)) return null;
   if (receiver.lane !== null || cause !== 'other') return receiver.lane;
@@ -144,7 +144,9 @@ function adviceFor(finding: Finding, facts: Facts): string | null {
   return [meanings.get(finding.error), nextStep(finding, facts)].filter(Boolean).join(' ') || null;
 }
 
-function nextStep({ kind, harm, error, blocked, handler }: Finding, { waiting }: Facts): string | undefined {
+function nextStep({ kind, harm, error, blocked, channel, handler }: Finding, { waiting }: Facts): string | undefined {
+  if (harm === 'lost' && !blocked && isRefusedAddress(channel ?? '', error))
+    return 'The address may be mistyped. Correct it and retry, or cancel what is no longer needed.';
   if (harm === 'lost') return blocked ? undefined : 'Fix the cause and retry, or cancel what is no longer needed.';
   if (harm !== 'late') return undefined;
   if (kind === 'paused') return 'Resume it, or cancel what waits.';

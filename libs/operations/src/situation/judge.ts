@@ -15,6 +15,7 @@ import {
   sumOf,
 } from './finding';
 import { channelBacklog, laneBacklog } from './handler-backlog';
+import { withRefusedAddressesLast } from './judge-addresses';
 import { crashFindings, loopFindings } from './judge-code';
 import { failingFindings, keyErrors, refusingFindings } from './judge-failing';
 import { judgeFormats } from './judge-formats';
@@ -33,7 +34,8 @@ const slow = 1_000;
 
 /** Finds the worst problem, and all others. Pure. */
 export function judge(facts: Facts): Situation {
-  const found = withOverdueTicks(withHarm(problemsOf(facts), facts), facts).toSorted(worstFirst);
+  const sorted = withOverdueTicks(withHarm(problemsOf(facts), facts), facts).toSorted(worstFirst);
+  const found = withRefusedAddressesLast(sorted, facts);
   const [worst, ...others] = found.length > 0 ? found : [quiet(facts)];
   const { receiver } = worst!;
   const isOnly =

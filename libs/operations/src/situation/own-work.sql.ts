@@ -1,4 +1,4 @@
-import { fromFailingKeys, mostCounted } from '../../../monitoring/src';
+import { fromFailingKeys, isRefusedAddressSql, mostCounted } from '../../../monitoring/src';
 import {
   handlerNameSql,
   inEachIndex,
@@ -59,7 +59,8 @@ SELECT c.channel, w.*, e.*
     GROUP BY key) w
  CROSS JOIN LATERAL (
    SELECT mode() WITHIN GROUP (ORDER BY last_error) AS error,
-          count(DISTINCT last_error) <= 1 AS "sameError"
+          count(DISTINCT last_error) <= 1 AS "sameError",
+          bool_and(${isRefusedAddressSql('c.channel', 'last_error')}) AS "areAddressesRefused"
      FROM (${newest}) d) e`;
 }
 
