@@ -76,7 +76,7 @@ export class ResumeCommand extends TargetCommand {
 function requirePausable(handler: ListedHandler): void {
   const { name, channel, otherDestinations } = handler;
   if (!lacksLane(handler) || otherDestinations.includes(scheduleDestination(name))) return;
-  const rule = `cannot be paused alone, because ${name} has neither tenant nor perSecond. Write "pause ${channel}" to pause all email handlers`;
+  const rule = `cannot be paused alone, because ${name} runs on nest-deliveries 1.3.0 or earlier. Upgrade its application, or write "pause ${channel}" to pause all email handlers`;
   throw new InvalidRequestError('handler', rule);
 }
 

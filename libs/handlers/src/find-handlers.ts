@@ -5,7 +5,6 @@ import {
   type DeclaredLane,
   eventDestination,
   gaveUpType,
-  handlerHasLane,
   inboxDestination,
   type Isolation,
   laneSettingNames,
@@ -61,8 +60,6 @@ export interface Handler {
   readonly globalConcurrency: number | undefined;
   /** In ms. */
   readonly lateAfter: number | undefined;
-  /** Whether its deliveries are stored in its lane. Those of an email handler are only if `tenant` or `perSecond` needs that. */
-  readonly hasLane: boolean;
   readonly recipient: ((payload: unknown) => unknown) | undefined;
   readonly module: string | undefined;
   readonly call: (payload: unknown, handling: Handling<unknown>) => unknown;
@@ -131,7 +128,7 @@ function checked(
   { method, event, options }: Declared,
   className: string,
   instance: object,
-  { decorator, channel }: HandlerKind,
+  { decorator }: HandlerKind,
 ): Handler {
   const place = `${className}.${String(method)}`;
   const subject =
@@ -169,7 +166,6 @@ function checked(
     sources,
     schedule,
     isDisabled,
-    hasLane: handlerHasLane(channel, read),
     lane: {
       name: read.name,
       destinations: sources.map(({ destination }) => destination),

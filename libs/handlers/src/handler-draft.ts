@@ -43,14 +43,14 @@ export function handlerDraft(
   { key, tenant, priority = priorities.usual, notBefore }: Placement,
   occurredAt?: Date,
 ): DeliveryDraft {
-  const { name, delay, hasLane } = handler;
+  const { name, delay } = handler;
   const keyOption = handler.latestOnly ? 'latestOnly' : 'orderingKey';
   const recordedAt = occurredAt?.getTime() ?? Date.now();
   const dueAt = delay ? new Date(recordedAt + delay) : notBefore;
   return {
     destination: source.destination,
     payload,
-    ...(hasLane && { lane: name }),
+    lane: name,
     ...(key !== undefined && { orderingKey: storedKey(name, keyOption, key, source.messages !== undefined) }),
     ...(tenant !== undefined && { tenant: storedTenant(name, tenant) }),
     ...(handler.priority && { tenant: storedLevel(name, priority) }),

@@ -194,7 +194,7 @@ export {
   eventDestination,
   gaveUpType,
   handlerChannels,
-  handlerHasLane,
+  hasLaneInEveryRelease,
   handlerNameOf,
   handlerNameSql,
   handlersChannel,

@@ -1,4 +1,6 @@
 import { HandlebarsAdapter } from '@nestjs-modules/mailer/adapters/handlebars.adapter';
+import { smtp } from './support/mailer-app';
+import { startRawRelay } from './support/raw-relay';
 import { invoice, notRendered, useRendering } from './support/rendering';
 
 type Done = (error?: unknown) => void;
@@ -73,6 +75,14 @@ describe('an email is still sent', () => {
     ],
   ])('%s', async (_, mailer, letter, received) => {
     expect(await attempt(mailer(), letter)).toMatchObject({ status: 'succeeded', received: [received] });
+  });
+
+  it('if its address needs SMTPUTF8, which the relay lacks', async () => {
+    const relay = await startRawRelay();
+    const result = await attempt({ transport: smtp(relay) }, { to: 'jörg@example.com', text: 'Hi' }).finally(() =>
+      relay.close(),
+    );
+    expect([result.status, relay.accepted.length]).toEqual(['succeeded', 2]);
   });
 
   it('if the transport of a provider renders its template', async () => {

@@ -32,33 +32,31 @@ describe('a pause by name', () => {
     }
   }
 
-  it('stops the ticks of handlers that have never run, and warns if it stops nothing else', async () => {
+  it('stops the ticks of handlers that have never run, without a warning', async () => {
     const { operations, tester } = await start([Emails, report()], { imports: mailer() });
     const warnings: unknown[] = [];
     for (const target of [lane, { channel, lane: 'limited' }, { channel, lane: 'digest' }])
       warnings.push((await operations.pause(target, by)).warning);
     expect(await tester.drain({ until: '1d' })).toEqual([]);
-    expect(warnings).toEqual([undefined, undefined, expect.stringContaining('stops only the ticks of digest')]);
+    expect(warnings).toEqual([undefined, undefined, undefined]);
   });
 
-  it('makes runNow warn only if it holds back the email', async () => {
+  it('holds back the extra run of an email handler, and makes runNow say so', async () => {
     const { operations, tester } = await start([Emails], { imports: mailer() });
-    for (const name of ['digest', 'limited']) await operations.pause({ channel, lane: name }, by);
-    const [sent, held] = [await operations.runNow('digest', by), await operations.runNow('limited', by)];
-    expect(await tester.drain()).toMatchObject([{ outcome: 'succeeded', delivery: { id: sent.deliveryId } }]);
-    expect(sent.warning ?? '').not.toContain('paused');
-    expect(held.warning).toContain('paused');
-    await operations.pause({ channel }, by);
-    expect((await operations.runNow('digest', by)).warning).toContain('paused');
+    for (const name of ['digest', 'limited']) {
+      await operations.pause({ channel, lane: name }, by);
+      expect((await operations.runNow(name, by)).warning).toContain('paused');
+    }
+    expect(await tester.drain()).toEqual([]);
   });
 
-  it('is not shown for an email handler on which it has no effect', async () => {
+  it('is shown for every email handler', async () => {
     const { operations, tester, recorder } = await start([Emails], { imports: mailer() });
     for (const name of ['digest', 'limited', 'receipt']) await operations.pause({ channel, lane: name }, by);
     await recorder.emit(orderPaid({ orderId: 'A-1' }));
-    expect(await tester.drain()).toMatchObject([{ outcome: 'succeeded' }]);
+    expect(await tester.drain()).toEqual([]);
     const paused = (await operations.handlers()).filter(({ label }) => label === 'Paused');
-    expect(paused.map(({ name }) => name)).toEqual(['digest', 'limited']);
+    expect(paused.map(({ name }) => name)).toEqual(['digest', 'limited', 'receipt']);
   });
 });
 

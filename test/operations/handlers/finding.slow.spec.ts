@@ -92,6 +92,7 @@ describe('the name of a handler', () => {
     [['--handler', ' "Loyalty" '], 'handlers', 'loyalty'],
     [['--lane', 'loyalty'], 'handlers', 'loyalty'],
     [['handlers', '--handler', 'survey'], 'handlers', 'survey'],
+    [['receipt'], 'email.handlers', 'receipt'],
     [['handlers'], 'handlers', null],
   ])('pauses and resumes with %j', async (args, channel, lane) => {
     const whom = lane ? ` ${lane}` : '';
@@ -109,7 +110,6 @@ describe('the name of a handler', () => {
     [['--handler', 'daily-repot'], /did you mean "daily-report"/],
     [['daily-repot'], /did you mean "daily-report"/],
     [['survey'], /"handlers --handler survey"/],
-    [['receipt'], /email\.handlers/],
     [['--all', '--handler', 'crm'], /cannot be combined/],
     [['--lane', 'crm', '--handler', 'crm'], /cannot be combined/],
     [['email.handlers', '--handler', 'crm'], /is in handlers/],

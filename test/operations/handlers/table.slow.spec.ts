@@ -130,7 +130,7 @@ describe('the page of a handler', () => {
     const page = await open('handler?name=receipt');
     expect(page.text).toContain('2 succeeded, 0 failed');
     expect(page.rows('Deliveries')).toHaveLength(2);
-    expect(page.heading).toContain('Pause all email handlers');
+    expect(page.heading).toContain('Pause Stops receipt.');
   });
 
   it('is found by its name before the handler has ever run', async () => {

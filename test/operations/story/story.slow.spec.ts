@@ -47,7 +47,7 @@ const storyOf = async (text: string): Promise<string[]> => linesOf(await shop.op
 
 const wholeStory = [
   'received payment_intent.succeeded: payments (from stripe) succeeded',
-  'recorded order_paid by payments: bus succeeded, email.handlers succeeded, loyalty pending, warehouse succeeded',
+  'recorded order_paid by payments: bus succeeded, loyalty pending, receipt succeeded, warehouse succeeded',
   'published order.paid by payments: acme: ERP succeeded',
   'recorded parcel_packed by warehouse: email succeeded',
   'published parcel.packed by warehouse: acme: ERP succeeded',
@@ -89,7 +89,7 @@ it('shows the story in the dashboard, also to users who may not see payloads', a
   expect(steps).toEqual([
     'Received payment_intent.succeeded from stripe evt_123 payments Handler Succeeded',
     expect.stringMatching(
-      /^Recorded order_paid by payments orders\.paid bus Succeeded receipt Email Succeeded loyalty Handler Retrying TypeError.* warehouse Handler Succeeded$/,
+      /^Recorded order_paid by payments orders\.paid bus Succeeded loyalty Handler Retrying TypeError.* receipt Email Succeeded warehouse Handler Succeeded$/,
     ),
     'Published order.paid by payments acme: ERP Webhook Succeeded',
     'Recorded parcel_packed by warehouse account 42 Email Succeeded',
@@ -129,8 +129,8 @@ it.each(['story', 'search'])(
       'Handler: payments succeeded',
       'Recorded order_paid by payments',
       'bus: orders.paid succeeded',
-      'Email: receipt succeeded',
       'Handler: loyalty pending TypeError',
+      'Email: receipt succeeded',
       'Handler: warehouse succeeded',
       'Published order.paid by payments',
       'Webhook: acme: ERP succeeded',

@@ -19,7 +19,14 @@ import {
   resultOfHandler,
   type Source,
 } from '../../../handlers/src';
-import { emailHandlersChannel, nameDeliveries, noteThrown, tuning, type Tuning } from '../../../queue/src';
+import {
+  emailHandlersChannel,
+  hasLaneInEveryRelease,
+  nameDeliveries,
+  noteThrown,
+  tuning,
+  type Tuning,
+} from '../../../queue/src';
 import { emailChannel } from './email-channel';
 import { type EmailResult, type EmailSender, sendLoaded } from './email-sender';
 
@@ -50,10 +57,11 @@ export class EmailHandlersChannel implements ChannelHandler {
     return draftsOf(listening, event);
   }
 
-  async send(delivery: Delivery, attempt: Attempt): Promise<Outcome> {
-    const { destination, payload } = delivery;
+  async send(claimed: Delivery, attempt: Attempt): Promise<Outcome> {
+    const { destination, payload } = claimed;
     const [handler, source] = this.sources.find(([, each]) => each.destination === destination) ?? [];
-    if (!handler) return this.leaveToOthers(delivery);
+    if (!handler) return this.leaveToOthers(claimed);
+    const delivery = shownTo(handler, claimed);
     const load = async (opened: OpenedMessage): Promise<EmailResult> => {
       try {
         return (await resultOfHandler(handler, opened, delivery, attempt)) as EmailResult;
@@ -84,6 +92,15 @@ export class EmailHandlersChannel implements ChannelHandler {
     }
     return postponed(Math.min(30_000, Math.max(500, (Date.now() - createdAt.getTime()) / 20)));
   }
+}
+
+/** Programs rely on `lane` and `tenant` being null in an email handler that has neither `tenant` nor `perSecond`. */
+function shownTo(handler: Handler, delivery: Delivery): Delivery {
+  const hasOwnTenant = delivery.tenant !== delivery.lane;
+  if (hasOwnTenant || hasLaneInEveryRelease(emailHandlersChannel, handler)) {
+    return delivery;
+  }
+  return Object.freeze({ ...delivery, lane: null, tenant: null });
 }
 
 /** Refuses what only `@DeliveryHandler` has. */

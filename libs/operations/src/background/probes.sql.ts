@@ -15,7 +15,7 @@ WITH judged AS (
   SELECT r.channel, r.lane, d.last_error,
          CASE WHEN d.id IS NULL OR d.status = 'cancelled' OR (d.status = 'pending' AND ${isScheduled}) THEN 'again'
               WHEN d.status = 'succeeded' THEN 'arrived'
-              WHEN d.status = 'failed' AND (r.lane = '' OR r.channel = '${emailHandlersChannel}' AND d.last_error ~ '^5[0-9]{2}') THEN 'arrived'
+              WHEN d.status = 'failed' AND (r.lane = '' OR r.channel = '${emailHandlersChannel}') THEN 'arrived'
               WHEN d.status = 'failed' OR (d.attempts > r.probe_attempts AND d.claim_token IS NULL)
               THEN CASE WHEN ${isFaultOf('message', 'd.last_error')} THEN 'arrived' ELSE 'failed' END
               WHEN d.claim_token IS NULL AND d.due_at < now() - interval '3 s' THEN 'arrived' END AS outcome

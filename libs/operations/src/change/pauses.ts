@@ -10,14 +10,14 @@ import {
   InvalidRequestError,
   OwnDatabase,
   Queue,
-  scheduleDestination,
   WakeUps,
   type WorkerStatement,
 } from '../../../queue/src';
 import { actorOf, optionalDuration, optionalInstant, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import { waitingSql } from '../find/pairs.sql';
-import { HandlerList, lacksLane } from '../processes/handler-list';
+import { HandlerList } from '../processes/handler-list';
+import { describeMissedEmails } from './missed-emails';
 import type { Duration } from '../../../options/src';
 
 /** Presents a lane that is on hold after a `Retry-After` as a pause. */
@@ -124,17 +124,14 @@ export class Pauses {
     await this.requireChannel(channel);
     const known = given === '' ? undefined : await this.receivers.laneOf(channel, given);
     const lane = known ?? given;
-    const handler =
-      lane !== '' && known === undefined && hasHandlers(channel) ? await this.handlers.one(channel, lane) : undefined;
+    const handler = lane !== '' && hasHandlers(channel) ? await this.handlers.one(channel, lane) : undefined;
+    const missed =
+      handler && (await this.database.read((run) => describeMissedEmails(run, this.queue.schema, handler)));
     const [row] = await this.change(pauseSql(this.queue.schema), [channel, lane, actor, until, length, uuidv7()]);
     if (!row) throw new InvalidRequestError('until', 'must be in the future');
     if (lane === '') return viewOf(row);
+    if (handler) return { ...viewOf(row), receiverName: lane, ...(missed !== undefined && { warning: missed }) };
     if (known !== undefined) return { ...viewOf(row), receiverName: await this.receivers.nameOf(channel, lane) };
-    if (handler?.otherDestinations.includes(scheduleDestination(lane))) {
-      const onlyTicks = `The pause stops only the ticks of ${lane}. To hold back its queued emails and extra runs too, pause all of ${channel}.`;
-      return { ...viewOf(row), receiverName: lane, ...(lacksLane(handler) && { warning: onlyTicks }) };
-    }
-    if (handler && !lacksLane(handler)) return { ...viewOf(row), receiverName: lane };
     const warning = `No receiver "${lane}" of ${channel} is known, so the pause holds back nothing yet. Check the name with a search.`;
     return { ...viewOf(row), warning };
   }
@@ -210,7 +207,10 @@ export interface PauseView {
 export interface PauseResult extends PauseView {
   /** The name of the paused receiver. */
   readonly receiverName?: string;
-  /** Set if no receiver with this lane or name is known. The lane is paused anyway, in case it is used later. Also set if the pause stops only the ticks of an email handler. */
+  /**
+   * Set if no receiver with this lane or name is known. The lane is paused anyway, in case it is used later. Also set
+   * if the pause of an email handler misses emails, because 1.3.0 or an earlier release records them.
+   */
   readonly warning?: string;
 }
 

@@ -4,6 +4,7 @@ import { v7 as uuidv7 } from 'uuid';
 import {
   DeliveryNotFoundError,
   DeliveryStateError,
+  emailHandlersChannel,
   type DeliveryStatus,
   hurrySql,
   inTenantsOf,
@@ -20,7 +21,7 @@ import {
 } from '../../../queue/src';
 import { actorOf, isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { ReceiverFinder } from '../describe/receiver-finder';
-import { incomingChannelSql, isIncomingSql, shownLaneSql } from '../find/incoming.sql';
+import { incomingChannelSql, isIncomingSql } from '../find/incoming.sql';
 import { tenantOfLaneSql } from '../find/pairs.sql';
 import type { SendNowTarget, SentNow } from '../overview/receivers';
 
@@ -33,12 +34,14 @@ const pace = 50;
  * The next delivery of a receiver: the one that is due first, unless it is scheduled or behind another one of its key.
  *
  * $1 channel · $2 lane, empty for what has none
+ * @param inAnyLane ignores the lane
  */
-const nextOfSql = (schema: string): string => {
+const nextOfSql = (schema: string, inAnyLane: boolean): string => {
+  const inLane = inAnyLane ? '$2::text IS NOT NULL' : 'd.lane = $2';
   const first = (where: string, order = 'ORDER BY d.due_at'): string => `
   (SELECT d.id, d.due_at FROM ${schema}.deliveries d
-    WHERE ${where} AND d.channel = $1 AND d.lane = $2 AND ${isWaiting} AND NOT ${isInFlight} ${order} LIMIT 1)`;
-  const tenants = inTenantsOf('$1', '$2', `(SELECT ${tenantOfLaneSql(schema, '$1', '$2')})`);
+    WHERE ${where} AND d.channel = $1 AND ${inLane} AND ${isWaiting} AND NOT ${isInFlight} ${order} LIMIT 1)`;
+  const tenants = inAnyLane ? ['true'] : inTenantsOf('$1', '$2', `(SELECT ${tenantOfLaneSql(schema, '$1', '$2')})`);
   return `
 SELECT id FROM (${first(waits.plain.where)}
    UNION ALL ${tenants.map((tenant) => first(`${waits.inLane.where} AND ${tenant}`)).join(' UNION ALL ')}
@@ -46,7 +49,7 @@ SELECT id FROM (${first(waits.plain.where)}
    UNION ALL ${first(`${waits.ordered.where} AND NOT ${isBehind(schema)} AND NOT ${isOutdated(schema)}`, '')}
    UNION ALL
   (SELECT d.id, 'infinity' FROM ${schema}.deliveries d
-    WHERE ${waits.ordered.where} AND d.channel = ${incomingChannelSql('$1')} AND ${shownLaneSql} = $2 LIMIT 1)) d
+    WHERE ${waits.ordered.where} AND d.channel = ${incomingChannelSql('$1')} AND ${inLane} LIMIT 1)) d
  ORDER BY due_at
  LIMIT 1`;
 };
@@ -133,7 +136,10 @@ export class SendNow {
     const given = { channel: optionalText(channel, 'channel') ?? '', lane: optionalText(lane, 'lane') ?? '' };
     if (!given.channel) throw new InvalidRequestError('channel', 'must name a channel, or id a delivery');
     const of = await this.receivers.resolved(given);
-    const [next] = await this.database.rows<{ id: string }>(nextOfSql(this.queue.schema), [of.channel, of.lane]);
+    // Up to 1.3.0, email handlers had no lanes, so programs name only their channel.
+    const inAnyLane = of.channel === emailHandlersChannel && of.lane === '';
+    const sql = nextOfSql(this.queue.schema, inAnyLane);
+    const [next] = await this.database.rows<{ id: string }>(sql, [of.channel, of.lane]);
     return next?.id;
   }
 

@@ -1,5 +1,5 @@
 import { handlerNameSql, lastFailureSql, ofHandlers, shutdownKind } from '../../../queue/src';
-import { incomingChannelSql, shownChannelSql, shownLaneSql } from '../find/incoming.sql';
+import { incomingChannelSql, shownChannelSql } from '../find/incoming.sql';
 import { pendingRanges } from '../find/pending.sql';
 
 /** Deliveries that are read of each state. */
@@ -10,7 +10,7 @@ const [mostKinds, leastRead] = [100, 200];
 const columns = `d.id,
   d.status,
   ${shownChannelSql('d.channel')} AS channel,
-  ${shownLaneSql} AS lane,
+  d.lane,
   d.destination,
   d.last_error`;
 const handler = handlerNameSql('d.destination');

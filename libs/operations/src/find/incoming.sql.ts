@@ -1,4 +1,4 @@
-import { emailHandlersChannel, handlerChannels, incomingOf } from '../../../queue/src';
+import { handlerChannels, incomingOf } from '../../../queue/src';
 
 /* Operators see incoming deliveries in the channel of their handler. The arguments of the SQL functions are expressions. */
 
@@ -16,6 +16,3 @@ export const shownChannelSql = (channel: string): string =>
 /** Null for a channel without handlers. */
 export const incomingChannelSql = (channel: string): string =>
   `CASE ${channel} ${handlerChannels.map((each) => `WHEN '${each}' THEN '${incomingOf(each)}'`).join(' ')} END`;
-
-/** Of the delivery `d`. An incoming email has a lane that it may lose when it is prepared. */
-export const shownLaneSql = `CASE WHEN d.channel = '${incomingOf(emailHandlersChannel)}' THEN '' ELSE d.lane END`;

@@ -9,7 +9,7 @@ import {
   stateSql,
 } from '../../../queue/src';
 import type { MessageView } from '../describe/messages';
-import { isIncomingSql, shownChannelSql, shownLaneSql } from './incoming.sql';
+import { isIncomingSql, shownChannelSql } from './incoming.sql';
 
 /** A delivery in a list, without payload and recipient. */
 export interface DeliverySummary {
@@ -132,7 +132,7 @@ export interface BlockerView {
 }
 
 /** SQL for the stored fields of a {@link DeliverySummary} of `d`. */
-export const summaryColumns = `d.id, d.event_id AS "eventId", ${shownChannelSql('d.channel')} AS channel, d.destination, nullif(${shownLaneSql}, '') AS lane,
+export const summaryColumns = `d.id, d.event_id AS "eventId", ${shownChannelSql('d.channel')} AS channel, d.destination, nullif(d.lane, '') AS lane,
        CASE WHEN NOT ${isIncomingSql('d.channel')} THEN d.ordering_key END AS "orderingKey",
        d.status, ${stateSql} AS state, d.claim_token IS NOT NULL AS "inFlight", d.attempts, d.last_error AS "lastError",
        d.created_at AS "createdAt", d.due_at AS "dueAt", d.retried_at AS "retriedAt", d.settled_at AS "settledAt", d.deadline`;

@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, InvalidRequestError, OwnDatabase, Queue, waits } from '../../../queue/src';
 import { causeOf, mostCounted, withWaiting } from '../../../monitoring/src';
 import { checkLimit, optionalFlag, optionalText, refuseUnknownKeys } from '../find/conditions';
-import { incomingChannelSql, shownLaneSql } from '../find/incoming.sql';
+import { incomingChannelSql } from '../find/incoming.sql';
 import { tenantOfLaneSql } from '../find/pairs.sql';
 import { Pauses, type PauseTarget } from '../change/pauses';
 import type { ReceiverFilter, ReceiverHealth } from './receivers';
@@ -12,12 +12,12 @@ import { ReceiverNames } from '../situation/receiver-names';
 
 /** The incoming deliveries of the receiver `r`. Their ordering key is the name of their handler. */
 function incomingSql(schema: string): string {
-  const own = `d.channel = ${incomingChannelSql('r.channel')} AND ${shownLaneSql} = r.lane`;
+  const own = `d.channel = ${incomingChannelSql('r.channel')} AND d.lane = r.lane`;
   return `
    SELECT count(*)::integer AS waiting, min(d.waiting_since) AS oldest,
           (SELECT count(*)::integer FROM ${schema}.deliveries d WHERE d.status = 'failed' AND ${own}) AS failed
      FROM (SELECT d.waiting_since FROM ${schema}.deliveries d
-            WHERE ${waits.ordered.where} AND ${own} AND d.ordering_key BETWEEN r.lane AND coalesce(nullif(r.lane, ''), chr(1114111))
+            WHERE ${waits.ordered.where} AND ${own} AND d.ordering_key = r.lane
             LIMIT ${mostCounted}) d`;
 }
 

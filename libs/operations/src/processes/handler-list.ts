@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { choiceIn, didYouMean } from '../../../options/src';
 import {
   type HandlerTiming,
-  handlerHasLane,
+  hasLaneInEveryRelease,
   KnownHandlers,
   type LocalHandler,
   OwnDatabase,
@@ -31,9 +31,12 @@ export interface ListedHandler {
   readonly settings: StoredHandler['settings'];
 }
 
-/** Whether its deliveries are known to have no lane, so that a pause by its name doesn't hold them. 1.1.0 doesn't report that. */
-export const lacksLane = ({ channel, settings: { shown, perSecond } }: ListedHandler): boolean =>
-  shown !== undefined && !handlerHasLane(channel, { tenant: shown.tenant, perSecond });
+/**
+ * Whether an older release runs this email handler and stores its emails without a lane, so that a pause by its name
+ * doesn't hold them. 1.1.0 doesn't report enough to tell.
+ */
+export const lacksLane = ({ channel, settings: { storesLane, shown, perSecond } }: ListedHandler): boolean =>
+  !storesLane && shown !== undefined && !hasLaneInEveryRelease(channel, { tenant: shown.tenant, perSecond });
 
 /** A subscription outlives the code for its event type. If the handler runs, its current types and settings decide. */
 export const handlersSql = (schema: string): string => `

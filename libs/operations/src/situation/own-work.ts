@@ -97,7 +97,7 @@ async function readWork<Row extends Work>(
 export function aboutWork({ channel, key, handler }: Work, status: 'pending' | 'failed'): Partial<Finding> {
   const by = groupingOf(channel);
   const shown = preparedOf(channel);
-  // A lane of handlers includes its incoming deliveries. Those of an email handler may lose their lane when they are prepared.
+  // A lane of handlers includes its incoming deliveries. The emails of older releases may have no lane.
   const isReceiver = hasLanePerHandler(shown);
   const messages: DeliveryConditions = {
     channel: isReceiver ? shown : channel,

@@ -8,6 +8,7 @@ import { codeOf, isOutage } from '../database/connection-errors';
 import { OwnDatabase } from '../database/own-database';
 import type { WorkerStatement } from '../database/worker-database';
 import type { DueWork } from '../delivery/due-work';
+import { emailHandlersChannel } from '../delivery/handler-rows';
 import { libraryVersion, thisApplication } from '../process/application';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
@@ -244,6 +245,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
           perSecond,
           globalConcurrency,
           lateAfter,
+          ...(channel === emailHandlersChannel && { storesLane: true }),
           shown: { ...handler.shown, concurrency: ofChannel.caps?.get(name), maxAttempts, retry },
           reactions: this.handlers.localReactionsTo(destination),
         },

@@ -80,6 +80,8 @@ export interface StoredHandler {
       readonly cleansUp?: boolean;
       /** Set by `unsubscribe`, until a process runs the handler again. */
       readonly isRetired?: true;
+      /** Set for an email handler whose process stores all emails in lanes. Releases up to 1.3.0 don't. */
+      readonly storesLane?: true;
       readonly shown?: ShownSettings;
       readonly reactions?: readonly Reaction[];
     };

@@ -8,7 +8,7 @@ import { digestOf } from './digest';
  * | ------------ | ------------------- | ----------------------- | ------------------------------ | -------------------- |
  * | channel      | handlers            | handlers                | email.handlers                 | <channel>.incoming   |
  * | destination  | crm (order_paid)    | crm (from stripe)       | crm (order_paid)               | crm (order_paid)     |
- * | lane         | crm                 | crm                     | crm with `tenant`, `perSecond` | crm                  |
+ * | lane         | crm                 | crm                     | crm, or empty up to 1.3.0      | crm                  |
  * | tenant       | crm, or crm acme    | crm, or crm acme        | the lane, or crm acme          | crm                  |
  * | ordering_key | null, or crm/42     | null, or crm/<digest>   | null, or crm/42                | crm, while it queues |
  *
@@ -49,11 +49,14 @@ export const hasHandlers = (channel: string): boolean => handlerChannels.include
 
 // Lanes
 
-/** Whether every handler of a channel has its name as its lane. Otherwise, only destinations tell its handlers apart. */
+/**
+ * Whether every delivery of a channel has its handler's name as its lane. Emails that 1.3.0 or an earlier release has
+ * recorded may have no lane, so only their destinations tell their handlers apart.
+ */
 export const hasLanePerHandler = (channel: string): boolean => channel === handlersChannel || isIncoming(channel);
 
-/** Whether the deliveries of a handler with these options have its name as their lane. */
-export const handlerHasLane = (
+/** Whether releases up to 1.3.0 also store the deliveries of a handler with these options in its lane. */
+export const hasLaneInEveryRelease = (
   channel: string,
   options: { readonly tenant?: unknown; readonly perSecond?: unknown },
 ): boolean => hasLanePerHandler(channel) || options.tenant !== undefined || options.perSecond !== undefined;

@@ -1,9 +1,10 @@
 import { inspect } from 'node:util';
 import { channel as diagnosticsChannel } from 'node:diagnostics_channel';
 import { Injectable, type LogLevel } from '@nestjs/common';
+import { KnownHandlers } from '../channel/known-handlers';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Delivery } from '../delivery/delivery';
-import { handlerChannels, handlerNameOf } from '../delivery/handler-rows';
+import { handlerChannels, hasLaneInEveryRelease, handlerNameOf } from '../delivery/handler-rows';
 import { shutdownKind } from '../delivery/outcome';
 import { within } from '../process/within';
 import { Queue } from '../queue';
@@ -110,7 +111,7 @@ export interface SendTimes {
 export interface EndedSend {
   readonly channel: string;
   readonly lane: string | null;
-  /** The name of its handler, which for an email may have no lane. */
+  /** The name of its handler. An email that an older release has recorded may have no lane. */
   readonly handler?: string | undefined;
   readonly deliveryId: string;
   readonly outcome: Exclude<CountedOutcome, 'lease_lost'>;
@@ -181,6 +182,7 @@ export class AttemptObserver {
   constructor(
     private readonly tally: AttemptTally,
     private readonly queue: Queue,
+    private readonly handlers: KnownHandlers,
   ) {}
 
   subscribe(subscriber: SendSubscriber): void {
@@ -214,12 +216,13 @@ export class AttemptObserver {
     times: SendTimes | undefined,
     isDropped = false,
   ): void {
-    if (!isDropped) this.tally.add(delivery.channel, outcome);
+    const isCounted = !isDropped || this.countsCancelled(delivery);
+    if (isCounted) this.tally.add(delivery.channel, outcome);
     if (times) {
       const { waited, sent } = this.durationsOf(delivery.channel);
       waited.add(times.waited);
       sent.add(times.took);
-      if (!isDropped) this.report(delivery, outcome, kind, times);
+      if (isCounted) this.report(delivery, outcome, kind, times);
     }
     // `Logger.isLevelEnabled` can't be used here: in NestJS 11 it returns false unless log levels were set explicitly.
     const isLogged = this.isLogged(outcome);
@@ -237,6 +240,15 @@ export class AttemptObserver {
     );
     if (isLogged) this.logger[levels[outcome]](ended);
     this.published.publish(ended);
+  }
+
+  /** Up to 1.3.0, these emails had no lane and counted as failed. Alerts rely on that to report a missing relay. */
+  private countsCancelled({ channel, destination }: Delivery): boolean {
+    const handler = this.handlers.find(channel, handlerNameOf(destination));
+    return (
+      handler !== undefined &&
+      !hasLaneInEveryRelease(channel, { tenant: handler.shown.tenant, perSecond: handler.perSecond })
+    );
   }
 
   /** Outcomes that say nothing about the receiver are left out: those of a shutdown, and what a channel decided not to send. */

@@ -1,16 +1,15 @@
 import type { HandlerView } from '../../../../operations/src';
 import { html, type HtmlValue } from '../../../../pages/src';
-import { handlerHasLane, isHold } from '../../../../queue/src';
+import { isHold } from '../../../../queue/src';
 import { queryOf } from '../view/links';
 import { form, menu, type View } from '../view/view';
 import { channelText } from '../view/words';
 import { deliveriesOf } from './handler-table';
 import { oneFirstText, pauseMenu, spreads } from './situation-view';
 
-/** What an operator can do with a handler. An email handler without a lane can only be paused together with the others. */
+/** What an operator can do with a handler. */
 export function handlerButtons(view: View, handler: HandlerView): HtmlValue[] {
-  const { channel, name, schedule, settings, pauses, retrying, failed } = handler;
-  const lane = handlerHasLane(channel, settings) ? name : null;
+  const { channel, name, schedule, pauses, retrying, failed } = handler;
   const stop = pauses.find(({ reason }) => !isHold(reason));
   const pause = stop ?? pauses[0];
   const begin = (kind: 'send' | 'retry', label: string, count: number): HtmlValue =>
@@ -32,8 +31,7 @@ export function handlerButtons(view: View, handler: HandlerView): HtmlValue[] {
       form(view, 'run-now', { channel, handler: name }, html`<button class="${!stop && 'key'}">Run now</button>`),
     retrying > 0 &&
       !stop &&
-      lane !== null &&
-      form(view, 'send-now', { channel, lane }, html`<button class="${!schedule && 'key'}">Try one now</button>`),
+      form(view, 'send-now', { channel, lane: name }, html`<button class="${!schedule && 'key'}">Try one now</button>`),
     begin('send', 'Run retries now', retrying),
     begin('retry', 'Retry failed', failed),
     pause
@@ -43,6 +41,6 @@ export function handlerButtons(view: View, handler: HandlerView): HtmlValue[] {
           { channel: pause.channel, lane: pause.lane },
           html`<button class="${stop && 'key'}">Resume${pause.lane === null && ` ${channelText(pause.channel)}`}</button>`,
         )
-      : pauseMenu(view, channel, lane, name),
+      : pauseMenu(view, channel, name, name),
   ];
 }

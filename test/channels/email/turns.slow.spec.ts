@@ -1,0 +1,3 @@
+import { describeTurns } from './support/turns';
+
+describeTurns(200);
