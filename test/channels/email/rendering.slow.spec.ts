@@ -79,10 +79,12 @@ describe('an email is still sent', () => {
 
   it('if its address needs SMTPUTF8, which the relay lacks', async () => {
     const relay = await startRawRelay();
-    const result = await attempt({ transport: smtp(relay) }, { to: 'jörg@example.com', text: 'Hi' }).finally(() =>
-      relay.close(),
-    );
-    expect([result.status, relay.accepted.length]).toEqual(['succeeded', 2]);
+    try {
+      const result = await attempt({ transport: smtp(relay) }, { to: 'jörg@example.com', text: 'Hi' });
+      expect([result.status, relay.accepted.length]).toEqual(['succeeded', 2]);
+    } finally {
+      await relay.close();
+    }
   });
 
   it('if the transport of a provider renders its template', async () => {
