@@ -49,7 +49,7 @@ module.exports = {
     libraries('options', []),
     libraries('pages', ['options']),
     libraries('queue', ['options']),
-    libraries('monitoring', ['queue']),
+    libraries('monitoring', ['options', 'queue']),
     libraries('operations', ['monitoring', 'options', 'queue']),
     libraries('admin', ['operations', 'options', 'pages', 'queue']),
     libraries('handlers', ['monitoring', 'options', 'queue']),

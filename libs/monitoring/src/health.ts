@@ -1,5 +1,6 @@
 import { Injectable, type OnApplicationShutdown } from '@nestjs/common';
 import { currentVersion } from 'nest-deliveries/migrations';
+import { healthResult } from '../../options/src';
 import {
   channelInWords,
   ChannelRegistry,
@@ -127,14 +128,21 @@ export class DeliveriesHealthIndicator {
    * - `degraded`: deliveries can't be sent or wait too long, notifications don't arrive, or clean-up doesn't run. The field
    *   `degraded` lists the problems and what to do. Terminus responds with 200.
    *
-   * `notes` lists less urgent problems.
-   *
-   * @param options.degradedAs use `'up'` with terminus versions before 12, which don't support `degraded`
+   * `notes` lists less urgent problems. Terminus 11 has no `degraded`, so its response says `up`, with the same details.
    */
-  async readiness<Key extends string = 'deliveries', Degraded extends 'up' | 'degraded' = 'degraded'>(
-    key: Key = 'deliveries' as Key,
-    options: { readonly degradedAs?: Degraded } = {},
-  ): Promise<DeliveriesHealth<Key, 'up' | 'down' | Degraded>> {
+  readiness<Key extends string = 'deliveries', Degraded extends 'up' | 'degraded' | 'down' = 'degraded'>(
+    key?: Key,
+  ): Promise<DeliveriesHealth<Key, 'up' | 'down' | Degraded>>;
+  /** @param options.degradedAs with `'up'`, the status is never `degraded` */
+  readiness<Key extends string = 'deliveries', Degraded extends 'up' | 'degraded' = 'degraded'>(
+    key?: Key,
+    options?: { readonly degradedAs?: Degraded },
+  ): Promise<DeliveriesHealth<Key, 'up' | 'down' | Degraded>>;
+  // The first signature lets TypeScript infer the statuses that the installed Terminus knows.
+  async readiness(
+    key = 'deliveries',
+    options: { readonly degradedAs?: 'up' | 'degraded' } = {},
+  ): Promise<DeliveriesHealth<string, string>> {
     const answer = await this.probe.ask();
     const [notes, kept] = [true, false].map((isNote) =>
       this.obstacles.current.filter((each) => (each.isNote ?? false) === isNote).map(obstacleInWords),
@@ -152,7 +160,7 @@ export class DeliveriesHealthIndicator {
     const up = { ...detail, database: 'up', schema: `version ${answer.schemaVersion}` };
     return degraded.length === 0
       ? result(key, 'up', up)
-      : result(key, options.degradedAs ?? ('degraded' as Degraded), { ...up, degraded });
+      : result(key, options.degradedAs ?? 'degraded', { ...up, degraded });
   }
 
   private isAlive({ sincePoll, claiming }: WorkerPulse): boolean {
@@ -200,4 +208,4 @@ const result = <Key extends string, Status extends string>(
   key: Key,
   status: Status,
   detail: object,
-): DeliveriesHealth<Key, Status> => ({ [key]: { ...detail, status } }) as DeliveriesHealth<Key, Status>;
+): DeliveriesHealth<Key, Status> => healthResult(key, { ...detail, status });

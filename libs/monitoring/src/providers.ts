@@ -1,11 +1,12 @@
 import type { Provider, Type } from '@nestjs/common';
 import { DatabaseProbe, DeliveriesHealthIndicator } from './health';
 import { DeliveriesMetrics } from './metrics';
+import { OlderTerminus } from './older-terminus';
 import { QueueCounter } from './queue-counter';
 import { ReceiverReports } from './receiver-reports';
 
 /** `exported` are those that applications can inject. */
 export const monitoringProviders: { readonly exported: readonly Type[]; readonly internal: readonly Provider[] } = {
   exported: [QueueCounter, DeliveriesMetrics, DeliveriesHealthIndicator],
-  internal: [ReceiverReports, DatabaseProbe],
+  internal: [ReceiverReports, DatabaseProbe, OlderTerminus],
 };

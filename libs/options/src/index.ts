@@ -1,6 +1,7 @@
 import { closest } from 'fastest-levenshtein';
 import { booleanIn, choiceIn, cleaned, type Duration, milliseconds, numberIn } from './values';
 
+export { healthResult, isOurHealthDetail } from './health-result';
 export { keepNames } from './keep-names';
 export { type FieldKinds, type FieldOptions, type Fields, InputReader, isTracking } from './input-reader';
 export { printable } from './printable';

@@ -1,3 +1,4 @@
+import { healthResult } from '../../../options/src';
 import { shared, within } from '../../../queue/src';
 import type { Relay, RelayAnswer } from './relay';
 import type { TransportWatches } from './transport-watches';
@@ -41,13 +42,21 @@ export class EmailHealthIndicator {
    * Returns `up`, or `degraded` if the relay is unreachable, refuses the login or the account, or isn't configured. Never `down`.
    * Results are cached for 30 s, and concurrent checks share one session. A `transport` is judged by its last message.
    * With several transports, `transports` has the state of each one that this process has used.
-   *
-   * @param options.degradedAs use `'up'` for terminus before version 12, which has no `degraded`
+   * Terminus 11 has no `degraded`, so its response says `up`, with the same details.
    */
-  async check<Key extends string = 'email', Degraded extends 'up' | 'degraded' = 'degraded'>(
-    key: Key = 'email' as Key,
-    options: { readonly degradedAs?: Degraded } = {},
-  ): Promise<EmailHealth<Key, 'up' | Degraded>> {
+  check<Key extends string = 'email', Degraded extends 'up' | 'degraded' | 'down' = 'degraded'>(
+    key?: Key,
+  ): Promise<EmailHealth<Key, 'up' | Degraded>>;
+  /** @param options.degradedAs with `'up'`, the status is never `degraded` */
+  check<Key extends string = 'email', Degraded extends 'up' | 'degraded' = 'degraded'>(
+    key?: Key,
+    options?: { readonly degradedAs?: Degraded },
+  ): Promise<EmailHealth<Key, 'up' | Degraded>>;
+  // The first signature lets TypeScript infer the statuses that the installed Terminus knows.
+  async check(
+    key = 'email',
+    options: { readonly degradedAs?: 'up' | 'degraded' } = {},
+  ): Promise<EmailHealth<string, string>> {
     const states = await this.states();
     const problem =
       this.relay || this.watch
@@ -56,9 +65,9 @@ export class EmailHealthIndicator {
     const detail = {
       relay: problem ?? 'up',
       ...(this.watch?.hasOnlyOne() === false && { transports: states }),
-      status: (problem ? (options.degradedAs ?? 'degraded') : 'up') as 'up' | Degraded,
+      status: problem ? (options.degradedAs ?? 'degraded') : 'up',
     };
-    return { [key]: detail as object } as EmailHealth<Key, 'up' | Degraded>;
+    return healthResult(key, detail);
   }
 
   private async states(): Promise<Record<string, string>> {

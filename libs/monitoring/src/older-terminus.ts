@@ -1,0 +1,77 @@
+import { Injectable, type OnModuleInit } from '@nestjs/common';
+import { DiscoveryService } from '@nestjs/core';
+import { isOurHealthDetail } from '../../options/src';
+
+type Details = Record<string, { readonly status: string }>;
+type Indicator = () => Details | PromiseLike<Details>;
+
+interface Summary {
+  readonly status: string;
+  readonly info: Details;
+  readonly error: Details;
+}
+
+/** Terminus's `HealthCheckExecutor`. */
+interface Executor {
+  execute(indicators: readonly Indicator[]): Promise<Summary>;
+}
+
+/**
+ * Makes Terminus 10 and 11 understand our indicators. Version 10 counts an indicator as down only if it throws, and version 11 drops one
+ * that is degraded. The indicators can't throw instead, because applications also call them directly. So this wraps the executor, and
+ * changes only what it does with our own results.
+ */
+@Injectable()
+export class OlderTerminus implements OnModuleInit {
+  constructor(private readonly discovery: DiscoveryService) {}
+
+  async onModuleInit(): Promise<void> {
+    for (const { instance, metatype } of this.discovery.getProviders()) {
+      // Bundlers rename the class, but not its methods.
+      if (instance && typeof Object(metatype?.prototype).executeHealthIndicators === 'function') {
+        await adapt(instance as Executor);
+      }
+    }
+  }
+}
+
+const adapted = new WeakSet<Executor>();
+
+/** Tries what the executor does, because a bundle has no `package.json` with its version. */
+async function adapt(executor: Executor): Promise<void> {
+  if (adapted.has(executor) || typeof executor.execute !== 'function') {
+    return;
+  }
+  adapted.add(executor);
+  const execute = executor.execute.bind(executor);
+  const trial = await execute([() => ({ down: { status: 'down' }, degraded: { status: 'degraded' } })]);
+  if (trial.info.down) {
+    executor.execute = async (indicators) => withDownAsError(await execute(indicators));
+  } else if (!trial.info.degraded) {
+    executor.execute = (indicators) => execute(indicators.map(withDegradedAsUp));
+  }
+}
+
+function withDownAsError(summary: Summary): Summary {
+  const entries = Object.entries(summary.info);
+  const down = entries.filter(([, detail]) => isOurHealthDetail(detail) && detail.status === 'down');
+  if (down.length === 0) {
+    return summary;
+  }
+  return {
+    ...summary,
+    status: summary.status === 'ok' ? 'error' : summary.status,
+    info: Object.fromEntries(entries.filter((entry) => !down.includes(entry))),
+    error: { ...summary.error, ...Object.fromEntries(down) },
+  };
+}
+
+function withDegradedAsUp(indicator: Indicator): Indicator {
+  return async () => {
+    const entries = Object.entries(await indicator()).map(([key, detail]) => {
+      const isDegraded = isOurHealthDetail(detail) && detail.status === 'degraded';
+      return [key, isDegraded ? { ...detail, status: 'up' } : detail] as const;
+    });
+    return Object.fromEntries(entries);
+  };
+}
