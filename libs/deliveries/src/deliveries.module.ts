@@ -10,6 +10,7 @@ import {
 } from '@nestjs/common';
 import { DiscoveryModule } from '@nestjs/core';
 import type { DataSource } from 'typeorm';
+import { warnOfOtherCopy, warnOfOutdatedPeers } from '../../options/src';
 import type * as Admin from '../../admin/src';
 import { DeliveryHandlers } from '../../handlers/src';
 import { monitoringProviders } from '../../monitoring/src';
@@ -39,6 +40,8 @@ import {
   schedulerClass,
 } from '../../queue/src';
 import { type DeliveriesOptions, resolveOptions } from './deliveries.options';
+
+warnOfOtherCopy();
 
 /** Options of `DeliveriesModule.forRootAsync`. */
 export interface DeliveriesAsyncOptions extends Pick<ModuleMetadata, 'imports'>, Pick<FactoryProvider, 'inject'> {
@@ -97,6 +100,7 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
   /** @throws ChannelDefinitionError, DeliveriesOptionsError, SchemaBehindError */
   async onModuleInit(): Promise<void> {
     const { dataSource, options } = this.queue;
+    warnOfOutdatedPeers();
     this.channels.complete();
     this.commits.start();
     if (dataSource) {

@@ -1,4 +1,4 @@
-import { shown } from '../../options/src';
+import { recognizeAcrossCopies, shown } from '../../options/src';
 import { handlerNameOf, type LocalHandler } from '../../queue/src';
 import type { Handled, InboxSelection } from './delivery-event';
 import { HandlerDefinitionError } from './errors';
@@ -12,6 +12,7 @@ export class GaveUp {
     readonly handler: unknown,
   ) {}
 }
+recognizeAcrossCopies(GaveUp, 'GaveUp');
 
 /**
  * The event that is recorded together with a handler's final failure. Pass it to `@DeliveryHandler` or `@EmailHandler`.

@@ -1,4 +1,4 @@
-import { booleanIn, isObject, shown } from '../../options/src';
+import { booleanIn, isObject, recognizeAcrossCopies, shown } from '../../options/src';
 import { adviceForJobOption, Schedule, TimeZone } from '../../queue/src';
 import type { Handled } from './delivery-event';
 
@@ -9,6 +9,7 @@ export class Scheduled {
     readonly options: unknown,
   ) {}
 }
+recognizeAcrossCopies(Scheduled, 'Scheduled');
 
 /**
  * Runs a handler at the times of a cron expression, once among all processes. Pass it to `@DeliveryHandler` or `@EmailHandler` instead of

@@ -1,6 +1,7 @@
 import type * as PromClient from 'prom-client';
 import type { Metric, Registry } from 'prom-client';
 import { Injectable, type OnApplicationBootstrap, type OnApplicationShutdown, type OnModuleInit } from '@nestjs/common';
+import { continueWithout, installAdvice } from '../../options/src';
 import {
   AttemptObserver,
   AttemptTally,
@@ -208,14 +209,9 @@ function registryOf(options: MetricsOptions | false | undefined): PromClient.Reg
     // Not `import()`: in compiled code, Jest supports it only with `--experimental-vm-modules`.
     return (require('prom-client') as typeof PromClient).register;
   } catch (error) {
-    if (!isMissing(error)) throw error;
-    if (options === undefined) return undefined;
+    if (options === undefined) return continueWithout('prom-client', error);
     throw new DeliveriesOptionsError(
-      'DeliveriesModule: metrics needs prom-client, which is not installed. Run "npm install prom-client", or set metrics: false.',
+      `DeliveriesModule: metrics needs prom-client, which is not installed. ${installAdvice('prom-client', error)}, or set metrics: false.`,
     );
   }
 }
-
-/** Whether prom-client itself is missing, not one of its dependencies. */
-const isMissing = (error: unknown): boolean =>
-  (error as { code?: unknown }).code === 'MODULE_NOT_FOUND' && /'prom-client'/.test((error as Error).message);

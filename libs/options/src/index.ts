@@ -1,9 +1,16 @@
+import { Logger } from '@nestjs/common';
 import { closest } from 'fastest-levenshtein';
+import { types } from 'node:util';
+import { excerpt } from './excerpt';
 import { booleanIn, choiceIn, cleaned, type Duration, milliseconds, numberIn } from './values';
 
+export { recognizeAcrossCopies, warnOfOtherCopy } from './copies';
+export { excerpt } from './excerpt';
 export { healthResult, isOurHealthDetail } from './health-result';
 export { keepNames } from './keep-names';
 export { type FieldKinds, type FieldOptions, type Fields, InputReader, isTracking } from './input-reader';
+export { continueWithout, installAdvice } from './optional-packages';
+export { undiciProblem, warnOfOutdatedPeers } from './versions';
 export { printable } from './printable';
 export {
   booleanIn,
@@ -61,6 +68,8 @@ export type Resolved<S extends Shape> = {
     | (S[K] extends { readonly byDefault: {} } | { readonly isRequired: true } ? never : undefined);
 };
 
+const reportedMaps = new WeakSet<object>();
+
 /** The location of an option. Errors contain the option, the rule, the given value and what to do. */
 export class OptionPath {
   constructor(
@@ -84,9 +93,11 @@ export class OptionPath {
     if (!isObject(given)) {
       throw new this.Failure(`${here}: options must be an object; got ${shown(withoutText(given))}. Write { … }.`);
     }
+    this.warnIfMap(given);
     const known = [...Object.keys(shape), ...others];
-    const unknown = Object.keys(given).find((name) => !known.includes(name));
-    if (unknown !== undefined) {
+    const unknownName = Object.keys(given).find((name) => !known.includes(name));
+    if (unknownName !== undefined) {
+      const unknown = excerpt(unknownName);
       const longer = known.filter((name) => unknown.length > 4 && name.toLowerCase().includes(unknown.toLowerCase()));
       const nearest = closest(unknown, longer.length > 0 ? longer : known);
       throw new this.Failure(
@@ -100,6 +111,17 @@ export class OptionPath {
       return [name, isLeftOut ? lower[name] : rule.read(value, this.at(name), lower[name])];
     });
     return Object.fromEntries(values) as Resolved<S>;
+  }
+
+  /** A `Map` has no own properties, so it reads like an empty object. Earlier releases accepted it, so this is no error. */
+  warnIfMap(given: unknown): void {
+    if (!types.isMap(given) || given.size === 0 || reportedMaps.has(given)) {
+      return;
+    }
+    reportedMaps.add(given);
+    new Logger('Deliveries').warn(
+      `${this.subject}: ${this.path || 'the object of options'} is a Map, so its entries are ignored. Pass a plain object, such as Object.fromEntries(map).`,
+    );
   }
 
   /** Rejects options in the result of a factory that Nest must know before. TypeScript doesn't report them. */
@@ -224,8 +246,12 @@ export const instanceOf = <T>(type: (abstract new (...args: never[]) => T) & { r
   secretLike((value) => value instanceof type, `must be a ${type.name}`, `Write new ${type.name}(…)`);
 
 /** An object that is passed on unchanged. */
-export const object = <T extends object>(advice: string): Rule<T, T> =>
-  secretLike(isObject, 'must be an object', advice);
+export const object = <T extends object>(advice: string): Rule<T, T> => ({
+  read(value, at) {
+    at.warnIfMap(value);
+    return secretLike<T>(isObject, 'must be an object', advice).read(value, at);
+  },
+});
 
 /** Nested options that stay undefined unless they are given. */
 export const nested = <S extends Shape>(shape: S): Rule<Given<S>, Resolved<S>> => ({
@@ -271,8 +297,8 @@ const withoutText = (value: unknown): unknown =>
 /** Formats a value for an error. Objects and functions are only named, and credentials in URLs are left out. */
 export function shown(value: unknown): string {
   if (value === hidden) return 'text';
-  if (Array.isArray(value)) return `[${value.map(shown).join(', ')}]`;
-  if (typeof value === 'string') return JSON.stringify(value.replace(/\/\/.*@/s, '//…@'));
+  if (Array.isArray(value)) return `[${excerpt(value.map(shown).join(', '))}]`;
+  if (typeof value === 'string') return JSON.stringify(excerpt(value.replace(/\/\/.*@/s, '//…@')));
   if (typeof value === 'function') return 'a function';
   return typeof value === 'object' && value !== null ? 'an object' : String(value);
 }

@@ -1,3 +1,4 @@
+import { excerpt } from './excerpt';
 import { timeIn } from './times';
 import { booleanIn, choiceIn, didYouMean, milliseconds, numberIn, pasted, uuidIn } from './values';
 
@@ -68,7 +69,7 @@ export class InputReader {
   constructor(private readonly failure: (name: string, rule: string) => Error) {}
 
   refuse(name: string, rule: string): never {
-    throw this.failure(name, rule);
+    throw this.failure(excerpt(name), rule);
   }
 
   /** Returns the text unchanged: tenants, keys and subjects are compared exactly. */

@@ -1,4 +1,5 @@
 import type * as Swagger from '@nestjs/swagger';
+import { continueWithout } from '../../options/src';
 
 type Decorators = Pick<
   typeof Swagger,
@@ -20,7 +21,7 @@ function load(): Decorators {
     // Not a static import, because the package is optional.
     return require('@nestjs/swagger') as typeof Swagger;
   } catch (error) {
-    if ((error as { code?: unknown }).code !== 'MODULE_NOT_FOUND') throw error;
+    continueWithout('@nestjs/swagger', error);
     const names = ['Body', 'ExcludeController', 'OkResponse', 'Operation', 'Property', 'Query', 'Response', 'Tags'];
     return Object.fromEntries(names.map((name) => [`Api${name}`, nothing])) as unknown as Decorators;
   }

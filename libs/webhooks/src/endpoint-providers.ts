@@ -1,5 +1,6 @@
 import type { Provider, Type } from '@nestjs/common';
 import { channelIn, deliveriesToken, DeliveryCleaner, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
+import { undiciProblem } from '../../options/src';
 import { LaneControl, QueueSeam, WakeUps } from '../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import type { Catalog } from './catalog/event-type';
@@ -8,9 +9,10 @@ import { EndpointChannel } from './deprecated/endpoint.channel';
 import { TenantMessages } from './deprecated/tenant-messages';
 import { webhookEndpointsProvider } from './deprecated/webhook-endpoints';
 import { EndpointHealth } from './endpoint/endpoint-health';
-import { EndpointStore } from './endpoint/endpoint-store';
+import { endpointChannel, EndpointStore } from './endpoint/endpoint-store';
 import { EndpointSummaries } from './endpoint/endpoint-summaries';
 import { PatternExpander } from './endpoint/subscription';
+import { WebhookConfigurationError } from './errors';
 import { FilteredBacklog } from './format/filtered-backlog';
 import { FormatExamples } from './format/format-examples';
 import { Formats } from './format/formats';
@@ -48,12 +50,28 @@ function withExampleBody(entry: CatalogEntry, examples: FormatExamples): Catalog
   return exampleBody === undefined ? entry : { ...entry, exampleBody };
 }
 
+/** Stops the start of a process whose workers could send no webhook. A process that only publishes doesn't need undici. */
+function undiciCheck(deliveries: string | undefined): Provider {
+  return {
+    provide: Symbol('nest-deliveries webhooks: check of undici'),
+    inject: [deliveriesToken(QueueSeam, deliveries)],
+    useFactory: (seam: QueueSeam) =>
+      seam.checkAtStart(async () => {
+        const problem = undiciProblem();
+        if (problem && seam.hasWorkers(endpointChannel)) {
+          throw new WebhookConfigurationError(`WebhooksModule: ${problem}`);
+        }
+      }),
+  };
+}
+
 /** The providers for tenants' endpoints. @param deliveries name of the `DeliveriesModule` */
 export function endpointProviders(deliveries: string | undefined): Provider[] {
   const channelClass = channelIn(EndpointChannel, deliveries);
   const ofDeliveries = (each: Type): string => deliveriesToken(each, deliveries);
   return [
     webhookEndpointsProvider(channelClass, deliveries),
+    undiciCheck(deliveries),
     {
       provide: TenantMessages,
       inject: [ofDeliveries(QueueSeam), optionsToken],

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformSync } from '@swc/core';
+import packageJson from '../../../package.json';
 
 const libs = join(__dirname, '../../../libs');
 const sources = readdirSync(libs, { recursive: true, encoding: 'utf8' })
@@ -145,6 +146,29 @@ function codeIn(text: string): string {
     literal.includes(' ') ? (literal.match(/\$\{[^}]*\}/g) ?? []).join('') : literal,
   );
 }
+
+// If this fails, use a function of that file.
+test('only optional-packages.ts decides whether a package is missing', () => {
+  const judges = sources.filter(({ text }) => text.includes('MODULE_NOT_FOUND')).map(({ path }) => path);
+  expect(judges).toEqual(['options/src/optional-packages.ts']);
+});
+
+// Bundlers refuse to build if a missing package is required anywhere else, even in a function that a `try` calls.
+test('each optional peer is required directly inside a try', () => {
+  const peers = Object.keys(packageJson.peerDependenciesMeta).join('|');
+  const unguarded = sources.flatMap(({ path, text }) =>
+    [...text.matchAll(new RegExp(String.raw`require\('(?:${peers})['/]`, 'g'))]
+      .filter(
+        ({ index }) =>
+          text
+            .slice(0, index)
+            .match(/try \{|catch|=>|function /g)
+            ?.at(-1) !== 'try {',
+      )
+      .map(([call]) => `${path}: ${call}`),
+  );
+  expect(unguarded).toEqual([]);
+});
 
 /** `pg` is missing, because it is the module's own driver too. */
 const clientNames =

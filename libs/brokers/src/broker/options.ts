@@ -1,4 +1,4 @@
-import { OptionPath, type Resolved, type Rule, secretLike, type Shape } from '../../../options/src';
+import { installAdvice, OptionPath, type Resolved, type Rule, secretLike, type Shape } from '../../../options/src';
 import { BrokerOptionsError } from '../errors';
 
 /** One URL with one of the protocols, or a list of them. Errors don't show the value, which may contain a password. */
@@ -36,12 +36,9 @@ export const notConfirming = (rule: string, client: object): BrokerOptionsError 
       'Use rabbitMq({ url }) or jetStream({ url }). If messages may be lost, call the client from an ordinary channel.',
   );
 
-/** Loads a broker's client, so that an application only needs the packages of the broker that it uses. */
-export function loadClient<T>(subject: string, packages: string, load: () => T): T {
-  try {
-    return load();
-  } catch (error) {
-    if ((error as { code?: unknown }).code !== 'MODULE_NOT_FOUND') throw error;
-    throw new BrokerOptionsError(`${subject}() needs its client. Run "npm install ${packages}".`, { cause: error });
-  }
-}
+/**
+ * The error for a broker's client that didn't load. An application only needs the packages of the broker that it uses.
+ * @throws the cause, unless it says that a package is missing
+ */
+export const missingClient = (subject: string, packages: string, cause: unknown): BrokerOptionsError =>
+  new BrokerOptionsError(`${subject}() needs its client. ${installAdvice(packages, cause)}.`, { cause });

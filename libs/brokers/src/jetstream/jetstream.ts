@@ -3,7 +3,7 @@ import type * as Nats from '@nats-io/transport-node';
 import { failed } from 'nest-deliveries';
 import { type Given, object, required, text } from '../../../options/src';
 import type { Broker } from '../broker/broker';
-import { addressOf, loadClient, readOptions, urls } from '../broker/options';
+import { addressOf, missingClient, readOptions, urls } from '../broker/options';
 import { patience, Sessions } from '../broker/sessions';
 import { withSource } from '../broker/source';
 import { BrokerOptionsError } from '../errors';
@@ -45,10 +45,7 @@ export function jetStream(options: JetStreamOptions): Broker {
       'jetStream() takes stream and consumer together; got one. Give both to consume, or neither to publish.',
     );
   }
-  const client = loadClient('jetStream', '@nats-io/transport-node @nats-io/jetstream', () => ({
-    nats: require('@nats-io/transport-node') as NatsClient['nats'],
-    streams: require('@nats-io/jetstream') as NatsClient['streams'],
-  }));
+  const client = loadNats();
   const newSessions = (): Sessions<JetStreamSession> =>
     new Sessions(url, (server) => JetStreamSession.open(client, connectOptions(server, connection)));
   const sessions = newSessions();
@@ -84,4 +81,15 @@ function connectOptions(
     reconnect: false,
     waitOnFirstConnect: false,
   };
+}
+
+function loadNats(): NatsClient {
+  try {
+    return {
+      nats: require('@nats-io/transport-node') as NatsClient['nats'],
+      streams: require('@nats-io/jetstream') as NatsClient['streams'],
+    };
+  } catch (error) {
+    throw missingClient('jetStream', '@nats-io/transport-node @nats-io/jetstream', error);
+  }
 }

@@ -2,7 +2,7 @@ import type * as Amqplib from 'amqplib';
 import { failed } from 'nest-deliveries';
 import { byDefault, type Given, like, object, oneOf, required } from '../../../options/src';
 import type { Broker, BrokerMessage } from '../broker/broker';
-import { addressOf, loadClient, readOptions, urls } from '../broker/options';
+import { addressOf, missingClient, readOptions, urls } from '../broker/options';
 import { Sessions } from '../broker/sessions';
 import { withSource } from '../broker/source';
 import { BrokerOptionsError } from '../errors';
@@ -53,7 +53,7 @@ export function rabbitMq(options: RabbitMqOptions): Broker {
       'rabbitMq() takes either exchange or queue; got both. To consume, bind the queue where you declare it, and leave exchange out.',
     );
   }
-  const amqplib = loadClient('rabbitMq', 'amqplib', () => require('amqplib') as typeof Amqplib);
+  const amqplib = loadAmqplib();
   const newSessions = (settings = {}): Sessions<RabbitMqSession> =>
     new Sessions(url, (server) => RabbitMqSession.open(amqplib, withDefaults(server, settings), connection));
   const sessions = newSessions();
@@ -89,4 +89,12 @@ export function rabbitMq(options: RabbitMqOptions): Broker {
     () => newSessions({ heartbeat: '10' }),
     (session, sink) => consumeQueue(session, queue, sink),
   );
+}
+
+function loadAmqplib(): typeof Amqplib {
+  try {
+    return require('amqplib') as typeof Amqplib;
+  } catch (error) {
+    throw missingClient('rabbitMq', 'amqplib', error);
+  }
 }

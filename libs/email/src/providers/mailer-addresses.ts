@@ -1,8 +1,9 @@
+import { installAdvice } from '../../../options/src';
 import { readAddress, readMailbox, type Sender } from '../compose/address';
 import { oneLine } from '../compose/clean';
 import { readText } from '../compose/email-kind';
 import { readSender } from '../compose/read-extras';
-import { InvalidEmailError } from '../errors';
+import { EmailOptionsError, InvalidEmailError } from '../errors';
 
 /** A checked option of `sendMail` that holds addresses. */
 interface Checked {
@@ -18,7 +19,17 @@ interface Parsed extends Partial<Sender> {
 /** Longer text is not parsed. */
 const longest = 1_016;
 
-const parse = (text: string): Parsed[] => (require('nodemailer/lib/addressparser') as (text: string) => Parsed[])(text);
+function loadParser(): (text: string) => Parsed[] {
+  try {
+    return require('nodemailer/lib/addressparser') as (text: string) => Parsed[];
+  } catch (error) {
+    throw new EmailOptionsError(`Your mailer's emails need nodemailer. ${installAdvice('nodemailer', error)}.`, {
+      cause: error,
+    });
+  }
+}
+
+const parse = (text: string): Parsed[] => loadParser()(text);
 
 const members = (parsed: readonly Parsed[]): Parsed[] => parsed.flatMap((each) => each.group ?? each);
 

@@ -1,5 +1,6 @@
 import type * as NestMail from '@nestjs/mail';
 import { failed, retry, succeeded } from 'nest-deliveries';
+import { installAdvice } from '../../../options/src';
 import { EmailOptionsError } from '../errors';
 import { resultOfSmtpError } from '../relay/outcome-of';
 import type { EmailTransport, TransportResult } from '../relay/transport';
@@ -56,8 +57,9 @@ function loadErrors(): typeof NestMail {
   try {
     return require('@nestjs/mail') as typeof NestMail;
   } catch (error) {
-    if ((error as { code?: unknown }).code !== 'MODULE_NOT_FOUND') throw error;
-    throw new EmailOptionsError('nestMail needs another package. Run "npm install @nestjs/mail".', { cause: error });
+    throw new EmailOptionsError(`nestMail needs another package. ${installAdvice('@nestjs/mail', error)}.`, {
+      cause: error,
+    });
   }
 }
 

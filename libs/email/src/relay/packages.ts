@@ -2,6 +2,7 @@ import type * as Mailer from '@nestjs-modules/mailer';
 import type * as Nodemailer from 'nodemailer';
 import type SMTPConnection from 'nodemailer/lib/smtp-connection';
 import type XOAuth2 from 'nodemailer/lib/xoauth2';
+import { installAdvice } from '../../../options/src';
 import { EmailOptionsError } from '../errors';
 
 /**
@@ -18,10 +19,7 @@ export function loadMailer(): Pick<typeof Mailer, 'MailerService'> &
       XOAuth2: require('nodemailer/lib/xoauth2') as typeof XOAuth2,
     };
   } catch (error) {
-    if ((error as { code?: unknown }).code !== 'MODULE_NOT_FOUND') throw error;
-    throw new EmailOptionsError(
-      'EmailModule needs more packages. Run "npm install @nestjs-modules/mailer@latest nodemailer".',
-      { cause: error },
-    );
+    const advice = installAdvice('@nestjs-modules/mailer@latest nodemailer', error);
+    throw new EmailOptionsError(`EmailModule needs more packages. ${advice}.`, { cause: error });
   }
 }

@@ -22,7 +22,7 @@ import {
 import { ConnectionPool } from './connection-pool';
 import { exchange } from './exchange';
 import { Deadline, type DeadlineOptions, type Stopped } from './deadline';
-import { loadUndiciClient } from './load-undici';
+import { loadUndiciClient, warnOfOutdatedUndici } from './load-undici';
 import type { OutboundResult } from './outcome-of';
 import type { Connection, Route } from './connection';
 import { TlsSessions } from './tls-sessions';
@@ -92,6 +92,7 @@ export class OutboundHttp {
   constructor(options: OutboundHttpOptions = {}, warn: (message: string) => void = () => undefined) {
     this.#settings = readOptions(options);
     this.#warn = warn;
+    warnOfOutdatedUndici();
     const { testCa, keepAlive } = this.#settings;
     const secureContext = testCa === undefined ? createSecureContext() : trusting(testCa);
     this.#pool = new ConnectionPool({ secureContext, sessions: new TlsSessions() }, keepAlive);

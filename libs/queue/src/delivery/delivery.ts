@@ -1,3 +1,5 @@
+import { recognizeAcrossCopies } from '../../../options/src';
+
 /** A delivery as the channel receives it: one message to one destination. */
 export interface Delivery<Payload = unknown, Recipient = unknown> {
   /** UUID of version 7. It is the same on every attempt, so that receivers can recognize duplicates. */
@@ -124,6 +126,7 @@ export class DraftQuery {
     readonly parameters: readonly unknown[],
   ) {}
 }
+recognizeAcrossCopies(DraftQuery, 'DraftQuery');
 
 /**
  * Creates deliveries from a query. Return it from a channel's `deliveries`, or pass it to `enqueue`, instead of a list of

@@ -1,4 +1,5 @@
 import type * as OpenTelemetry from '@opentelemetry/api';
+import { continueWithout } from '../../../options/src';
 import type { Claim, ThrownError } from '../delivery/row';
 
 /** Undefined if the application doesn't use OpenTelemetry. */
@@ -8,8 +9,7 @@ function loadApi(): typeof OpenTelemetry | undefined {
   try {
     return require('@opentelemetry/api') as typeof OpenTelemetry;
   } catch (error) {
-    if ((error as { code?: unknown }).code !== 'MODULE_NOT_FOUND') throw error;
-    return undefined;
+    return continueWithout('@opentelemetry/api', error);
   }
 }
 

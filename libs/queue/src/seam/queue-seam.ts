@@ -99,6 +99,11 @@ export class QueueSeam {
     this.queue.start.checks.push(check);
   }
 
+  /** Whether this process has workers for the channel. */
+  hasWorkers(channel: string): boolean {
+    return (this.registry.get(channel)?.workers ?? 0) > 0;
+  }
+
   /** Starts background work after every `onApplicationBootstrap` of the application. The start waits for a promise that `work` returns. */
   afterStart(work: () => unknown): void {
     this.queue.start.afterwards(work);

@@ -2,6 +2,7 @@ import type { AsyncLocalStorage } from 'node:async_hooks';
 import type { PoolClient } from 'pg';
 import type * as TypeOrm from 'typeorm';
 import type { DataSource, EntityManager, QueryRunner } from 'typeorm';
+import { installAdvice } from '../../../../options/src';
 import type { InContext, PackageModule, TransactionPackage } from '../../transaction/transaction-package';
 import { waitingRunner } from '../typeorm/adapter';
 import type { TransactionOptions } from '../../transaction/application-transactions';
@@ -119,13 +120,23 @@ export class TypeOrmTransactional implements TransactionPackage {
 }
 
 function repositoryOf({ manager }: DataSource): { readonly manager: EntityManager } {
-  const { Repository } = require('typeorm') as typeof TypeOrm;
+  const { Repository } = loadTypeOrm();
   // Version 0.1 of the package patches only the repositories that `getRepository` returns.
   return 'manager' in Repository.prototype ? new Repository(Object, manager) : manager.getRepository(Object);
 }
 
+function loadTypeOrm(): typeof TypeOrm {
+  try {
+    return require('typeorm') as typeof TypeOrm;
+  } catch (cause) {
+    const advice = installAdvice('typeorm', cause);
+    throw new DeliveriesOptionsError(`DeliveriesModule has a DataSource, but can't load TypeORM. ${advice}.`, {
+      cause,
+    });
+  }
+}
+
 function load(): Package {
-  // Bundlers accept a missing package only inside `try`.
   try {
     return require('typeorm-transactional') as Package;
   } catch (cause) {
