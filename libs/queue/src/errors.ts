@@ -1,3 +1,4 @@
+import { excerpt } from '../../options/src';
 import type { DeliveryStatus } from './delivery/delivery';
 
 /** Base class of this library's errors. `code` is stable; the message says what to do. */
@@ -99,7 +100,8 @@ export class DeliveryNotFoundError extends DeliveriesError {
     missingKind: 'delivery' | 'event' = 'delivery',
   ) {
     const event = (): string => `event ${JSON.stringify(deliveryId.slice(0, 100))}`;
-    const delivery = handler === undefined ? deliveryId : `of ${event()} for handler ${JSON.stringify(handler)}`;
+    const delivery =
+      handler === undefined ? excerpt(deliveryId) : `of ${event()} for handler ${JSON.stringify(excerpt(handler))}`;
     const missing = missingKind === 'event' ? event() : `delivery ${delivery}`;
     const general =
       handler === undefined
@@ -145,7 +147,7 @@ export class InvalidRequestError extends DeliveriesError {
     readonly path: string,
     readonly rule: string,
   ) {
-    super(`${path} ${rule}. Nothing was done; correct it and try again.`);
+    super(`${excerpt(path)} ${rule}. Nothing was done; correct it and try again.`);
   }
 }
 

@@ -1,4 +1,5 @@
 import { HttpException } from '@nestjs/common';
+import { excerpt } from '../../options/src';
 
 /**
  * Base class of errors that customers cause. Nest turns them into a response with this status and the body `{ statusCode, code,
@@ -86,7 +87,11 @@ export class WebhookInputError extends WebhookError {
 /** The message or endpoint does not exist in this namespace or for this tenant, or was deleted. */
 export class WebhookNotFoundError extends WebhookError {
   constructor(readonly subject: string) {
-    super('WEBHOOK_NOT_FOUND', 404, `There is no ${subject}: it never existed here, or it was deleted. Check the id.`);
+    super(
+      'WEBHOOK_NOT_FOUND',
+      404,
+      `There is no ${excerpt(subject)}: it never existed here, or it was deleted. Check the id.`,
+    );
   }
 }
 

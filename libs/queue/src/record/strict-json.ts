@@ -1,3 +1,5 @@
+import { excerpt } from '../../../options/src';
+
 /**
  * Maximum nesting depth: far above any real payload, and far below what overflows the stack here or in PostgreSQL's parser.
  */
@@ -131,8 +133,9 @@ function copied(value: object, path: string, walk: Walk): unknown {
     if (element === undefined && mayLeaveOut) continue;
     spend(walk, key.length);
     const isName = /^[A-Za-z_$][\w$]*$/.test(key);
-    if (!isName && isJsonb) storableText(key, `the key ${JSON.stringify(key)} in ${path}`, refuse);
-    copy[key] = checked(element, isName ? `${path}.${key}` : `${path}[${JSON.stringify(key)}]`, walk);
+    const shownKey = excerpt(key);
+    if (!isName && isJsonb) storableText(key, `the key ${JSON.stringify(shownKey)} in ${path}`, refuse);
+    copy[key] = checked(element, isName ? `${path}.${shownKey}` : `${path}[${JSON.stringify(shownKey)}]`, walk);
     properties += 1;
   }
   if (Object.getOwnPropertySymbols(value).length > 0) return refuse(path, 'must not have symbols as keys');
