@@ -1,4 +1,4 @@
-import type { CanActivate, Type } from '@nestjs/common';
+import { type CanActivate, Logger, type Type } from '@nestjs/common';
 import { MetadataScanner } from '@nestjs/core';
 
 type Route = (this: unknown, ...given: unknown[]) => unknown;
@@ -46,12 +46,21 @@ export function injectsReflector(guard: Type<CanActivate> | CanActivate): boolea
   const tokens = (Reflect.getMetadata('self:paramtypes', type) ?? []) as { readonly param: unknown }[];
   const properties = (Reflect.getMetadata('self:properties_metadata', type) ?? []) as { readonly type: unknown }[];
   const held = typeof guard === 'function' ? [] : Object.values(guard).map((value) => Object(value).constructor);
-  return [
+  const injected = [
     ...parameters,
     ...tokens.map(({ param }) => param),
     ...properties.map(({ type: token }) => token),
     ...held,
-  ].some(isReflector);
+  ];
+  if (injected.some(isReflector)) return true;
+  // Earlier releases didn't notice it in a minified bundle, and such an application must still start.
+  if (injected.some(isRenamedReflector)) {
+    new Logger('Deliveries').warn(
+      `The guard ${type.name} injects Reflector, but the option decorators is not set, so the guard may allow everyone. Pass the ` +
+        'decorators of your own routes, or [] if your guards need none.',
+    );
+  }
+  return false;
 }
 
 /** Compares names, because an application may have a second copy of `@nestjs/core`. */
@@ -61,3 +70,6 @@ function isReflector(token: unknown): boolean {
     token === 'Reflector' || name === 'Reflector' || (typeof forwardRef === 'function' && isReflector(forwardRef()))
   );
 }
+
+const isRenamedReflector = (token: unknown): boolean =>
+  typeof token === 'function' && Object.hasOwn(token.prototype ?? {}, 'getAllAndOverride');

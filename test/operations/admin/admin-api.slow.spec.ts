@@ -7,6 +7,7 @@ import {
   type INestApplication,
   Inject,
   Injectable,
+  Logger,
   Module,
   type Type,
   UseGuards,
@@ -514,6 +515,15 @@ describe('guards that read decorators', () => {
     expect(made([UserGuard, guard])).toThrow(`${name} injects Reflector`);
     expect(made([UserGuard, guard])).toThrow('decorators: [Roles(Role.Admin)]');
     expect(made([UserGuard])).not.toThrow();
+  });
+
+  it('cause a warning without admin.decorators if a minifier has renamed Reflector', () => {
+    const renamed = jest.replaceProperty(Object.defineProperty(Reflector, 'name', { writable: true }), 'name', 'r');
+    const warn = jest.spyOn(Logger.prototype, 'warn').mockImplementation();
+    DeliveriesModule.forRoot({ admin: { guards: [UserGuard, RolesGuard] } });
+    renamed.restore();
+    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/RolesGuard injects Reflector.*may allow everyone/));
+    warn.mockRestore();
   });
 });
 

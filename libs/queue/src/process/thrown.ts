@@ -18,10 +18,33 @@ export function isError(thrown: unknown): thrown is Error {
   }
 }
 
-/** The class name of a thrown error, or `undefined` if it can't be read. */
+/** The class name of a thrown error, or `undefined` if it can't be read. If a bundler has renamed the class, it is the error's `name`. */
 export function classNameOf(thrown: unknown): string | undefined {
-  const name = propertyOf(propertyOf(thrown, 'constructor'), 'name');
-  return typeof name === 'string' ? name : undefined;
+  const type = propertyOf(thrown, 'constructor');
+  const className = propertyOf(type, 'name');
+  if (typeof className !== 'string') {
+    return undefined;
+  }
+  const name = isError(thrown) ? propertyOf(thrown, 'name') : undefined;
+  if (typeof name !== 'string' || name === '' || name === className) {
+    return className;
+  }
+  return isMinified(type, className) || isRenamed(type, className, name) ? name : className;
+}
+
+/** Minifiers use up to three characters. A developer's short name begins with a capital, and its class has a space before the brace. */
+function isMinified(type: unknown, className: string): boolean {
+  if (className.length > 3 || typeof type !== 'function') {
+    return false;
+  }
+  return /^[^A-Z]/.test(className) || /^[^{]*[^\s{]\{/.test(Function.prototype.toString.call(type));
+}
+
+/** Bundlers keep equal names apart as `_Name`, `Name2`, `Name$1` or `file_Name`. A subclass of `Name` has such a name on purpose. */
+function isRenamed(type: unknown, className: string, name: string): boolean {
+  const original = className.replace(/^\w*_/, '').replace(/(?:\$\d+|[2-9])$/, '');
+  const parent: unknown = typeof type === 'function' ? propertyOf(type, '__proto__') : undefined;
+  return original === name && name !== 'Error' && propertyOf(parent, 'name') !== name;
 }
 
 const mostErrors = 4;
