@@ -56,7 +56,10 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     };
     const { tx, scope } = this.joins ? this.find() : { tx: this.ofPackages(true), scope: undefined };
     if (tx) return await prepare(tx, () => work(tx), false);
-    if (!scope) return await inNew();
+    if (!scope) {
+      if (this.joins) this.noteOtherModule();
+      return await inNew();
+    }
     const site = callSite();
     const joined = (): Promise<T> => prepare(scope.tx, () => work(scope.tx), true);
     // A package may still have the ended transaction, which the option `transaction` could join.
@@ -73,6 +76,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
    */
   async use<T>(work: Work<T>, alone: () => Promise<T>): Promise<T> {
     const { tx, scope } = this.find();
+    if (!tx && !scope) this.noteOtherModule();
     return await (tx ? work(tx) : this.inOpenScope(scope, (open) => work(open.tx), alone));
   }
 
@@ -174,6 +178,14 @@ export class SurroundingTransaction implements OnApplicationShutdown {
       if (opened) return await opened;
     }
     return await queue.transaction(work, options);
+  }
+
+  /** Warns of a call that is about to commit by itself, although its code is inside another module's transaction. */
+  private noteOtherModule(): void {
+    const own = Scope.of(this);
+    if (Scope.all().some((scope) => scope !== own && scope.isOpen)) {
+      this.traps.inOtherModule();
+    }
   }
 
   /** Warns of a second connection of the application's pool inside a transaction of the same client. */

@@ -47,6 +47,13 @@ export class Traps {
     );
   }
 
+  inOtherModule(): void {
+    this.warn(
+      `The call at ${placeOf(callSite())} is inside a transaction of another DeliveriesModule, so it commits by itself, even if that ` +
+        "transaction rolls back. Use that module's recorder, or recorder.outside(() => …) if this is deliberate.",
+    );
+  }
+
   notAwaited(site: CallSite): void {
     this.warn(
       `The recorder.transaction at ${placeOf(site)} joined a transaction whose callback did not await it, so a rollback there undoes it ` +
