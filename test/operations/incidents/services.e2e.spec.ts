@@ -95,8 +95,14 @@ async function metricsOf({ child }: Billing): Promise<string> {
       const { panels, templating } = JSON.parse(
         readFileSync(join(__dirname, '../../../docs/observability/grafana-dashboard.json'), 'utf8'),
       ) as {
-        panels: { title: string; targets?: { expr: string; legendFormat: string }[] }[];
-        templating: { list: { definition?: string }[] };
+        panels: {
+          title: string;
+          type: string;
+          gridPos: { y: number };
+          fieldConfig?: { defaults: { noValue?: string } };
+          targets?: { expr: string; legendFormat: string }[];
+        }[];
+        templating: { list: { name: string; definition?: string; regex?: string }[] };
       };
       const targets = panels.flatMap(({ title, targets: some = [] }) => some.map((target) => ({ title, ...target })));
 
@@ -104,6 +110,7 @@ async function metricsOf({ child }: Billing): Promise<string> {
       const filled = (text: string, queue = '.*'): string =>
         text
           .replaceAll('$__rate_interval', '1m')
+          .replaceAll('$__range', '6h')
           .replaceAll(/\$(channel|handler|queue_id)/g, '.*')
           .replaceAll('$queue', queue);
 
@@ -151,7 +158,10 @@ async function metricsOf({ child }: Billing): Promise<string> {
           const missing = labels.filter((label) => results.length > 0 && !results.some(({ metric }) => metric[label]));
           expect([title, missing]).toEqual([title, []]);
         }
-        expect(empty).toEqual([expect.stringContaining('checks that took too long')]);
+        expect(empty).toEqual([
+          expect.stringContaining('checks that took too long'),
+          expect.stringContaining('metrics are missing'),
+        ]);
       });
 
       it('counts the processes of a queue together, and keeps queues apart', async () => {
@@ -163,11 +173,53 @@ async function metricsOf({ child }: Billing): Promise<string> {
         expect(await shown('Backlog by handler', name)).toEqual({ [name]: [1_200] });
       });
 
-      it('offers values for every variable', async () => {
-        for (const { definition } of templating.list.filter((each) => each.definition)) {
-          const [, series, label] = /^label_values\((.*), (\w+)\)$/.exec(filled(definition!))!;
-          expect(await server.api(`label/${label}/values?match[]=${encodeURIComponent(series!)}`)).not.toEqual([]);
+      /** The values that a variable offers. Grafana applies `regex` to the text of each series of a `query_result`. */
+      async function offered(variable: string, queue?: string): Promise<string[]> {
+        const { definition, regex } = templating.list.find(({ name }) => name === variable)!;
+        const [, series, label] = /^label_values\((.*), (\w+)\)$/.exec(filled(definition!, queue)) ?? [];
+        if (series) {
+          return server.api(`label/${label}/values?match[]=${encodeURIComponent(series)}`);
         }
+        const results = await server.query(/^query_result\((.*)\)$/.exec(filled(definition!, queue))![1]!);
+        const texts = results.map(({ metric }) => Object.entries(metric).map(([name, value]) => `${name}="${value}"`));
+        return texts.map((text) => new RegExp(regex!.slice(1, -1)).exec(`{${text.join()}} 1 0`)![1]!).toSorted();
+      }
+
+      it('offers the channels and handlers of the chosen queue', async () => {
+        expect(await offered('queue')).toHaveLength(2);
+        expect(await offered('queue_id', billing.database.name)).toHaveLength(1);
+        for (const variable of ['channel', 'handler']) {
+          const all = await offered(variable);
+          const ofBilling = await offered(variable, billing.database.name);
+          const ofShop = await offered(variable, stage.database.name);
+          expect(ofBilling).toHaveLength(1);
+          expect(ofShop.length).toBeGreaterThan(1);
+          expect(all).toEqual([...new Set([...ofBilling, ...ofShop])].toSorted());
+        }
+      });
+
+      it('shows the summary before all graphs', () => {
+        const rowsOf = (type: string) => panels.filter((each) => each.type === type).map(({ gridPos }) => gridPos.y);
+        expect(Math.max(...rowsOf('stat'))).toBeLessThan(Math.min(...rowsOf('timeseries')));
+      });
+
+      // It must be the last test, because it ends the metrics.
+      it('says which queue has no metrics any more, and shows no number for it', async () => {
+        const [shop, { name }] = [stage.database.name, billing.database];
+        const { expr } = targets.find(({ legendFormat }) => legendFormat.includes('metrics are missing')) ?? {};
+        const missing = async (queue?: string): Promise<(string | undefined)[]> =>
+          (await server.query(filled(expr ?? 'vector(0)', queue))).map(({ metric }) => metric.queue);
+        expect(await shown('Failed in the last hour', name)).toEqual({ [name]: [0] });
+        expect(await missing()).toEqual([]);
+
+        server.texts = { ...server.texts, web: '', worker: '' };
+        await server.scraped();
+        expect([await missing(), await missing(shop), await missing(name)]).toEqual([[shop], [shop], []]);
+        for (const { title, fieldConfig } of panels.filter(({ type }) => type === 'stat')) {
+          expect([title, await shown(title, shop)]).toEqual([title, {}]);
+          expect([title, fieldConfig!.defaults.noValue]).toEqual([title, expect.stringMatching(/no data|not counted/)]);
+        }
+        expect(await missing('never scraped')).toEqual([undefined]);
       });
     });
   },
