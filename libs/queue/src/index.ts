@@ -133,7 +133,7 @@ export { nameHandlerInSpan } from './process/tracing';
 export { LoggedError } from './send/logged-error';
 export { adviceForThrownOutcome } from './send/thrown-outcome';
 export { adviceForJobOption, warnOfJobOptions } from './record/job-options';
-export { causesOf, propertyOf } from './process/thrown';
+export { causesOf, classNameOf, propertyOf } from './process/thrown';
 export type { AroundHandler } from './transaction/around-handler';
 export { runningSince } from './delivery/claim-token';
 export { lastRun } from './delivery/last-run';

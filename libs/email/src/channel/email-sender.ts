@@ -1,6 +1,6 @@
 import { Logger } from '@nestjs/common';
 import { type Attempt, cancelled, type Delivery, failed, type Outcome } from 'nest-deliveries';
-import { noteThrown, within } from '../../../queue/src';
+import { classNameOf, noteThrown, within } from '../../../queue/src';
 import type { Composer, Message } from '../compose/composer';
 import type { Email } from '../compose/email';
 import { sizeOf } from '../compose/read-extras';
@@ -94,7 +94,7 @@ export class EmailSender {
       if (!onProviderId) return;
       // Neither an error nor a delay may cause a retry: the message is sent.
       const told = (async () => onProviderId(providerId))().catch((error: unknown) => {
-        const name = (Object(error) as object).constructor?.name;
+        const name = classNameOf(error);
         logger.error(
           `Delivery ${delivery.id} of channel ${delivery.channel} was sent, but onProviderId threw ${name}.`,
         );

@@ -9,7 +9,7 @@ import {
   postponed,
   retry,
 } from 'nest-deliveries';
-import { BatchLoader, type LaneControl, type QueueSeam, within } from '../../../queue/src';
+import { BatchLoader, classNameOf, type LaneControl, type QueueSeam, within } from '../../../queue/src';
 import { Turns } from '../message/tenant-tables';
 import { endpointChannel, type EndpointName } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type Result } from './health';
@@ -167,7 +167,7 @@ export class EndpointHealth {
   }
 
   private warn({ id }: EndpointName, error: unknown): void {
-    const name = error instanceof Error ? error.constructor.name : typeof error;
+    const name = error instanceof Error ? classNameOf(error) : typeof error;
     this.logger.warn(`Endpoint ${id}: its health could not be stored (${name}).`);
   }
 }
