@@ -18,6 +18,6 @@ export class HealthController {
   @Get('ready')
   @HealthCheck()
   ready(): Promise<HealthCheckResult> {
-    return this.health.check([() => this.deliveries.readiness('deliveries', { degradedAs: 'up' })]);
+    return this.health.check([() => this.deliveries.readiness()]);
   }
 }
