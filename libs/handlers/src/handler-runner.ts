@@ -44,6 +44,10 @@ export class HandlerRunner {
     private readonly outputs: Outputs,
   ) {}
 
+  get hasAround(): boolean {
+    return this.options?.around !== undefined;
+  }
+
   async run(run: HandlerRun): Promise<Outcome> {
     nameHandlerInSpan(run.handler.name);
     this.outputs.open(run.delivery, run.attempt, outputModeOf(run.handler));

@@ -8,6 +8,8 @@ import {
   type DeliveryDraft,
   type DeliveryEvent,
   handlersChannel,
+  lendPlaceIfUnused,
+  type LentPlace,
   nameDeliveries,
   type Outcome,
   plainKey,
@@ -91,7 +93,9 @@ export class HandlersChannel implements ChannelHandler {
   send(delivery: Delivery, attempt: Attempt): Promise<Outcome> {
     // Workers only pass on what a handler of this process can run.
     const handler = this.handlers.get(delivery.lane!)!;
-    return this.runner.run({
+    const mayWaitFirst = handler.transactional && this.runner.hasAround;
+    const place = mayWaitFirst ? lendPlaceIfUnused(attempt, () => this.limit.withdraw(delivery)) : undefined;
+    const outcome = this.runner.run({
       handler,
       delivery,
       attempt,
@@ -100,9 +104,10 @@ export class HandlersChannel implements ChannelHandler {
       open: () => this.open(handler, delivery),
       work: (opened) =>
         handler.transactional
-          ? this.inTransaction(handler, opened, delivery, attempt)
+          ? this.inTransaction(handler, opened, delivery, attempt, place)
           : callHandler(handler, opened, delivery, attempt),
     });
+    return place ? outcome.finally(() => place.close()) : outcome;
   }
 
   receiverNames(lanes: readonly string[]): Map<string, string> {
@@ -139,8 +144,15 @@ export class HandlersChannel implements ChannelHandler {
     opened: OpenedMessage,
     delivery: Delivery,
     attempt: Attempt,
+    place: LentPlace | undefined,
   ): Promise<Outcome> {
     try {
+      const waiting = place?.take();
+      if (waiting) {
+        const later = await waiting;
+        if (later) return later;
+        attempt.signal.throwIfAborted();
+      }
       const outcome = await watchingPool(attempt, this.timeoutOf(handler.name), (onBegun) =>
         this.sends.run(
           attempt,

@@ -1,7 +1,7 @@
-import type { Delivery, StartLimit } from '../../queue/src';
+import { type Delivery, slowFromMs, type StartLimit, waitsForLongerWork } from '../../queue/src';
 
-/** A handler whose transaction stays open for this long is a long one, in ms. */
-const longFrom = 1_000;
+/** A long handler whose transactions take longer than this only borrows the last one while quick handlers have no work, in ms. */
+const maxBorrowMs = 10_000;
 /** Workers claim the deliveries that will get a transaction within this time, in ms. Otherwise, quick handlers would wait for each claim. */
 const claimedAhead = 100;
 
@@ -15,7 +15,7 @@ interface Waiter {
 
 /**
  * Limits the open transactions of handlers. Handlers with fewer of them go first, and among those the one that has waited longest. The last
- * free one is kept for a handler that has none, and long handlers together leave it to the others.
+ * free one is kept for a handler that has none, and long handlers together leave it to the others, unless they would wait for far longer ones.
  */
 export class TransactionLimit implements StartLimit {
   /** When each open transaction began, oldest first. */
@@ -69,9 +69,15 @@ export class TransactionLimit implements StartLimit {
     const began = this.open.get(delivery);
     if (began === undefined) return;
     const [handler, took] = [delivery.lane!, performance.now() - began];
-    if (took >= longFrom) this.long.add(handler);
+    if (took >= slowFromMs) this.long.add(handler);
     else this.long.delete(handler);
     this.durations.set(handler, Math.max(1, 0.25 * took + 0.75 * (this.durations.get(handler) ?? took)));
+    this.open.delete(delivery);
+    this.startWaiting();
+  }
+
+  /** Like {@link leave}, for a delivery that has not opened its transaction. It says nothing about its handler's durations. */
+  withdraw(delivery: Delivery): void {
     this.open.delete(delivery);
     this.startWaiting();
   }
@@ -98,16 +104,27 @@ export class TransactionLimit implements StartLimit {
     const countOf = (handler: string): number => open.get(handler)?.length ?? 0;
     const lastStartOf = (handler: string): number => this.lastStarts.get(handler) ?? 0;
     const isLast = this.most > 1 && free === 1;
-    const allowed = [...candidates].filter((handler) => !isLast || this.mayTakeLast(handler, open));
-    return allowed.toSorted((a, b) => countOf(a) - countOf(b) || lastStartOf(a) - lastStartOf(b))[0];
+    const inOrder = [...candidates].toSorted((a, b) => countOf(a) - countOf(b) || lastStartOf(a) - lastStartOf(b));
+    if (!isLast) return inOrder[0];
+    return (
+      inOrder.find((each) => this.mayTakeLast(each, open)) ?? inOrder.find((each) => this.mayBorrowLast(each, open))
+    );
   }
 
   private mayTakeLast(handler: string, open: OpenTransactions): boolean {
     if (open.has(handler)) return open.size === this.handlers.size;
     if (!this.long.has(handler) || this.long.size === this.handlers.size) return true;
     // Otherwise quick handlers could pass the last transaction among themselves for ever.
-    const recently = performance.now() - longFrom;
+    const recently = performance.now() - slowFromMs;
     return [...open].some(([name, [oldest]]) => !this.long.has(name) && oldest! > recently);
+  }
+
+  private mayBorrowLast(handler: string, open: OpenTransactions): boolean {
+    const expectedMs = this.durations.get(handler) ?? 0;
+    if (open.has(handler) || !waitsForLongerWork([...open.values()].flat())(expectedMs)) return false;
+    const since = performance.now() - expectedMs;
+    const isQuickActive = [...this.lastStarts].some(([name, startedAt]) => !this.long.has(name) && startedAt > since);
+    return expectedMs <= maxBorrowMs || !isQuickActive;
   }
 }
 

@@ -9,6 +9,8 @@ export interface DueWork {
   readonly events?: readonly string[] | undefined;
   /** The handlers that they are for, if none has an ordering key or a tenant. A worker can then tell whether it has room for them. */
   readonly handlers?: readonly string[] | undefined;
+  /** The handlers that they are for, also with ordering keys and tenants. Processes of 1.3.0 and older don't send it. */
+  readonly lanes?: readonly string[] | undefined;
   /** They are for handlers that this process has off, so its free slots don't count. */
   readonly isForOthers?: true | undefined;
 }
@@ -52,6 +54,7 @@ const sumOf = (first: DueWork, second: DueWork): DueWork => ({
   count: first.count + second.count,
   events: union(first.events, second.events, mostEvents),
   handlers: union(first.handlers, second.handlers, mostHandlers),
+  lanes: union(first.lanes, second.lanes, mostHandlers),
 });
 
 function union(first: DueWork['events'], second: DueWork['events'], most: number): string[] | undefined {

@@ -55,6 +55,7 @@ const dueAtOnce = (deliveries: readonly NewDelivery[], channels: ChannelRegistry
         count: 1,
         events: [eventId],
         handlers: handler && orderingKey === null && tenant === '' ? [lane] : undefined,
+        lanes: handler && [lane],
         isForOthers: handler?.isOff || undefined,
       };
     });

@@ -38,13 +38,21 @@ export function decodeNotification(payload: string | undefined): Notification {
 }
 
 function isDueWork(value: unknown): value is DueWork {
-  const { channel, path, count, events = [], handlers = [] } = Object(value) as Record<keyof DueWork, unknown>;
+  const {
+    channel,
+    path,
+    count,
+    events = [],
+    handlers = [],
+    lanes = [],
+  } = Object(value) as Record<keyof DueWork, unknown>;
   return (
     typeof channel === 'string' &&
     claimPaths.includes(path as ClaimPath) &&
     Number.isInteger(count) &&
     Array.isArray(events) &&
     events.every(validate) &&
-    Array.isArray(handlers)
+    Array.isArray(handlers) &&
+    Array.isArray(lanes)
   );
 }

@@ -280,10 +280,13 @@ export class AttemptRunner {
       perSecond === undefined ? undefined : this.parts.rates.wait(claim, perSecond);
     const later = await pace();
     if (later || !limit) return later;
-    const askedAt = performance.now();
-    if (!(await limit.enter(claim.delivery, patience))) return waitedInVain(claim);
-    // Attempts that were held up after their turns would otherwise start together.
-    return performance.now() - askedAt > missesTurn ? pace() : undefined;
+    claim.enterLimit = async (maxWaitMs) => {
+      const askedAt = performance.now();
+      if (!(await limit.enter(claim.delivery, maxWaitMs))) return waitedInVain(claim);
+      // Attempts that were held up after their turns would otherwise start together.
+      return performance.now() - askedAt > missesTurn ? pace() : undefined;
+    };
+    return claim.enterLimit(patience);
   }
 
   /** After a deployment to other hosts, this is the first sign that the old processes were cut off. */

@@ -82,8 +82,9 @@ export class ChannelWorker {
     const handlers = work.handlers?.filter((name) => this.runs(name));
     if (handlers && (handlers.length === 0 || this.lanes.awaitRoom(handlers))) return;
     if (this.freeSlots === 0) return this.scan([work.path]);
-    if (isOfOthers && this.contest.skips(work)) return;
-    this.schedule.recorded.add([{ ...work, handlers }]);
+    const own = { ...work, handlers, lanes: (work.lanes ?? handlers)?.filter((name) => this.runs(name)) };
+    if (isOfOthers && this.contest.skips(own)) return;
+    this.schedule.recorded.add([own]);
     this.refill();
   }
 
@@ -209,7 +210,7 @@ export class ChannelWorker {
   private async claimRecorded(work: DueWork): Promise<void> {
     // What has waited longer comes first.
     if (this.schedule.hasScans || this.freeSlots === 0) return this.requestScan(work.path);
-    this.gate.enter();
+    const holder = this.gate.enter();
     try {
       // The scan reports an error that persists.
       const claimed = await this.lanes.claimRecorded(work, () => this.claimSlots()).catch(() => undefined);
@@ -217,7 +218,7 @@ export class ChannelWorker {
       this.contest.ended(work, claimed?.wasLate ?? false);
       await this.startAll(claimed?.claims ?? []);
     } finally {
-      this.gate.leave();
+      this.gate.leave(holder);
     }
   }
 
@@ -226,14 +227,14 @@ export class ChannelWorker {
     if (!this.schedule.includes(path) || this.freeSlots === 0) return;
     this.schedule.started(path);
     const startedAt = performance.now();
-    this.gate.enter();
+    const holder = this.gate.enter();
     try {
       const { claims, more, lookups } = await this.claim(path);
       for (const each of more) this.schedule.request(each);
       if (claims.length === 0 && lookups >= longScan) this.schedule.postpone(path, performance.now() - startedAt);
       await this.startAll(claims);
     } finally {
-      this.gate.leave();
+      this.gate.leave(holder);
     }
   }
 
@@ -266,14 +267,14 @@ export class ChannelWorker {
    */
   private async startLater(claims: readonly Claim[]): Promise<void> {
     this.reserved += claims.length;
-    this.gate.enter();
+    const holder = this.gate.enter();
     try {
       await nextTurn();
       this.reserved -= claims.length;
       if (this.stopping) await this.giveBack(claims);
       else for (const each of claims) this.start(each);
     } finally {
-      this.gate.leave();
+      this.gate.leave(holder);
     }
   }
 
@@ -303,15 +304,18 @@ export class ChannelWorker {
   }
 
   private async deliver(claim: Claim, alone = false): Promise<void> {
-    if (!alone) this.gate.enter();
+    const { sendTimeout } = this.channel.lanes?.get(claim.delivery.lane!) ?? this.channel;
+    const holder = alone ? undefined : this.gate.enter(sendTimeout);
     this.slots.begin();
+    const gotTurn = (restMs = 0): void => {
+      for (const path of this.lanes.gotTurn(claim, restMs)) this.schedule.request(path);
+      this.refill();
+    };
+    claim.slot = { paces: (perSecond) => this.lanes.paces(claim, perSecond), gotTurn };
     try {
       await this.runner.deliver(this.channel, claim, {
         sent: (took) => this.lanes.answered(claim, took),
-        gotTurn: () => {
-          for (const path of this.lanes.gotTurn(claim)) this.schedule.request(path);
-          this.refill();
-        },
+        gotTurn,
         keptPlace: (returned) => this.lanes.keptPlace(returned),
         returned: (returned) => this.findAgain(returned),
         chained: (next) => this.contest.took(next.delivery.eventId),
@@ -321,7 +325,7 @@ export class ChannelWorker {
       this.leaveLane(claim);
       if (!this.isBusy) this.onHalfFree?.();
       this.refill();
-      if (!alone) this.gate.leave();
+      if (holder) this.gate.leave(holder);
     }
   }
 
@@ -343,15 +347,16 @@ export class ChannelWorker {
   }
 
   /**
-   * Returns a suspect that has to wait for another one. It is due again after about a second, in any process, or immediately
+   * Returns a suspect that can't run alone now. It is due again after about a second, in any process, or immediately
    * if this process is stopping.
    */
   private async giveBackLater(claim: Claim): Promise<void> {
-    const dueAt = this.stopping ? claim.wasDueAt : (claim.claimedAt + 500 + Math.random() * 1_000) * 1_000;
-    this.gate.enter();
+    const databaseNow = claim.claimedAt + performance.now() - claim.askedAt;
+    const dueAt = this.stopping ? claim.wasDueAt : (databaseNow + 500 + Math.random() * 1_000) * 1_000;
+    const holder = this.gate.enter();
     await this.claimer.giveBack([claim], () => dueAt);
     this.leaveLane(claim);
-    this.gate.leave();
+    this.gate.leave(holder);
   }
 
   private untilDecided(decision: Promise<void>): void {

@@ -11,9 +11,12 @@ const remembered = 1_000;
 /**
  * Keeps all replicas from claiming each delivery that a process without workers announces. A process that keeps losing to others
  * rests: it skips notifications, and scans for them once a second. It takes part again as soon as it claims a delivery.
+ *
+ * A rest covers only the handlers that the process has lost, because it may be the only one that runs the others.
  */
 export class Contest {
   private late = 0;
+  private readonly lostHandlers = new Set<string>();
   private readonly skipped = new Set<ClaimPath>();
   private taken = new Set<string>();
   private takenBefore = new Set<string>();
@@ -23,8 +26,8 @@ export class Contest {
   constructor(private readonly scan: (paths: readonly ClaimPath[]) => void) {}
 
   /** Whether this process leaves this work to others for now. */
-  skips({ path }: DueWork): boolean {
-    if (this.late < lateInARow) return false;
+  skips({ path, lanes = [] }: DueWork): boolean {
+    if (this.late < lateInARow || lanes.some((handler) => !this.lostHandlers.has(handler))) return false;
     this.skipped.add(path);
     this.timer ??= setTimeout(() => this.catchUp(), restFor).unref();
     return true;
@@ -38,9 +41,10 @@ export class Contest {
   }
 
   /** Call after each claim of recorded deliveries. @param wasLate other claims were first, perhaps those of this process */
-  ended({ events = [] }: DueWork, wasLate: boolean): void {
-    if (wasLate && !events.some((id) => this.taken.has(id) || this.takenBefore.has(id))) this.late += 1;
-    else this.takePart();
+  ended({ events = [], lanes = [] }: DueWork, wasLate: boolean): void {
+    if (!wasLate || events.some((id) => this.taken.has(id) || this.takenBefore.has(id))) return this.takePart();
+    this.late += 1;
+    for (const handler of lanes) this.lostHandlers.add(handler);
   }
 
   close(): void {

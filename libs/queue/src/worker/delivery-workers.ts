@@ -297,12 +297,12 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     return inOwnContext(async () => {
       if (this.stopping) return undefined;
       await this.parts.claimer.copyCheck.run();
-      this.parts.gate.enter();
+      const holder = this.parts.gate.enter();
       try {
         const claim = await claimIt();
         return claim && (await this.workers.runner.deliverByHand(channel, claim));
       } finally {
-        this.parts.gate.leave();
+        this.parts.gate.leave(holder);
       }
     });
   }

@@ -88,9 +88,11 @@ export class Drain {
     const { workers } = this;
     let polledAt = performance.now();
     while (!signal.aborted && !this.isInterrupted) {
-      // A lane that is held for a moment, such as one with a rate limit, has more to send. So has a handler that waits for a seat.
-      const waits =
-        expectsMore() || this.seats.isWaiting || workers.channels.some((name) => this.parts.holds.endsSoon(name));
+      // A lane that is held for a moment, such as one with a rate limit, has more to send. So has a handler that waits for a seat, or for
+      // transactions that the permanent workers or another drain have.
+      const crowded = workers.of().filter((worker) => worker.isIdle && worker.lanes.hasBacklog);
+      const holdEndsSoon = workers.channels.some((name) => this.parts.holds.endsSoon(name));
+      const waits = expectsMore() || this.seats.isWaiting || holdEndsSoon || crowded.length > 0;
       this.hasChanged ||= waits;
       if (!waits && workers.of().every((worker) => worker.isIdle)) {
         await workers.runner.settled();
@@ -104,6 +106,8 @@ export class Drain {
         await this.prepare();
         polledAt = performance.now();
         for (const name of workers.channels) void workers.idlest(name)?.poll();
+        // Only a scan shows that others have taken the deliveries.
+        for (const worker of crowded) worker.wake();
       }
       // The gate wakes only the permanent workers when it opens.
       for (const worker of workers.of()) worker.wake([]);

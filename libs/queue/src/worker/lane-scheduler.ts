@@ -12,8 +12,9 @@ import type { HandlerSeats } from './handler-seats';
 import { Overflows } from './overflows';
 import { LevelOrder, PriorityShares } from './priorities';
 import { probingOf } from './probing';
-import { hasRoom, memberOf, scanRoom, Shares } from './shares';
+import { hasRoom, memberOf, type Rooms, scanRoom, Shares } from './shares';
 import type { SlowLine } from './slow-line';
+import { SlowStart } from './slow-start';
 import { TurnWaiters } from './turn-waiters';
 import type { ScanTurns, Turns } from './turns';
 
@@ -70,6 +71,7 @@ export class LaneScheduler {
   readonly floors = new Floors((busy) => this.claimer.measureFloors(this.channel.name, busy));
   private readonly shares: Shares;
   private readonly waiters: TurnWaiters;
+  private readonly slowStart = new SlowStart(() => this.announceRoom());
   private readonly isOfHandlers: boolean;
   private readonly scans: Record<ScanPath, Scans>;
   private readonly turnOf = new WeakMap<Claim, Turn>();
@@ -83,6 +85,8 @@ export class LaneScheduler {
   private lastClaim: Promise<unknown> = Promise.resolve();
   /** Called when a claim has freed its slot, before the worker claims for it. */
   onFree: (() => void) | undefined;
+  /** Called when deliveries on these paths have got room, although no send has ended. */
+  onRoom: ((paths: readonly ScanPath[]) => void) | undefined;
   /** Called when a handler's deliveries begin to wait for room, although slots may be free. */
   onOverflow: ((path: ScanPath) => void) | undefined;
 
@@ -141,7 +145,10 @@ export class LaneScheduler {
   /** The quick limits if they suffice. Beyond them, handlers that the wake-up names get the room that a scan would give them. */
   private limitsById({ count, handlers }: DueWork): QuickLimits | undefined {
     const ofLevels = this.scans.lane.levels.roomsWithoutScan(count);
-    const quick = this.shares.quickLimits(this.isOfHandlers, [...this.waiters.rooms(), ...ofLevels]);
+    const quick = this.shares.quickLimits(
+      this.isOfHandlers,
+      this.isOfHandlers ? [...this.waiters.rooms(), ...ofLevels] : [],
+    );
     const othersWait = scanPaths.some((each) => this.scans[each].hasMore);
     if (!handlers) return othersWait ? undefined : quick;
     const fits = (handler: string): boolean => count <= (quick.groups.get(handler) ?? quick.anyGroup);
@@ -161,6 +168,11 @@ export class LaneScheduler {
   /** Whether earlier deliveries of one of these handlers wait for room in this process. Default: of any */
   overflows(path: ScanPath, handlers?: readonly string[]): boolean {
     return this.scans[path].overflows.includes(handlers);
+  }
+
+  /** Whether due deliveries wait for room in this process, or for the next turn of their lane. */
+  get hasBacklog(): boolean {
+    return scanPaths.some((path) => this.overflows(path) || (this.scans[path].hasMore && this.waiters.hasRests));
   }
 
   /** Whether a scan would neither take nor learn anything of these handlers, because they wait for a run to end. That end scans. */
@@ -183,6 +195,7 @@ export class LaneScheduler {
 
   startedWithoutScan(claim: Claim): void {
     this.waiters.add([claim]);
+    this.slowStart.started([claim]);
     this.shares.startedUnseen(claim);
   }
 
@@ -193,21 +206,31 @@ export class LaneScheduler {
 
   private started(...[claims, visits = []]: Parameters<Shares['started']>): void {
     this.waiters.add(claims);
-    // A handler that waits for its turn has no use for more slots, so the others needn't keep to their shares.
-    const rivals = visits.map((visit) => (this.waiters.roomOf(visit.group) > 0 ? visit : { ...visit, hasMore: false }));
+    this.slowStart.started(claims);
+    // A lane that waits for its turn has no use for more slots, so the others needn't keep to their shares.
+    const rivals = visits.map((visit) =>
+      this.waiters.roomOf(this.isOfHandlers ? visit.group : visit.member) > 0 ? visit : { ...visit, hasMore: false },
+    );
     this.shares.started(claims, rivals);
   }
 
-  private noteHolds(visits: readonly Pick<Visit, 'group' | 'isHeld'>[]): void {
+  private noteHolds(visits: readonly Pick<Visit, 'group' | 'isHeld'>[], isAnyHoldLong = false): void {
     if (!this.isOfHandlers) return;
     for (const { group, isHeld } of visits) {
       if (isHeld) this.heldHandlers.add(group);
       else this.heldHandlers.delete(group);
+      if (isHeld) this.slowStart.held(group, isAnyHoldLong);
     }
   }
 
-  /** Call when a claim has got its turn under its handler's rate, or has found more free seats. @returns as for {@link ended} */
-  gotTurn(claim: Claim): ScanPath[] {
+  /** Call when a channel begins to wait for a turn under the rate of a claim's lane. */
+  paces(claim: Claim, perSecond: number): void {
+    this.waiters.learnRate(claim, perSecond);
+  }
+
+  /** Call when a claim has got its turn under its lane's rate, or has found more free seats. @returns as for {@link ended} */
+  gotTurn(claim: Claim, restMs: number): ScanPath[] {
+    if (restMs > 0) this.waiters.rest(claim.delivery.lane!, restMs, () => this.announceRoom());
     return this.madeRoom(claim);
   }
 
@@ -242,6 +265,7 @@ export class LaneScheduler {
   ended(claim: Claim): ScanPath[] {
     if (claim.delivery.lane === null) return [];
     this.shares.freed(claim);
+    this.waiters.forgetUnusedRate(claim);
     this.onFree?.();
     // Thousands may be about to expire in the same lane.
     if (claim.inHeldLane) Object.assign(this.scansOf(claim), { lateAt: 0, hasMore: true });
@@ -250,6 +274,15 @@ export class LaneScheduler {
 
   private madeRoom(claim: Claim): ScanPath[] {
     this.waiters.delete(claim);
+    return this.restartWaitingPaths();
+  }
+
+  private announceRoom(): void {
+    this.onRoom?.(this.restartWaitingPaths());
+  }
+
+  /** Call when there is new room. Starts a new round on the paths on which deliveries wait, and returns them. */
+  private restartWaitingPaths(): ScanPath[] {
     this.endedSends += 1;
     const paths = scanPaths.filter((path) => this.scans[path].hasMore);
     for (const path of paths) this.changed(path);
@@ -307,7 +340,7 @@ export class LaneScheduler {
       );
     const scanned = await this.claimer.claimLanes(name, slots, lease, cursor, limits, floors);
     if (floors) this.floors.raise(scanned.claims);
-    this.noteHolds(scanned.visits);
+    this.noteHolds(scanned.visits, scanned.anyHeld);
     return scanned;
   }
 
@@ -351,7 +384,8 @@ export class LaneScheduler {
     const scans = this.scans.lane;
     if (parked > 0) scans.lateAt = 0;
     if (!(anyHeld || probesDue || parked > 0) || performance.now() < scans.lateAt) return [];
-    const limits = this.limits();
+    // Deliveries that would expire can't wait for a slow start.
+    const limits = this.limits([]);
     const most = Math.min(slots(), this.shares.forProbes(limits));
     const claims = await this.claimer.claimHeld(name, most, lease, probingOf(this.channel), limits);
     this.started(claims);
@@ -371,9 +405,10 @@ export class LaneScheduler {
     return this.readsHeldKeys;
   }
 
-  private limits(): Limits {
-    const closed = this.holds.uncommitted(this.channel.name);
-    if (!this.isOfHandlers) return this.shares.limits(closed);
-    return this.shares.limits([], [...this.waiters.rooms(), ...closed.map((handler) => [handler, 0] as const)]);
+  private limits(slowStarts = this.slowStart.rooms()): Limits {
+    const closed: Rooms = this.holds.uncommitted(this.channel.name).map((lane) => [lane, 0]);
+    const rooms = [...this.waiters.rooms(), ...closed];
+    // A handler is a group, and the lane of any other channel is a member.
+    return this.isOfHandlers ? this.shares.limits([], [...rooms, ...slowStarts]) : this.shares.limits(rooms);
   }
 }

@@ -1,9 +1,8 @@
+import { slowFromMs, waitsForLongerWork } from '../channel/scarce-room';
 import { type Limits, type QuickLimits, unlimited } from '../claim/limits';
 import type { Visit } from '../claim/scan-cursor';
 import type { Claim } from '../delivery/row';
 
-/** A send that takes this long is slow, in ms. */
-const slowFrom = 1_000;
 /** How long a member counts as waiting after a scan left deliveries in it, in ms. After the start, an unknown member keeps to its share for as long. */
 const waitsFor = 2_000;
 /** How long a member without sends is remembered as slow, in ms. */
@@ -17,8 +16,8 @@ export type Place = Pick<Visit, 'group' | 'member'>;
 export const memberOf = ({ sharesAs, delivery }: Claim): Place =>
   sharesAs ?? { group: delivery.tenant ?? '', member: delivery.lane ?? '' };
 
-/** How many more deliveries some groups may get, whatever their shares are. */
-type Rooms = readonly (readonly [group: string, room: number])[];
+/** How many more deliveries some groups or members may get, whatever their shares are. */
+export type Rooms = readonly (readonly [name: string, room: number])[];
 
 /** A member that has sends in flight, or was scanned lately. */
 interface Member {
@@ -37,7 +36,7 @@ interface Member {
  *   slow, it is enough that another sends.
  * - No group gets the last tenth of the slots, since any receiver can stop answering.
  * - Members that are slow or unknown get three quarters together, and leave a tenth to the other members of their group. Beyond that, a
- *   member that is not known to be slow gets one slot to prove itself.
+ *   member that is not known to be slow gets one slot to prove itself, and so does a slow one that would wait for far longer sends.
  */
 export class Shares {
   /** When each send began, by `performance.now()`. */
@@ -100,21 +99,20 @@ export class Shares {
     if (member === '') return;
     const now = performance.now();
     if (claim.delivery.orderingKey !== null) this.sends.set(claim, now);
-    if (took < slowFrom) {
+    if (took < slowFromMs) {
       this.quick.add(member, group, now);
       this.slow.delete(member);
     }
     // One slow answer makes a quick member unknown, so that it can still prove itself.
     else if (this.quick.has(member)) this.quick.delete(member);
-    else this.slow.add(member, group, now);
+    else this.slow.add(member, group, now, took);
   }
 
   freed(claim: Claim): void {
     this.sends.delete(claim);
   }
 
-  /** @param closed members that get nothing */
-  limits(closed: readonly string[], rooms: Rooms = []): Limits {
+  limits(memberRooms: Rooms, groupRooms: Rooms = []): Limits {
     const now = performance.now();
     const byGroup = this.membersByGroup(now);
     const slow = this.slow.since(now);
@@ -150,18 +148,44 @@ export class Shares {
     const spare = this.reserve === 0 ? unlimited : Math.floor(0.75 * this.slots) - slowBusy;
     const free = this.slots - this.sends.size;
     if (spare < free) for (const [name] of slow) if (!members.has(name)) members.set(name, [1, 0]);
-    for (const name of closed) members.set(name, [0, 0]);
     const [anyMember, ownMember] = this.reserve === 0 ? [this.shareOf(groupShare), groupShare] : [1, 1];
     const anyGroup = Math.min(turn, Math.max(1, groupShare - this.reserve));
     const belowCaps: Rooms = [...this.caps].map(([group, cap]) => [
       group,
       cap - together([...(byGroup.get(group)?.values() ?? [])]).busy,
     ]);
-    for (const [group, most] of [...belowCaps, ...rooms]) {
+    for (const [group, most] of [...belowCaps, ...groupRooms]) {
       const [room, keepsFree] = groups.get(group) ?? [anyGroup, 0];
       groups.set(group, [Math.min(room, most), keepsFree]);
     }
-    return { free, spare, groups, anyGroup, members, anyMember, ownMember };
+    const limits = { free, spare, groups, anyGroup, members, anyMember, ownMember };
+    for (const name of this.borrowers(limits, byGroup))
+      members.set(name, [Math.max(1, members.get(name)?.[0] ?? 1), 1]);
+    for (const [name, most] of memberRooms) {
+      const [room, sure] = members.get(name) ?? [anyMember, 1];
+      members.set(name, [Math.min(room, most), Math.min(sure, most)]);
+    }
+    return limits;
+  }
+
+  /**
+   * The slow members that get one of the slots of quick ones, except the last tenth. Those that are known to wait come first, and among them
+   * those whose last send is longest ago.
+   */
+  private borrowers(limits: Limits, byGroup: ReadonlyMap<string, ReadonlyMap<string, Member>>): string[] {
+    const lendable = limits.free - this.reserve - Math.max(0, limits.spare);
+    const slow = this.slow.since(performance.now());
+    if (lendable <= 0 || slow.size === 0) return [];
+    const mayBorrow = waitsForLongerWork([...this.sends.values()]);
+    const waiting: string[] = [];
+    const others: string[] = [];
+    for (const [name, { group, tookMs }] of slow) {
+      if (!mayBorrow(tookMs)) continue;
+      const { busy = 0, isWaiting = false } = byGroup.get(group)?.get(name) ?? {};
+      const [groupRoom] = limits.groups.get(group) ?? [limits.anyGroup];
+      if (busy === 0 && groupRoom > 0) (isWaiting ? waiting : others).push(name);
+    }
+    return [...waiting, ...others].slice(0, lendable);
   }
 
   /**
@@ -233,7 +257,7 @@ export class Shares {
       const place = this.placeOf(claim);
       const member = entryOf(place.member, place.group);
       member.busy += 1;
-      if (now - began >= slowFrom) member.overdue += 1;
+      if (now - began >= slowFromMs) member.overdue += 1;
     }
     // A few slow answers among many quick ones don't make a member slow.
     for (const members of groups.values())
@@ -266,9 +290,12 @@ function together(members: readonly Member[]): Together {
   };
 }
 
-/** The members that were added last, with their groups. */
+/** The members that were added last, with their groups and the duration of their last send. */
 class Recent {
-  private readonly members = new Map<string, { readonly group: string; readonly at: number }>();
+  private readonly members = new Map<
+    string,
+    { readonly group: string; readonly at: number; readonly tookMs: number }
+  >();
   private last: string | undefined;
 
   /** @param lifetime in ms */
@@ -277,11 +304,11 @@ class Recent {
     private readonly lifetime: number,
   ) {}
 
-  add(member: string, group: string, at: number): void {
+  add(member: string, group: string, at: number, tookMs = 0): void {
     // Moves it to the end. A map that is changed like this after each send keeps rebuilding its table.
     if (member !== this.last) this.members.delete(member);
     this.last = member;
-    this.members.set(member, { group, at });
+    this.members.set(member, { group, at, tookMs });
     if (this.members.size > this.most) this.members.delete(this.members.keys().next().value!);
   }
 
@@ -294,7 +321,7 @@ class Recent {
   }
 
   /** Forgets the members that are too old by now, and returns the others. */
-  since(now: number): ReadonlyMap<string, { readonly group: string }> {
+  since(now: number): ReadonlyMap<string, { readonly group: string; readonly tookMs: number }> {
     for (const [member, { at }] of this.members) {
       if (now - at < this.lifetime) break;
       this.members.delete(member);

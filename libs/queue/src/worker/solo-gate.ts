@@ -1,51 +1,68 @@
+/** How long the gate closes at first for attempts that may outlast the wait, in ms. It doubles after each wait in vain. */
+const firstTrialMs = 1_000;
+
+/** A claim being requested or returned, or a send. */
+export interface GateHolder {
+  /** When it has ended at the latest, by `performance.now()`. */
+  readonly endsBy: number;
+}
+
 /**
  * Sends a suspect delivery, whose workers crashed before, while this process holds no other claim. If it crashes the process
  * again, no other delivery is affected. Claims that are being requested or returned count as well, since a crash would also
  * be counted for their deliveries.
+ *
+ * All channels stop while a suspect waits. So it waits only briefly for a long job, and only once.
  */
 export class SoloGate {
-  /** Number of claims being requested, sends, and claims being returned. */
-  private holding = 0;
+  private readonly holders = new Set<GateHolder>();
+  /** The holders that have outlasted a wait. */
+  private readonly blockers = new Set<GateHolder>();
+  private trialMs = firstTrialMs;
   private alone = false;
-  private idle: (() => void) | undefined;
+  /** Set while a suspect waits. */
+  private endWait: ((isIdle: boolean) => void) | undefined;
   private closed = false;
-  private stopWaiting: (() => void) | undefined;
 
   /** @param onOpen called whenever ordinary deliveries may be claimed again */
   constructor(private readonly onOpen: () => void) {}
 
   /** False while a suspect is being sent or waiting to be sent. No new deliveries should be claimed then. */
   get open(): boolean {
-    return !this.alone && this.idle === undefined;
+    return !this.alone && this.endWait === undefined;
   }
 
   /**
    * Call before requesting, sending or returning claims, and {@link leave} afterwards. A suspect waits until all have left.
+   * @param timeoutMs of a send
    */
-  enter(): void {
-    this.holding += 1;
+  enter(timeoutMs = 0): GateHolder {
+    const holder = { endsBy: performance.now() + timeoutMs };
+    this.holders.add(holder);
+    return holder;
   }
 
-  leave(): void {
-    this.holding -= 1;
-    if (this.holding === 0) this.idle?.();
+  leave(holder: GateHolder): void {
+    this.holders.delete(holder);
+    this.blockers.delete(holder);
+    if (this.holders.size === 0) this.endWait?.(true);
   }
 
   /** Stops sending suspects, and ends the wait of one that is waiting. */
   close(): void {
     this.closed = true;
-    this.stopWaiting?.();
+    this.endWait?.(false);
   }
 
   /**
    * Waits until no other claim is held, then runs `work` alone.
-   * @param patience maximum wait, in ms
-   * @returns false if `work` was not run, because another suspect came first, the wait took too long, or the gate was closed
+   * @returns false if `work` was not run, because another suspect came first, a long job is running, or the gate was closed
    */
-  async runAlone(work: () => Promise<void>, patience: number): Promise<boolean> {
-    if (!this.open || this.closed) return false;
-    if (this.holding > 0 && !(await this.becomesIdle(patience))) return false;
+  async runAlone(work: () => Promise<void>, maxWaitMs: number): Promise<boolean> {
+    if (!this.open || this.closed || this.blockers.size > 0) return false;
+    if (this.holders.size > 0 && !(await this.becomesIdle(maxWaitMs))) return false;
     this.alone = true;
+    this.trialMs = firstTrialMs;
     try {
       await work();
     } finally {
@@ -55,22 +72,24 @@ export class SoloGate {
     return true;
   }
 
-  private async becomesIdle(patience: number): Promise<boolean> {
-    const idle = await new Promise<boolean>((resolve) => {
-      const timer = setTimeout(() => resolve(false), patience);
-      this.stopWaiting = () => {
-        clearTimeout(timer);
-        resolve(false);
-      };
-      this.idle = () => {
+  private async becomesIdle(maxWaitMs: number): Promise<boolean> {
+    const waitEndsAt = performance.now() + maxWaitMs;
+    const mayOutlast = [...this.holders].some(({ endsBy }) => endsBy > waitEndsAt);
+    const isIdle = await new Promise<boolean>((resolve) => {
+      const timer = setTimeout(() => this.endWait?.(false), mayOutlast ? Math.min(this.trialMs, maxWaitMs) : maxWaitMs);
+      this.endWait = (result) => {
         // Set here, not after the await: a worker could request a claim in between.
-        this.alone = true;
+        this.alone = result;
+        this.endWait = undefined;
         clearTimeout(timer);
-        resolve(true);
+        resolve(result);
       };
     });
-    this.idle = undefined;
-    if (!idle) this.onOpen();
-    return idle;
+    if (!isIdle) {
+      for (const holder of this.holders) this.blockers.add(holder);
+      this.trialMs *= 2;
+      this.onOpen();
+    }
+    return isIdle;
   }
 }

@@ -5,13 +5,20 @@ import type { HandlerSeats } from './handler-seats';
 
 /** How far ahead of their turns deliveries are claimed, in seconds. It covers the time that the next claim takes. */
 const ahead = 0.1;
+/** Of the rates that a channel has reported, only the latest are remembered. */
+const maxLearnedRates = 200;
 
 /**
- * The claims that occupy a slot while they wait for their handler's rate limit, for a seat, or for a {@link StartLimit}. Few may, so
- * that other handlers keep the slots.
+ * The claims that occupy a slot while they wait for their lane's rate limit, for a seat, or for a {@link StartLimit}. Few may, so
+ * that other lanes keep the slots. Handlers declare their rates. A channel reports the rate of a lane, such as an endpoint, in each send.
  */
 export class TurnWaiters {
-  private readonly rates: ReadonlyMap<string, number>;
+  private readonly rates: Map<string, number>;
+  /** The lanes whose rate the channel has reported, with the latest last. */
+  private readonly learned = new Set<string>();
+  /** By lane: the timer that ends the time in which its next turn is too far ahead. */
+  private readonly rests = new Map<string, NodeJS.Timeout>();
+  private readonly reported = new WeakSet<Claim>();
   private readonly mostSeats: ReadonlyMap<string, number>;
   private readonly limit: StartLimit | undefined;
   /** Has an entry for each handler that may have to wait. */
@@ -23,7 +30,7 @@ export class TurnWaiters {
     handlers: Tuning['handlers'],
     private readonly seats: HandlerSeats,
   ) {
-    this.rates = handlers?.rates ?? new Map();
+    this.rates = new Map(handlers?.rates);
     this.mostSeats = handlers?.seats ?? new Map();
     this.limit = handlers?.limit;
     for (const handler of [...this.rates.keys(), ...this.mostSeats.keys(), ...(this.limit?.handlers ?? [])])
@@ -36,6 +43,35 @@ export class TurnWaiters {
 
   delete(claim: Claim): void {
     this.claims.get(claim.delivery.lane!)?.delete(claim);
+  }
+
+  learnRate(claim: Claim, perSecond: number): void {
+    const lane = claim.delivery.lane!;
+    this.reported.add(claim);
+    this.rates.set(lane, perSecond);
+    this.claims.set(lane, (this.claims.get(lane) ?? new Set<Claim>()).add(claim));
+    this.learned.delete(lane);
+    this.learned.add(lane);
+    if (this.learned.size > maxLearnedRates) this.forget(this.learned.values().next().value!);
+  }
+
+  /** Gives a lane no room for a while. */
+  rest(lane: string, ms: number, onEnd: () => void): void {
+    const end = (): void => {
+      this.rests.delete(lane);
+      onEnd();
+    };
+    clearTimeout(this.rests.get(lane));
+    this.rests.set(lane, setTimeout(end, ms).unref());
+  }
+
+  get hasRests(): boolean {
+    return this.rests.size > 0;
+  }
+
+  /** Call when a claim has ended. If its send has reported no rate, the limit was removed. */
+  forgetUnusedRate(claim: Claim): void {
+    if (this.learned.size > 0 && !this.reported.has(claim)) this.forget(claim.delivery.lane!);
   }
 
   /**
@@ -54,6 +90,7 @@ export class TurnWaiters {
 
   /** How many more deliveries of a handler may be claimed now. */
   roomOf(handler: string): number {
+    if (this.rests.has(handler)) return 0;
     const perSecond = this.rates.get(handler) ?? Infinity;
     return Math.min(
       Math.ceil(perSecond * ahead) - this.waitingOf(handler),
@@ -70,7 +107,13 @@ export class TurnWaiters {
   }
 
   rooms(): (readonly [handler: string, room: number])[] {
-    return [...this.claims.keys()].map((handler) => [handler, this.roomOf(handler)]);
+    return [...this.claims.keys()].map((handler) => [handler, Math.max(0, this.roomOf(handler))]);
+  }
+
+  private forget(lane: string): void {
+    if (!this.learned.delete(lane)) return;
+    this.rates.delete(lane);
+    this.claims.delete(lane);
   }
 
   private roomInSeats(handler: string): number {
@@ -88,9 +131,12 @@ export class TurnWaiters {
     return Math.max(0, this.limit.roomOf(handler, demands) - this.waitingOf(handler));
   }
 
-  private waitingOf(handler: string): number {
+  private waitingOf(lane: string): number {
+    const claims = this.claims.get(lane);
+    // A channel waits for the turn after it was called.
+    if (this.learned.has(lane)) return claims!.size;
     let count = 0;
-    for (const { calledAt } of this.claims.get(handler) ?? []) if (calledAt === undefined) count += 1;
+    for (const { calledAt } of claims ?? []) if (calledAt === undefined) count += 1;
     return count;
   }
 }

@@ -44,6 +44,7 @@ export class WorkerSet {
     const { claimer, settler, holds, seats, gate } = this.parts;
     const lanes = new LaneScheduler(channel, claimer, holds, seats, turns);
     lanes.onOverflow = (path) => this.others?.overflow(channel.name, [path]);
+    lanes.onRoom = (paths) => this.idlest(channel.name)?.scan(paths);
     const contest = new Contest((paths) => this.idlest(channel.name)?.scan(paths));
     const onFull = (paths: readonly ClaimPath[]): void => {
       const free = this.of(channel.name).filter((worker) => worker.freeSlots > 0);
