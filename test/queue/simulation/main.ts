@@ -49,7 +49,7 @@ async function main(): Promise<void> {
       console.log([`${title}: ${trace}, ${countStatements(report)} statements`, ...problems].join('\n  '));
       if (flags.verbose) {
         console.log(JSON.stringify(run.plan));
-        console.dir({ ...report, trace: undefined }, { depth: null, breakLength: 160, compact: 3 });
+        console.dir({ ...report, starts: undefined, trace: undefined }, { depth: null, breakLength: 160, compact: 3 });
       }
       if (report.trace) {
         console.log(report.trace.join('\n'));

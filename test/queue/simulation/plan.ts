@@ -7,6 +7,8 @@ export interface Plan {
   readonly webServers?: number;
   /** The option `handlers.concurrency`. Default: 20. */
   readonly slots?: number;
+  /** The slots of the channel of webhook endpoints in each worker. Default: 100. */
+  readonly endpointSlots?: number;
   /** The option `handlerTransactions`. Default: 5. */
   readonly transactions?: number;
   /** Gives the applications a `handlers.around` that runs the jobs of each account one after the other. */
@@ -67,6 +69,8 @@ export interface Burst {
   readonly count: number;
   /** Replaces the lane's `takesMs`. */
   readonly takesMs?: number;
+  /** Replaces the random choice among the lane's `tenants`. */
+  readonly tenant?: number;
   /** Reports list the waits of each account separately. See also `mutexPerAccount`. */
   readonly account?: string;
   /** How many attempts of each job kill their process. */

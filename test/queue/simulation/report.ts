@@ -5,6 +5,8 @@ import type { Job, Lane } from './judge/ledger';
 export interface Report {
   readonly violations: readonly Violation[];
   readonly lanes: Readonly<Record<string, LaneReport>>;
+  /** All attempts in their order, with times from the start of the traffic. */
+  readonly starts: readonly Start[];
   /** What the steps returned, such as `drain: complete`. */
   readonly results: readonly string[];
   /** How often each statement ran since the start of the traffic. */
@@ -17,6 +19,12 @@ export interface Report {
   readonly trace?: readonly string[];
   /** False if statements raced for a lock in real time, so that another run of the seed may differ. */
   readonly isReplayable: boolean;
+}
+
+export interface Start {
+  readonly atMs: number;
+  readonly lane: string;
+  readonly tenant?: string;
 }
 
 export interface LaneReport {

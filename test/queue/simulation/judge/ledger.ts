@@ -75,7 +75,7 @@ export class Ledger {
     private readonly clock: { readonly now: number },
   ) {
     const slotsOf = ({ customer }: LanePlan): number =>
-      customer ? defaults.endpointSlots : (plan.slots ?? defaults.slots);
+      customer ? (plan.endpointSlots ?? defaults.endpointSlots) : (plan.slots ?? defaults.slots);
     this.lanes = plan.lanes.map((lane) => new Lane(lane, slotsOf(lane)));
   }
 

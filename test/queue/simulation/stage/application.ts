@@ -63,7 +63,8 @@ function moduleOptionsOf(settings: ApplicationSettings): object {
   const { plan, worker } = settings;
   const switchedOff = plan.lanes.filter(({ offIn }) => worker !== undefined && offIn?.includes(worker));
   const around = ({ payload }: { payload: Payload }, run: () => Promise<unknown>) => settings.around(payload.id, run);
-  const webhooks = { lease: defaults.leaseMs, sendTimeout: '10s', retry: retryDelays };
+  const slots = plan.endpointSlots && { workers: 1, concurrency: plan.endpointSlots };
+  const webhooks = { lease: defaults.leaseMs, sendTimeout: '10s', retry: retryDelays, ...slots };
   return withoutUndefined({
     lease: defaults.leaseMs,
     metrics: false,

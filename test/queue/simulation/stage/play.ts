@@ -65,6 +65,7 @@ export async function play(
   return {
     violations: judge.violations,
     lanes: Object.fromEntries(ledger.lanes.map((lane) => [lane.name, reportLane(lane, ledger.jobs, world.now)])),
+    starts: stage.starts,
     results: results.filter((result) => result !== undefined),
     statements: counts,
     logs: stage.logs,

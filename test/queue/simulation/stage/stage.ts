@@ -5,6 +5,7 @@ import { Judge } from '../judge/judge';
 import { type Job, Ledger, type Process } from '../judge/ledger';
 import { rules } from '../judge/rules';
 import { defaults, type Plan } from '../plan';
+import type { Start } from '../report';
 import { type Answer, type ApplicationSettings, startApplication } from './application';
 
 /** How long the platform takes to replace a process. */
@@ -33,6 +34,7 @@ export class Stage {
   readonly ledger: Ledger;
   readonly judge: Judge;
   readonly scripts = new Map<Job, Script>();
+  readonly starts: Start[] = [];
   readonly logs: string[] = [];
   /** When the traffic began. */
   beganAt = 0;
@@ -112,6 +114,7 @@ export class Stage {
     const mishap = script.mishaps[job.attempts];
     this.judge.beforeStart(job, process);
     this.ledger.started(job, process);
+    this.starts.push({ atMs: world.now - this.beganAt, lane: lane.name, tenant: job.tenant });
     world.note(`${process.name} starts job ${id} of ${lane.name} ${mishap ?? ''}`);
     if (mishap === 'kill') {
       world.schedule(world.now + 5, outside, () => void this.crash(process));

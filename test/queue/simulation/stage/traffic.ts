@@ -77,12 +77,14 @@ function write({ app }: RunningProcess, lane: LanePlan, payloads: readonly Paylo
   });
 }
 
-function createJob(id: number, lane: Lane, { account }: Burst, random: Random): Job {
+function createJob(id: number, lane: Lane, burst: Burst, random: Random): Job {
   const { keys, tenants, priorities, withoutKey } = lane.plan;
   const choose = (count: number | 'rising'): number => (count === 'rising' ? id : random.below(count));
   const key = keys && !random.chance(withoutKey) ? choose(keys) : undefined;
   // All jobs of a key belong to one tenant.
-  const tenant = tenants && (key === undefined ? choose(tenants) : key % (tenants === 'rising' ? Infinity : tenants));
+  const randomTenant =
+    tenants && (key === undefined ? choose(tenants) : key % (tenants === 'rising' ? Infinity : tenants));
+  const tenant = burst.tenant ?? randomTenant;
   const nameOf = (prefix: string, number: number): string => `${prefix}-${String(number).padStart(4, '0')}`;
   return {
     id,
@@ -90,7 +92,7 @@ function createJob(id: number, lane: Lane, { account }: Burst, random: Random): 
     key: key === undefined ? undefined : nameOf('key', key),
     tenant: tenant === undefined ? undefined : nameOf('tenant', tenant),
     priority: priorities && random.pick(priorities),
-    account,
+    account: burst.account,
     recordedAt: world.now,
     committedAt: Infinity,
     dueAt: Infinity,

@@ -1,0 +1,105 @@
+import { unexpectedDifferences, withRun } from './problems';
+import { lastRelease } from './intended-differences';
+import { type PlanName, plans } from './plans';
+import { countStatements, type Report } from './report';
+import { useSimulator } from './simulator';
+
+const today = useSimulator();
+const released = useSimulator(lastRelease);
+const reports = new Map<PlanName, Report>();
+
+/** Plays each plan only once. */
+async function reportOf(name: PlanName): Promise<Report> {
+  const report = reports.get(name) ?? (await today.play({ seed: 1, plan: plans[name] }));
+  reports.set(name, report);
+  return report;
+}
+
+test.each(Object.keys(plans) as PlanName[])(
+  `%s breaks no rule, and goes no worse than on ${lastRelease}`,
+  async (name) => {
+    const run = { seed: 1, plan: plans[name] };
+    const [report, releasedReport] = await Promise.all([reportOf(name), released.play(run)]);
+    expect(withRun(run, report.violations)).toEqual([]);
+    const differences = unexpectedDifferences(name, releasedReport, report);
+    expect(withRun(run, differences)).toEqual([]);
+  },
+);
+
+describe('a drain', () => {
+  it('waits for jobs whose transactions the workers or another drain have', async () => {
+    expect((await reportOf('drainBesideWorkers')).results).toEqual(['drain: complete']);
+    expect((await reportOf('overlappingDrains')).results).toEqual(['drain: complete', 'drain: complete']);
+  });
+
+  it('waits for the turns of an endpoint with a rate limit', async () => {
+    expect(await reportOf('drainOfPacedEndpoint')).toMatchObject({
+      results: ['drain: complete'],
+      lanes: { shop: { ended: 6 } },
+    });
+  });
+});
+
+describe('a transactional job that waits in handlers.around', () => {
+  it('leaves its transaction to the jobs of other accounts', async () => {
+    const { lanes } = await reportOf('aroundThatWaits');
+    expect(lanes.bookings!.waits.other!.maxMs).toBeLessThan(200);
+  });
+
+  it('keeps its time limit while it waits for a transaction afterwards', async () => {
+    const { lanes, logs } = await reportOf('transactionAfterAround');
+    expect(lanes.bookings!.waits.busy!.maxMs).toBeGreaterThan(3_000);
+    expect(lanes.bookings).toMatchObject({ ended: 2, attempts: 2 });
+    expect(logs).toEqual([]);
+  });
+});
+
+test('after a long hold, only five attempts find out whether the receiver is back', async () => {
+  const { lanes, starts } = await reportOf('repeatedHolds');
+  const [first, ...later] = starts.filter(({ atMs }) => atMs >= 8_000);
+  expect(later.filter(({ atMs }) => atMs < first!.atMs + 1_000)).toHaveLength(4);
+  expect(lanes.crm).toMatchObject({ ended: 81 });
+});
+
+describe('a job that has killed three processes', () => {
+  it('stops the other jobs for at most a second while a long job runs', async () => {
+    const { lanes } = await reportOf('suspectBesideLongJob');
+    expect(lanes.poison).toMatchObject({ ended: 0, attempts: 3 });
+    expect(lanes.emails!.waits.all!.maxMs).toBeLessThan(1_100);
+  });
+
+  it('gets its turn beside jobs that could take long, but end soon', async () => {
+    expect((await reportOf('suspectBesideSteadyJobs')).lanes.poison).toMatchObject({ ended: 1, attempts: 4 });
+  });
+});
+
+describe('beside long jobs', () => {
+  it('a handler keeps the last transaction after one slow run', async () => {
+    const { lanes } = await reportOf('slowRunBesideLongTransactions');
+    expect(lanes).toMatchObject({ imports: { attempts: 4 }, ledger: { ended: 23 } });
+  });
+
+  it('a slow handler borrows the last transaction, and a quick one waits for one of its runs at most', async () => {
+    const { lanes } = await reportOf('slowHandlerBesideLongTransactions');
+    expect(lanes).toMatchObject({ imports: { attempts: 4 }, invoices: { ended: 15 }, ledger: { ended: 20 } });
+    expect(lanes.ledger!.waits.all!.maxMs).toBeLessThan(1_300);
+  });
+
+  it('a slow handler gets a slot, and quick ones still start at once', async () => {
+    const { lanes } = await reportOf('slowHandlerBesideLongJobs');
+    expect(lanes).toMatchObject({ exports: { attempts: 15 }, thumbnails: { ended: 15 }, emails: { ended: 5 } });
+    expect(lanes.emails!.waits.all!.maxMs).toBeLessThan(200);
+  });
+});
+
+test('an endpoint with a rate limit and a backlog costs about eight statements per message', async () => {
+  const report = await reportOf('pacedEndpoint');
+  expect(report.lanes.shop).toMatchObject({ ended: 20 });
+  // This includes the first claim, which doesn't know the rate yet and returns twenty messages.
+  expect(countStatements(report, /^(deliveries|webhooks)_/) / 20).toBeLessThan(11);
+});
+
+test('a worker that loses one handler to another worker starts its own handlers at once', async () => {
+  const { lanes } = await reportOf('contestedAndOwnHandlers');
+  expect(Math.max(lanes.video!.waits.all!.maxMs, lanes.audio!.waits.all!.maxMs)).toBeLessThan(200);
+});
