@@ -1,0 +1,119 @@
+import { randomUUID } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Injectable, type Type } from '@nestjs/common';
+import { DeliveryOperations, gaveUp, type Handling, postponed } from 'nest-deliveries';
+import { email, EmailHandler } from 'nest-deliveries/email';
+import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { receipt } from '../../channels/email/support/kinds';
+import { useApplications } from '../../handlers/subscriptions/support';
+import { handlerOf } from '../../handlers/support';
+import type { TestOptions } from '../../support/deliveries-app';
+import { until } from '../../support/until';
+import { askForImport, callOff, failedRowsOf, followImport } from './calls';
+import { ContactImports, importAsked } from './contact-imports';
+
+// Runs the examples of docs/progress.md.
+
+const page = readFileSync(join(__dirname, '../../../docs/progress.md'), 'utf8');
+const stage = useApplications();
+const by = { actor: 'ada' };
+const rowHandler = { channel: 'handlers', lane: 'import-row' };
+
+/** Starts an import of three lines, of which one is bad, while the handler of the rows is paused. */
+async function startImport(providers: Type[] = [], { imports = [] }: TestOptions = {}) {
+  await stage.database.query(/```sql\n(.*?)```/s.exec(page)![1]!);
+  const app = await stage.start('shop', [ContactImports, ...providers], {
+    imports: [...imports, DeliveriesTestingModule],
+    sendTimeout: '30s',
+    lease: '40s',
+  });
+  const { operations } = app;
+  const importId = randomUUID();
+  const lines = ['ada@example.com', 'not an address', 'bob@example.com'];
+  await stage.database.query('INSERT INTO imports VALUES ($1, $2)', [importId, lines]);
+  await operations.pause(rowHandler, by);
+  const eventId = await askForImport(app.recorder, importId);
+  const deliveries = app.module.get(DeliveriesTester);
+  const result = async () => (await stage.database.query('SELECT status, failed_rows FROM imports'))[0];
+  const letRowsRun = async () => {
+    await operations.resume(rowHandler, by);
+    await deliveries.drain({ until: '20s' });
+  };
+  return { operations, deliveries, eventId, result, letRowsRun };
+}
+
+it('finishes an import after its last row, with the number of failures', async () => {
+  const { operations, deliveries, eventId, result, letRowsRun } = await startImport();
+  await deliveries.drain({ until: '20s' });
+  expect(await followImport(operations, eventId)).toMatchObject({ hasEnded: false, pending: 3 });
+  expect(await result()).toEqual({ status: null, failed_rows: null });
+
+  await letRowsRun();
+  expect(await followImport(operations, eventId)).toMatchObject({ hasEnded: true, succeeded: 2, failed: 1 });
+  expect(await result()).toEqual({ status: 'done', failed_rows: 1 });
+  expect(await failedRowsOf(operations, eventId)).toMatchObject([{ lastError: 'no_address' }]);
+  expect(await stage.database.query('SELECT FROM contacts')).toHaveLength(2);
+});
+
+it('marks an import as failed if it was never split', async () => {
+  const { operations, eventId, result, letRowsRun } = await startImport();
+  const [split] = (await operations.list({ eventId, handler: 'import-split' })).deliveries;
+  await operations.cancel(split!.id, by);
+  await letRowsRun();
+  expect(await result()).toEqual({ status: 'failed', failed_rows: 0 });
+});
+
+it('calls off the rows together with the last step', async () => {
+  const { operations, deliveries, eventId, result, letRowsRun } = await startImport();
+  await deliveries.drain();
+  await callOff(operations, eventId, 'ada');
+  await until('nothing is pending', async () => (await operations.count({ eventId, status: 'pending' })).count === 0);
+  await letRowsRun();
+  expect(await followImport(operations, eventId)).toMatchObject({ hasEnded: true, cancelled: 3 });
+  expect(await result()).toMatchObject({ status: null });
+});
+
+it("reacts to the last step's maxAge as the deadline of the whole job", async () => {
+  const errors: string[] = [];
+  const reaction = handlerOf(gaveUp(importAsked, 'import-done'), { name: 'too-late' }, ({ error }) => {
+    errors.push(error);
+  });
+  const { deliveries } = await startImport([reaction]);
+  await deliveries.drain();
+  await deliveries.clock.advance('167h');
+  await deliveries.drain();
+  expect(errors).toEqual([]);
+  await deliveries.clock.advance('2h');
+  await deliveries.drain();
+  expect(errors).toEqual(['expired']);
+});
+
+it('shows a bar and sends an email from a last step that is an email handler', async () => {
+  @Injectable()
+  class ImportEmails {
+    constructor(private readonly operations: DeliveryOperations) {}
+
+    @EmailHandler(importAsked, { name: 'import-email' })
+    async write(_: unknown, { delivery }: Pick<Handling, 'delivery'>) {
+      const { hasEnded, succeeded } = await followImport(this.operations, delivery.eventId);
+      await this.operations.setOutput(delivery, { percent: hasEnded ? 100 : 0 });
+      if (!hasEnded) {
+        return postponed('5s', { onlyThis: true });
+      }
+      const message = `${succeeded} contacts were imported.`;
+      return email(receipt, 'ada@example.com', { customer: 'Ada', message, link: 'https://shop.example', items: [] });
+    }
+  }
+  const { sink, withEmail } = await stage.mail();
+  const { operations, deliveries, eventId, letRowsRun } = await startImport([ImportEmails], withEmail());
+  await deliveries.drain({ until: '20s' });
+  expect(await operations.waitFor(eventId, 'import-email', { timeout: 0 })).toMatchObject({
+    status: 'pending',
+    output: { percent: 0 },
+  });
+  expect(sink.arrivals).toEqual([]);
+
+  await letRowsRun();
+  expect(sink.arrivals).toMatchObject([{ text: expect.stringContaining('2 contacts were imported.') }]);
+});
