@@ -1,5 +1,16 @@
-import { Body, Controller, Get, NotFoundException, Param, ParseUUIDPipe, Post, UseGuards } from '@nestjs/common';
 import {
+  Body,
+  Controller,
+  Get,
+  HttpCode,
+  NotFoundException,
+  Param,
+  ParseUUIDPipe,
+  Post,
+  UseGuards,
+} from '@nestjs/common';
+import {
+  ApiAcceptedResponse,
   ApiBadRequestResponse,
   ApiBearerAuth,
   ApiBody,
@@ -36,6 +47,9 @@ class NewAnnouncement {
 class SentAnnouncement extends NewAnnouncement implements AnnouncementProgress {
   @ApiProperty()
   sentAt: Date;
+
+  @ApiProperty({ format: 'uuid', description: 'Search for it in the dashboard to see the emails' })
+  eventId: string;
 
   @ApiProperty({ description: 'Number of inboxes that contain it' })
   recipients: number;
@@ -104,5 +118,17 @@ export class AnnouncementsController {
     const progress = await this.announcements.progress(id);
     if (!progress) throw new NotFoundException('There is no such announcement.');
     return progress;
+  }
+
+  @Post(':id/call-off')
+  @HttpCode(202)
+  @ApiAcceptedResponse({
+    type: SentAnnouncement,
+    description: 'Its pending emails are being cancelled. The announcement stays in the inboxes.',
+  })
+  @ApiNotFoundResponse({ description: 'There is no such announcement.' })
+  async callOff(@Param('id', ParseUUIDPipe) id: string): Promise<AnnouncementProgress> {
+    await this.announcements.callOff(id, 'an operator');
+    return this.show(id);
   }
 }

@@ -1,8 +1,8 @@
 import { ConflictException, Injectable } from '@nestjs/common';
-import { DeliveryRecorder } from 'nest-deliveries';
+import { DeliveryNotFoundError, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { DataSource, type EntityManager } from 'typeorm';
 import { announcementSent } from './announcement-sent';
-import { fillInboxesSql, progressSql } from './announcements.sql';
+import { announcementSql, fillInboxesSql } from './announcements.sql';
 
 export interface NewAnnouncement {
   /** Chosen by the sender, and used as idempotency key: each id is announced only once. */
@@ -13,12 +13,16 @@ export interface NewAnnouncement {
   readonly essential: boolean;
 }
 
-/** The progress of an announcement. */
-export interface AnnouncementProgress extends NewAnnouncement {
+interface StoredAnnouncement extends NewAnnouncement {
   readonly sentAt: Date;
   readonly recipients: number;
-  /** Number of deliveries: the sum of the next six. */
+  /** Number of deliveries: the sum of the counts in {@link EmailCounts}. */
   readonly emails: number;
+  /** The event that recorded the emails. The dashboard lists them under this id. */
+  readonly eventId: string;
+}
+
+interface EmailCounts {
   readonly pending: number;
   readonly sent: number;
   readonly skipped: number;
@@ -28,11 +32,14 @@ export interface AnnouncementProgress extends NewAnnouncement {
   readonly removed: number;
 }
 
+export type AnnouncementProgress = StoredAnnouncement & EmailCounts;
+
 @Injectable()
 export class AnnouncementsService {
   constructor(
     private readonly dataSource: DataSource,
     private readonly recorder: DeliveryRecorder,
+    private readonly operations: DeliveryOperations,
   ) {}
 
   /**
@@ -71,7 +78,39 @@ export class AnnouncementsService {
 
   /** @returns undefined for an unknown id */
   async progress(id: string): Promise<AnnouncementProgress | undefined> {
-    const [row] = await this.dataSource.query<AnnouncementProgress[]>(progressSql, [id]);
-    return row;
+    const announcement = await this.find(id);
+    return announcement && { ...announcement, ...(await this.countEmails(announcement)) };
+  }
+
+  /**
+   * Begins to cancel the emails that are still pending. The announcement stays in the inboxes, because some users have read it.
+   * Does nothing for an unknown id.
+   */
+  async callOff(id: string, actor: string): Promise<void> {
+    const announcement = await this.find(id);
+    if (!announcement) {
+      return;
+    }
+    // By default, a cancel waits ten seconds for an undo, during which emails would still go out.
+    await this.operations.begin('cancel', { eventId: announcement.eventId, status: 'pending' }, { actor, startIn: 0 });
+  }
+
+  private async find(id: string): Promise<StoredAnnouncement | undefined> {
+    const [announcement] = await this.dataSource.query<StoredAnnouncement[]>(announcementSql, [id]);
+    return announcement;
+  }
+
+  private async countEmails({ eventId, emails }: StoredAnnouncement): Promise<EmailCounts> {
+    try {
+      const { counts, deleted } = await this.operations.eventProgress(eventId, 'announcement');
+      const { succeeded, ...others } = counts.announcement;
+      return { ...others, sent: succeeded, removed: deleted };
+    } catch (error) {
+      // The announcement outlives its event, which clean-up deletes some time after the last delivery.
+      if (error instanceof DeliveryNotFoundError) {
+        return { pending: 0, sent: 0, skipped: 0, failed: 0, cancelled: 0, removed: emails };
+      }
+      throw error;
+    }
   }
 }

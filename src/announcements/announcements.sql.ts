@@ -42,24 +42,6 @@ SELECT an.subject, an.text, an.essential, a.handle, ad.email,
 export const unsubscribeLinkSql = `
 INSERT INTO unsubscribe_links (token_digest, account_id) VALUES ($1, $2) ON CONFLICT DO NOTHING`;
 
-/**
- * Counts the deliveries of an announcement by status. There is no separate counter that could become wrong after a crash.
- * Deliveries deleted by clean-up or a purge are counted as removed.
- *
- * $1 announcement
- */
-export const progressSql = `
-SELECT an.id, an.subject, an.text, an.essential, an.sent_at AS "sentAt", an.recipients, an.emails,
-       count(*) FILTER (WHERE d.status = 'pending')::integer AS pending,
-       count(*) FILTER (WHERE d.status = 'succeeded' AND skipped.number IS NULL)::integer AS sent,
-       count(*) FILTER (WHERE d.status = 'succeeded' AND skipped.number IS NOT NULL)::integer AS skipped,
-       count(*) FILTER (WHERE d.status = 'failed')::integer AS failed,
-       count(*) FILTER (WHERE d.status = 'cancelled')::integer AS cancelled,
-       an.emails - count(d.id)::integer AS removed
-  FROM announcements an
-  LEFT JOIN deliveries.events e ON e.id = an.event_id
-  LEFT JOIN LATERAL unnest(e.delivery_ids) AS caused (id) ON true
-  LEFT JOIN deliveries.deliveries d ON d.id = caused.id
-  LEFT JOIN deliveries.delivery_attempts skipped ON skipped.delivery_id = d.id AND skipped.outcome = 'skipped'
- WHERE an.id = $1
- GROUP BY an.id`;
+/** $1 announcement */
+export const announcementSql = `
+SELECT id, subject, text, essential, sent_at AS "sentAt", recipients, emails, event_id AS "eventId" FROM announcements WHERE id = $1`;

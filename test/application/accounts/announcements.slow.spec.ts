@@ -22,6 +22,7 @@ afterAll(() => service?.close());
 
 interface Progress {
   readonly id: string;
+  readonly eventId: string;
   readonly recipients: number;
   readonly emails: number;
   readonly pending: number;
@@ -277,6 +278,33 @@ test('locks its recipients, so disabling or purging an account waits, and no del
   } finally {
     await holder.end();
   }
+});
+
+test('can be called off by operators, which cancels only its own pending emails', async () => {
+  const people = [await service.person(), await service.person()];
+  const callOff = (id: string, token?: string) =>
+    service.call('POST', `/admin/announcements/${id}/call-off`, { token });
+  const [mistaken, correct] = await service.holding('announcement', async () => {
+    const both = [await announce(), await announce()] as const;
+    expect((await callOff(both[0].id, people[0]!.token)).status).toBe(401);
+    expect((await callOff(randomUUID(), 'operator')).status).toBe(404);
+    expect((await callOff(both[0].id, 'operator')).status).toBe(202);
+    expect(await finished(both[0].id)).toMatchObject({ emails: 2, cancelled: 2, sent: 0 });
+    return both;
+  });
+  expect(await finished(correct.id)).toMatchObject({ sent: 2, cancelled: 0 });
+  expect(recipientsOf(mistaken.subject)).toEqual([]);
+  expect(await callOff(correct.id, 'operator')).toMatchObject({ status: 202, body: { sent: 2, cancelled: 0 } });
+});
+
+test('counts its emails as removed after clean-up has deleted its event', async () => {
+  await service.person();
+  const { id, eventId } = await announce();
+  await finished(id);
+  await purgeAll();
+  expect(await finished(id)).toMatchObject({ emails: 1, sent: 0, removed: 1 });
+  await service.database.query('DELETE FROM deliveries.events WHERE id = $1', [eventId]);
+  expect(await finished(id)).toMatchObject({ emails: 1, sent: 0, removed: 1 });
 });
 
 test('is retried for three days [NEWS-8]', async () => {
