@@ -2,6 +2,11 @@
 import { testWithPgBouncer } from '../../../queue/pooler/pgbouncer';
 import { runImports } from './last-step';
 
-testWithPgBouncer('each last step runs once and none early, behind PgBouncer and with restricted roles', () =>
-  runImports({ rounds: 1, isPooled: true }),
+/** Seven processes start, and up to three leases expire one after another. */
+const timeoutMs = 400_000;
+
+testWithPgBouncer(
+  'each last step runs once and none early, behind PgBouncer and with restricted roles',
+  () => runImports({ rounds: 1, isPooled: true }),
+  timeoutMs,
 );
