@@ -38,12 +38,12 @@ async function startWorker(url: string, application: 'importer' | 'subscriber'):
       args: [url, application],
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });
-    const exited = once(started, 'exit').then(([, signal]) => {
+    started.once('exit', (_, signal) => {
       if (!isStopped && signal === 'SIGKILL') {
         current = spawn();
       }
     });
-    return { child: started, exited };
+    return { child: started, exited: once(started, 'exit') };
   };
   let current = spawn();
   const stop = () => {
