@@ -1,3 +1,4 @@
+// These cases need attempts that end in fixed bunches. The others are in ../simulation/slow-receivers.e2e.spec.ts.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Delivery, DeliveryChannel, type DeliveryEvent, deliveryEvent, succeeded } from 'nest-deliveries';
 import { handlerOf, record, useStage } from '../../handlers/support';
@@ -6,7 +7,7 @@ import { range } from './support/holds';
 
 type Report = { to: string };
 type Run = (report: Report) => Promise<void>;
-type Pace = (started: number, add: (to: string) => Promise<unknown>) => unknown;
+type Pace = (started: number) => unknown;
 type Receivers = [providersOf: (run: Run, names: string[]) => unknown[], eventOf: typeof askedOf];
 
 /** Slow attempts get three quarters of the 20 slots. */
@@ -16,12 +17,12 @@ const stage = useStage();
 const asked = deliveryEvent<Report>('report_asked');
 const askedOf = (name: string) => deliveryEvent<Report>(`report_asked_${name}`);
 
-function channelOf(run: Run, tenant?: string) {
+function channelOf(run: Run) {
   @DeliveryChannel({ name: 'reports', maxAge: '1h', workers: 1, concurrency: 20 })
   class Reports {
     deliveries({ payload }: DeliveryEvent) {
       const { to } = payload as Report;
-      return [{ destination: to, payload, lane: to, tenant: tenant ?? to }];
+      return [{ destination: to, payload, lane: to, tenant: to }];
     }
 
     send({ payload }: Delivery<Report>) {
@@ -32,20 +33,16 @@ function channelOf(run: Run, tenant?: string) {
 }
 
 const receivers = {
-  handlers: [(run, names) => names.map((name) => handlerOf(askedOf(name), { name }, run)), askedOf],
   'handlers with priorities': [
     (run, names) => names.map((name) => handlerOf(askedOf(name), { name, priority: () => 2 }, run)),
     askedOf,
   ],
-  'tenants of a handler': [(run) => [handlerOf(asked, { name: 'report', tenant: ({ to }) => to }, run)], () => asked],
   'tenants of a channel': [(run) => channelOf(run), () => asked],
-  'lanes of one tenant': [(run) => channelOf(run, 'acme'), () => asked],
 } satisfies Record<string, Receivers>;
 
 /** When the next attempts end, once the slots are full again. With hundreds of slots, some always end before the next scan. */
 const paces = {
   'before the next scan': () => undefined,
-  'after a while': () => sleep(20),
   'in waves': (started) => started % 9 === 0 && sleep(20),
 } satisfies Record<string, Pace>;
 
@@ -71,13 +68,12 @@ async function attemptsOf(
   const total = slowSlots + count;
   let most = 0;
   const endOldest = async (): Promise<void> => {
-    await pace(started.length, (to) => record(api, eventOf(to)({ to })));
+    await pace(started.length);
     skipped += started.length === slowSlots ? 1_100 : (1_100 * together) / slowSlots;
     for (const end of running.splice(0, together)) end();
   };
   const run: Run = ({ to }) =>
     new Promise((end) => {
-      if (!names.includes(to)) return end(void started.push(to));
       running.push(end);
       if (started.push(to) >= total) for (const each of running.splice(0)) each();
       else if (running.length === slowSlots) void endOldest();
@@ -92,18 +88,14 @@ async function attemptsOf(
   return started.slice(slowSlots, total);
 }
 
-it.each<[keyof typeof receivers, keyof typeof paces]>([
-  ['handlers', 'before the next scan'],
-  ['handlers', 'after a while'],
-  ['handlers', 'in waves'],
-  ['handlers with priorities', 'in waves'],
-  ['tenants of a handler', 'in waves'],
-  ['tenants of a channel', 'before the next scan'],
-  ['tenants of a channel', 'in waves'],
-  ['lanes of one tenant', 'after a while'],
-])('six slow %s get about the same number of attempts when those end %s', async (kind, pace) => {
+it('six slow handlers with priorities get about the same number of attempts when those end in waves', async () => {
   const names = ['a', 'b', 'c', 'd', 'e', 'f'];
-  const started = await attemptsOf(receivers[kind], { names, count: 90, together: 1, pace: paces[pace] });
+  const started = await attemptsOf(receivers['handlers with priorities'], {
+    names,
+    count: 90,
+    together: 1,
+    pace: paces['in waves'],
+  });
   const counts = names.map((name) => started.filter((to) => to === name).length);
   expect(counts.map((count) => (count >= 13 && count <= 17 ? 'about 15' : count))).toEqual(names.map(() => 'about 15'));
 });
@@ -115,14 +107,4 @@ it.each([1, 2])('ten slow tenants wait for 30 turns at most when attempts end %i
   const turns = started.filter((to, index) => to !== started[index - 1]).join('');
   const waits = names.flatMap((name) => turns.split(name).map(({ length }) => length));
   expect(Math.max(...waits)).toBeLessThanOrEqual(3 * names.length);
-});
-
-it('a new tenant with an early name gets its turn while ten slow ones keep the line busy', async () => {
-  const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j'];
-  const comesAt = [30, 65, 100];
-  const next = [...comesAt];
-  const pace: Pace = (started, add) => started >= next[0]! && add(`0-${next.shift()}`);
-  const started = await attemptsOf(receivers['tenants of a channel'], { names, count: 150, together: 1, pace });
-  const waits = comesAt.map((at) => [...started, `0-${at}`].indexOf(`0-${at}`) + slowSlots - at);
-  expect(Math.max(...waits)).toBeLessThanOrEqual(3 * (names.length + 1));
 });

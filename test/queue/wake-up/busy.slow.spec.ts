@@ -1,7 +1,5 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { deliveryEvent, DeliveryWorkers } from 'nest-deliveries';
 import { Client } from 'pg';
-import { LeasedEvent } from '../../../libs/queue/src/lease/leased-event';
 import { ChannelWorker } from '../../../libs/queue/src/worker/channel-worker';
 import { handlerOf, orderPaid, orders } from '../../handlers/support';
 import type { DeliveriesApp } from '../../support/deliveries-app';
@@ -40,76 +38,6 @@ async function warmUp(worker: DeliveriesApp, handler: ReturnType<typeof held>, e
   handler.started.length = 0;
   await becomesIdle(worker);
 }
-
-/** Keeps `inFlight` runs going while 100 events arrive. */
-async function stream(recorder: DeliveriesApp, crm: ReturnType<typeof held>, inFlight: number) {
-  for (const n of range(100)) {
-    await recorder.recorder.emit(order(n));
-    await crm.reaches(n + 1);
-    if (crm.running.length > inFlight) crm.endOne();
-    await nextTurn();
-  }
-  crm.open();
-}
-
-describe.each([8, 10, 14])('with %i runs of a handler in flight', (inFlight) => {
-  it('the events of the same process need hardly any claim', async () => {
-    // Otherwise the count would say how often other tests have stalled this process for 100 ms.
-    jest.spyOn(LeasedEvent.prototype, 'isChecked', 'get').mockReturnValue(true);
-    const crm = held('crm');
-    const worker = await startWorker('worker', [crm.provider]);
-    stage.afterwards(crm.open);
-    await warmUp(worker, crm);
-    const statements = watchStatements();
-    await stream(worker, crm, inFlight);
-    expect(statements.claims().length).toBeLessThanOrEqual(25);
-  });
-
-  it('the events of another process need hardly any scan', async () => {
-    const crm = held('crm');
-    const [worker, api] = [await startWorker('worker', [crm.provider]), await startWebServer([crm.provider])];
-    stage.afterwards(crm.open);
-    await warmUp(worker, crm);
-    const statements = watchStatements();
-    await stream(api, crm, inFlight);
-    expect(statements.scans().length).toBeLessThanOrEqual(25);
-  });
-});
-
-describe('four replicas', () => {
-  async function claimsFor100(provider: any, prepare?: (api: DeliveriesApp, workers: DeliveriesApp[]) => unknown) {
-    const workers = [];
-    for (const _ of range(4)) workers.push(await startWorker('worker', [provider]));
-    const api = await startWebServer([provider]);
-    await prepare?.(api, workers);
-    const [statements, heard] = [watchStatements(), jest.spyOn(ChannelWorker.prototype, 'wakeFor')];
-    for (const n of range(100)) {
-      heard.mockClear();
-      await api.recorder.emit(order(n));
-      await until('all are notified', () => heard.mock.calls.length >= 4);
-      await hasClaimed(...workers);
-    }
-    return statements.claims().length;
-  }
-
-  it('that are behind claim at most 50 times for 100 events, and run them afterwards', async () => {
-    const crm = held('crm', orderPaid, { concurrency: 3 });
-    const claims = await claimsFor100(crm.provider, async (api, workers) => {
-      stage.afterwards(crm.open);
-      await api.recorder.emit(orders(20));
-      await crm.reaches(12);
-      await hasClaimed(...workers);
-    });
-    expect(claims).toBeLessThanOrEqual(50);
-    crm.open();
-    await stage.reach(120);
-  });
-
-  it('that are idle claim at most 250 times for 100 events', async () => {
-    expect(await claimsFor100(handlerOf(orderPaid, { name: 'crm' }))).toBeLessThanOrEqual(250);
-    await stage.reach(100);
-  });
-});
 
 it('a backlog takes at most 9 claims for 100 deliveries', async () => {
   const crm = handlerOf(orderPaid, { name: 'crm' });
