@@ -4,6 +4,7 @@ import { everydayRates } from './parts/everyday';
 import { parts, publishedParts } from './parts/parts';
 import { type SetUp, setUps } from './parts/set-ups';
 import { peerNames } from './parts/shops';
+import { lastRelease } from './queue/builds';
 
 export interface Arguments extends Pick<Run, 'kinds' | 'rates' | 'setUps' | 'peers' | 'against'> {
   /** Names of the parts to run. */
@@ -32,7 +33,7 @@ export function readArguments(args: readonly string[]): Arguments {
       rates: { type: 'string' },
       'set-ups': { type: 'string' },
       peers: { type: 'string' },
-      against: { type: 'string' },
+      against: { type: 'string', default: lastRelease },
       profile: { type: 'string' },
       json: { type: 'boolean', default: false },
       docs: { type: 'boolean', default: false },
@@ -53,7 +54,7 @@ export function readArguments(args: readonly string[]): Arguments {
     setUps: chosen('set-ups', ways, Object.keys(setUps) as SetUp[]),
     peers: peers === 'none' ? [] : chosen('peers', peers, peerNames),
     rounds: rounds === undefined ? undefined : Number(rounds),
-    against,
+    against: against === 'none' ? undefined : against,
     from,
   };
 }
@@ -91,7 +92,7 @@ For the parts that compare whole applications, such as everyday, recorders and i
   --rates a,b      ${everydayRates.join(', ')}
   --set-ups a,b    ${Object.keys(setUps).join(', ')}
   --peers a,b      ${peerNames.join(', ')}; or none
-  --against dir    also measure the libraries of another build, as "before": the .data/bench of a checkout, or a copy of it.
+  --against x      the libraries to measure as "before": a release, by default ${lastRelease}; the .data/bench of a checkout; or none.
                    The part webhooks takes it too
 
 Parts:

@@ -47,6 +47,8 @@ export interface Measurement {
 
 /** The figure for the number of cores that other processes kept busy. */
 export const OTHERS = 'cores of others';
+/** If they keep more cores busy, only counts and ratios of CPU time are useful. */
+export const quietCores = 0.3;
 
 /** Results of one run of a contender, by name. */
 export type Figures = Readonly<Record<string, number>>;
@@ -109,13 +111,15 @@ export const mediansIn =
 /** A figure of one contender divided by that of another. */
 export type RatioOf = (what: string, figure: string, contender: string, other: string) => number;
 
-/** Divides within each round and takes the median, because the speed of a shared machine changes from one round to the next. */
+/** Divides within each round, because the speed of a shared machine changes from one round to the next. */
+export const pairedRatios = (dividends: readonly number[], divisors: readonly number[]): number[] =>
+  dividends.map((value, round) => value / (divisors[round] ?? Number.NaN));
+
+/** The median of the paired ratios. */
 export const ratiosIn =
   (measured: readonly Measurement[]): RatioOf =>
-  (what, figure, contender, other) => {
-    const divisors = roundsOf(measured, what, other, figure);
-    return medianOf(roundsOf(measured, what, contender, figure).map((value, round) => value / divisors[round]!));
-  };
+  (what, figure, contender, other) =>
+    medianOf(pairedRatios(roundsOf(measured, what, contender, figure), roundsOf(measured, what, other, figure)));
 
 export function medianOf(figures: readonly number[]): number {
   const sorted = figures.toSorted((a, b) => a - b);

@@ -3,6 +3,8 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { checkTemplateFolder } from 'nest-deliveries/email';
 import { contractRules } from 'nest-deliveries/testing';
 import packageJson from '../../package.json';
+import type { Result } from '../bench/report/result';
+import { diskCells, walCells } from '../bench/report/sizing';
 import { messageKinds } from './email/message-kinds';
 import { handlerOptionCells } from './handler-options';
 import { cellsOf, headlineFigures } from './headline-figures';
@@ -119,6 +121,14 @@ test('the table of handler options is generated from the code', () => {
 test('the table of figures in the README is generated from the benchmark', () => {
   const cells = headlineFigures(read('docs/performance.md'));
   expect(generatedTable('README.md', 'figures', cells)).toEqual(cells);
+});
+
+test.each([
+  ['disk', diskCells],
+  ['wal', walCells],
+])('the table of %s in the sizing guide is generated from the benchmark', (marker, cellsFrom) => {
+  const cells = cellsFrom(JSON.parse(read('docs/performance/result.json')) as Result);
+  expect(generatedTable('docs/sizing.md', marker, cells)).toEqual(cells);
 });
 
 test.each(documentedOptions)('editors show a comment for each option of $name', (options) => {

@@ -1,6 +1,6 @@
 import { OTHERS, type Measurement, type Part } from '../part';
 import type { Work } from '../queue/contender';
-import { bull, notified, shopsOf } from './shops';
+import { bull, notified, shopsOf, withCareful } from './shops';
 
 export const onDisk = (work: Work['kind']): string => `${work}, on disk`;
 
@@ -11,7 +11,10 @@ export const diskPart: Part = {
     const measured: Measurement[] = [];
     const peers = run.peers.filter((name) => name !== notified && name !== bull);
     for (const work of run.kinds) {
-      const shops = shopsOf({ ...run, peers }, { kind: 'disk', work, thousands: run.quick ? 4 : 20 });
+      const shops = shopsOf(
+        { ...run, peers: withCareful(peers, work) },
+        { kind: 'disk', work, thousands: run.quick ? 4 : 20 },
+      );
       // Sizes don't depend on the load, so the contenders don't take turns.
       const answers = await run.stage.measureSideBySide(Object.values(shops));
       for (const [index, contender] of Object.keys(shops).entries()) {

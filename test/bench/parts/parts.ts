@@ -1,6 +1,7 @@
 import type { Part } from '../part';
 import { adminPart } from './admin';
 import { backlogPart } from './backlog';
+import { carefulPart } from './careful';
 import { diskPart } from './disk';
 import { drainPart } from './drain';
 import { everydayPart } from './everyday';
@@ -9,6 +10,7 @@ import { hostsPart } from './hosts';
 import { idlePart } from './idle';
 import { importPart } from './import';
 import { lanesPart } from './lanes';
+import { lifePart } from './life';
 import { orderedPart } from './ordered';
 import { outagePart } from './outage';
 import { pagesPart } from './pages';
@@ -26,12 +28,14 @@ import { wholeWayPart } from './whole-way';
 /** The parts that docs/performance.md shows. */
 export const publishedParts: readonly Part[] = [
   everydayPart,
+  carefulPart,
   setUpsPart,
   ...productionParts,
   wholeWayPart,
   slotsPart,
   poolerPart,
   diskPart,
+  lifePart,
   idlePart,
   webhooksPart,
   recordPart,

@@ -1,7 +1,7 @@
 import { type MedianOf, mediansIn, type Part, type RatioOf, type Ratios, ratiosIn, type Run } from '../part';
 import type { Fleet, FleetTurn } from '../queue/scenarios/fleet';
 import { warmUpAtRate } from './everyday';
-import { before, cpuUnits, graphile, type LineOfTurns, measureTurns, notified, shopsOf, total } from './shops';
+import { cpuUnits, graphile, type LineOfTurns, measureTurns, notified, shopsOf, total } from './shops';
 
 export const inProduction = {
   oneProcess: 'one process, a 60 ms handler, 200 per second',
@@ -71,7 +71,6 @@ export const productionParts: readonly Part[] = [
       busy_delay: ratio(inProduction.oneProcess, 'p50', graphile, 'ours'),
       busy_cpu: ratio(inProduction.oneProcess, total, graphile, 'ours'),
       handler_backlog: ratio(backlogs.oneProcess, 'rate', 'ours', graphile),
-      handler_backlog_vs_before: ratio(backlogs.oneProcess, 'rate', 'ours', before),
     }),
   }),
   partOf({

@@ -1,4 +1,5 @@
 import { OTHERS, type Measurement, type Run } from '../part';
+import type { Work } from '../queue/contender';
 import type { Orders, Turn } from '../queue/scenarios/orders';
 import type { Scenario } from '../queue/scenarios/scenario';
 import type { Order } from '../queue/stage';
@@ -7,9 +8,15 @@ export const graphile = 'graphile-worker';
 export const polling = 'pg-boss';
 export const notified = 'pg-boss with NOTIFY';
 export const bull = 'BullMQ';
+/** A sender of webhooks that also stores, encrypts, checks and logs. */
+export const careful = 'graphile-worker, careful';
 export const peerNames = [graphile, polling, notified, bull] as const;
-/** The build that `--against` names. */
+/** The last release, or the build that `--against` names. */
 export const before = 'before';
+
+/** These peers, and the careful sender wherever graphile-worker sends webhooks. */
+export const withCareful = (peers: readonly string[], work: Work['kind']): readonly string[] =>
+  work === 'webhooks' && peers.includes(graphile) ? [...peers, careful] : peers;
 
 export const total = 'CPU of both';
 export const cpuUnits = { 'CPU of Node': 'µs each', 'CPU of PostgreSQL': 'µs each', [total]: 'µs each' };

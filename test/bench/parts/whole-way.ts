@@ -1,6 +1,6 @@
 import { ratiosIn, type Measurement, type Part } from '../part';
 import type { Work } from '../queue/contender';
-import { before, cpuUnits, graphile, measureOrders, polling, total, warmUpOrders } from './shops';
+import { cpuUnits, graphile, measureOrders, polling, total, warmUpOrders } from './shops';
 
 export const flatOut = (work: Work['kind']): string => `${work}, as many as possible`;
 
@@ -25,8 +25,6 @@ export const wholeWayPart: Part = {
         whole_way_vs_graphile: ratio(flatOut('webhooks'), total, graphile, 'ours'),
         handler_flat_out_cpu: ratio(flatOut('handlers'), total, graphile, 'ours'),
         handler_flat_out_delay: ratio(flatOut('handlers'), 'p50', graphile, 'ours'),
-        webhook_rate_vs_before: ratio(flatOut('webhooks'), 'rate', 'ours', before),
-        handler_rate_vs_before: ratio(flatOut('handlers'), 'rate', 'ours', before),
       },
     };
   },

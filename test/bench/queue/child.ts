@@ -32,6 +32,7 @@ const contenders: Record<string, () => Contender> = {
   'pg-boss': () => pgboss(peers()),
   'pg-boss with NOTIFY': () => pgboss(peers(), { notify: true }),
   'graphile-worker': () => graphile(peers()),
+  'graphile-worker, careful': () => graphile(peers(), { isCareful: true }),
   BullMQ: () => bullMq(peers()),
 };
 

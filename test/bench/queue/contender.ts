@@ -1,3 +1,4 @@
+import type { DeliveriesOptions } from 'nest-deliveries';
 import type { DataSource } from 'typeorm';
 import type { Transaction } from './clients';
 import type { Receiver } from './webhooks/receiver';
@@ -32,6 +33,8 @@ export type Work =
       readonly handle: Handle;
       /** Of an application with TypeORM. */
       readonly dataSource?: DataSource | undefined;
+      /** Of our application. */
+      readonly moduleOptions?: DeliveriesOptions | undefined;
     });
 
 export interface HandlerOptions {
@@ -54,6 +57,8 @@ export interface Shop extends Worker {
   emitAll?(numbers: readonly number[]): Promise<unknown>;
   /** Cleans up as if the retention of the finished deliveries were over. */
   deleteFinished?(query: Query): Promise<void>;
+  /** The clean-ups that follow days apart, each as if its time had come. After the last one, nothing of a job is left. */
+  readonly laterDeletions?: readonly (() => Promise<void>)[];
 }
 
 export interface Database {

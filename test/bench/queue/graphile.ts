@@ -4,6 +4,7 @@ import type { Transaction } from './clients';
 import type { Peers } from './peers';
 import { emptyNames, payload, type Contender, type Worker } from './contender';
 import { senderByHand, type WebhookJob } from './webhooks/by-hand';
+import { type CarefulJob, carefulSender } from './webhooks/careful';
 
 const task = 'deliver';
 
@@ -57,8 +58,11 @@ const forBacklog = { concurrentJobs: 24, maxPoolSize: 26, completeJobBatchDelay:
  */
 const forOrders = { concurrentJobs: 100, maxPoolSize: 8, completeJobBatchDelay: 250 };
 
-/** graphile-worker 0.18, with a local queue of 500. */
-export function graphile({ load }: Peers): Contender {
+/**
+ * graphile-worker 0.18, with a local queue of 500.
+ * @param options.isCareful sends webhooks with {@link carefulSender}
+ */
+export function graphile({ load }: Peers, { isCareful = false } = {}): Contender {
   const lib = async (): Promise<Graphile & { logger: object }> => {
     const loaded = (await load('graphile-worker')) as Graphile;
     const logger = new loaded.Logger(() => (level, message) => {
@@ -138,6 +142,18 @@ export function graphile({ load }: Peers): Contender {
               numbers.map((n) => JSON.stringify(payload(n))),
             ]),
           stop: async () => void (await Promise.all([worker?.stop(), pool.end()])),
+        };
+      }
+      if (isCareful) {
+        const careful = await carefulSender(url, work, (job) => `graphile_worker.add_job('${task}', ${job})`);
+        const worker = await start(url, forOrders, (job: CarefulJob) => careful.send(job), emptyQueues, listenUrl);
+        return {
+          publish: (tx, tenant, n) => careful.publish(tx, tenant, JSON.stringify(payload(n))),
+          laterDeletions: [() => careful.deleteHistory()],
+          async stop() {
+            await worker.stop();
+            await careful.close();
+          },
         };
       }
       const sender = await senderByHand(url, work.receiver, work.tenants);

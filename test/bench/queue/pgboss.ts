@@ -30,6 +30,7 @@ interface PgBoss {
     handler: (jobs: Job<Data>[], tx: Db) => Promise<unknown>,
   ): Promise<string>;
   notifyWorker(id: string): void;
+  supervise(name: string): Promise<void>;
   getDb(): { open(): Promise<void>; listen: (...values: unknown[]) => Promise<unknown> };
 }
 
@@ -99,6 +100,11 @@ async function transactionalWorkers(boss: PgBoss, handle: Handle): Promise<Worke
   return { stop: () => boss.stop({ graceful: false }) };
 }
 
+async function deleteCompleted(boss: PgBoss): Promise<void> {
+  await sleep(1_100);
+  await boss.supervise(queue);
+}
+
 /**
  * pg-boss 12: batches of 1,000 and two pollers were the best of eight settings tried; `key_strict_fifo` for ordered work.
  * @param options.notify `useListenNotify`, its quickest way to start a job. Polling is its cheapest
@@ -107,7 +113,7 @@ export function pgboss({ load }: Peers, { notify = false } = {}): Contender {
   const start = async (url: string, listenUrl?: string): Promise<PgBoss> => {
     const { PgBoss: Class } = (await load('pg-boss')) as { PgBoss: new (options: object) => PgBoss };
     const options = { connectionString: url, max: 12, schedule: false, supervise: false, useListenNotify: notify };
-    const boss = new Class(options);
+    const boss = new Class({ ...options, maintenanceIntervalSeconds: 1 });
     if (notify && listenUrl !== undefined) {
       // Its LISTEN doesn't work through a pooler, and no option gives it another address.
       const direct = new Class({ connectionString: listenUrl }).getDb();
@@ -121,7 +127,9 @@ export function pgboss({ load }: Peers, { notify = false } = {}): Contender {
   return {
     async setUp(url, { ordered }) {
       const boss = await start(url);
-      await boss.createQueue(queue, { policy: ordered ? 'key_strict_fifo' : 'standard', retryLimit: 5, notify });
+      const policy = ordered ? 'key_strict_fifo' : 'standard';
+      // Finished jobs still stay until `deleteCompleted`, because the maintenance is off.
+      await boss.createQueue(queue, { policy, retryLimit: 5, notify, deleteAfterSeconds: 1 });
       await boss.stop({ graceful: false });
     },
 
@@ -156,10 +164,12 @@ export function pgboss({ load }: Peers, { notify = false } = {}): Contender {
       }
       const send = (client: Transaction, job: object): Promise<unknown> =>
         boss.send(queue, job, { db: { executeSql: (text: string, values: unknown[]) => client.query(text, values) } });
+      const laterDeletions = [() => deleteCompleted(boss)];
       if (work.kind === 'handlers') {
         if (!work.onlyRecords) await (work.isTransactional ? transactionalWorkers : inBatches)(boss, work.handle);
         return {
           publish: (client, _tenant, n) => send(client, payload(n)),
+          laterDeletions,
           emitAll: (numbers) =>
             boss.insert(
               queue,
@@ -182,6 +192,7 @@ export function pgboss({ load }: Peers, { notify = false } = {}): Contender {
       });
       return {
         publish: (client, tenant, n) => send(client, { tenant, body: JSON.stringify(payload(n)) }),
+        laterDeletions,
         async stop() {
           await boss.stop({ graceful: false });
           await sender.close();

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Client } from 'pg';
 import { startPostgres } from '../../../scripts/postgres/start-postgres';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { OTHERS, type Figures } from '../part';
+import { OTHERS, quietCores, type Figures } from '../part';
 import { ownBuild } from './builds';
 import { postmasterOf, watchOthers } from './cpu';
 import { Databases } from './databases';
@@ -28,8 +28,6 @@ export interface Order {
 const patience = 2_000;
 /** Time in ms over which the load is measured before a run. */
 const glance = 200;
-/** Cores that other processes may keep busy during a measurement. */
-const quietCores = 0.3;
 
 /** As in production: durable, and with enough memory for the working set. */
 const settings = {

@@ -1,25 +1,31 @@
-import { mediansIn, rounded } from '../part';
+import { mediansIn, pairedRatios, quietCores, rounded, roundsOf } from '../part';
 import { besideOthers } from '../parts/backlog';
+import { besideCareful } from '../parts/careful';
 import { onDisk } from '../parts/disk';
 import { drained as emptyJobs } from '../parts/drain';
 import { atRate, everydayRates } from '../parts/everyday';
 import { atRest } from '../parts/idle';
+import { compressed, wholeLife, withoutHistory } from '../parts/life';
 import { hundred, thousands } from '../parts/ordered';
 import { direct, networkDelay, pooledAtRate, pooledFlatOut } from '../parts/pooler';
 import { backlogs, inProduction } from '../parts/production';
 import { recorded } from '../parts/record';
 import { inSetUp, type SetUp } from '../parts/set-ups';
-import { bull, graphile, notified, polling, total, warmUpOrders } from '../parts/shops';
+import { bull, careful, graphile, notified, polling, total, warmUpOrders } from '../parts/shops';
 import { withSlots } from '../parts/slots';
 import { duringBackup } from '../parts/snapshot';
 import { besideDead, drained, mixed, plain, tenants, troubled } from '../parts/webhooks';
 import { flatOut } from '../parts/whole-way';
+import { jobsPerCheckpoint, jobsPerSecond } from '../queue/scenarios/life';
+import type { Work } from '../queue/contender';
 import { othersOf, type Result } from './result';
-import { code, comparison, pairs, type Row, table } from './tables';
+import { bytesOnDisk } from './sizing';
+import { code, comparison, paired, pairs, ratioWithRange, type Row, table } from './tables';
 
 const queues = {
   ours: 'nest-deliveries',
   [graphile]: 'graphile-worker',
+  [careful]: 'graphile-worker, careful',
   [polling]: 'pg-boss, polling',
   [notified]: 'pg-boss, NOTIFY',
   [bull]: 'BullMQ',
@@ -53,23 +59,32 @@ const delayAndCpu = (rate: number): Row[] =>
 /** Renders docs/performance.md from the result alone. Only its tables hold measured figures, so the text fits every result. */
 export function page(result: Result): string {
   const median = mediansIn(result.measured);
-  const compared = (title: string, rows: readonly Row[]): string => comparison(title, queues, rows, median);
+  const compared = (title: string, rows: readonly Row[]): string => comparison(title, queues, rows, result.measured);
+  const rounds = (what: string, contender: string, figure: string) =>
+    roundsOf(result.measured, what, contender, figure);
   const backlogBeside = (others: string) =>
     [
       `Sent per second, beside ${others} deliveries`,
-      median(besideOthers, 'ours', 'alone'),
-      median(besideOthers, 'ours', `beside ${others}`),
+      rounds(besideOthers, 'ours', 'alone'),
+      rounds(besideOthers, 'ours', `beside ${others}`),
     ] as const;
   const backup = (label: string, before: string, after: string) =>
-    [`${label}, during a backup`, median(duringBackup, 'ours', before), median(duringBackup, 'ours', after)] as const;
-  const bytes = (figure: string): number => median(onDisk('handlers'), 'ours', figure);
+    [`${label}, during a backup`, rounds(duringBackup, 'ours', before), rounds(duringBackup, 'ours', after)] as const;
+  const stored = (work: Work['kind']) => {
+    const { delivery, message, event } = bytesOnDisk(result, work);
+    return [delivery, message, event].map(rounded);
+  };
 
   return `# Performance
 
 <!-- Written by \`npm run bench -- --docs\` from test/bench/report/page.ts; don't edit it by hand. -->
 
 What a handler call or a webhook costs, compared with graphile-worker, pg-boss and BullMQ on PostgreSQL. pg-boss appears twice: polling every 500 ms, and with
-\`useListenNotify\`. Polling trades delay for CPU time, so compare both. The best figure of a row is bold.
+\`useListenNotify\`. Polling trades delay for CPU time, so compare both.
+
+The queues take turns in several rounds. The first column has our median, with the lowest and the highest round in brackets. The others have the median of their ratios
+to ours in the same round, and its range: 0.80× is a shorter delay or less CPU time than ours, but a lower rate. A figure is bold only if its queue won every round.
+Rows without a range have a single round.
 
 ## At everyday rates
 
@@ -81,7 +96,12 @@ ${everydayRates.map((rate) => compared(`${rate} per second`, delayAndCpu(rate)))
 A process with a free slot records a handler's delivery with its lease, and runs it right after the commit. Webhooks, and handlers with a key, rate, tenant, recipient, delay or
 single slot, need one more statement, the claim. BullMQ's \`add\` takes no transaction, so it follows the order's commit.
 
-The other queues send webhooks with undici and an HMAC. Unlike this package, they don't encrypt messages, check addresses or log attempts.
+## Beside a careful sender
+
+In the other tables, the other queues send webhooks as a plain sender: they read an endpoint, sign with an HMAC, and post with undici. A careful sender does what this
+package does for a success. It also stores the message encrypted, matches subscriptions, checks the address, has a timeout and logs the attempt. Both run on graphile-worker here.
+
+${carefulTable(result)}
 
 ## Other set-ups
 
@@ -161,30 +181,76 @@ Each queue that listens has one direct connection for it, with the same delay. H
 other two have no such option and would only poll, so the bench hands them the connection. graphile-worker has
 \`preparedStatements: false\`, as its documentation advises. The CPU time of PgBouncer and the proxy is left out. Both columns below have the network delay.
 
-${pairs(
+${paired(
   ['nest-deliveries', 'Direct', 'Behind PgBouncer'],
   pooledLines.map(([name, what]) => [
     `${name}: CPU time of PostgreSQL, µs`,
-    median(what, direct, 'CPU of PostgreSQL'),
-    median(what, 'ours', 'CPU of PostgreSQL'),
+    rounds(what, direct, 'CPU of PostgreSQL'),
+    rounds(what, 'ours', 'CPU of PostgreSQL'),
   ]),
 )}
 
 ## Disk
 
-These bytes stay in tables and indexes after the work is done, until clean-up deletes them. Our event has a subject. graphile-worker keeps no history.
+These bytes stay in tables and indexes after the work is done, until clean-up deletes them. Our event has a subject. graphile-worker keeps no history of its own.
 
 ${compared('Bytes on disk', [
   { label: 'A handled event', what: onDisk('handlers'), figure: 'total' },
   { label: 'A sent webhook', what: onDisk('webhooks'), figure: 'total' },
 ])}
 
-An event outlives its delivery, together with a note of the removal. [Sizing](sizing.md) calculates with these two parts:
+An event outlives its delivery, together with a note of the removal. A webhook's message and its attempts have their own retention. [Sizing](sizing.md) calculates with these parts:
+
+${table(
+  ['Bytes', 'Deleted with the delivery', 'Kept with the message', 'Kept with the event'],
+  [
+    ['A handled event', ...stored('handlers')],
+    ['A sent webhook', ...stored('webhooks')],
+  ],
+)}
+
+## WAL and clean-up
+
+These figures cover a job from its record to the vacuum after its last deletion, without an order or a subject. Clean-up includes the vacuums.
+
+${compared(
+  'The whole life',
+  kinds.flatMap(([work, name]) => [
+    { label: `${name}: bytes of WAL`, what: wholeLife(work), figure: 'WAL' },
+    { label: `${name}: of those, until it is done`, what: wholeLife(work), figure: 'WAL until sent' },
+    { label: `${name}: of those, for clean-up`, what: wholeLife(work), figure: 'WAL of clean-up' },
+  ]),
+)}
 
 ${pairs(
-  ['A handled event', 'Deleted with the delivery', 'Kept with the event'],
-  [['Bytes', bytes('total') - bytes('later: total') + bytes('later: delivery_removals'), bytes('later: total')]],
+  ['nest-deliveries', 'Handler', 'Webhook'],
+  [
+    [
+      "Clean-up's share of PostgreSQL's CPU time, %",
+      median(wholeLife('handlers'), 'ours', 'CPU share of clean-up'),
+      median(wholeLife('webhooks'), 'ours', 'CPU share of clean-up'),
+    ],
+  ],
 )}
+
+${pairs(
+  ['Bytes of WAL', 'By default', 'With the setting'],
+  [
+    [
+      'Handler, [without a history](sizing.md#many-small-jobs)',
+      median(wholeLife('handlers'), 'ours', 'WAL'),
+      median(wholeLife('handlers'), withoutHistory, 'WAL'),
+    ],
+    [
+      'Webhook, with `wal_compression = lz4`',
+      median(wholeLife('webhooks'), 'ours', 'WAL'),
+      median(wholeLife('webhooks'), compressed, 'WAL'),
+    ],
+  ],
+)}
+
+After a checkpoint, PostgreSQL writes each page that it changes into the WAL as a whole. Clean-up comes days after the job, so the bench starts each deletion and each vacuum after a checkpoint.
+Jobs are offered at ${jobsPerSecond} per second, with a checkpoint after every ${rounded(jobsPerCheckpoint)}, as a million a day have by default. Webhooks go to 200 tenants. The tables start empty, and data checksums are off.
 
 ## Idle
 
@@ -200,9 +266,9 @@ ${compared('Idle', [
 
 Eight connections commit one row each time, with a delivery or with a plain \`INSERT\` of the same size. Nothing is sent.
 
-${pairs(
+${paired(
   ['', 'With a delivery', 'With an INSERT'],
-  [['Transactions per second', median(recorded, 'ours', 'rate'), median(recorded, 'ours', 'with a plain INSERT')]],
+  [['Transactions per second', rounds(recorded, 'ours', 'rate'), rounds(recorded, 'ours', 'with a plain INSERT')]],
 )}
 
 Each \`enqueue\` of a [webhook outbox](webhook-outbox.md) takes a subtransaction, which keeps your transaction usable after a
@@ -213,11 +279,11 @@ Above \`READ COMMITTED\`, each call also takes a multixact. \`record\` and \`pub
 
 The backlog is signed and sent over HTTPS with 100 slots. The baseline has no queue and no database.
 
-${pairs(
+${paired(
   ['Backlog', 'nest-deliveries', 'undici and an HMAC'],
   [
-    ['Webhooks per second', median(drained, 'ours', 'rate'), median(drained, plain, 'rate')],
-    ['CPU time of Node, µs', median(drained, 'ours', 'CPU of Node'), median(drained, plain, 'CPU of Node')],
+    ['Webhooks per second', rounds(drained, 'ours', 'rate'), rounds(drained, plain, 'rate')],
+    ['CPU time of Node, µs', rounds(drained, 'ours', 'CPU of Node'), rounds(drained, plain, 'CPU of Node')],
   ],
 )}
 
@@ -239,12 +305,15 @@ ${pairs(
 
 Deliveries with the same key are sent one at a time, and different keys in parallel. pg-boss uses \`key_strict_fifo\`.
 
-${pairs(
-  ['Backlog, sent per second', 'nest-deliveries', 'pg-boss'],
+${paired(
+  ['Backlog, sent per second', 'nest-deliveries', 'Compared'],
   [
-    ['100 keys', median(hundred, 'ours', 'rate'), median(hundred, 'pg-boss', 'rate')],
-    ['10,000 keys', median(thousands, 'ours', 'rate'), Number.NaN],
-    ['No keys', median(thousands, 'without keys', 'rate'), Number.NaN],
+    ['100 keys, compared with pg-boss', rounds(hundred, 'ours', 'rate'), rounds(hundred, 'pg-boss', 'rate')],
+    [
+      '10,000 keys, compared with no keys',
+      rounds(thousands, 'ours', 'rate'),
+      rounds(thousands, 'without keys', 'rate'),
+    ],
   ],
 )}
 
@@ -254,7 +323,7 @@ Each row compares the same work without and with the burden. A backup holds a sn
 versions. Those rows record 1,000 deliveries per second in 50 lanes, and measure the end of the backup. The row with blocked keys includes work
 that is done only once: workers mark each delivery behind a failed one, so that later claims skip its key.
 
-${pairs(
+${paired(
   ['', 'Without', 'With'],
   [
     ...['1,000,000 finished', '1,000,000 scheduled', '100,000 failed', '1,000 blocked keys of 100'].map(backlogBeside),
@@ -269,9 +338,8 @@ ${pairs(
 ## How it was measured
 
 - Node, PostgreSQL and the receiver share one machine, so only the PgBouncer tables have a network delay. Payloads have 300 bytes.
-- Each queue has its own process and database. They take turns, so that other load affects all of them. Figures are medians of the rounds;
-  disk, idle, recording, failing endpoints, large tables and the backlogs of 100 handlers and eight replicas have one round with \`--quick\`.
-- CPU time leaves out vacuum and the later deletion of old rows. This package and pg-boss keep finished rows; graphile-worker and BullMQ, with \`removeOnComplete\`, delete them.
+- Each queue has its own process and database. They take turns, so that other load affects all of them. 
+- CPU time leaves out vacuum and the later deletion of old rows, which [have their own table](#wal-and-clean-up). This package and pg-boss keep finished rows; graphile-worker and BullMQ, with \`removeOnComplete\`, delete them.
 - pg-boss fetches batches of 1,000 with two workers, and its maintenance is off. graphile-worker has a local queue of 500, batched completion and generic plans, and
   its \`add_job\` is prepared on direct connections of \`pg\`. While orders arrive, it gathers completions for 250 ms, and has 100 slots, as BullMQ does. This package has its default options.
 - At everyday rates and at saturation, each process first warms up with ${rounded(warmUpOrders)} orders. Several processes share that number, and the machine's cores.
@@ -282,8 +350,28 @@ ${environment(result)}
 `;
 }
 
+/** The load of the machine distorts delays far more than ratios of CPU time. */
+function carefulTable({ measured }: Result): string {
+  const load = othersOf(measured.filter(({ part }) => part === 'careful')).median;
+  const isBusy = load > quietCores;
+  const figures = Object.entries({ [total]: 'CPU time', ...(!isBusy && { p50: 'median delay' }) });
+  const rows = everydayRates.flatMap((rate) =>
+    figures.flatMap(([figure, label]) => {
+      const roundsOfSender = (sender: string) => roundsOf(measured, besideCareful(rate), sender, figure);
+      const ours = roundsOfSender('ours');
+      const ratios = [graphile, careful].map((sender) => ratioWithRange(pairedRatios(roundsOfSender(sender), ours)));
+      return ours.length > 0 ? [[`${rate} per second: ${label}`, ...ratios]] : [];
+    }),
+  );
+  const text = table(['Compared with nest-deliveries', 'Plain sender', 'Careful sender'], rows);
+  return isBusy
+    ? `${text}\n\nOther processes kept ${rounded(load)} cores busy during these rounds, so the delays are left out, and the plain sender's ratios can differ from those above.`
+    : text;
+}
+
 function environment({ at, command, seconds, machine, server, contenders, measured }: Result): string {
-  const others = othersOf(measured);
+  // The careful sender's table states its own load.
+  const others = othersOf(measured.filter(({ part }) => part !== 'careful' && part !== 'life'));
   return table(
     ['Run', `${at.slice(0, 10)}, ${code(command)}, ${Math.round(seconds / 60)} minutes`],
     [

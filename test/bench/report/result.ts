@@ -1,6 +1,7 @@
 import { cpus, totalmem, type as system } from 'node:os';
-import { type Goal, type GoalName, goals } from '../goals';
-import { medianOf, OTHERS, type Measurement, type Ratios } from '../part';
+import { type Goal, type GoalName, goals, minRatioToRelease } from '../goals';
+import { medianOf, OTHERS, type Measurement, pairedRatios, type Ratios, roundsOf } from '../part';
+import { before, total } from '../parts/shops';
 
 /** The result of a run, as printed by `--json`. */
 export interface Result {
@@ -51,6 +52,27 @@ export const judge = (ratios: Ratios): Judged[] =>
     const verdict = reaches(aim) ? 'aim reached' : short;
     return [{ ...goals[name], name, is: value.toFixed(2), verdict }];
   });
+
+export interface RatioToRelease {
+  readonly what: string;
+  readonly figure: string;
+  /** One for each round. Above 1, today's code is better. */
+  readonly ratios: readonly number[];
+  readonly isMissed: boolean;
+}
+
+/** Percentiles of a few rounds and the parts of a CPU time vary too much for a must. */
+const figuresWithMust = new Set(['rate', 'p50', total]);
+
+/** Compares each figure that the last release has measured too. */
+export const ratiosToRelease = (measured: readonly Measurement[]): RatioToRelease[] =>
+  measured
+    .filter(({ contender, figure }) => contender === before && figuresWithMust.has(figure))
+    .map(({ what, figure, each: earlier }) => {
+      const today = roundsOf(measured, what, 'ours', figure);
+      const ratios = figure === 'rate' ? pairedRatios(today, earlier) : pairedRatios(earlier, today);
+      return { what, figure, ratios, isMissed: medianOf(ratios) < minRatioToRelease };
+    });
 
 /** Cores that other processes kept busy during the measurements. Above a few tenths, the ratios are unreliable. */
 export function othersOf(measured: readonly Measurement[]): { readonly median: number; readonly most: number } {

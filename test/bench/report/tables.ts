@@ -1,4 +1,4 @@
-import { type MedianOf, rounded } from '../part';
+import { type Measurement, medianOf, pairedRatios, rounded, roundsOf } from '../part';
 
 /** A figure that all queues are compared by. Lower is better, except for a rate. */
 export interface Row {
@@ -7,26 +7,68 @@ export interface Row {
   readonly figure: string;
 }
 
-/** A row per figure and a column per measured queue, with the best of each row in bold. @param queues the headings, by contender */
+/** The median, and the range if there are several values. */
+function withRange(values: readonly number[], format: (value: number) => string, suffix = ''): string {
+  const median = format(medianOf(values)) + suffix;
+  return values.length > 1 ? `${median} (${format(Math.min(...values))}–${format(Math.max(...values))})` : median;
+}
+
+export const ratioWithRange = (ratios: readonly number[]): string =>
+  withRange(ratios, (ratio) => (ratio < 10 ? ratio.toFixed(2) : rounded(ratio)), '×');
+
+/** The index of the contender that was better than all others in every round, or -1. */
+function winnerOf(contenders: readonly (readonly number[])[], isHigherBetter: boolean): number {
+  const beats = (own: readonly number[], other: readonly number[]): boolean =>
+    own.every((value, round) => (isHigherBetter ? value > other[round]! : value < other[round]!));
+  return contenders.findIndex(
+    (own) => own.length > 0 && contenders.every((other) => other === own || other.length === 0 || beats(own, other)),
+  );
+}
+
+/**
+ * A row per figure and a column per measured queue. Medians of two queues can come from different rounds, so the other queues
+ * have their paired ratio to ours instead, unless there was only one round. A queue that won every round is bold.
+ * @param queues the headings, by contender. Ours is the first
+ */
 export function comparison(
   title: string,
   queues: Readonly<Record<string, string>>,
   rows: readonly Row[],
-  median: MedianOf,
+  measured: readonly Measurement[],
 ): string {
   const shown = Object.keys(queues).filter((contender) =>
-    rows.some(({ what, figure }) => Number.isFinite(median(what, contender, figure))),
+    rows.some(({ what, figure }) => roundsOf(measured, what, contender, figure).length > 0),
   );
   const cells = rows.flatMap(({ label, what, figure }) => {
-    const values = shown.map((contender) => median(what, contender, figure));
-    const measured = values.filter((value) => Number.isFinite(value));
-    const best = rounded(figure === 'rate' ? Math.max(...measured) : Math.min(...measured));
-    return measured.length === 0
-      ? []
-      : [[label, ...values.map(rounded).map((text) => (text === best ? `**${text}**` : text))]];
+    const contenders = shown.map((contender) => roundsOf(measured, what, contender, figure));
+    const [ours = []] = contenders;
+    if (ours.length === 0) {
+      return [];
+    }
+    const winner = winnerOf(contenders, figure === 'rate');
+    const texts = contenders.map((rounds) =>
+      rounds === ours || rounds.length <= 1 ? withRange(rounds, rounded) : ratioWithRange(pairedRatios(rounds, ours)),
+    );
+    return [[label, ...texts.map((text, index) => (index === winner ? `**${text}**` : text))]];
   });
   return table([title, ...shown.map((contender) => queues[contender]!)], cells);
 }
+
+/** Two columns in the form of {@link comparison}, without a winner. A row whose first figure wasn't measured is left out. */
+export const paired = (
+  head: readonly string[],
+  rows: readonly (readonly [label: string, first: readonly number[], second: readonly number[]])[],
+): string =>
+  table(
+    head,
+    rows
+      .filter(([, first]) => first.length > 0)
+      .map(([label, first, second]) => [
+        label,
+        withRange(first, rounded),
+        second.length > 1 ? ratioWithRange(pairedRatios(second, first)) : withRange(second, rounded),
+      ]),
+  );
 
 /** Two figures per row. A row whose first figure wasn't measured is left out. */
 export const pairs = (head: readonly string[], rows: readonly (readonly [string, number, number])[]): string =>

@@ -22,9 +22,10 @@ import {
 import { Webhooks } from 'nest-deliveries/webhooks';
 import type { PoolClient } from 'pg';
 import { DataSource } from 'typeorm';
-import { accounts, atOnce, type Contender, creditSql, emptyNames, type Handle, payload } from '../contender';
+import { accounts, atOnce, type Contender, creditSql, emptyNames, type Handle, payload, type Shop } from '../contender';
 import { type eventTypes, messageOf, webhooksModule } from '../webhooks/application';
 import { urlOf } from '../webhooks/receiver';
+import { cleanUpAfter } from './expiry';
 
 const eventType = (name: string) => deliveryEvent<ReturnType<typeof payload>>(name);
 const updated = eventType('order_updated');
@@ -94,6 +95,24 @@ function transactionalHandlerOf(handle: Handle, n: number, type: typeof updated)
   return Handler;
 }
 
+const expireSomeSql = `
+UPDATE deliveries.deliveries SET settled_at = settled_at - interval '8 days'
+ WHERE id IN (SELECT id FROM deliveries.deliveries ORDER BY id LIMIT 200) RETURNING id`;
+
+function cleanUpsOf(app: INestApplicationContext): Pick<Shop, 'deleteFinished' | 'laterDeletions'> {
+  const cleaner = app.get(DeliveryCleaner);
+  return {
+    // Deleting a webhook's delivery updates its message. The vacuums let that reuse space, as it does in production.
+    async deleteFinished(query) {
+      while ((await query(expireSomeSql)).length > 0) {
+        while (!(await cleaner.runOnce()).complete);
+        await query('VACUUM deliveries.webhook_messages');
+      }
+    },
+    laterDeletions: [() => cleanUpAfter(7, cleaner), () => cleanUpAfter(30, cleaner)],
+  };
+}
+
 /** An application that publishes a webhook or records an event with each order. */
 export const ourShop: Contender = {
   async setUp(url) {
@@ -123,25 +142,23 @@ export const ourShop: Contender = {
       );
       return {
         publish: ({ own }, tenant, n) => webhooks.publish(own, messageOf(tenant, n)),
+        ...cleanUpsOf(app),
         stop: () => app.close(),
       };
     }
-    const { handle, hasSubjects, types = 1, isTransactional, onlyRecords, dataSource } = work;
+    const { handle, hasSubjects, types = 1, isTransactional, onlyRecords, dataSource, moduleOptions } = work;
     const all = [updated, ...Array.from({ length: types - 1 }, (_, n) => eventType(`order_updated_${n}`))];
     const eventOf = (n: number) => all[n % types]!(payload(n), hasSubjects ? { subject: `ord_${1e9 + n}` } : {});
     const provide = isTransactional ? transactionalHandlerOf : handlerOf;
     providers.push(...all.map((type, n) => provide(handle, n, type)));
-    const options = { ...listen, ...(onlyRecords && { workers: 0 }) };
+    const options = { ...listen, ...(onlyRecords && { workers: 0 }), ...moduleOptions };
     const app = await start(dataSource ?? url, { providers }, options);
     const recorder = app.get(DeliveryRecorder);
     return {
       emit: (_tenant, n) => recorder.emit(eventOf(n)),
       emitAll: (numbers) => recorder.emit(numbers.map(eventOf)),
       publish: ({ own }, _tenant, n) => recorder.record(own, eventOf(n)),
-      async deleteFinished(query) {
-        await query(`UPDATE deliveries.deliveries SET settled_at = settled_at - interval '8 days'`);
-        while (!(await app.get(DeliveryCleaner).runOnce()).complete);
-      },
+      ...cleanUpsOf(app),
       stop: () => app.close(),
     };
   },

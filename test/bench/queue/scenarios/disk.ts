@@ -15,7 +15,7 @@ export interface Disk {
 const clients = 8;
 const tenants = Array.from({ length: 20 }, (_, n) => `tenant-${n}`);
 
-/** @returns bytes per event: the `total` and each table with its indexes; for our handlers, also what outlives the delivery */
+/** @returns bytes per event: the `total` and each table with its indexes; for ours, also what outlives the delivery */
 export async function disk({ contender, url, query }: Setting, { work: kind, thousands }: Disk): Promise<Figures> {
   const address = kind === 'webhooks' ? await newReceiver() : undefined;
   const receiver = address && (await startReceiver(address, () => undefined));
@@ -51,15 +51,24 @@ export async function disk({ contender, url, query }: Setting, { work: kind, tho
   return { ...figures, ...later };
 }
 
-async function tablesOf(query: Query): Promise<Map<string, { bytes: number; rows: number }>> {
+interface Table {
+  /** With its schema. */
+  readonly path: string;
+  /** With its indexes. */
+  readonly bytes: number;
+  readonly rows: number;
+}
+
+/** The tables of the contender, by name. */
+export async function tablesOf(query: Query): Promise<Map<string, Table>> {
   const tables = await query<{ name: string; path: string; bytes: number }>(
     `SELECT relname AS name, relid::regclass::text AS path, pg_total_relation_size(relid)::float8 AS bytes
        FROM pg_stat_user_tables WHERE schemaname <> 'public' ORDER BY 1`,
   );
-  const found = new Map<string, { bytes: number; rows: number }>();
+  const found = new Map<string, Table>();
   for (const { name, path, bytes } of tables) {
     const [counted] = await query<{ rows: number }>(`SELECT count(*)::integer AS rows FROM ONLY ${path}`);
-    found.set(name, { bytes, rows: counted!.rows });
+    found.set(name, { path, bytes, rows: counted!.rows });
   }
   return found;
 }

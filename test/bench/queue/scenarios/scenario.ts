@@ -5,6 +5,7 @@ import { drain, type Drain } from './drain';
 import { fleet, type Fleet } from './fleet';
 import { idle, type Idle } from './idle';
 import { type Import, orderedImport } from './import';
+import { life, type Life } from './life';
 import { listsInTurns, type ListsInTurns } from './lists';
 import { orders, type Orders } from './orders';
 import { record, type Record } from './record';
@@ -19,6 +20,7 @@ export type Scenario =
   | Fleet
   | Idle
   | Import
+  | Life
   | ListsInTurns
   | Orders
   | Record
@@ -45,6 +47,8 @@ export function runScenario(setting: Setting, scenario: Scenario): Promise<Figur
       return orderedImport(setting, scenario);
     case 'situation':
       return situationReads(setting, scenario);
+    case 'life':
+      return life(setting, scenario);
     case 'lists':
       return listsInTurns(setting, scenario);
     case 'orders':

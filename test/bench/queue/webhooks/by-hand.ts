@@ -10,8 +10,11 @@ export interface Endpoint {
 }
 
 export interface Poster {
-  /** @throws Error unless the receiver answers with 2xx */
-  post(endpoint: Endpoint, id: string, body: string | Buffer): Promise<void>;
+  /**
+   * @returns the status
+   * @throws Error unless the receiver answers with 2xx
+   */
+  post(endpoint: Endpoint, id: string, body: string | Buffer, signal?: AbortSignal): Promise<number>;
   close(): Promise<void>;
 }
 
@@ -19,7 +22,7 @@ export interface Poster {
 export function poster({ ca }: Receiver, connections: number): Poster {
   const dispatcher = new Agent({ connections, connect: { secureContext: createSecureContext({ ca }) } });
   return {
-    async post({ url, secret }, id, body) {
+    async post({ url, secret }, id, body, signal) {
       const timestamp = String(Math.floor(Date.now() / 1_000));
       const signature = createHmac('sha256', secret).update(`${id}.${timestamp}.`).update(body).digest('base64');
       const headers = {
@@ -28,9 +31,10 @@ export function poster({ ca }: Receiver, connections: number): Poster {
         'webhook-timestamp': timestamp,
         'webhook-signature': `v1,${signature}`,
       };
-      const response = await request(url, { dispatcher, method: 'POST', headers, body });
+      const response = await request(url, { dispatcher, method: 'POST', headers, body, signal });
       await response.body.dump();
       if (response.statusCode > 299) throw new Error(`The receiver answered ${response.statusCode}.`);
+      return response.statusCode;
     },
     close: () => dispatcher.close(),
   };

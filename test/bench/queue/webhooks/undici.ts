@@ -15,7 +15,7 @@ export const signedByHand: Contender = {
     let next = 0;
     const stopped = new AbortController();
 
-    const send = (n: number): Promise<void> =>
+    const send = (n: number): Promise<unknown> =>
       http.post(
         { url: urlOf(receiver, 'ok', `${n % 50}`), secret },
         `msg_${randomUUID()}`,
