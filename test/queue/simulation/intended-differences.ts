@@ -28,4 +28,16 @@ export const intendedDifferences: readonly IntendedDifference[] = [
     lane: 'bookings',
     reason: 'The release keeps the transaction unused for a job that waits in `around`. Now another job gets it.',
   },
+  ...['handler-0', 'long'].map((lane) => ({
+    run: 5,
+    kind: 'more attempts' as const,
+    lane,
+    reason: 'The release starves a job that kills its process. Now it runs, and its crashes repeat other attempts.',
+  })),
+  {
+    run: 17,
+    kind: 'longer waits',
+    lane: 'handler-1',
+    reason: 'A job that has crashed three times now gets to run alone, and its process waits for that.',
+  },
 ];

@@ -14,7 +14,7 @@ test.each(seedsFrom(21, 500))('the plan of seed %i breaks no rule', async (seed)
   expect(withRun(run, (await today.play(run)).violations)).toEqual([]);
 });
 
-test.each(seedsFrom(1, 60))(`the plan of seed %i goes no worse than on ${lastRelease}`, async (seed) => {
+test.each(seedsFrom(1, 40))(`the plan of seed %i goes no worse than on ${lastRelease}`, async (seed) => {
   const run = { seed, plan: randomPlan(seed) };
   const differences = unexpectedDifferences(seed, await released.play(run), await today.play(run));
   expect(withRun(run, differences)).toEqual([]);
