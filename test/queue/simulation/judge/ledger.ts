@@ -115,7 +115,7 @@ export class Ledger {
     );
   }
 
-  /** The due jobs of a lane that no other job of their key keeps from starting. */
+  /** The due jobs of a lane that no other job of their key keeps from starting. No bound applies to suspects. */
   waiting(lane: Lane): Job[] {
     const heads = new Map<string | Job, Job>();
     for (const job of lane.open) {
@@ -125,7 +125,7 @@ export class Ledger {
         heads.set(queue, job);
       }
     }
-    return [...heads.values()].filter((job) => job.state === 'pending' && job.dueAt <= this.now);
+    return [...heads.values()].filter((job) => job.state === 'pending' && job.dueAt <= this.now && !isSuspect(job));
   }
 
   committed(job: Job): void {
@@ -193,6 +193,9 @@ export function isRecordedBefore(first: Job, second: Job): boolean {
   const isSameBatch = first.recordedAt === second.recordedAt && first.committedAt === second.committedAt;
   return isSameBatch ? first.id < second.id : first.committedAt < second.recordedAt;
 }
+
+/** After three crashes, a job only runs while its process runs nothing else. */
+export const isSuspect = (job: Job): boolean => job.crashes >= 3 && job.state !== 'done';
 
 /** The queue of a job, as in "Turns" in docs/guarantees.md. */
 export const queueOf = (job: Job): string => job.key ?? `${job.tenant ?? ''} ${job.priority ?? ''}`.trim();

@@ -1,7 +1,7 @@
 // Rules about waiting: a limit holds back only the work that caused it, and waiting costs no statements.
 import { defaults } from '../plan';
 import { type Rule, tickMs } from './judge';
-import type { Job, Lane, Ledger, Process } from './ledger';
+import { isSuspect, type Job, type Lane, type Ledger, type Process } from './ledger';
 
 /** A poll finds every due job within this time. */
 const maxIdleMs = 1_500;
@@ -9,16 +9,11 @@ const maxIdleMs = 1_500;
 const maxWakeUpMs = 500;
 const maxStarvationMs = 20_000;
 
-/** After three crashes, a job only runs while its process runs nothing else. */
-const isSuspect = (job: Job): boolean => job.crashes >= 3 && job.state !== 'done';
-
 /** Whether workers may stop for a suspect. They may not while a long job keeps it from running anyway. */
 function mayStopForSuspect(ledger: Ledger): boolean {
   const hasLongJob = ledger.countActive((job) => job.lane.plan.sendTimeoutMs !== undefined) > 0;
   return !hasLongJob && ledger.jobs.some(isSuspect);
 }
-
-const hasWaitingJobs = (ledger: Ledger, lane: Lane): boolean => ledger.waiting(lane).some((job) => !isSuspect(job));
 
 /** Whether the lane's own limits, holds and pauses would let a job start. */
 function isOpen(ledger: Ledger, lane: Lane): boolean {
@@ -73,7 +68,7 @@ export const noIdleRoom = (ledger: Ledger): Rule =>
     ledger,
     maxIdleMs,
     'a due job waits while a worker has ample room',
-    (lane) => hasWaitingJobs(ledger, lane) && hasAmpleRoom(ledger, lane),
+    (lane) => ledger.waiting(lane).length > 0 && hasAmpleRoom(ledger, lane),
   );
 
 /** A lane with nothing running gets a place, even if long jobs of other lanes have most of them. */
@@ -84,7 +79,7 @@ export const noStarvation = (ledger: Ledger): Rule =>
       return ofChannel < 0.9 * lane.slots && freeTransactions > 0;
     };
     const isRunning = ledger.countActive((job) => job.lane === lane) > 0;
-    return !isRunning && hasWaitingJobs(ledger, lane) && ledger.workersOf(lane).some(hasRoom);
+    return !isRunning && ledger.waiting(lane).length > 0 && ledger.workersOf(lane).some(hasRoom);
   });
 
 /** A new job of an idle handler doesn't wait for a poll, unless notifications are lost or the workers change. */
