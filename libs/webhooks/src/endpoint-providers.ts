@@ -13,7 +13,7 @@ import { endpointChannel, EndpointStore } from './endpoint/endpoint-store';
 import { EndpointSummaries } from './endpoint/endpoint-summaries';
 import { PatternExpander } from './endpoint/subscription';
 import { WebhookConfigurationError } from './errors';
-import { FilteredBacklog } from './format/filtered-backlog';
+import { FilteredBacklog } from './endpoint/filtered-backlog';
 import { FormatExamples } from './format/format-examples';
 import { Formats } from './format/formats';
 import { AttemptDetails } from './message/attempt-details';

@@ -74,7 +74,7 @@ export type {
 } from './message/message-views';
 export { EndpointDescriber } from './operators/endpoint-describer';
 export { EndpointChannel } from './deprecated/endpoint.channel';
-export type { LegacyHeaders, LegacySignature } from './send/endpoint-requests';
+export type { LegacyHeaders, LegacySignature } from './endpoint/endpoint-requests';
 export type { WebhookFormat } from './format/webhook-format';
 
 // Receive

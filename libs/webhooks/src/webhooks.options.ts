@@ -26,7 +26,7 @@ import { formatsRule } from './format/format-options';
 import { outboxOptions, type WebhookHttpOptions, webhookHttpOptions } from './outbox/webhook-outboxes';
 import { verifierOptions, type WebhookVerifierOptions } from './receive/webhook-verifier';
 import { WebhookKeyring } from './seal/keyring';
-import type { LegacyHeaders } from './send/endpoint-requests';
+import type { LegacyHeaders } from './endpoint/endpoint-requests';
 
 /** A namespace that is opened at startup. */
 export interface OutboxOptions extends Given<typeof outboxOptions> {}

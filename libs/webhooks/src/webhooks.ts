@@ -67,6 +67,6 @@ export class Webhooks<C extends Catalog> {
 
   /** The catalogue as the `webhooks` of an OpenAPI 3.1 document. */
   openApi(): OpenApiWebhooks {
-    return openApiOf(this.parts.catalog, this.parts.examples);
+    return openApiOf(this.parts.catalog, (type) => this.parts.examples.requestOf(type));
   }
 }

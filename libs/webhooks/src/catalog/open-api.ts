@@ -1,4 +1,3 @@
-import type { ExampleRequest, FormatExamples } from '../format/format-examples';
 import type { CatalogEntry } from './read-catalog';
 
 /** The part of an OpenAPI 3.1 document that describes webhooks. Merge it into the document of your API. */
@@ -6,12 +5,24 @@ export interface OpenApiWebhooks {
   readonly webhooks: Readonly<Record<string, object>>;
 }
 
+/** How the default format sends the example of an event type. */
+export interface ExampleRequest {
+  /** Undefined if the format sends the usual envelope, and null if it fails for the example. */
+  readonly body: string | null | undefined;
+  readonly contentType: string;
+  /** The names of the format's headers, except `Content-Type` and `User-Agent`. Undefined if requests have our signature. */
+  readonly headerNames: readonly string[] | undefined;
+}
+
 const standardHeaders = ['webhook-id', 'webhook-timestamp', 'webhook-signature'];
 
 /** Describes each event type as OpenAPI 3.1 does: as a request that your customers receive. */
-export const openApiOf = (catalog: readonly CatalogEntry[], examples: FormatExamples): OpenApiWebhooks => ({
+export const openApiOf = (
+  catalog: readonly CatalogEntry[],
+  requestOf: (type: string) => ExampleRequest | undefined,
+): OpenApiWebhooks => ({
   webhooks: Object.fromEntries(
-    catalog.map((entry) => [entry.type, { post: operationOf(entry, examples.requestOf(entry.type)) }]),
+    catalog.map((entry) => [entry.type, { post: operationOf(entry, requestOf(entry.type)) }]),
   ),
 });
 

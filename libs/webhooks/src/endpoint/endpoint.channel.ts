@@ -21,22 +21,22 @@ import {
 } from '../../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { validate } from 'uuid';
-import { type FilteredBacklog, filteredKind } from '../format/filtered-backlog';
+import { type FilteredBacklog, filteredKind } from './filtered-backlog';
 import { FormatError, FormatErrorLog } from '../format/format-error';
 import type { Formats, IdentifiedMessage } from '../format/formats';
 import { type AttemptLog, type ShownResult, successesWait } from '../message/attempt-log';
 import { openStoredMessage } from '../message/old-messages';
 import { LargeBodies } from '../message/large-bodies';
 import type { MessageReference } from '../message/publisher';
-import { EndpointDescriber } from '../operators/endpoint-describer';
+import { type BodyInFormat, EndpointDescriber } from '../operators/endpoint-describer';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import { toEndpoints } from '../send/endpoint-http';
 import { endpointOutcome } from '../send/endpoint-outcome';
-import { EndpointRequests, type LegacyHeaders } from '../send/endpoint-requests';
+import { EndpointRequests, type LegacyHeaders } from './endpoint-requests';
 import { postWebhook } from '../send/post-webhook';
 import type { EndpointHealth, Trigger } from './endpoint-health';
 import { endpointsAt } from './endpoint-hosts';
-import { endpointChannel } from './endpoint-store';
+import { endpointChannel, openContent } from './endpoint-store';
 import { OpenedEndpoints } from './opened-endpoints';
 import { type Shipment, shipmentOfDeliverySql, shipmentsSql } from './shipment.sql';
 
@@ -89,11 +89,13 @@ export class EndpointSender {
     this.largeBodies = new LargeBodies(seam);
     this.opened = new OpenedEndpoints(keyring);
     this.pacer = new Pacer(seam);
+    const bodyInFormat: BodyInFormat = (endpoint, message) =>
+      formats.bodyFor({ ...endpoint, ...openContent(keyring, endpoint) }, message);
     this.describer = new EndpointDescriber(
       seam,
       keyring,
       (text, limit) => endpointsAt(seam, keyring, text, limit),
-      formats,
+      formats.isEmpty ? undefined : bodyInFormat,
     );
   }
 

@@ -1,6 +1,7 @@
 import { Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import type { Catalog } from '../catalog/event-type';
+import type { ExampleRequest } from '../catalog/open-api';
 import { envelopeOf } from '../message/envelope';
 import { callApplication, FormatError } from './format-error';
 import type { Formats } from './formats';
@@ -15,15 +16,6 @@ const exampleEndpoint = { id: exampleUuid, tenant: 'example', url: 'https://exam
 
 /** Over a second, so that a body with the current time differs even if it counts whole seconds. */
 const secondRenderingDelayMs = 1_100;
-
-/** How the default format sends the example of an event type. */
-export interface ExampleRequest {
-  /** Undefined if the format sends the usual envelope, and null if it fails for the example. */
-  readonly body: string | null | undefined;
-  readonly contentType: string;
-  /** The names of the format's headers, except `Content-Type` and `User-Agent`. Undefined if requests have our signature. */
-  readonly headerNames: readonly string[] | undefined;
-}
 
 /** Renders the catalogue's examples with the application's formats: for the documentation of events, and as a check after the start. */
 export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {

@@ -1,5 +1,4 @@
 import { didYouMean } from '../../../options/src';
-import type { EndpointContent, EndpointName } from '../endpoint/endpoint-store';
 import { WebhookInputError } from '../errors';
 import type { Message } from '../seal/keyring';
 import { FormatError } from './format-error';
@@ -7,7 +6,12 @@ import { FormattedMessage } from './formatted-message';
 import type { WebhookFormat } from './webhook-format';
 
 /** What formats need of an endpoint. */
-export type FormatTarget = EndpointName & Pick<EndpointContent, 'url' | 'format'>;
+export interface FormatTarget {
+  readonly id: string;
+  readonly tenant: string;
+  readonly url: string;
+  readonly format?: { readonly name: string; readonly metadata: Readonly<Record<string, string>> };
+}
 
 /** A decrypted message with its UUID. */
 export type IdentifiedMessage = Message & { readonly uuid: string };

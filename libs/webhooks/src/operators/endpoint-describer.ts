@@ -9,14 +9,22 @@ import type {
   MessageQuery,
   QueueSeam,
 } from '../../../queue/src';
-import { type EndpointRow, openContent } from '../endpoint/endpoint-store';
-import type { Formats } from '../format/formats';
 import { openStoredMessage } from '../message/old-messages';
-import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
+import { type Message, SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import { messageIdOf } from '../sign/values';
 import { endpointsSql, sealedEndpointsSql, findSql, messagesSql, namesSql, removedSql } from './search.sql';
 
-type SealedEndpoint = Pick<EndpointRow, 'id' | 'tenant' | 'sealed'>;
+interface SealedEndpoint {
+  readonly id: string;
+  readonly tenant: string;
+  readonly sealed: unknown;
+}
+
+/** Returns the body that an endpoint gets, or undefined if its format fails. @throws SealBrokenError */
+export type BodyInFormat = (
+  endpoint: SealedEndpoint,
+  message: Message & { readonly uuid: string },
+) => string | undefined;
 
 interface MessageRow {
   readonly tenant: string;
@@ -43,7 +51,7 @@ export class EndpointDescriber implements ChannelDescriber {
     private readonly tables: Pick<QueueSeam, 'schema' | 'database'>,
     private readonly keyring?: WebhookKeyring,
     readonly findByHost?: ChannelDescriber['findByHost'],
-    private readonly formats?: Formats,
+    private readonly bodyInFormat?: BodyInFormat,
   ) {}
 
   async describe(
@@ -90,7 +98,7 @@ export class EndpointDescriber implements ChannelDescriber {
 
   /** The endpoints of the deliveries, if any of them can have a format. */
   private async sealedEndpoints(deliveries: readonly Delivery[]): Promise<SealedEndpoint[]> {
-    if (!this.formats || this.formats.isEmpty) return [];
+    if (!this.bodyInFormat) return [];
     const ids = deliveries.map(({ lane }) => lane).filter((lane) => validate(lane));
     return this.tables.database.rows<SealedEndpoint>(sealedEndpointsSql(this.tables.schema), [ids]);
   }
@@ -101,7 +109,7 @@ export class EndpointDescriber implements ChannelDescriber {
     if (!this.keyring) return null;
     try {
       const message = { ...openStoredMessage(this.keyring, { ...row, body }), uuid: row.id };
-      const text = endpoint && this.formats?.bodyFor({ ...endpoint, ...openContent(this.keyring, endpoint) }, message);
+      const text = endpoint && this.bodyInFormat?.(endpoint, message);
       return text === undefined ? message.body : Buffer.from(text);
     } catch (error) {
       if (error instanceof SealBrokenError) return null;

@@ -3,7 +3,7 @@ import type { EndpointRules } from '../endpoint/check-endpoint';
 import type { EndpointStore, StoredEndpoint } from '../endpoint/endpoint-store';
 import type { EndpointSummaries } from '../endpoint/endpoint-summaries';
 import { WebhookStateError } from '../errors';
-import type { FilteredBacklog } from '../format/filtered-backlog';
+import type { FilteredBacklog } from '../endpoint/filtered-backlog';
 import type { FormatExamples } from '../format/format-examples';
 import type { Formats } from '../format/formats';
 import type { AttemptList } from '../message/attempt-list';

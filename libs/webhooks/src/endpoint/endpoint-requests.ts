@@ -1,11 +1,11 @@
-import type { OpenedEndpoint } from '../endpoint/opened-endpoints';
+import type { OpenedEndpoint } from './opened-endpoints';
 import { callApplication, errorIfPromise, FormatError, type FormatErrorLog } from '../format/format-error';
 import type { Formats, IdentifiedMessage } from '../format/formats';
 import { mergeHeaders } from '../format/merge-headers';
 import type { SentRequest } from '../message/attempt-details';
 import type { SignedHeaders } from '../sign/signing-key';
 import { messageIdOf } from '../sign/values';
-import { signedHeaders } from './post-webhook';
+import { signedHeaders } from '../send/post-webhook';
 
 /** What the application's own headers are made of. */
 export interface LegacySignature {

@@ -1,12 +1,12 @@
 import { validate } from 'uuid';
 import type { LaneControl } from '../../../queue/src';
-import { endpointChannel, type EndpointName } from '../endpoint/endpoint-store';
+import { endpointChannel, type EndpointName } from './endpoint-store';
 import { mostBytesInBatch } from '../message/large-bodies';
 import { openStoredMessage } from '../message/old-messages';
 import type { TenantTables } from '../message/tenant-tables';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
-import { FormatError } from './format-error';
-import type { Formats, FormatTarget } from './formats';
+import { FormatError } from '../format/format-error';
+import type { Formats, FormatTarget } from '../format/formats';
 
 /** The `last_error` of a delivery that its endpoint's format has filtered. */
 export const filteredKind = 'filtered';
