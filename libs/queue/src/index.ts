@@ -125,7 +125,14 @@ export {
 export { libraryVersion } from './process/application';
 export { asyncValue, withAsyncValue } from './process/async-values';
 export { slowFromMs, waitsForLongerWork } from './channel/scarce-room';
-export { keepPlaceOf, lendPlaceIfUnused, type LentPlace, type PlaceInQueue, placeInQueue } from './send/own-waits';
+export {
+  keepPlaceOf,
+  lendPlaceIfUnused,
+  type LentPlace,
+  type PlaceInQueue,
+  placeInQueue,
+  slotOf,
+} from './send/own-waits';
 export { abortOfOpenAttempt, endOfAttempt, isProbe, noteThrown, prolong } from './send/send';
 export { framesOf, frameText } from './send/stack-frames';
 export { correctFailureSql, markUnansweredSql } from './change/late-answers.sql';

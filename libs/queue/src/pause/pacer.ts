@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BatchLoader } from '../database/batch-loader';
-import type { Attempt } from '../delivery/delivery';
 import { type Outcome, postponed } from '../delivery/outcome';
-import { findClaim } from '../send/send';
+import type { SlotWaits } from '../delivery/row';
 
 /** The part of the limit that is used. The rest absorbs differences in the time that requests take to arrive. */
 export const usedRate = 0.96;
@@ -104,12 +103,11 @@ export class Pacer {
 
   /**
    * Like {@link wait}, for a request that takes time to prepare and connect. It resolves shortly before the turn.
-   * @param attempt if the limit is that of its delivery's lane. Its worker then claims only the deliveries whose turns come soon
+   * @param slot of the attempt, if the limit is that of its lane. Its worker then claims only the deliveries whose turns come soon
    * @returns the outcome to return instead of sending, or a function to await just before the first byte is written. That waits for the
    *   turn, or for another one if it has passed, and never rejects
    */
-  async approach(key: string, perSecond: number, attempt?: Attempt): Promise<Outcome | (() => Promise<void>)> {
-    const slot = attempt && findClaim(attempt)?.slot;
+  async approach(key: string, perSecond: number, slot?: SlotWaits): Promise<Outcome | (() => Promise<void>)> {
     slot?.paces(perSecond);
     const wish = wishOf(key, perSecond);
     let turn = await this.firstTurn(wish);

@@ -1,6 +1,6 @@
 import type { Attempt } from '../delivery/delivery';
 import { type Outcome, postponed } from '../delivery/outcome';
-import type { Claim } from '../delivery/row';
+import type { Claim, SlotWaits } from '../delivery/row';
 import { findClaim, whileClockStopped } from './send';
 
 /*
@@ -24,6 +24,9 @@ export const keepPlaceOf = (attempt: Attempt): Outcome => waitedInVain(findClaim
 
 /** @param delay of the attempt's outcome, which the application's code may have replaced */
 export const hasWaitedInVain = (claim: Claim, delay: number): boolean => inVain.has(claim) && delay === nominalDelay;
+
+/** Undefined if no worker has made the attempt. */
+export const slotOf = (attempt: Attempt): SlotWaits | undefined => findClaim(attempt)?.slot;
 
 /** How long an attempt keeps a place in a start limit that it doesn't use yet, in ms. A query or two take less. */
 const keepUnusedPlaceMs = 250;

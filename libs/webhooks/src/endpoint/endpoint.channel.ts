@@ -14,6 +14,7 @@ import {
   isProbe,
   isSubjectKey,
   Pacer,
+  slotOf,
   type QueueSeam,
   readWithClaim,
   type Tuning,
@@ -140,7 +141,9 @@ export class EndpointSender {
       return trigger === 'test' ? cancelled('endpoint_disabled') : failed('endpoint_disabled');
     }
     const turn =
-      shipment.per_second === null ? undefined : await this.pacer.approach(shipment.id, shipment.per_second, attempt);
+      shipment.per_second === null
+        ? undefined
+        : await this.pacer.approach(shipment.id, shipment.per_second, slotOf(attempt));
     if (typeof turn === 'object') return turn;
     const message = wanted ?? (await this.openMessage(stored));
     if ('type' in message) return notSent(message);
