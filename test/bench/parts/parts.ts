@@ -5,6 +5,7 @@ import { carefulPart } from './careful';
 import { diskPart } from './disk';
 import { drainPart } from './drain';
 import { everydayPart } from './everyday';
+import { formatsPart } from './formats';
 import { handlerPagesPart } from './handler-pages';
 import { hostsPart } from './hosts';
 import { idlePart } from './idle';
@@ -51,6 +52,7 @@ export const parts: readonly Part[] = [
   outagePart,
   lanesPart,
   hostsPart,
+  formatsPart,
   subscribedPart,
   rabbitMqPart,
   adminPart,

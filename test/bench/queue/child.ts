@@ -12,7 +12,7 @@ import { prepare, type Preparation } from './preparation';
 import { brokerChannel, confirmChannel } from './rabbitmq';
 import { runScenario, type Scenario } from './scenarios/scenario';
 import { ownConnection } from './statements';
-import { webhooks, webhooksToOneHost, webhooksToOwnHosts } from './webhooks/ours';
+import { webhooks, webhooksToOneHost, webhooksToOwnHosts, webhooksWithFormat } from './webhooks/ours';
 import { signedByHand } from './webhooks/undici';
 import { runWorkerProcess } from './worker-process';
 
@@ -23,6 +23,7 @@ const contenders: Record<string, () => Contender> = {
   ours: () => ours,
   shop: () => ourShop,
   webhooks: () => webhooks,
+  'webhooks with a format': () => webhooksWithFormat,
   'webhooks to one host': () => webhooksToOneHost,
   'webhooks to own hosts': () => webhooksToOwnHosts,
   'undici and HMAC': () => signedByHand,

@@ -1,8 +1,15 @@
-import { Webhooks } from 'nest-deliveries/webhooks';
+import { type WebhookFormat, Webhooks } from 'nest-deliveries/webhooks';
 import { DataSource, type EntityManager } from 'typeorm';
 import { atOnce, type Contender, type Numbered } from '../contender';
 import { openRecorder } from '../ours/recorder';
-import { type eventTypes, messageOf, type Started, startWebhooks as start } from './application';
+import {
+  benchFormat,
+  dataMessageOf,
+  type eventTypes,
+  messageOf,
+  type Started,
+  startWebhooks as start,
+} from './application';
 import { type Behaviour, behaviours, domain, receiverOf, setUpReceiver, startReceiver, urlOf } from './receiver';
 
 type HostOf = (tenant: string) => string;
@@ -15,6 +22,7 @@ class Publisher {
   constructor(
     private readonly started: Started,
     private readonly hostOf?: HostOf,
+    private readonly newMessage: typeof messageOf | typeof dataMessageOf = messageOf,
   ) {
     this.webhooks = started.app.get(Webhooks);
   }
@@ -34,19 +42,19 @@ class Publisher {
   }
 
   publish(tx: EntityManager, tenant: string, seq: number): Promise<unknown> {
-    return this.webhooks.publish(tx, messageOf(tenant, seq));
+    return this.webhooks.publish(tx, this.newMessage(tenant, seq));
   }
 
   publishList(tx: EntityManager, kinds: readonly Numbered[]): Promise<unknown> {
     return this.webhooks.publish(
       tx,
-      kinds.map(({ lane, n }) => messageOf(lane!, n)),
+      kinds.map(({ lane, n }) => this.newMessage(lane!, n)),
     );
   }
 }
 
 /** Webhooks to tenants' endpoints: each message is stored encrypted, signed, and posted to the receiver. Lanes are tenants. */
-const webhooksTo = (hostOf?: HostOf): Contender => ({
+const webhooksTo = (hostOf?: HostOf, format?: WebhookFormat): Contender => ({
   async setUp(url) {
     await setUpReceiver(url);
     const { app } = await start(url, { workers: 0 });
@@ -54,8 +62,8 @@ const webhooksTo = (hostOf?: HostOf): Contender => ({
   },
 
   async lists(url) {
-    const started = await start(url, { workers: 0 });
-    const publisher = new Publisher(started, hostOf);
+    const started = await start(url, { workers: 0 }, { format });
+    const publisher = new Publisher(started, hostOf, format && dataMessageOf);
     const inTransaction = async (kinds: readonly Numbered[], work: (tx: EntityManager) => Promise<unknown>) => {
       await atOnce(2, kinds.length, (n) => publisher.register(kinds[n]!.lane!));
       await started.app.get(DataSource).transaction(work);
@@ -103,7 +111,7 @@ const webhooksTo = (hostOf?: HostOf): Contender => ({
     const { app } = await start(
       url,
       { workers: 1, shutdownGrace: 100, channels: { webhooks: { concurrency } } },
-      { nameServer: receiver.nameServer },
+      { nameServer: receiver.nameServer, format },
     );
     return {
       async stop() {
@@ -124,5 +132,7 @@ const webhooksTo = (hostOf?: HostOf): Contender => ({
 });
 
 export const webhooks = webhooksTo();
+/** Only its backlogs have the format. */
+export const webhooksWithFormat = webhooksTo(undefined, benchFormat);
 export const webhooksToOneHost = webhooksTo(() => `all.${domain}`);
 export const webhooksToOwnHosts = webhooksTo((tenant) => `${tenant}.${domain}`);
