@@ -92,7 +92,8 @@ export function promptWakeUps(ledger: Ledger): Rule {
   return notForLongerThan(ledger, maxWakeUpMs, 'a new job waits while all workers of its lane have room', (lane) => {
     const [first] = lane.open;
     const isNew = first?.state === 'pending' && first.attempts === 0 && first.recordedAt > lane.closedUntil + maxIdleMs;
-    const isLaneIdle = isNew && first.recordedAt > lane.lastEndAt;
+    const isLaneIdle =
+      isNew && first.recordedAt > lane.lastEndAt && ledger.countActive((job) => job.lane === lane) === 0;
     const hasRoom = (process: Process): boolean => {
       const { ofChannel, freeTransactions } = usageOf(ledger, lane, process);
       return ofChannel < 0.5 * lane.slots && freeTransactions > 2;

@@ -45,7 +45,17 @@ export const concurrencyLimits = (ledger: Ledger): Rule => ({
     const isFull = (limit: number | undefined, counts: (other: Job) => boolean): boolean =>
       ledger.countActive((other) => other.state === 'running' && counts(other)) >= (limit ?? Infinity);
     const isHere = (other: Job): boolean => other.process === process;
-    const hasNewLimit = ledger.now < (process.concurrency.get(lane.name)?.since ?? -Infinity) + inFlightMs;
+    const limitAppliesAt = (process.concurrency.get(lane.name)?.since ?? -Infinity) + inFlightMs;
+    // A slot that was taken under the old limit may go on with the next job of its ordering key.
+    const followsItsKey = ledger.jobs.some(
+      (other) =>
+        other.lane === lane &&
+        job.key !== undefined &&
+        other.key === job.key &&
+        isHere(other) &&
+        (other.firstStartAt ?? Infinity) < limitAppliesAt,
+    );
+    const hasNewLimit = ledger.now < limitAppliesAt || followsItsKey;
     // The workers of a drain have their own slots.
     const hasDrains = ledger.plan.steps?.some(({ action }) => action === 'drain');
     const transactions = ledger.plan.transactions ?? defaults.transactions;
