@@ -66,7 +66,10 @@ export const goals = {
   publish_many: aimAt(10, 'CPU time of PostgreSQL per message: published one by one / 1,000 in a call'),
   many_hosts: aimAt(0.9, 'CPU time of Node per webhook: to one host / to 1,000 that keep connections'),
   waiting_lanes: aimAt(0.95, 'Sent per second: beside 100,000 lanes with nothing due / without them'),
-  format_cpu: aimAt(0.84, 'CPU time per webhook of a backlog: without a format / with filter, body and headers'),
+  format_cpu: aimAt(
+    0.84,
+    'CPU time of Node per webhook of a backlog: without a format / with filter, body and headers',
+  ),
   webhook_cpu_vs_undici: aimAt(0.6, 'CPU time of Node per signed webhook: undici and an HMAC / ours'),
   held_lanes: aimAt(0.9, 'CPU time of PostgreSQL per delivery, 100,000 lanes: none held / 95 % held'),
   record_overhead: aimAt(0.9, 'Transactions per second: with a delivery / with a plain INSERT of equal size'),

@@ -15,7 +15,7 @@ export const formatsPart = queuePart(
     return [
       {
         what: backlog,
-        units: { ...perSecond, 'CPU of Node': 'µs each', 'CPU of both': 'µs each' },
+        units: { ...perSecond, 'CPU of Node': 'µs each', 'CPU of PostgreSQL': 'µs each' },
         contenders: {
           [standard]: { contender: 'webhooks', prepare, scenario },
           [formatted]: { contender: 'webhooks with a format', prepare, scenario },
@@ -25,5 +25,5 @@ export const formatsPart = queuePart(
       },
     ];
   },
-  (ratio) => ({ format_cpu: ratio(backlog, 'CPU of both', standard, formatted) }),
+  (ratio) => ({ format_cpu: ratio(backlog, 'CPU of Node', standard, formatted) }),
 );

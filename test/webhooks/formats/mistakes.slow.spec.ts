@@ -55,7 +55,7 @@ it.each([
   expect((await withAttempt(own, message)).endpoints).toMatchObject([
     { state: 'waiting', attempts: [{ reason: 'interrupted' }] },
   ]);
-  expect(await own.endpoint(id)).toMatchObject({ status: 'enabled', failingSince: undefined });
+  expect(await own.endpoint(id)).toMatchObject({ status: 'enabled', failingSince: undefined, recent: { failed: 0 } });
   expect(errors).toEqual([expect.stringMatching(cause)]);
   expect(errors[0]).toMatch(new RegExp(`formats\\.acme\\.${part}.*order\\.paid.*${id}`, 's'));
   expect(errors[0]).not.toContain('canary');

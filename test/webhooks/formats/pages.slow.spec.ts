@@ -16,7 +16,10 @@ const start = (format = acme, more = {}) =>
     {
       workers: true,
       webhooks: { eventTypes, api: { guards: [{ canActivate: () => true }], tenantOf: () => 'a' } },
-      deliveries: { imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })] },
+      deliveries: {
+        admin: { guards: [{ canActivate: () => true }] },
+        imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })],
+      },
     },
   );
 
@@ -139,6 +142,18 @@ describe('the portal', () => {
     expect((await page.follow('webhook.test')).text).toContain('The content can’t be shown at the moment.');
   });
 
+  it('does not say that a resent message is on its way if the format filters it', async () => {
+    const stage = await start();
+    const { tenant } = await stage.customer({ metadata: { shop: 'a' } });
+    const message = await publishMessage(stage, tenant, { data: { shop: 'b' } });
+    await stage.tester.settled();
+
+    const resent = await (await open(stage, { tenant }, `messages/${message}`)).press('Resend');
+    await stage.tester.settled();
+
+    expect((await resent.reload()).text).not.toContain('on its way');
+  });
+
   it('names the days of disableAfter', async () => {
     const stage = await start(acme, { disableAfter: '30d' });
     const { id, tenant } = await stage.customer();
@@ -186,4 +201,18 @@ it('operators see the body that was sent', async () => {
   const { body } = await stage.operations.show(deliveries[0]!.id);
 
   expect(body).toEqual({ text: '{"event":"order.paid","payload":1}', encoding: 'utf8' });
+});
+
+it('the list of receivers does not call an endpoint failing if its format fails', async () => {
+  const stage = await start({ body: () => '' });
+  const { publish } = await stage.customer();
+  logged('error');
+
+  await publish();
+
+  const page = await until('the list has the endpoint', async () => {
+    const html = await (await fetch(`${await stage.app.getUrl()}/admin/deliveries/receivers`)).text();
+    return /format_failed|your format fails/.test(html) && html;
+  });
+  expect(page).toContain('your format fails since');
 });

@@ -382,3 +382,12 @@ it.each([
 
   await expect(published).rejects.toThrow(message);
 });
+
+it('create warns once that it ignores a field that would switch the endpoint off', async () => {
+  const stage = await start({});
+  const warnings = logged('warn');
+
+  for (let count = 0; count < 2; count += 1) await stage.customer({ disabled: true } as never);
+
+  expect(warnings).toEqual([expect.stringMatching(/ignores disabled.*disable\(id\)/)]);
+});

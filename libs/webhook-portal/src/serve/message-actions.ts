@@ -49,9 +49,10 @@ export async function showMessage({ view, webhooks, query }: Visit, id: string):
   const message = await webhooks.message(id, { endpoint: chosenId });
   const bodyEndpointId = chosenId ?? message.endpoints[0]?.endpointId;
   const [endpoint = '', after, asked] = (query.get('pending') ?? '').split('.');
-  const isKnown = message.endpoints.some(({ endpointId }) => endpointId === endpoint);
+  // A resend that the endpoint's format filters ends without an attempt.
+  const mayBeSent = message.endpoints.some(({ endpointId, state }) => endpointId === endpoint && state !== 'not_sent');
   const isPending =
-    isKnown && lastByHand(attemptsAt(message, endpoint)) <= Number(after) && Date.now() - Number(asked) < longestWait;
+    mayBeSent && lastByHand(attemptsAt(message, endpoint)) <= Number(after) && Date.now() - Number(asked) < longestWait;
   return messagePage(view, { message, endpoints, bodyEndpointId, isPending });
 }
 

@@ -13,6 +13,9 @@ const mostCounted = 10_000;
 const accepted = 'coalesce(a.status BETWEEN 200 AND 299, false)';
 const today = `a.started_at > clock_timestamp() - interval '1 day'`;
 
+/** A failure of the application's format must not lower the success rate that the customer sees. */
+const isNotFormatFailure = `a.cause IS DISTINCT FROM 'format_failed'`;
+
 /** Types are looked up only if the endpoint `e` has both accepted and rejected something. Unsubscribing from a type ends its rejection. */
 const attemptsSql = (schema: string): string => `
    WITH newest AS MATERIALIZED (
@@ -20,7 +23,7 @@ const attemptsSql = (schema: string): string => `
    ), requests AS MATERIALIZED (SELECT * FROM newest a WHERE ${accepted} OR (NOT a.manual AND ${isRequestSql}))
    SELECT count(*)::integer AS attempts,
           count(*) FILTER (WHERE ${today} AND ${accepted})::integer AS accepted_today,
-          count(*) FILTER (WHERE ${today} AND NOT ${accepted})::integer AS failed_today,
+          count(*) FILTER (WHERE ${today} AND NOT ${accepted} AND ${isNotFormatFailure})::integer AS failed_today,
           avg(a.duration) FILTER (WHERE a.started_at > clock_timestamp() - interval '5 minutes')::float8 AS recent_ms,
           (SELECT ${attemptJson} FROM (SELECT * FROM newest a ORDER BY a.started_at DESC LIMIT 1) a) AS last,
           (SELECT ${attemptJson} FROM (SELECT * FROM newest a WHERE NOT ${accepted} AND ${isRequestSql} ORDER BY a.started_at DESC LIMIT 1) a) AS last_failure,

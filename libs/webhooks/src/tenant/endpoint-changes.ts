@@ -41,6 +41,7 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   const origin = call === undefined ? undefined : { call, settings: digestOf(settings, schemes, given.secret) };
   const secret = { ...newSecret(schemes, given.secret, scope.limited), ...(origin && { origin }) };
   if (schemes.length > 0 && !scope.limited) parts.warnings.checkImportedSecret(given.secret);
+  parts.warnings.checkNewEndpoint(given);
   const existing = given.id === undefined ? undefined : await findCreated(scope, given.id, origin);
   if (existing) return existing;
   await scope.limit('changes');

@@ -2,6 +2,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { Logger } from '@nestjs/common';
 import type { NewEndpoint, WebhookEndpoint } from '../endpoint/endpoint-views';
 
+/** Fields with which a row of another system says that an endpoint is switched off. */
+const switchNames = ['disabled', 'enabled', 'active', 'status'];
+
 /** Warns of calls that succeed, but probably don't do what the application meant. Each warning appears once. */
 export class MistakeWarnings {
   private readonly logger = new Logger('Webhooks');
@@ -14,6 +17,13 @@ export class MistakeWarnings {
       'An imported secret is whsec_ and hexadecimal digits. Standard Webhooks reads it as base64, and signs with those bytes. ' +
         'If receivers use the text of the secret as their key, give the endpoint a format with headers (the option endpoints.formats).',
     );
+  }
+
+  /** An import that relies on such a field would send to endpoints that were switched off. */
+  checkNewEndpoint(given: NewEndpoint): void {
+    const name = switchNames.find((each) => Object(given)[each] !== undefined);
+    if (name === undefined) return;
+    this.warnOnce(`create() ignores ${name}, so the new endpoint is enabled. Call disable(id) to switch it off.`);
   }
 
   /** Callers may pass a whole endpoint to `update`, so only values that differ from the stored ones count. */

@@ -26,6 +26,9 @@ export function healthOf(receiver: ReceiverHealth, situation: Situation): State 
   const stuck = problem('stuck') ?? problem('failed');
   if (stuck) return { tone: 'warn', label: 'Stuck', detail: [stuck.error ?? ''] };
   if (problem('not_sending')) return { tone: 'bad', label: 'Not running', detail: [] };
+  if (failingSince && receiver.channel === 'webhooks' && lastError === 'format_failed') {
+    return { tone: 'warn', label: 'Not sent', detail: ['your format fails since ', failingSince] };
+  }
   if (failingSince)
     return {
       tone: 'bad',
