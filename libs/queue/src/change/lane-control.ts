@@ -71,7 +71,7 @@ const pendingSql = (schema: string): string =>
 const discardSql = (schema: string): string => `
 WITH ${lockByIds(schema, '$1::uuid[]', `${stillPending('d')} AND d.claim_token IS NULL`, 'SKIP LOCKED')},
      ${cancelLocked(schema, `'{}'::jsonb`, '$2::text')}
-SELECT count(*) FROM changed`;
+SELECT id FROM changed`;
 
 /** Makes the next probe of a held lane due, as if the last one had not been made. $1 channel · $2 lane */
 const repeatProbeSql = (schema: string): string => `
@@ -118,12 +118,17 @@ export class LaneControl {
     return database.rows(pendingSql(schema), [channel, tenant, lane, limit], timeout);
   }
 
-  /** Cancels waiting deliveries without an attempt. @param kind their new `last_error` */
-  async discard(channel: string, ids: readonly string[], kind: string): Promise<void> {
+  /**
+   * Cancels waiting deliveries without an attempt. It skips those that a worker has claimed or locked.
+   * @param kind their new `last_error`
+   * @returns how many it has cancelled
+   */
+  async discard(channel: string, ids: readonly string[], kind: string): Promise<number> {
     const { schema, database } = this.tables;
-    await database.transaction((run) => run(discardSql(schema), [ids, kind]), timeout);
+    const cancelled = await database.transaction((run) => run(discardSql(schema), [ids, kind]), timeout);
     // One of them may have been the head of an ordering key.
     this.wakeUps.changed(channel);
+    return cancelled.length;
   }
 
   /** Lets another delivery probe a held lane at once. Call it when a probe has ended without asking the receiver. */

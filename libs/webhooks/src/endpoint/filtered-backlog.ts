@@ -14,8 +14,10 @@ export const filteredKind = 'filtered';
 /** One call looks at this many waiting messages. Later calls and the workers get to the others. */
 const maxDeliveries = 20_000;
 const batchSize = 250;
-/** One call ends after this long, well within the time limit of an attempt. */
-const maxDurationMs = 5_000;
+/** A pass skips deliveries that a worker has locked for a moment, for example to park them. The next pass gets those. */
+const maxPasses = 3;
+/** A probe stops cancelling after this long, well within the time limit of its attempt. The next probe continues. */
+const maxProbeDurationMs = 5_000;
 
 /** Large bodies are left to the workers, which read them one at a time. $1 tenant · $2 ids */
 const messagesSql = (schema: string): string => `
@@ -45,9 +47,18 @@ export class FilteredBacklog {
   ) {}
 
   /** Does nothing, and runs no statement, if the endpoint has no filter. */
-  async discard(endpoint: FormatTarget): Promise<void> {
+  async discard(endpoint: FormatTarget, maxDurationMs = Infinity): Promise<void> {
     if (!this.formats.has(endpoint.format?.name, 'filter')) return;
     const endsAt = performance.now() + maxDurationMs;
+    for (let pass = 0; pass < maxPasses && performance.now() < endsAt; pass += 1) {
+      const skipped = await this.runPass(endpoint, endsAt);
+      if (skipped === 0) return;
+    }
+  }
+
+  /** @param endsAt by `performance.now()` @returns how many filtered deliveries it couldn't cancel */
+  private async runPass(endpoint: FormatTarget, endsAt: number): Promise<number> {
+    let skipped = 0;
     const pending = await this.lanes.pending(laneOf(endpoint), maxDeliveries);
     const deliveries = pending.flatMap(({ id, payload }) => {
       const { message, test } = Object(payload) as { readonly message: string; readonly test?: true };
@@ -59,14 +70,15 @@ export class FilteredBacklog {
       const rows = await this.tables.database.rows<MessageRow>(messagesSql(this.tables.schema), values);
       const filtered = new Set(rows.filter((row) => this.isFiltered(endpoint, row)).map(({ id }) => id));
       const ids = batch.filter(({ message }) => filtered.has(message)).map(({ id }) => id);
-      if (ids.length > 0) await this.lanes.discard(endpointChannel, ids, filteredKind);
+      if (ids.length > 0) skipped += ids.length - (await this.lanes.discard(endpointChannel, ids, filteredKind));
     }
+    return skipped;
   }
 
   /** Call it when the probe of a held endpoint was filtered. The next probe is due at once, and is a message that the endpoint wants. */
   async replaceProbe(endpoint: FormatTarget): Promise<void> {
     try {
-      await this.discard(endpoint);
+      await this.discard(endpoint, maxProbeDurationMs);
     } finally {
       await this.lanes.repeatProbe(laneOf(endpoint));
     }
