@@ -27,7 +27,7 @@ export interface ChannelState {
   readonly scheduled: number;
   readonly oldestWaitingSince: Date | null;
   readonly failed: number;
-  /** Of those, the ones whose receiver is disabled or removed, which need no operator. Missing if there are none. */
+  /** The failed deliveries whose receiver is disabled or removed, which need no operator. Missing if there are none. */
   readonly failedAtDisabled?: number;
   /** Set if messages are due: how their number develops. */
   readonly backlog: Backlog | null;
