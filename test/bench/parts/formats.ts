@@ -1,6 +1,6 @@
 import { type OrderedLine, perSecond, queuePart } from './queue-part';
 
-const backlog = 'signed, over HTTPS, 100 slots';
+const backlog = 'a backlog to 50 endpoints, 100 slots';
 const formatted = 'with a format';
 const standard = 'without a format';
 
