@@ -17,7 +17,7 @@ const common = {
   moduleFileExtensions: ['ts', 'js', 'json'],
   modulePathIgnorePatterns: ['<rootDir>/build/', '<rootDir>/dist/', '<rootDir>/.data/'],
   transform: {
-    '^.+\\.(ts|m?js)$': ['<rootDir>/test/support/swc-with-counters.cjs', require('./test/support/swc-options.cjs')],
+    '^.+\\.(ts|m?js)$': ['<rootDir>/test/support/swc-with-counters.cjs', require('./scripts/swc-options.cjs')],
   },
   transformIgnorePatterns: [`/node_modules/(?!(${esmOnly.join('|')})/)`],
   // Jest prints the time of files above this, in seconds.

@@ -12,8 +12,8 @@ import { mutants } from '../test/race-mutants.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const require = createRequire(import.meta.url);
-require('../test/support/ts-hook.cjs');
-const { startTestServer } = require('../test/support/test-server.ts');
+require('./ts-hook.cjs');
+const { startTestServer } = require('./test-server/test-server.ts');
 
 /** More than two cores can run, since the tests mostly wait. */
 const copies = 4;

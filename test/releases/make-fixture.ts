@@ -1,5 +1,5 @@
 // Writes the fixture of a release: fills an empty database through that release's own code, and saves its schema and rows.
-// DATABASE_URL=… node --require ./test/support/ts-hook.cjs test/releases/make-fixture.ts <release>
+// DATABASE_URL=… node --require ./scripts/ts-hook.cjs test/releases/make-fixture.ts <release>
 import { type Release, releases, spawnRelease } from './support/checkout';
 
 const release = process.argv[2] as Release;

@@ -9,7 +9,7 @@ const longestName = 'x'.repeat(63);
 
 /** `execSync` fails with ENOBUFS if the command prints more than 1 MiB. */
 const printed = (flags: string): string =>
-  execSync(`"${process.execPath}" --require ./test/support/ts-hook.cjs libs/commands/src/bin.ts migrate ${flags}`, {
+  execSync(`"${process.execPath}" --require ./scripts/ts-hook.cjs libs/commands/src/bin.ts migrate ${flags}`, {
     cwd: join(__dirname, '../..'),
     encoding: 'utf8',
   });

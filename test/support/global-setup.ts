@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { Client } from 'pg';
 import { deliveriesMigrations } from '../../migrations';
 import type { Postgres } from '../../scripts/postgres/start-postgres';
+import { findKeptServer, putProgramsOnPath, startTestServer } from '../../scripts/test-server/test-server';
 import { findChromium } from './find-program';
 import { databaseUrl, TEMPLATE } from './test-database';
-import { findKeptServer, putProgramsOnPath, startTestServer } from './test-server';
 
 /** The part of Jest's configuration that says how large the run is. */
 interface Run {

@@ -14,6 +14,8 @@ export interface TsChildOptions {
   readonly stdio?: StdioOptions;
 }
 
+const tsHook = join(__dirname, '../../scripts/ts-hook.cjs');
+
 /** Arguments for Node that shorten the start of a child. */
 export const codeCache = ['--require', join(__dirname, 'code-cache.cjs')];
 
@@ -26,8 +28,7 @@ export const codeCache = ['--require', join(__dirname, 'code-cache.cjs')];
 export function spawnTs(entryFile: string, options: TsChildOptions = {}): ChildProcess {
   const root = join(__dirname, '..', '..');
   const { args = [], env = {}, cwd = root, stdio = ['ignore', 'pipe', 'pipe', 'ipc'] } = options;
-  const hook = join(__dirname, 'ts-hook.cjs');
-  return spawn(process.execPath, [...codeCache, '--require', hook, resolve(root, entryFile), ...args], {
+  return spawn(process.execPath, [...codeCache, '--require', tsHook, resolve(root, entryFile), ...args], {
     cwd,
     env: { ...process.env, ...env },
     stdio,
@@ -63,9 +64,7 @@ export async function runTsWithWait(
   entryFile: string,
   options: Omit<TsChildOptions, 'stdio'>,
 ): Promise<TsChildEnd & { readonly waited: number }> {
-  const preloads = ['ts-hook.cjs', 'waits.child.ts'].map(
-    (file) => `--require ${JSON.stringify(join(__dirname, file))}`,
-  );
+  const preloads = [tsHook, join(__dirname, 'waits.child.ts')].map((file) => `--require ${JSON.stringify(file)}`);
   const env = { ...options.env, NODE_OPTIONS: [process.env.NODE_OPTIONS, ...preloads].join(' ') };
   const child = spawnTs(entryFile, { ...options, env, stdio: ['ignore', 'pipe', 'pipe', 'pipe'] });
   const [end, waited] = await Promise.all([endOf(child), textOf(child.stdio[3] as Readable)]);

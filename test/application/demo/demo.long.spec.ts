@@ -2,7 +2,9 @@
 import { join } from 'node:path';
 import { runTs } from '../../support/ts-child';
 
-const preloads = ['../../support/ts-hook.cjs', 'hide-postgres.cjs'].map((file) => `--require ${join(__dirname, file)}`);
+const preloads = ['../../../scripts/ts-hook.cjs', 'hide-postgres.cjs'].map(
+  (file) => `--require ${join(__dirname, file)}`,
+);
 
 it.each([
   ['DATABASE_URL', process.env.TEST_PG_ADMIN_URL],

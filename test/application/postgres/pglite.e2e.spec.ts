@@ -30,7 +30,7 @@ const psql = (sql: string, input = '') =>
 const { execArgv } = process;
 beforeAll(async () => {
   // The process of PGlite inherits them.
-  process.execArgv = ['--require', join(__dirname, '../../support/ts-hook.cjs')];
+  process.execArgv = ['--require', join(__dirname, '../../../scripts/ts-hook.cjs')];
   // What a first start leaves behind when it is killed.
   mkdirSync(join(folder, 'data'));
   writeFileSync(join(folder, 'data/PG_VERSION'), '');

@@ -7,7 +7,7 @@ import { endOf } from '../../support/ts-child';
 
 test('a minified bundle without ScheduleModule sends webhooks, and keeps tokens and the names of errors', async () => {
   const outfile = resolve('.data/builds/minified.cjs');
-  const options = { ...require('../../support/swc-options.cjs'), sourceMaps: false };
+  const options = { ...require('../../../scripts/swc-options.cjs'), sourceMaps: false };
   await build({
     entryPoints: [resolve(__dirname, 'minified.child.ts')],
     outfile,

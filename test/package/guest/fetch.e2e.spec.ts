@@ -10,7 +10,12 @@ const withNode = isMissing('Node 22 or micromamba', node, "the application's fet
 
 withNode('the first webhook of a process', () => {
   it.each(['no dispatcher', 'own dispatcher'])('leaves fetch as it was, with %s', async (setUp) => {
-    const args = ['--require', require.resolve('../../support/ts-hook.cjs'), join(__dirname, 'fetch.child.ts'), setUp];
+    const args = [
+      '--require',
+      require.resolve('../../../scripts/ts-hook.cjs'),
+      join(__dirname, 'fetch.child.ts'),
+      setUp,
+    ];
     const { stdout } = await promisify(execFile)(node!, args);
     expect(JSON.parse(stdout)).toEqual({ webhook: 'responded', own: 204, isUnchanged: true });
   });

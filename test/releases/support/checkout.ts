@@ -66,13 +66,18 @@ export function checkout(release: Release): string {
  */
 export function spawnRelease(release: Release, entryFile: string, options: TsChildOptions = {}): ChildProcess {
   const { args = [], env = {}, cwd = root, stdio = ['ignore', 'pipe', 'pipe', 'ipc'] } = options;
-  // The release's own hook reads the path aliases from the release's tsconfig.json.
-  const hook = join(checkout(release), 'test', 'support', 'ts-hook.cjs');
-  return spawn(process.execPath, [...codeCache, '--require', hook, resolve(root, entryFile), ...args], {
+  return spawn(process.execPath, [...codeCache, '--require', tsHookOf(release), resolve(root, entryFile), ...args], {
     cwd,
     env: { ...process.env, ...env },
     stdio,
   });
+}
+
+/** The release's own hook, which reads the path aliases from the release's tsconfig.json. Up to 1.3.0, it was in test/support. */
+function tsHookOf(release: Release): string {
+  const folder = checkout(release);
+  const hook = join(folder, 'scripts/ts-hook.cjs');
+  return existsSync(hook) ? hook : join(folder, 'test/support/ts-hook.cjs');
 }
 
 function requireCommit(release: Release): void {

@@ -1,6 +1,6 @@
 // Preloaded with `node --require`, it simulates the next release: the libraries have one more migration, which fills a new column of every
 // delivery. Plain JavaScript, because nothing can compile it before it runs.
-require('../../../support/ts-hook.cjs');
+require('../../../../scripts/ts-hook.cjs');
 
 const file = require.resolve('../../../../migrations/deliveries/steps.ts');
 const { migrationSteps } = require(file);

@@ -1,8 +1,8 @@
 import { Socket } from 'node:net';
 import { Client } from 'pg';
 import { startPostgres } from '../../../../scripts/postgres/start-postgres';
-import { folderInMemory } from '../../../support/folder-in-memory';
-import { putProgramsOnPath } from '../../../support/test-server';
+import { folderInMemory } from '../../../../scripts/test-server/folder-in-memory';
+import { putProgramsOnPath } from '../../../../scripts/test-server/test-server';
 import { epochMs } from './world';
 
 /** The replaced SQL functions report to the driver in notices with these codes. */

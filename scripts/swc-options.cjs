@@ -1,4 +1,4 @@
-// How tests and their child processes compile TypeScript.
+// How Jest and ts-hook.cjs compile TypeScript.
 module.exports = {
   swcrc: false,
   sourceMaps: 'inline',

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { Client } from 'pg';
-import { privateCopy } from '../../scripts/postgres/private-copy';
-import { installedPrograms, isSupported } from '../../scripts/postgres/programs';
-import { type Postgres, startPostgres } from '../../scripts/postgres/start-postgres';
+import { privateCopy } from '../postgres/private-copy';
+import { installedPrograms, isSupported } from '../postgres/programs';
+import { type Postgres, startPostgres } from '../postgres/start-postgres';
 import { folderInMemory } from './folder-in-memory';
 
 /** Contains the URL of the server that `npm run db` keeps running. */
