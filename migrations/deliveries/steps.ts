@@ -1,3 +1,9 @@
+import { workerFunctionsStep24 } from '../generated/0024-worker-functions';
+import { workerFunctionsStep29 } from '../generated/0029-worker-functions';
+import { workerFunctionsStep32 } from '../generated/0032-worker-functions';
+import { workerFunctionsStep36 } from '../generated/0036-worker-functions';
+import { workerFunctionsStep40 } from '../generated/0040-worker-functions';
+import { workerFunctionsStep45 } from '../generated/0045-worker-functions';
 import { webhooksStep } from '../webhooks/0002-webhooks';
 import { publishStep } from '../webhooks/0005-publish';
 import { inboxStep } from '../webhooks/0008-inbox';
@@ -21,28 +27,22 @@ import { thrownErrorsStep } from './0019-thrown-errors';
 import { troublesStep } from './0020-troubles';
 import { subscriptionsStep } from './0022-subscriptions';
 import { replaysStep } from './0023-replays';
-import { workerFunctionsStep24 } from './0024-worker-functions';
 import { eventRetentionStep } from './0025-event-retention';
 import { emptyPayloadsStep } from './0026-empty-payloads';
 import { shutdownHooksStep } from './0027-shutdown-hooks';
 import { commitOrderStep } from './0028-commit-order';
-import { workerFunctionsStep29 } from './0029-worker-functions';
 import { backlogsStep } from './0030-backlogs';
 import { runsStep } from './0031-runs';
-import { workerFunctionsStep32 } from './0032-worker-functions';
 import { failureStreaksStep } from './0033-failure-streaks';
 import { schedulesStep } from './0034-schedules';
 import { recordedLeasesStep } from './0035-recorded-leases';
-import { workerFunctionsStep36 } from './0036-worker-functions';
 import { reactionOrderStep } from './0037-reaction-order';
 import { outputsStep } from './0038-outputs';
 import { retiredHandlersStep } from './0039-retired-handlers';
-import { workerFunctionsStep40 } from './0040-worker-functions';
 import { scheduleSwitchesStep } from './0041-schedule-switches';
 import { seatsStep } from './0042-seats';
 import { linearReportsStep } from './0043-linear-reports';
 import { vacuumSettingsStep } from './0044-vacuum-settings';
-import { workerFunctionsStep45 } from './0045-worker-functions';
 import type { MigrationStep } from './step';
 
 /** All steps, in order. */

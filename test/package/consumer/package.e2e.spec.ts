@@ -49,7 +49,10 @@ describe('the tarball', () => {
         'libraries',
         /^build\/libs\/[a-z-]+\/src\/[a-z0-9./-]+(\.js|\.d\.ts)$|^build\/libs\/schematics\/src\/collection\.json$/,
       ],
-      ['migrations', /^build\/migrations\/(index|errors|(deliveries|webhooks)\/[a-z0-9-]+(\.sql)?)(\.js|\.d\.ts)$/],
+      [
+        'migrations',
+        /^build\/migrations\/(index|errors|(deliveries|generated|webhooks)\/[a-z0-9-]+(\.sql)?)(\.js|\.d\.ts)$/,
+      ],
       ['written by `nest generate`', /^templates\/(channel|handler)\/example\.\1(\.test)?\.ts$/],
       ['parts of emails', /^templates\/email\/parts\/[a-z]+\.(html|text)\.hbs$/],
       ['shown by pages', /^docs\/images\/[a-z-]+\.png$/],

@@ -26,7 +26,7 @@ if (process.env.WRITE_FUNCTIONS) {
   it('writes the migration', () =>
     expect(writeFunctions(client, Number(process.env.WRITE_FUNCTIONS))).resolves.toBeUndefined());
 } else {
-  describe('a migration has the function of each statement; otherwise, see "Change a statement of the workers" in CONTRIBUTING.md', () => {
+  describe('a migration has the function of each statement; otherwise, see "Change a statement of the workers" in migrations/README.md', () => {
     const migrated = migrationSteps.flatMap((step) => step.up(schema)).filter(isWorkerFunction);
 
     it.each(frequentStatements(schema))('%s', async (name, text) => {

@@ -11,7 +11,7 @@ import { frequentStatements } from './frequent-statements';
 
 const schema = '"deliveries"';
 const root = join(__dirname, '../../..');
-const folder = join(root, 'migrations/deliveries');
+const folder = join(root, 'migrations/generated');
 
 /** Asks PostgreSQL for the types of a statement. Only running it shows its columns, so it runs with empty values. */
 export async function describeStatement(
@@ -99,9 +99,9 @@ function migrationSource(version: number, timestamp: number, created: WorkerFunc
     ({ name, parameters, columns, text }) =>
       `{\nname: '${name}', parameters: '${parameters}', columns: '${columns}', text: \`${text.replaceAll(/[\\`]/g, '\\$&')}\` }`,
   );
-  return `// Generated from the workers' statements. Don't edit it: see "Change a statement of the workers" in CONTRIBUTING.md.
-import type { MigrationStep } from './step';
-import { createWorkerFunction, dropWorkerFunctions, type FunctionSettings, type WorkerFunction } from './worker-function';
+  return `// Generated from the workers' statements. Don't edit it: see "Change a statement of the workers" in migrations/README.md.
+import type { MigrationStep } from '../deliveries/step';
+import { createWorkerFunction, dropWorkerFunctions, type FunctionSettings, type WorkerFunction } from '../deliveries/worker-function';
 
 export const workerFunctionsStep${version}: MigrationStep = {
   version: ${version},

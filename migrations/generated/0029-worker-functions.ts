@@ -1,6 +1,6 @@
-// Generated from the workers' statements. Don't edit it: see "Change a statement of the workers" in CONTRIBUTING.md.
-import type { MigrationStep } from './step';
-import { createWorkerFunction, type FunctionSettings, type WorkerFunction } from './worker-function';
+// Generated from the workers' statements. Don't edit it: see "Change a statement of the workers" in migrations/README.md.
+import type { MigrationStep } from '../deliveries/step';
+import { createWorkerFunction, type FunctionSettings, type WorkerFunction } from '../deliveries/worker-function';
 
 export const workerFunctionsStep29: MigrationStep = {
   version: 29,

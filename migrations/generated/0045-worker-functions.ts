@@ -1,11 +1,11 @@
-// Generated from the workers' statements. Don't edit it: see "Change a statement of the workers" in CONTRIBUTING.md.
-import type { MigrationStep } from './step';
+// Generated from the workers' statements. Don't edit it: see "Change a statement of the workers" in migrations/README.md.
+import type { MigrationStep } from '../deliveries/step';
 import {
   createWorkerFunction,
   dropWorkerFunctions,
   type FunctionSettings,
   type WorkerFunction,
-} from './worker-function';
+} from '../deliveries/worker-function';
 
 export const workerFunctionsStep45: MigrationStep = {
   version: 45,
