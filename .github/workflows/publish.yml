@@ -10,7 +10,8 @@ jobs:
     runs-on: ubuntu-latest
     # .ci/run installs Debian packages. Node 24 has an npm that can log in without a token.
     container: node:24-bookworm
-    timeout-minutes: 100
+    # .ci/run, and then the long tests, which long.yml gives 180 minutes.
+    timeout-minutes: 280
     permissions:
       contents: read
       # For provenance, and to log in to npm.
@@ -26,6 +27,8 @@ jobs:
       # In a container the checkout belongs to another user, and git would refuse to read it.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
-      - name: Publish, release candidates as "next"
+      - run: .ci/install postfix
+      # `npm publish` first runs the long tests: see scripts/before-publish.mjs.
+      - name: Run the long tests and publish, release candidates as "next"
         run: |
           npm publish --provenance --tag "$(node -p "require('./package.json').version.includes('-') ? 'next' : 'latest'")"
