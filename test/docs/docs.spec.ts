@@ -11,7 +11,9 @@ import { cellsOf, headlineFigures } from './headline-figures';
 import { documentedOptions, optionRows, uncommented } from './option-tables';
 
 const root = resolve(__dirname, '../..');
-const pages = ['.', 'docs', 'libs', 'src', 'test'].flatMap((folder) => markdownIn(folder));
+const pages = ['.', '.github', 'docs', 'libs', 'migrations', 'scripts', 'src', 'test'].flatMap((folder) =>
+  markdownIn(folder),
+);
 
 function markdownIn(folder: string): string[] {
   const entries = readdirSync(join(root, folder), { recursive: folder !== '.' }) as string[];
