@@ -18,13 +18,13 @@ const packages = [
 ].flat();
 
 const specs = [
-  'test/transactions/',
-  'test/handlers/(clients|surrounding)',
+  'test/queue/transactions/',
+  'test/handlers/(clients|transaction-packages)',
   'test/webhooks/publish-clients',
-  'test/channels/(email|backchannel-logout|outbound-http)/',
-  'test/webhooks/(vectors|receive|outbox|inbox/recipes)',
+  'test/(email|backchannel-logout|outbound-http)/',
+  'test/webhooks/(vectors|receive|outbox.slow|inbox/recipes)',
   'test/docs/(webhook-portal|customer-guide)',
-  'test/package/guest/',
+  'test/package/side-effects/',
 ];
 
 const copy = resolve('.data/newest');

@@ -5,7 +5,7 @@ export const mutants = [
   {
     rule: 'A claim skips locked rows',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/queue/change/operations.slow.spec.ts',
+    test: 'test/queue/change/retry-and-cancel.slow.spec.ts',
     changes: [['LIMIT $slots FOR UPDATE SKIP LOCKED', 'LIMIT $slots FOR UPDATE']],
   },
   {
@@ -34,13 +34,13 @@ export const mutants = [
   {
     rule: 'Only the first unfinished delivery of a key is claimed',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/queue/order/heads.slow.spec.ts',
+    test: 'test/queue/order/blocked-keys.slow.spec.ts',
     changes: [['${inKey} AND ${and}', '${inKey} AND ${and} AND d.due_at <= now()']],
   },
   {
     rule: 'latestOnly does not replace a running delivery',
     file: 'libs/queue/src/order/latest-only.sql.ts',
-    test: 'test/handlers/jobs/copies.e2e.spec.ts',
+    test: 'test/handlers/jobs/several-processes.e2e.spec.ts',
     changes: [["AND ${unleased('o')}", '']],
   },
   {
@@ -58,7 +58,7 @@ export const mutants = [
   {
     rule: 'A cancelled delivery in flight keeps its key until its lease ends',
     file: 'libs/queue/src/claim/claim.sql.ts',
-    test: 'test/queue/order/heads.slow.spec.ts',
+    test: 'test/queue/order/blocked-keys.slow.spec.ts',
     changes: [
       [
         "d.status || '' = 'cancelled' AND d.lease_expires_at <= now()",
@@ -87,19 +87,19 @@ export const mutants = [
   {
     rule: 'A poll finds what lies below a floor',
     file: 'libs/queue/src/worker/channel-worker.ts',
-    test: 'test/handlers/busy.slow.spec.ts',
+    test: 'test/handlers/wake-up-after-busy-period.slow.spec.ts',
     changes: [["if (paths.includes('lane')) this.lanes.floors.expire();", '']],
   },
   {
     rule: 'A late commit lowers the floors',
     file: 'libs/queue/src/claim/floors.ts',
-    test: 'test/handlers/busy.slow.spec.ts',
+    test: 'test/handlers/wake-up-after-busy-period.slow.spec.ts',
     changes: [['Math.min(lane.floor, this.lowerTo)', 'lane.floor']],
   },
   {
     rule: 'A lane on hold is not claimed by any replica',
     file: 'libs/queue/src/claim/scan.sql.ts',
-    test: 'test/queue/lanes/lanes.slow.spec.ts',
+    test: 'test/queue/lanes/lane-shares-and-retry-after-holds.slow.spec.ts',
     changes: [['AND h.held_until > now()', 'AND false']],
   },
   {
@@ -135,13 +135,13 @@ export const mutants = [
   {
     rule: 'A success claims the next delivery of its key or none',
     file: 'libs/queue/src/settle/settle.sql.ts',
-    test: 'test/queue/order/chain.slow.spec.ts',
+    test: 'test/queue/order/next-in-key.slow.spec.ts',
     changes: [['LIMIT 1) n WHERE', 'LIMIT 1 FOR UPDATE SKIP LOCKED) n WHERE']],
   },
   {
     rule: 'A success claims nothing from a paused channel',
     file: 'libs/queue/src/settle/settle.sql.ts',
-    test: 'test/queue/lanes/lanes.slow.spec.ts',
+    test: 'test/queue/lanes/lane-shares-and-retry-after-holds.slow.spec.ts',
     changes: [["AND NOT ${channelPaused(schema, 's.channel')} ", '']],
   },
   {
@@ -217,7 +217,7 @@ export const mutants = [
   {
     rule: 'A cancel keeps the lease of an attempt in flight',
     file: 'libs/queue/src/change/change.sql.ts',
-    test: 'test/queue/change/operations.slow.spec.ts',
+    test: 'test/queue/change/retry-and-cancel.slow.spec.ts',
     changes: [
       [
         'lease_expires_at = CASE WHEN d.lease_expires_at > clock_timestamp() THEN d.lease_expires_at END',
@@ -234,7 +234,7 @@ export const mutants = [
   {
     rule: 'An operation on many deliveries skips locked rows',
     file: 'libs/operations/src/background/change.sql.ts',
-    test: 'test/operations/operations.slow.spec.ts',
+    test: 'test/operations/bulk-operations.slow.spec.ts',
     changes: [["matches, 'SKIP LOCKED')", 'matches)']],
   },
   {
@@ -269,19 +269,19 @@ export const mutants = [
   {
     rule: 'A recorded lease is confirmed after the rollback of a savepoint',
     file: 'libs/queue/src/lease/transaction-ends.ts',
-    test: 'test/transactions/atomic/handlers.e2e.spec.ts',
+    test: 'test/queue/transactions/atomic/handlers.e2e.spec.ts',
     changes: [['isCommit && this.changedAt < sentAt', 'isCommit']],
   },
   {
     rule: 'A recorded lease does not start after a failed COMMIT',
     file: 'libs/queue/src/lease/transaction-ends.ts',
-    test: 'test/transactions/atomic/handlers.e2e.spec.ts',
+    test: 'test/queue/transactions/atomic/handlers.e2e.spec.ts',
     changes: [['if (isIdle) this.end(false)', 'if (isIdle) this.end(true)']],
   },
   {
     rule: 'A recorded lease is confirmed if the client hides its connection',
     file: 'libs/queue/src/lease/recorded-leases.ts',
-    test: 'test/transactions/atomic/handlers.e2e.spec.ts',
+    test: 'test/queue/transactions/atomic/handlers.e2e.spec.ts',
     changes: [['this.ended(leased, false);', 'this.ended(leased, true);']],
   },
   {
@@ -367,7 +367,7 @@ export const mutants = [
   {
     rule: 'One delivery at a time probes a lane on hold',
     file: 'libs/queue/src/pause/lane-holds.sql.ts',
-    test: 'test/queue/lanes/lanes.slow.spec.ts',
+    test: 'test/queue/lanes/lane-shares-and-retry-after-holds.slow.spec.ts',
     changes: [['h.lane = turn.lane ), due', 'h.lane = turn.lane AND h.probes < 0 ), due']],
   },
   {
@@ -391,7 +391,7 @@ export const mutants = [
   {
     rule: "A handler's services join its transaction",
     file: 'libs/queue/src/transaction/surrounding-transaction.ts',
-    test: 'test/handlers/surrounding.slow.spec.ts',
+    test: 'test/handlers/transaction-packages.slow.spec.ts',
     changes: [['hasLeft ? undefined : innermost', 'hasLeft || innermost?.isOpen ? undefined : innermost']],
   },
   {

@@ -1,8 +1,8 @@
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { seriousFindings } from '../operations/browser/support/axe';
-import { describeInBrowser, TestBrowser } from '../operations/browser/support/browser';
+import { seriousFindings } from '../admin/browser/support/axe';
+import { describeInBrowser, TestBrowser } from '../admin/browser/support/browser';
 import { until } from '../support/until';
 
 const root = resolve(__dirname, '../..');

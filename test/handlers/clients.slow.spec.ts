@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { DeliveryRecorder } from 'nest-deliveries';
-import { openers } from '../transactions/clients/clients';
-import { openPrisma } from '../transactions/clients/prisma';
+import { openers } from '../queue/transactions/clients/clients';
+import { openPrisma } from '../queue/transactions/clients/prisma';
 import { runIn, startWith } from './clients';
 import { handlerOf, increment, orderPaid, useStage } from './support';
 

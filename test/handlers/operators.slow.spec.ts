@@ -5,7 +5,7 @@ import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { received } from 'nest-deliveries/webhooks';
 import { Registry } from 'prom-client';
-import { runCommand } from '../operations/commands/support';
+import { runCommand } from '../commands/support';
 import { until } from '../support/until';
 import { invoicePaid, post, startInboxApp } from './inbox-app';
 import { handlerOf, orderPaid, orders, record, useStage } from './support';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
-import { useReplayStage } from './replay/support';
+import { useReplayStage } from '../operations/replay/support';
 import { handlerOf, orderPaid, orders, record } from './support';
 
 const stage = useReplayStage();

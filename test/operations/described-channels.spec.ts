@@ -13,7 +13,7 @@ import {
 import { BrokerChannel } from 'nest-deliveries/brokers';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { EmailChannel, emailChannel, EmailModule } from 'nest-deliveries/email';
-import { type CommandResult, runCommand } from './commands/support';
+import { type CommandResult, runCommand } from '../commands/support';
 import { handlerOf, orderPaid } from '../handlers/support';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';

@@ -3,7 +3,7 @@ import { AttemptTally, DeliveriesModule, DeliveryCleaner, type MessageView, type
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { DataSource } from 'typeorm';
 import { describeWebhooks } from '../../libs/commands/src/describe-webhooks';
-import { type CommandResult, runCommand } from './commands/support';
+import { type CommandResult, runCommand } from '../commands/support';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { endOf, spawnTs } from '../support/ts-child';
 import { Stage } from '../webhooks/support/stage';

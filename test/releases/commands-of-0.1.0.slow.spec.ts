@@ -3,8 +3,8 @@ import { ScheduleModule } from '@nestjs/schedule';
 import { getDataSourceToken, TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule, DeliveriesOptionsError } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
-import { insertDeliveries } from '../operations/admin/support/table';
-import { runCommand } from '../operations/commands/support';
+import { insertDeliveries } from '../admin/support/table';
+import { runCommand } from '../commands/support';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 
 let database: TestDatabase;

@@ -1,6 +1,6 @@
 import type { Delivery } from 'nest-deliveries';
-import { readers } from '../channels/email/support/harness';
-import { startRelay, type TestRelay } from '../channels/email/support/relay';
+import { readers } from '../email/support/harness';
+import { startRelay, type TestRelay } from '../email/support/relay';
 import { commandsOn } from '../handlers/schedules/command';
 import { useStage } from '../handlers/support';
 import { type Order, start } from './support/emails.hosted';

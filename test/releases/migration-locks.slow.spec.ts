@@ -1,5 +1,5 @@
 import { applyMigrations, currentVersion } from 'nest-deliveries/migrations';
-import { runCommand } from '../operations/commands/support';
+import { runCommand } from '../commands/support';
 import type { TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { insertRows, migrateTo, useNeighbours } from './support/neighbours';

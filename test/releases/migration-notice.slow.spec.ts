@@ -1,5 +1,5 @@
 import { Logger } from '@nestjs/common';
-import { runCommand } from '../operations/commands/support';
+import { runCommand } from '../commands/support';
 import { installationOf } from './support/installation';
 import { insertRows, useNeighbours } from './support/neighbours';
 import { startShop } from './support/shop';

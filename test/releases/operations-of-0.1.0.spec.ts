@@ -16,7 +16,7 @@ import {
   type Throughput,
 } from 'nest-deliveries';
 import { Client } from 'pg';
-import { insertDeliveries, quiet } from '../operations/admin/support/table';
+import { insertDeliveries, quiet } from '../admin/support/table';
 import { scriptedChannel } from '../queue/faults/support/scripted-channel';
 import { compileDeliveriesApp } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';

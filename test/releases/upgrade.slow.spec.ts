@@ -1,6 +1,6 @@
 import { currentVersion, deliveriesMigrations } from 'nest-deliveries/migrations';
 import { DataSource } from 'typeorm';
-import { runCommand } from '../operations/commands/support';
+import { runCommand } from '../commands/support';
 import type { TestDatabase } from '../support/test-database';
 import { booked, messageOf, reminderSet } from './support/bookings';
 import { releases, withBookings } from './support/checkout';

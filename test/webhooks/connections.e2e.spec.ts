@@ -1,7 +1,7 @@
 import { dnsResolver, scriptedResolver, type Resolver } from 'nest-deliveries/outbound-http';
 import { Webhooks } from 'nest-deliveries/webhooks';
-import { startDnsServer } from '../channels/outbound-http/dns-server';
-import { answerOk, startReceiver } from '../channels/outbound-http/receiver';
+import { startDnsServer } from '../outbound-http/dns-server';
+import { answerOk, startReceiver } from '../outbound-http/receiver';
 import { createTestCa } from '../support/certificates';
 import { createTestDatabase } from '../support/test-database';
 import { until } from '../support/until';

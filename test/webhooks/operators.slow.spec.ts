@@ -1,7 +1,7 @@
 import type { CanActivate, ExecutionContext } from '@nestjs/common';
 import { DeliveryCleaner, type Operation } from 'nest-deliveries';
 import { WebhookConfig, WebhookDestination, type WebhookOutbox } from 'nest-deliveries/webhooks';
-import { type CommandResult, runCommand } from '../operations/commands/support';
+import { type CommandResult, runCommand } from '../commands/support';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from './support/receiver';

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
-import { startReceiver } from '../channels/outbound-http/receiver';
+import { startReceiver } from '../outbound-http/receiver';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
 import type { Answer } from './support/receiver';

@@ -1,7 +1,7 @@
 import { Client } from 'pg';
 import type { MessageFilter, TenantWebhooks } from 'nest-deliveries/webhooks';
 import { DataSource } from 'typeorm';
-import { workOf } from '../operations/admin/support/work';
+import { workOf } from '../admin/support/work';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { Stage } from './support/stage';
 

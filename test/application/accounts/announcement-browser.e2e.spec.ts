@@ -1,13 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
-import { seriousFindings } from '../../operations/browser/support/axe';
-import { describeInBrowser, TestBrowser } from '../../operations/browser/support/browser';
+import { seriousFindings } from '../../admin/browser/support/axe';
+import { describeInBrowser, TestBrowser } from '../../admin/browser/support/browser';
 import { until } from '../../support/until';
 import { Service } from './support/service';
 
 // Set TEST_SCREENSHOTS=1 to also see each page at two widths, in light and dark mode.
-const folder = join(__dirname, '../../operations/browser/screenshots');
+const folder = join(__dirname, '../../admin/browser/screenshots');
 
 describeInBrowser('an announcement in the dashboard', () => {
   const recipients = 1_200;

@@ -9,8 +9,8 @@ import { text as textIn } from 'node:stream/consumers';
 import type { Page } from 'playwright-core';
 import { readEnvironment } from '../../../src/configuration';
 import { newSecrets } from '../../../src/secrets';
-import { seriousFindings } from '../../operations/browser/support/axe';
-import { describeInBrowser, TestBrowser } from '../../operations/browser/support/browser';
+import { seriousFindings } from '../../admin/browser/support/axe';
+import { describeInBrowser, TestBrowser } from '../../admin/browser/support/browser';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 
@@ -167,7 +167,7 @@ describeInBrowser('npm start', () => {
         await other.setViewportSize({ width, height: 700 });
         await other.emulateMedia({ colorScheme });
         if (process.env.TEST_SCREENSHOTS)
-          await other.screenshot({ path: `test/operations/browser/screenshots/${name}-${width}.png`, fullPage: true });
+          await other.screenshot({ path: `test/admin/browser/screenshots/${name}-${width}.png`, fullPage: true });
         expect(await other.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0);
       }
       expect(await seriousFindings(other)).toEqual([]);

@@ -2,8 +2,8 @@ import { QueueCounter } from 'nest-deliveries';
 import { Client } from 'pg';
 import { Registry } from 'prom-client';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
-import { ServedPage } from '../../operations/admin/support/pages';
-import { type DashboardApp, startDashboardApp } from '../../operations/browser/support/dashboard-app';
+import { ServedPage } from '../../admin/support/pages';
+import { type DashboardApp, startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { addBallast, retrying } from './support/ballast';
 

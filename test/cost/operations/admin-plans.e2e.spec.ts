@@ -5,8 +5,8 @@ import { scriptedChannel } from '../../queue/faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { changeAll } from '../../support/change-all';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
-import { fillTable, insertDeliveries, quiet } from '../../operations/admin/support/table';
-import { workOf } from '../../operations/admin/support/work';
+import { fillTable, insertDeliveries, quiet } from '../../admin/support/table';
+import { workOf } from '../../admin/support/work';
 
 let database: TestDatabase;
 let app: DeliveriesApp;

@@ -1,7 +1,7 @@
 import { scriptedChannel } from '../../queue/faults/support/scripted-channel';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase } from '../../support/test-database';
-import { countedIndexes, fillPending, planOfCount } from '../../operations/monitoring/support/count-plan';
+import { countedIndexes, fillPending, planOfCount } from '../../monitoring/support/count-plan';
 
 it('counts a million pending deliveries without reading the table', async () => {
   const database = await createTestDatabase();

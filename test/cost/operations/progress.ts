@@ -1,5 +1,5 @@
 import { DeliveryChannel, type DeliveryEvent, deliveryEvent, draftsFrom, succeeded } from 'nest-deliveries';
-import { workOf } from '../../operations/admin/support/work';
+import { workOf } from '../../admin/support/work';
 import { importAsked, useImports } from '../../operations/progress/support';
 
 const announced = deliveryEvent<{ recipients: number }>('announced');

@@ -1,5 +1,5 @@
 import { Logger } from '@nestjs/common';
-import { ServedPage } from '../../operations/admin/support/pages';
+import { ServedPage } from '../../admin/support/pages';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { type Shop, startShop } from '../../operations/story/shop';

@@ -2,7 +2,7 @@ import type { INestApplication } from '@nestjs/common';
 import { type DeliveryConditions, DeliveryOperations } from 'nest-deliveries';
 import { DeliveryFinder } from '../../../libs/operations/src';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
-import { ServedPage } from '../../operations/admin/support/pages';
+import { ServedPage } from '../../admin/support/pages';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { vacuum } from '../../support/vacuum';

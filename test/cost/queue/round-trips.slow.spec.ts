@@ -1,11 +1,11 @@
 import { DeliveryWorkers, DeliveryRecorder } from 'nest-deliveries';
 import { received, WebhookInbox, WebhooksModule } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
-import { openers } from '../../transactions/clients/clients';
+import { openers } from '../../queue/transactions/clients/clients';
 import { runIn, startWith } from '../../handlers/clients';
 import { keyringOf, secrets } from '../../handlers/inbox-app';
 import { handlerOf, increment, orderPaid, orders, record } from '../../handlers/support';
-import { useNotes } from '../../transactions/support';
+import { useNotes } from '../../queue/transactions/support';
 import { countRoundTrips } from '../../webhooks/support/round-trips';
 
 const stage = useNotes();

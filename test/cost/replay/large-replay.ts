@@ -7,7 +7,7 @@ import { startDeliveriesApp } from '../../support/deliveries-app';
 import type { TestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
-import { by, changes } from '../../handlers/replay/support';
+import { by, changes } from '../../operations/replay/support';
 
 type Database = Pick<TestDatabase, 'url' | 'query' | 'drop'>;
 

@@ -5,7 +5,7 @@ import { Injectable, type Type } from '@nestjs/common';
 import { DeliveryOperations, gaveUp, type Handling, postponed } from 'nest-deliveries';
 import { email, EmailHandler } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
-import { receipt } from '../../channels/email/support/kinds';
+import { receipt } from '../../email/support/kinds';
 import { useApplications } from '../../handlers/subscriptions/support';
 import { handlerOf } from '../../handlers/support';
 import type { TestOptions } from '../../support/deliveries-app';

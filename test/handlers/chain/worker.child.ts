@@ -23,7 +23,7 @@ import {
   Webhooks,
   WebhooksModule,
 } from 'nest-deliveries/webhooks';
-import { from, receipt, templates } from '../../channels/email/support/kinds';
+import { from, receipt, templates } from '../../email/support/kinds';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { oneEventType } from '../../webhooks/support/webhooks-app';
 import { countStarts, skipWarmUp } from '../leases/support';

@@ -7,7 +7,7 @@ import { cancelled, failed, postponed, retry, skipped, succeeded } from 'nest-de
 import { createTransport } from 'nodemailer';
 import { Pool } from 'pg';
 import { Subject } from 'rxjs';
-import { openPrisma } from '../../transactions/clients/prisma';
+import { openPrisma } from '../../queue/transactions/clients/prisma';
 import { handlerOf, orderPaid, orders, record, useStage } from '../support';
 import { until } from '../../support/until';
 import { emailHandlerOf, mailer, once } from './support';

@@ -1,7 +1,7 @@
 import { DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { printStory } from '../../../libs/commands/src/story.command';
-import { startDashboardApp } from '../../operations/browser/support/dashboard-app';
+import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { handlerOf, record, useStage } from '../support';
 import { edit, edited, editsOf, inHours, latestOnly, notBefore, noWorkers, tenant } from './support';
 

@@ -3,7 +3,7 @@ import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { received, WebhookInbox } from 'nest-deliveries/webhooks';
 import { MailerModule } from '@nestjs-modules/mailer';
-import { startRelay } from '../../channels/email/support/relay';
+import { startRelay } from '../../email/support/relay';
 import { startInboxApp } from '../inbox-app';
 import { handlerOf, record, useStage } from '../support';
 import { until } from '../../support/until';

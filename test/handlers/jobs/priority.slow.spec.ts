@@ -2,7 +2,7 @@ import { type DeliveryHandlerOptions, postponed, retry, scheduled, WakeUps } fro
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { received, WebhookInbox } from 'nest-deliveries/webhooks';
-import { from, receipt, templates } from '../../channels/email/support/kinds';
+import { from, receipt, templates } from '../../email/support/kinds';
 import { endHoldsIn, isHeld } from '../../queue/turns/support/holds';
 import { becomesIdle, noPolls } from '../../queue/wake-up/replicas';
 import type { TestOptions } from '../../support/deliveries-app';

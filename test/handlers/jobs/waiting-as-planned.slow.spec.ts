@@ -3,8 +3,8 @@ import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testi
 import { handlerGaugesSql } from '../../../libs/monitoring/src/handler-gauges.sql';
 import { workloadSql } from '../../../libs/monitoring/src/due.sql';
 import { overdueSql } from '../../../libs/monitoring/src/overdue.sql';
-import { startDashboardApp } from '../../operations/browser/support/dashboard-app';
-import { runCommand } from '../../operations/commands/support';
+import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
+import { runCommand } from '../../commands/support';
 import { handlerOf, record, useStage } from '../support';
 import { asked, priority, type Quote, quotes } from './priority-support';
 import { clockOf, noWorkers, sendAll } from './support';

@@ -1,6 +1,6 @@
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
-import { startDashboardApp } from '../../operations/browser/support/dashboard-app';
-import { runCommand } from '../../operations/commands/support';
+import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
+import { runCommand } from '../../commands/support';
 import { type ExportApp, useExports } from './support';
 
 const stage = useExports();

@@ -11,7 +11,7 @@ import {
   retry,
 } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
-import { startRelay } from '../../channels/email/support/relay';
+import { startRelay } from '../../email/support/relay';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { gate, until } from '../../support/until';
 import { clockOf, noWorkers, sendAll } from '../jobs/support';

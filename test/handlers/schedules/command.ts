@@ -1,7 +1,7 @@
 import { Module } from '@nestjs/common';
 import { DeliveriesModule } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
-import { runCommand } from '../../operations/commands/support';
+import { runCommand } from '../../commands/support';
 
 /** Runs commands without handlers, like the package's own program. */
 export function commandsOn(stage: { readonly database: { readonly url: string } }) {

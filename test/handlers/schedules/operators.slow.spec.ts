@@ -1,6 +1,6 @@
 import { type Duration, scheduled } from 'nest-deliveries';
 import { EmailHandler } from 'nest-deliveries/email';
-import { startDashboardApp } from '../../operations/browser/support/dashboard-app';
+import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { mailer } from '../integrations/support';
 import { asApplication } from '../subscriptions/support';
 import { handlerOf, orderPaid } from '../support';

@@ -6,7 +6,7 @@ import { email, emailAddress, EmailHandler } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Client } from 'pg';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
-import { receipt } from '../../channels/email/support/kinds';
+import { receipt } from '../../email/support/kinds';
 import { startPgBouncer, testWithPgBouncer } from '../../queue/pooler/pgbouncer';
 import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';

@@ -4,7 +4,7 @@ import { email, emailAddress, EmailHandler, EmailModule } from 'nest-deliveries/
 import { ProcessReports } from '../../../libs/queue/src/applications/process-reports';
 import { OwnDatabase } from '../../../libs/queue/src/database/own-database';
 import { TestClock } from '../../../libs/testing/src/test-clock';
-import { from, receipt, templates } from '../../channels/email/support/kinds';
+import { from, receipt, templates } from '../../email/support/kinds';
 import { orderPaid } from '../support';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { startMailSink } from '../../support/mail-sink';

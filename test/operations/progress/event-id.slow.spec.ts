@@ -10,9 +10,9 @@ import {
 import { Client } from 'pg';
 import { handlerOf } from '../../handlers/support';
 import { until } from '../../support/until';
-import { ServedPage } from '../admin/support/pages';
-import { startDashboardApp } from '../browser/support/dashboard-app';
-import { runCommand } from '../commands/support';
+import { ServedPage } from '../../admin/support/pages';
+import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
+import { runCommand } from '../../commands/support';
 import { by, countsWith, importAsked, Notices, noticeSent, rowRead, useImports } from './support';
 
 const stage = useImports();

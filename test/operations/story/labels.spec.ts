@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { DeliveryRecorder } from 'nest-deliveries';
-import { ServedPage } from '../admin/support/pages';
-import { runCommand } from '../commands/support';
+import { ServedPage } from '../../admin/support/pages';
+import { runCommand } from '../../commands/support';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { Emails, type Shop, startShop } from './shop';
 

@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { Logger } from '@nestjs/common';
 import { DeliveryRecorder, draftsFrom, type Story } from 'nest-deliveries';
-import { ServedPage, textOf } from '../admin/support/pages';
+import { ServedPage, textOf } from '../../admin/support/pages';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { Emails, type Shop, startShop, stockCounted } from './shop';

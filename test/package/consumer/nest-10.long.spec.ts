@@ -67,11 +67,11 @@ const last = {
 
 /** The specs that depend most on Nest and its platforms. */
 const forAll = [
-  'builds/applications',
+  'deliveries/host-application',
   'admin/guards',
   'admin/open-api',
   'monitoring/health',
-  'webhooks/api-entrance',
+  'webhooks/api-authentication',
   'generated-handler',
 ];
 /** These need NestJS 10.2. */

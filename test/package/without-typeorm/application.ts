@@ -25,8 +25,8 @@ import { eventType, WebhookKeyring, Webhooks, WebhooksModule, WebhookStorageKey 
 import { Pool, type PoolClient } from 'pg';
 import packageJson from '../../../package.json';
 import { createTestCa } from '../../support/certificates';
-import { from, receipt, templates } from '../../channels/email/support/kinds';
-import { startRawRelay } from '../../channels/email/support/raw-relay';
+import { from, receipt, templates } from '../../email/support/kinds';
+import { startRawRelay } from '../../email/support/raw-relay';
 import { until } from '../../support/until';
 import { startTestReceiver } from '../../webhooks/support/receiver';
 

@@ -3,7 +3,7 @@ import { applyMigrations } from 'nest-deliveries/migrations';
 import { WebhookReceipts, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
 import type { EntityManager } from 'typeorm';
-import { runCommand } from '../../operations/commands/support';
+import { runCommand } from '../../commands/support';
 import { handlerOf, orderPaid } from '../../handlers/support';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';

@@ -1,9 +1,9 @@
 import { createServer } from 'node:net';
 import { neededRights } from '../../../libs/operations/src/doctor/rights';
-import { runCommand } from '../../operations/commands/support';
+import { runCommand } from '../../commands/support';
 import { enqueue } from '../faults/support/enqueue';
 import { scriptedChannel } from '../faults/support/scripted-channel';
-import { listen } from '../../channels/outbound-http/listen';
+import { listen } from '../../outbound-http/listen';
 import { startPgBouncer, testWithPgBouncer } from '../pooler/pgbouncer';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';

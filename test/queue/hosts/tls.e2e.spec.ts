@@ -3,7 +3,7 @@ import 'reflect-metadata';
 import { ScheduleModule } from '@nestjs/schedule';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesHealthIndicator, DeliveriesModule, type DeliveriesOptions, DeliveryRecorder } from 'nest-deliveries';
-import { runCommand } from '../../operations/commands/support';
+import { runCommand } from '../../commands/support';
 import { enqueueOne } from '../faults/support/enqueue';
 import { scriptedChannel } from '../faults/support/scripted-channel';
 import { compileApp, testPace } from '../../support/deliveries-app';

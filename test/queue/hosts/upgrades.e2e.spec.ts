@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { runCommand } from '../../operations/commands/support';
+import { runCommand } from '../../commands/support';
 import { enqueue } from '../faults/support/enqueue';
 import { scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';

@@ -4,7 +4,7 @@ import { enqueue } from '../faults/support/enqueue';
 import { until } from '../../support/until';
 import { attemptsOf, rowsOf } from '../faults/support/rows';
 import { scriptedChannel } from '../faults/support/scripted-channel';
-import { startReceiver } from '../../channels/outbound-http/receiver';
+import { startReceiver } from '../../outbound-http/receiver';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase } from '../../support/test-database';
 

@@ -4,7 +4,7 @@ import { enqueue } from '../faults/support/enqueue';
 import { until } from '../../support/until';
 import { attemptsOf, rowsOf } from '../faults/support/rows';
 import { scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
-import { type Receiver, startReceiver } from '../../channels/outbound-http/receiver';
+import { type Receiver, startReceiver } from '../../outbound-http/receiver';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 

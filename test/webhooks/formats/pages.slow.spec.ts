@@ -1,7 +1,7 @@
 import { WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { eventType } from 'nest-deliveries/webhooks';
 import { until } from '../../support/until';
-import { open } from '../webhook-portal/support/visitor';
+import { open } from '../../webhook-portal/support/visitor';
 import { acme, hmac, logged, publishMessage, useFormats } from './support';
 
 const formats = useFormats();

@@ -1,12 +1,12 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { seriousFindings } from '../../operations/browser/support/axe';
-import { describeInBrowser, TestBrowser } from '../../operations/browser/support/browser';
+import { seriousFindings } from '../../admin/browser/support/axe';
+import { describeInBrowser, TestBrowser } from '../../admin/browser/support/browser';
 import { createTestDatabase } from '../../support/test-database';
-import { portalUrl, startWithPortal } from '../webhook-portal/support/visitor';
+import { portalUrl, startWithPortal } from '../../webhook-portal/support/visitor';
 import { acme, publishMessage } from './support';
 
-const folder = join(__dirname, '../../operations/browser/screenshots');
+const folder = join(__dirname, '../../admin/browser/screenshots');
 
 describeInBrowser('the portal of an imported endpoint', () => {
   it.each([

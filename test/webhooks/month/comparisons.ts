@@ -2,7 +2,7 @@ import type { MessageFilter, MessageSummary, TenantWebhooks } from 'nest-deliver
 import { type Customer, dateError } from './model/customer';
 import { must, mustEqual } from './model/difference';
 import { inWords, second } from './time';
-import type { World } from './world/world';
+import type { World } from './environment/world';
 
 /** Compares what the product shows about a customer with the model. @throws Difference */
 type Comparison = (customer: Customer, own: TenantWebhooks, world: World) => Promise<void>;

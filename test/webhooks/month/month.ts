@@ -13,7 +13,7 @@ import type { Endpoint } from './model/endpoint';
 import { checkFirstLine } from './statements/first-line';
 import { checkEndpoints } from './statements/labels';
 import { day, hour, inWords, minute, second } from './time';
-import { World } from './world/world';
+import { World } from './environment/world';
 
 const actions: readonly Action[] = [
   ...endpointActions,

@@ -1,5 +1,5 @@
 import { connect, createServer, type Socket } from 'node:net';
-import { listen } from '../../channels/outbound-http/listen';
+import { listen } from '../../outbound-http/listen';
 
 /** A proxy in front of PostgreSQL that counts how often clients wait for an answer. */
 export interface RoundTrips {

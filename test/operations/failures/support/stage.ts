@@ -2,8 +2,8 @@ import { type CanActivate, type ExecutionContext, type INestApplication, Module 
 import { type DeliveryEvent, DeliveriesModule, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { WebhooksModule } from 'nest-deliveries/webhooks';
-import { ServedPage } from '../../admin/support/pages';
-import { runCommand } from '../../commands/support';
+import { ServedPage } from '../../../admin/support/pages';
+import { runCommand } from '../../../commands/support';
 import { keyringOf, receive, startInboxApp } from '../../../handlers/inbox-app';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
 import { until } from '../../../support/until';

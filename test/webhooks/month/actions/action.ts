@@ -2,7 +2,7 @@ import type { TenantWebhooks } from 'nest-deliveries/webhooks';
 import type { Dice } from '../dice';
 import type { Customer } from '../model/customer';
 import type { Endpoint } from '../model/endpoint';
-import type { World } from '../world/world';
+import type { World } from '../environment/world';
 
 /** Whose turn it is. */
 export interface Turn {

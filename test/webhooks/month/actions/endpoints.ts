@@ -3,7 +3,7 @@ import { broken, working } from '../model/answers';
 import { must, mustEqual } from '../model/difference';
 import { Endpoint, type Settings } from '../model/endpoint';
 import { day } from '../time';
-import { publishedTypes, rareTypes } from '../world/application';
+import { publishedTypes, rareTypes } from '../environment/application';
 import type { Action, Turn } from './action';
 
 /** People attend to an endpoint that doesn't work. */

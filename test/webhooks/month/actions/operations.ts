@@ -1,6 +1,6 @@
 import { DeliveryCleaner } from 'nest-deliveries';
 import { hour } from '../time';
-import type { World } from '../world/world';
+import type { World } from '../environment/world';
 
 /** Something that happens to the whole application. Afterwards, every customer is compared. */
 export interface Operation {

@@ -1,7 +1,7 @@
 import { WebhookStateError } from 'nest-deliveries/webhooks';
 import type { Copy } from '../model/copy';
 import { must } from '../model/difference';
-import { subjects } from '../world/application';
+import { subjects } from '../environment/application';
 import type { Action, Turn } from './action';
 import { newContent, publish } from './publishing';
 

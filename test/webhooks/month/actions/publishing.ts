@@ -3,7 +3,7 @@ import { DataSource } from 'typeorm';
 import { type Content, keep } from '../model/customer';
 import { must, mustEqual } from '../model/difference';
 import { day } from '../time';
-import { publishedTypes, subjects } from '../world/application';
+import { publishedTypes, subjects } from '../environment/application';
 import type { Action, Turn } from './action';
 
 /** Mostly an event that the endpoint of this turn subscribes to. */

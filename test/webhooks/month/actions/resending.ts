@@ -3,7 +3,7 @@ import type { Copy } from '../model/copy';
 import { keep } from '../model/customer';
 import { mustEqual } from '../model/difference';
 import { day, second } from '../time';
-import { example, publishedTypes } from '../world/application';
+import { example, publishedTypes } from '../environment/application';
 import type { Action, Turn } from './action';
 
 export const sendTest: Action = {

@@ -1,0 +1,42 @@
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { describeInBrowser, TestBrowser } from './support/browser';
+import { startDashboardApp, type DashboardApp } from './support/dashboard-app';
+import { jobs, manners, Operator, Stage } from './support/operator-tasks';
+
+// The long run does every job in every manner.
+const tried = process.env.TEST_LONG ? manners : manners.slice(0, 1);
+
+describeInBrowser('an operator', () => {
+  let database: TestDatabase;
+  let app: DashboardApp;
+  let browser: TestBrowser;
+
+  beforeAll(async () => {
+    browser = await TestBrowser.launch();
+  });
+  afterAll(() => browser?.close());
+
+  // Each job gets a new application, because the dashboard caches its chart and workers remember the health of lanes.
+  beforeEach(async () => {
+    database = await createTestDatabase();
+    app = await startDashboardApp(database.url);
+  });
+  afterEach(async () => {
+    await app?.close();
+    await database?.drop();
+    browser.requireContent();
+  });
+
+  describe.each(tried)('with $name', (manner) => {
+    it.each(Object.keys(jobs))('%s', async (name) => {
+      const context = await browser.context({
+        viewport: manner.viewport,
+        javaScriptEnabled: manner.scripts ?? true,
+      });
+      await context.addCookies([{ name: 'operator', value: 'grace', url: app.url }]);
+      const operator = new Operator(await browser.page(context), app.url, manner);
+      await expect(jobs[name]!(operator, new Stage(app, database))).resolves.toBeUndefined();
+      await context.close();
+    });
+  });
+});

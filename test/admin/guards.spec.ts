@@ -1,0 +1,126 @@
+import {
+  type CanActivate,
+  Controller,
+  type ExecutionContext,
+  Get,
+  type INestApplication,
+  Injectable,
+  Module,
+  Scope,
+  type Type,
+  UseGuards,
+} from '@nestjs/common';
+import { type AdminOptions, DeliveriesOptionsError } from 'nest-deliveries';
+import { scriptedChannel } from '../queue/faults/support/scripted-channel';
+import { compileDeliveriesApp } from '../support/deliveries-app';
+import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { quiet } from './support/table';
+
+/** Tokens and the names of their users. Only `UsersModule` provides it. */
+@Injectable()
+class Users {
+  readonly names = new Map([
+    ['Bearer 1', 'anna'],
+    ['Bearer 2', 'guest'],
+  ]);
+  /** Requests that the guard has judged. */
+  asked = 0;
+}
+
+@Injectable()
+class UsersGuard implements CanActivate {
+  constructor(private readonly users: Users) {}
+
+  canActivate(context: ExecutionContext): boolean {
+    const request = context.switchToHttp().getRequest<{ headers: { authorization?: string }; user?: string }>();
+    this.users.asked += 1;
+    request.user = this.users.names.get(request.headers.authorization ?? '');
+    return request.user !== undefined;
+  }
+}
+
+@Injectable({ scope: Scope.REQUEST })
+class GuardPerRequest extends UsersGuard {}
+
+@UseGuards(UsersGuard, GuardPerRequest)
+@Controller('profile')
+class ProfileController {
+  @Get()
+  show(): string {
+    return 'mine';
+  }
+}
+
+@Module({ controllers: [ProfileController], providers: [Users] })
+class UsersModule {}
+
+describe('guards whose dependencies only their own module provides', () => {
+  let database: TestDatabase;
+  let app: INestApplication | undefined;
+
+  beforeAll(async () => {
+    database = await createTestDatabase();
+  });
+  afterEach(async () => {
+    await app?.close();
+    app = undefined;
+  });
+  afterAll(() => database.drop());
+
+  async function serve(admin: AdminOptions, modules: Type[] = [UsersModule]): Promise<string> {
+    const module = await compileDeliveriesApp(database.url, [scriptedChannel({ name: 'mail', maxAge: '1d' }).type], {
+      ...quiet,
+      imports: modules,
+      admin,
+    });
+    app = module.createNestApplication();
+    await app.listen(0, '127.0.0.1');
+    return `${await app.getUrl()}/admin/deliveries`;
+  }
+
+  const ask = async (
+    url: string,
+    init: Omit<RequestInit, 'headers'> & { headers?: Record<string, string> } = {},
+    token = '1',
+  ): Promise<number> =>
+    (await fetch(url, { ...init, headers: { authorization: `Bearer ${token}`, ...init.headers } })).status;
+
+  it.each([UsersGuard, GuardPerRequest])('%p works on the admin routes, as on the application’s own', async (guard) => {
+    const url = await serve({ guards: [guard] });
+    expect([await ask(`${url}/api/pauses`), await ask(`${url}/api/pauses`, {}, '3')]).toEqual([200, 403]);
+  });
+
+  it('fail at startup with advice if no module has them', async () => {
+    const starting = serve({ guards: [UsersGuard] }, []);
+    await expect(starting).rejects.toThrow(DeliveriesOptionsError);
+    await expect(starting).rejects.toThrow(/the guard UsersGuard can't be created.*imports: \[AuthModule\]/);
+  });
+
+  it('let users look who may not act', async () => {
+    const url = await serve({ guards: [UsersGuard], canAct: ({ user }: { user: string }) => user === 'anna' });
+    const pause = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"channel":"mail"}' };
+    expect([await ask(`${url}/api/pauses`, {}, '2'), await ask(`${url}/api/pause`, pause, '2')]).toEqual([200, 403]);
+    expect(await ask(`${url}/api/pause`, pause)).toBe(200);
+  });
+
+  it('are not asked about reads by pages of other sites, which could keep the database busy', async () => {
+    const url = await serve({ guards: [UsersGuard] });
+    const { asked } = app!.get(Users, { strict: false });
+    const image = {
+      'sec-fetch-site': 'cross-site',
+      'sec-fetch-mode': 'no-cors',
+      'sec-fetch-dest': 'image',
+      authorization: 'Basic QTpB',
+    };
+    const frame = { ...image, 'sec-fetch-mode': 'navigate', 'sec-fetch-dest': 'iframe' };
+    for (const headers of [image, frame]) {
+      for (const path of ['api/pauses', 'api/deliveries', ''])
+        expect(await ask(`${url}/${path}`, { headers })).toBe(403);
+    }
+    expect(app!.get(Users, { strict: false }).asked).toBe(asked);
+    // A link in a chat, and an application on another domain that sends its token.
+    const link = { ...image, 'sec-fetch-mode': 'navigate', 'sec-fetch-dest': 'document', authorization: 'Bearer 1' };
+    const application = { 'sec-fetch-site': 'same-site', 'sec-fetch-mode': 'cors', 'sec-fetch-dest': 'empty' };
+    for (const headers of [link, application]) expect(await ask(`${url}/api/pauses`, { headers })).toBe(200);
+  });
+});

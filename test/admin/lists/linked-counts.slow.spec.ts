@@ -1,0 +1,152 @@
+import { type Delivery, DeliveryChannel, type DeliveryEvent, DeliveryRecorder, failed } from 'nest-deliveries';
+import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
+import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
+import { compileDeliveriesApp } from '../../support/deliveries-app';
+import { until } from '../../support/until';
+import { ServedPage, textOf } from '../support/pages';
+import { inDays, type Job, totalOf, useScene } from './scene';
+
+const scene = useScene();
+
+const linksOf = ({ html, url }: ServedPage): { text: string; url: URL }[] =>
+  [...html.matchAll(/<a\b[^>]*?href="([^"]*)"[^>]*>(.*?)<\/a\s*>/gs)].map(([, href, text]) => ({
+    // Times are no counts.
+    text: textOf(text!.replaceAll(/<(time|title).*?<\/\1>/gs, '')),
+    url: new URL(href!.replaceAll('&amp;', '&'), url),
+  }));
+
+/** Of all pages of a list. */
+async function idsOn(page: ServedPage): Promise<string[]> {
+  const ids = [...page.html.matchAll(/data-row="([^"]*)"/g)].map(([, id]) => id!);
+  return page.html.includes('rel="next"') ? [...ids, ...(await idsOn(await page.follow(/^(Older|Later)$/)))] : ids;
+}
+
+/** Visits every page that links lead to. @returns the linked numbers of deliveries, each with the number of rows that it opens */
+async function followNumbers(root: string, withTabs = /./): Promise<{ where: string; said: number; found: number }[]> {
+  const opened = new Map<string, { page: ServedPage; rows?: number }>();
+  const open = async (url: string) =>
+    opened.get(url) ?? opened.set(url, { page: await ServedPage.open(url) }).get(url)!;
+  const numbers = [];
+  const toVisit = new Set([`${root}now`]);
+  for (const address of toVisit) {
+    const { page } = await open(address);
+    expect([address, page.status]).toEqual([address, 200]);
+    for (const { text, url } of linksOf(page)) {
+      url.searchParams.sort();
+      const path = url.href.replace(root, '');
+      // Other periods and single deliveries have no further counts.
+      if (!url.href.startsWith(root) || /^messages\/|#|[?&](window|after)=/.test(path)) continue;
+      const said = /(?:^|\s)(\d+)(?:\s|$)/.exec(text)?.[1];
+      if (!path.startsWith('messages?')) toVisit.add(url.href);
+      if (!path.startsWith('messages') || said === undefined) continue;
+      // The tabs of a list lead to lists with the same tabs.
+      if (!address.startsWith(`${root}messages`) && withTabs.test(path)) toVisit.add(url.href);
+      const list = await open(url.href);
+      list.rows ??= (await idsOn(list.page)).length;
+      numbers.push({
+        where: `${address.replace(root, '')}: "${text}" opens ${path}`,
+        said: Number(said),
+        found: list.rows,
+      });
+    }
+  }
+  return numbers;
+}
+
+test('every linked number on every page opens exactly that many deliveries', async () => {
+  const numbers = await followNumbers(scene.root);
+  expect(numbers.filter(({ said, found }) => said !== found)).toEqual([]);
+  const pages = new Set(numbers.map(({ where }) => /^\w+/.exec(where)![0]));
+  expect([...pages]).toEqual(expect.arrayContaining(['now', 'handlers', 'handler', 'messages', 'failures']));
+}, 180_000);
+
+@DeliveryChannel({ name: 'partners', maxAge: '3d', retry: ['1h'] })
+class Partners {
+  deliveries({ payload }: DeliveryEvent) {
+    const { key: lane, at } = payload as Job;
+    return [{ destination: 'office', payload, lane, ...(at && { notBefore: new Date(at) }) }];
+  }
+
+  async send({ payload }: Delivery<Job>) {
+    if (payload.does === 'throw') throw new Error('Closed');
+    return failed('410');
+  }
+}
+
+test('so does each number beside a channel with and without lanes, once the first line reports late work', async () => {
+  const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
+  const app = (await compileDeliveriesApp(scene.database.url, [Partners], { admin })).createNestApplication({
+    logger: false,
+  });
+  try {
+    await app.listen(0, '127.0.0.1');
+    const events = ['hooli', undefined].flatMap((key) =>
+      [{ does: 'throw' }, { does: 'fail' }, { at: inDays(1) }].map((job) => ({
+        type: 'posted',
+        payload: { ...job, ...(key && { key }) },
+      })),
+    );
+    const recorder = app.get(DeliveryRecorder);
+    await recorder.transaction((tx) => recorder.record(tx, events));
+    await scene.reach(4, `channel = 'partners' AND last_error IS NOT NULL`);
+    await app.get(ReceiverReports).flush();
+    await scene.database.query(`
+      UPDATE deliveries.deliveries SET created_at = created_at - interval '40 min', waiting_since = waiting_since - interval '40 min',
+             due_at = due_at - interval '40 min' WHERE last_error IS NULL`);
+    const root = `${await app.getUrl()}/admin/deliveries/`;
+    const numbers = await followNumbers(root, /partners/);
+    expect(numbers.filter(({ said, found }) => said !== found)).toEqual([]);
+    expect(numbers.map(({ where }) => where)).toContainEqual(expect.stringMatching(/^receivers: .*lane=hooli/));
+  } finally {
+    await app.close();
+    await scene.database.query(`DELETE FROM deliveries.deliveries WHERE channel = 'partners'`);
+  }
+}, 180_000);
+
+describe('a bulk action', () => {
+  const rows = () =>
+    scene.database.query<{ id: string; version: string }>(
+      `SELECT id, status || attempts || due_at AS version FROM deliveries.deliveries ORDER BY id`,
+    );
+
+  test('says in its confirmation whether scheduled deliveries are among the rows', async () => {
+    const { heading } = await scene.page('messages?status=pending');
+    expect(heading).toContain(`${totalOf('scheduled')} of them are scheduled for later, and are cancelled too.`);
+    expect(heading).toContain('Scheduled ones keep their time.');
+    expect((await scene.page('messages?state=scheduled')).heading).toContain('All of them are scheduled for later.');
+    expect((await scene.page('messages?status=pending&handler=crm')).heading).not.toMatch(/scheduled/i);
+  });
+
+  test.each([
+    ['state=retrying&handler=payments', 'As fast as possible', 1],
+    ['status=failed&handler=crm', 'As fast as possible', 1],
+    ['state=scheduled&handler=digest', 'Cancel 7 deliveries', 7],
+    ['state=running,due,retrying&handler=crm-eu', 'Cancel all', 4],
+    ['state=running', 'Cancel all', 1],
+    ['state=due', 'Cancel all', 15],
+    ['state=retrying', 'Cancel all', 5],
+    ['status=failed', 'Cancel all', 2],
+    ['state=scheduled', 'Cancel 206 deliveries', 206],
+  ])('on %s changes exactly the rows of the list', async (query, button, count) => {
+    const page = await scene.page(`messages?${query}`);
+    const [listed, before] = [await idsOn(page), await rows()];
+    await page.click(button);
+    await scene.database.query(
+      `UPDATE deliveries.delivery_operations SET next_at = now(), ends_at = now() WHERE status = 'starting'`,
+    );
+    scene.app.get(OperationRunner).wake();
+    await until('it has ended', async () => (await scene.operations.operationList({ active: true })).length === 0);
+    await scene.reach(0, `id IN ('${listed.join("', '")}') AND status = 'pending' AND due_at <= now()`);
+    const changed = (await rows()).filter(({ version }, at) => version !== before[at]!.version).map(({ id }) => id);
+    expect(listed).toHaveLength(count);
+    expect(changed).toEqual(listed.toSorted());
+  });
+
+  test('is in the log without a linked number, because its conditions select other deliveries by now', async () => {
+    const log = await scene.page('log');
+    expect(log.text).toContain('206 deliveries');
+    expect(linksOf(log).filter(({ text, url }) => /\d deliver/.test(text) || url.searchParams.has('state'))).toEqual(
+      [],
+    );
+  });
+});

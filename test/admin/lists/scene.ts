@@ -1,0 +1,186 @@
+import type { INestApplication, Type } from '@nestjs/common';
+import { type DeliveryEvent, deliveryEvent, DeliveryOperations, DeliveryRecorder, failed } from 'nest-deliveries';
+import { DeliveriesCommandModule } from 'nest-deliveries/commands';
+import { EmailHandler, EmailModule } from 'nest-deliveries/email';
+import { received } from 'nest-deliveries/webhooks';
+import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
+import { from, receipt, templates } from '../../email/support/kinds';
+import { invoicePaid, post, startInboxApp } from '../../handlers/inbox-app';
+import { asApplication, subscribe } from '../../handlers/subscriptions/support';
+import { handlerOf } from '../../handlers/support';
+import { startDeliveriesApp } from '../../support/deliveries-app';
+import { startMailSink } from '../../support/mail-sink';
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { gate, until } from '../../support/until';
+import { ServedPage } from '../support/pages';
+import { run } from '../input/support/commands';
+
+export interface Job {
+  readonly does?: 'hang' | 'throw' | 'fail';
+  readonly key?: string;
+  readonly at?: string;
+}
+
+export const ada = { actor: 'ada' };
+
+/** Each handler has a separate event type. */
+export const jobOf = (handler: string) => deliveryEvent<Job>(`${handler.replace('-', '_')}_asked`);
+
+export const jobs = (handler: string, count: number, job: Job = {}): DeliveryEvent[] =>
+  Array.from({ length: count }, () => jobOf(handler)(job));
+
+export const inDays = (days: number): string => new Date(Date.now() + days * 86_400_000).toISOString();
+
+/** What the scene leaves behind, by handler. */
+export const filled: Readonly<Record<string, Readonly<Record<string, number>>>> = {
+  export: { running: 1, succeeded: 1 },
+  crm: { retrying: 2, failed: 1, succeeded: 3 },
+  // Has tenants, and a name that begins with another one.
+  'crm-eu': { running: 1, retrying: 3, scheduled: 2 },
+  'review-request': { scheduled: 200, cancelled: 1 },
+  // One of them is replaced.
+  reminder: { scheduled: 3 },
+  // Blocked behind the failure.
+  ledger: { failed: 1, due: 4 },
+  // Paused.
+  search: { due: 5 },
+  // Subscribed, in a worker that is down.
+  loyalty: { due: 6 },
+  // Of the inbox.
+  payments: { retrying: 1, succeeded: 1 },
+  // Emails without a lane.
+  welcome: { retrying: 2, scheduled: 1 },
+  digest: { scheduled: 7 },
+};
+
+export const totalOf = (tab: string): number => Object.values(filled).reduce((sum, each) => sum + (each[tab] ?? 0), 0);
+
+const notBefore = ({ at }: Job): Date | undefined => (at === undefined ? undefined : new Date(at));
+
+function emailHandlerOf(name: string): Type {
+  class Provider {
+    @EmailHandler(jobOf(name), { name, notBefore })
+    write(): never {
+      throw new Error('No template');
+    }
+  }
+  return Provider;
+}
+
+/** An application with handlers of every kind, and deliveries in every state. The operator `reader` may not act. */
+export function useScene() {
+  const end = gate();
+  const work = async ({ does }: Job): Promise<unknown> => {
+    if (does === 'throw') throw new TypeError('The CRM is closed');
+    if (does === 'hang') await end.passed;
+    return does === 'fail' ? failed('refused') : undefined;
+  };
+  const handler = (name: string, options = {}): Type => handlerOf(jobOf(name), { name, ...options }, work);
+  const keyOf = ({ key }: Job): string => key!;
+  let sink: Awaited<ReturnType<typeof startMailSink>>;
+  const scene = {
+    database: undefined as unknown as TestDatabase,
+    app: undefined as unknown as INestApplication,
+    operations: undefined as unknown as DeliveryOperations,
+    root: '',
+    page: (path: string, operator = 'ada') => ServedPage.open(scene.root + path, `operator=${operator}`),
+    api: async (path: string, body?: object): Promise<any> => {
+      const sent = body && {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify(body),
+      };
+      return (await fetch(`${scene.root}api/${path}`, sent)).json();
+    },
+    command: async (...args: string[]): Promise<string> =>
+      (await run({ app: scene.app, logged: [] } as never, ...args)).text,
+    async record(...events: DeliveryEvent[]): Promise<void> {
+      const recorder = scene.app.get(DeliveryRecorder);
+      await recorder.transaction((tx) => recorder.record(tx, events));
+    },
+    ids: async (where: string): Promise<string[]> =>
+      (
+        await scene.database.query<{ id: string }>(`SELECT id FROM deliveries.deliveries WHERE ${where} ORDER BY id`)
+      ).map(({ id }) => id),
+    reach: (count: number, where: string) =>
+      until(`${count} deliveries have ${where}`, async () => (await scene.ids(where)).length === count),
+  };
+
+  beforeAll(async () => {
+    [scene.database, sink] = await Promise.all([createTestDatabase(), startMailSink()]);
+    const { url } = scene.database;
+    await (await asApplication('worker', () => startDeliveriesApp(url, [handler('loyalty')], subscribe))).close();
+    const handlers = [
+      ...['export', 'crm', 'search'].map((name) => handler(name)),
+      handler('crm-eu', { tenant: keyOf, notBefore }),
+      handler('review-request', { delay: '7d' }),
+      handler('reminder', { latestOnly: keyOf, notBefore }),
+      handler('ledger', { orderingKey: keyOf }),
+      handlerOf(received('stripe'), { name: 'payments' }, (body) => work(body as Job)),
+      ...['welcome', 'digest'].map(emailHandlerOf),
+    ];
+    scene.app = await asApplication('shop', () =>
+      startInboxApp(url, handlers, {
+        pollInterval: '1s',
+        sendTimeout: '1h',
+        lease: '2h',
+        retry: ['1h', '1h'],
+        channels: { handlers: { workers: 10 } },
+        admin: {
+          guards: [{ canActivate: () => true }],
+          actor: () => 'ada',
+          canAct: ({ headers }: any) => !headers.cookie?.includes('operator=reader'),
+        },
+        imports: [
+          EmailModule.forRoot({ url: sink.url, from, kinds: [receipt], templates }),
+          DeliveriesCommandModule.forRoot(),
+        ],
+      }),
+    );
+    scene.operations = scene.app.get(DeliveryOperations);
+    const base = await scene.app.getUrl();
+    scene.root = `${base}/admin/deliveries/`;
+
+    await scene.operations.pause({ channel: 'handlers', lane: 'search' }, ada);
+    await post(base, 'stripe', invoicePaid('evt_1'));
+    await post(base, 'stripe', invoicePaid('evt_2', { does: 'throw' }));
+    await scene.record(
+      ...jobs('export', 1),
+      ...jobs('crm', 3),
+      ...jobs('crm', 2, { does: 'throw' }),
+      ...jobs('crm', 1, { does: 'fail' }),
+      ...jobs('crm-eu', 3, { key: 'acme', does: 'throw' }),
+      ...jobs('crm-eu', 2, { key: 'hooli', at: inDays(9) }),
+      ...jobs('review-request', 201),
+      ...jobs('reminder', 1, { key: 'a', at: inDays(2) }),
+      ...jobs('reminder', 1, { key: 'b', at: inDays(1) }),
+      ...jobs('ledger', 1, { key: 'a', does: 'fail' }),
+      ...jobs('ledger', 4, { key: 'a' }),
+      ...jobs('search', 5),
+      ...jobs('loyalty', 6),
+      ...jobs('welcome', 2),
+      ...jobs('welcome', 1, { at: inDays(4) }),
+      ...jobs('digest', 7, { at: '9000-01-01T00:00:00.001Z' }),
+    );
+    await scene.reach(
+      totalOf('retrying') + totalOf('failed') + totalOf('succeeded'),
+      'attempts > 0 AND claim_token IS NULL',
+    );
+    await scene.record(
+      ...jobs('export', 1, { does: 'hang' }),
+      ...jobs('crm-eu', 1, { key: 'hooli', does: 'hang' }),
+      ...jobs('reminder', 1, { key: 'a', at: inDays(3) }),
+    );
+    await scene.reach(totalOf('running'), 'claim_token IS NOT NULL');
+    await scene.app.get(ReceiverReports).flush();
+    await scene.operations.cancel((await scene.ids(`lane = 'review-request'`))[0]!, ada);
+  }, 120_000);
+
+  afterAll(async () => {
+    end.open();
+    await scene.app?.close();
+    await sink.close();
+    await scene.database.drop();
+  });
+  return scene;
+}

@@ -1,0 +1,32 @@
+import { read } from '../../libs/operations/src';
+import { Clock } from '../../libs/admin/src/dashboard/view/clock';
+
+const at = (text: string): Date => new Date(text);
+const now = at('2026-12-22T07:07:20Z');
+const berlin = new Clock('Europe/Berlin', now);
+
+it('writes times in the reader’s zone, with the day if it is another one', () => {
+  expect(berlin.text(at('2026-12-22T06:12:00Z'))).toBe('07:12');
+  // Still yesterday in UTC.
+  expect(berlin.text(at('2026-12-21T23:30:00Z'))).toBe('00:30');
+  expect(berlin.text(at('2026-12-20T06:12:00Z'))).toBe('20 Dec 07:12');
+  expect(berlin.plain(['from ', at('2026-12-20T01:05:00Z'), ' to ', at('2026-12-20T02:10:00Z')])).toBe(
+    'from 20 Dec 02:05 to 03:10',
+  );
+});
+
+it.each([undefined, '', 'Nowhere/City', '<script>'])('writes UTC if the zone is %p', (zone) => {
+  expect(new Clock(zone, now).text(at('2026-12-22T06:12:00Z'))).toBe('06:12 UTC');
+});
+
+it.each([
+  // In summer, in winter, and on both sides of the hour that is skipped in March.
+  '2026-07-01T12:30:00.000Z',
+  '2026-12-22T06:12:00.000Z',
+  '2026-03-29T00:59:00.000Z',
+  '2026-03-29T01:00:00.000Z',
+])('reads the time field that it wrote for %s', (text) => {
+  for (const clock of [berlin, new Clock('America/New_York', now), new Clock(undefined, now)]) {
+    expect(read.time(clock.input(at(text)), 'from', clock.zone ?? 'UTC')).toEqual(at(text));
+  }
+});

@@ -1,0 +1,212 @@
+import { Controller } from '@nestjs/common';
+import { ClientProxyFactory, EventPattern, Payload, RmqRecordBuilder, Transport } from '@nestjs/microservices';
+import { lastValueFrom } from 'rxjs';
+import { fromRabbitMq, InvalidBrokerMessageError, rabbitMq } from 'nest-deliveries/brokers';
+import { received } from 'nest-deliveries/webhooks';
+import { OrderHistory } from '../docs/brokers/order-history';
+import { orderChanged, OrdersBus } from '../docs/brokers/orders-bus';
+import { handlerOf } from '../handlers/support';
+import { compileApp, startDeliveriesApp } from '../support/deliveries-app';
+import { isMissing } from '../support/find-program';
+import { until } from '../support/until';
+import { rabbitBus, takeFromQueue, withAmqp } from './support/buses';
+import { startConsumer, watchLog } from './support/consumer';
+import { testEveryBroker } from './support/every-broker';
+import { numbered } from './support/publisher';
+import { Scene } from './support/scene';
+import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from './support/servers';
+
+(isMissing('rabbitmq-server', rabbitMqProgram, 'the tests with RabbitMQ') ? describe.skip : describe)(
+  'RabbitMQ',
+  () => {
+    const scene = new Scene();
+    let server: RabbitMqServer;
+
+    beforeAll(async () => {
+      server = await startRabbitMq();
+    }, startLimit);
+    afterAll(() => server.remove());
+
+    testEveryBroker(rabbitBus, scene, () => server);
+
+    test('with the code of the guide, a message whose confirmation was lost has its effect once', async () => {
+      await scene.database.query('CREATE TABLE order_history (n serial, order_id text, status text)');
+      await withAmqp(server, async (channel) => {
+        await channel.assertQueue('order-history');
+        await channel.bindQueue('order-history', 'amq.topic', 'orders.*');
+      });
+      await startConsumer(scene, { from: rabbitMq({ url: server.url, queue: 'order-history' }) }, [OrderHistory]);
+      await rabbitBus.declare(server, 'orders');
+      const proxy = await scene.proxy(server);
+      process.env.AMQP_URL = proxy.url;
+      const app = await startDeliveriesApp(scene.database.url, [OrdersBus], { sendTimeout: '20s', lease: '30s' });
+      scene.afterTest(() => app.close());
+
+      let isPublished = false;
+      const confirming = proxy.freezeAfter((chunk, direction) => {
+        isPublished ||= chunk.includes('placed');
+        return isPublished && direction === 'server';
+      });
+      for (const status of ['placed', 'paid', 'shipped']) {
+        await app.recorder.transaction((tx) => app.recorder.record(tx, orderChanged({ orderId: '7', status })));
+      }
+      await confirming;
+      proxy.cut();
+      proxy.thaw();
+      const history = await until('the last is handled', async () => {
+        const rows = await scene.database.query<{ status: string }>('SELECT status FROM order_history ORDER BY n');
+        return rows.at(-1)?.status === 'shipped' && rows.map(({ status }) => status);
+      });
+      expect(history).toEqual(['placed', 'paid', 'shipped']);
+      const copies = await rabbitBus.take(server, 'orders');
+      expect(copies.map(({ payload }) => payload.status)).toEqual(['placed', 'placed', 'paid', 'shipped']);
+    });
+
+    test('receives what Nest’s ClientProxy emits with its defaults', async () => {
+      const client = ClientProxyFactory.create({
+        transport: Transport.RMQ,
+        options: { urls: [server.url], queue: 'cats' },
+      });
+      scene.afterTest(() => client.close());
+      const record = new RmqRecordBuilder({ n: 2 }).setOptions({ messageId: 'm2', headers: { tenant: 'a' } }).build();
+      await lastValueFrom(client.emit('cat.created', { n: 1 }));
+      await lastValueFrom(client.emit('cat.created', { n: 1 }));
+      await lastValueFrom(client.emit({ role: 'cats', cmd: 'feed' }, record));
+      const consumer = await startConsumer(scene, { from: rabbitMq({ url: server.url, queue: 'cats' }) });
+      await consumer.payloads(3);
+      expect(consumer.handled).toEqual([
+        { id: expect.any(String), kind: 'cat.created', payload: { n: 1 } },
+        { id: expect.any(String), kind: 'cat.created', payload: { n: 1 } },
+        { id: 'm2', kind: '{"cmd":"feed","role":"cats"}', payload: { n: 2 }, headers: { tenant: 'a' } },
+      ]);
+    });
+
+    test('selects an envelope around invalid JSON by its pattern', async () => {
+      await withAmqp(server, async (channel) => {
+        await channel.assertQueue('rates');
+        channel.sendToQueue('rates', Buffer.from('{"pattern": "rate.eu.set", "data": {"rate": NaN}}'));
+        await channel.checkQueue('rates');
+      });
+      const bodies: string[] = [];
+      const rates = handlerOf(received('orders', 'rate.#', { parse: String }), { name: 'rates' }, (body) =>
+        bodies.push(body.trim()),
+      );
+      await startConsumer(scene, { from: rabbitMq({ url: server.url, queue: 'rates' }) }, [rates]);
+      expect(await until('it is handled', () => bodies[0], 60_000)).toBe('{"rate": NaN}');
+    });
+
+    test('publishes to the single queue of a Nest microservice', async () => {
+      const heard: unknown[] = [];
+      @Controller()
+      class Dogs {
+        @EventPattern('dog.created')
+        created(@Payload() data: unknown) {
+          heard.push(data);
+        }
+      }
+      const service = (await compileApp({ controllers: [Dogs] })).createNestMicroservice({
+        transport: Transport.RMQ,
+        options: { urls: [server.url], queue: 'dogs' },
+      });
+      scene.afterTest(() => service.close());
+      await service.listen();
+      await scene.start(rabbitMq({ url: server.url, queue: 'dogs', envelope: 'nest' }));
+      await scene.publish([{ destination: 'dog.created', payload: { name: 'Rex' } }]);
+      expect(await scene.results()).toEqual(['succeeded']);
+      expect(await until('it is heard', () => heard[0])).toEqual({ name: 'Rex' });
+    });
+
+    test('unwraps no payload of a channel that only looks like an envelope', async () => {
+      await rabbitBus.declare(server, 'alike');
+      await scene.start(rabbitBus.broker(server.url), { run: ['bus'] });
+      await scene.publish([{ destination: 'alike.x', payload: { pattern: 'dots', data: 1 } }]);
+      const consumer = await startConsumer(scene, { from: rabbitBus.source(server.url, 'alike') });
+      expect(await consumer.payloads(1)).toEqual([{ pattern: 'dots', data: 1 }]);
+    });
+
+    test.each([
+      ['classic-single', { 'x-single-active-consumer': true }],
+      ['quorum', { 'x-queue-type': 'quorum' }],
+      ['quorum-single', { 'x-queue-type': 'quorum', 'x-single-active-consumer': true }],
+    ])('consumes the queue %s in one process at a time', async (queue, settings) => {
+      const lines = watchLog(scene);
+      await withAmqp(server, async (channel) => {
+        await channel.assertQueue(queue, { arguments: settings });
+        await channel.bindQueue(queue, 'amq.topic', `${queue}.*`);
+      });
+      const send = (n: number) =>
+        rabbitBus.send(server, [{ destination: `${queue}.x`, id: `${queue}${n}`, payload: n }]);
+      const first = await startConsumer(scene, { from: rabbitBus.source(server.url, queue) });
+      await send(1);
+      await first.payloads(1);
+      const second = await startConsumer(scene, { from: rabbitBus.source(server.url, queue) });
+      await until('the second stands by', () => lines.some((line) => line.includes('has another consumer')));
+      await first.app.close();
+      await send(2);
+      expect((await second.payloads(1)).at(-1)).toBe(2);
+    });
+
+    test('keeps a message in its queue if it may not set it aside', async () => {
+      await rabbitBus.declare(server, 'kept');
+      await rabbitBus.send(server, [{ destination: 'kept.x', id: 'kept', payload: 'x'.repeat(200) }]);
+      const url = server.url.replace('app:', 'reader:');
+      const consumer = await startConsumer(scene, { from: rabbitBus.source(url, 'kept'), limit: 100 });
+      await consumer.reports('"kept.invalid"');
+      await consumer.app.close();
+      expect(await until('it is back in the queue', () => rabbitBus.left(server, 'kept'))).toBe(1);
+    });
+
+    test('publishes persistent messages to a queue, in the envelope of @EventPattern', async () => {
+      await rabbitBus.declare(server, 'nest');
+      await scene.start(rabbitMq({ url: server.url, envelope: 'nest' }));
+      const [id] = await scene.publish([{ destination: 'nest', payload: { data: 1 } }]);
+      await scene.ended();
+      const [message] = await takeFromQueue(server, 'nest');
+      expect(message!.properties).toMatchObject({ messageId: id, deliveryMode: 2, contentType: 'application/json' });
+      expect(JSON.parse(message!.content.toString())).toEqual({ pattern: 'nest', data: { data: 1 } });
+      expect(String(fromRabbitMq('orders', { getMessage: () => message! }).body)).toBe('{"data":1}');
+    });
+
+    test('refuses to convert a message without an id', async () => {
+      await rabbitBus.declare(server, 'foreign');
+      await withAmqp(server, (channel) => {
+        channel.sendToQueue('foreign', Buffer.from('{}'));
+        return channel.waitForConfirms();
+      });
+      const [message] = await takeFromQueue(server, 'foreign');
+      expect(() => fromRabbitMq('orders', message!)).toThrow(InvalidBrokerMessageError);
+    });
+
+    test('pauses until the exchange exists', async () => {
+      await rabbitBus.declare(server, 'exchanged');
+      await scene.start(rabbitMq({ url: server.url, exchange: 'later' }));
+      await scene.publish(numbered('x', 2));
+      await scene.pausedFor('rabbitmq_no_exchange');
+      await scene.app.operations.pause({ channel: 'bus' }, { actor: 'ada' });
+      await withAmqp(server, async (channel) => {
+        await channel.assertExchange('later', 'fanout');
+        await channel.bindQueue('exchanged', 'later', '');
+      });
+      await scene.pausedFor('operator');
+      await scene.app.operations.resume({ channel: 'bus' }, { actor: 'ada' });
+      expect(await scene.results()).toEqual(['succeeded', 'succeeded']);
+    });
+
+    test('takes a virtual host that does not exist for a rejected login', async () => {
+      await scene.start(rabbitMq({ url: `${server.url}/other` }));
+      await scene.publish(numbered('x', 1));
+      await scene.pausedFor('rabbitmq_login_rejected');
+      expect(await scene.database.query('SELECT FROM deliveries.delivery_attempts')).toEqual([]);
+    });
+
+    test('pauses during a memory alarm', async () => {
+      await rabbitBus.declare(server, 'alarm');
+      await server.control('set_vm_memory_high_watermark', '0');
+      await scene.start(rabbitBus.broker(server.url), { sendTimeout: '4s' });
+      await scene.publish(numbered('alarm.x', 2));
+      await scene.pausedFor('rabbitmq_blocked');
+      await server.control('set_vm_memory_high_watermark', '0.4');
+      expect(await scene.results()).toEqual(['succeeded', 'succeeded']);
+    });
+  },
+);

@@ -1,0 +1,50 @@
+import { Logger, type Type } from '@nestjs/common';
+import { Obstacles } from 'nest-deliveries';
+import { received, WebhooksModule, type WebhookVerifierOptions } from 'nest-deliveries/webhooks';
+import { keyringOf } from '../../handlers/inbox-app';
+import { handlerOf } from '../../handlers/support';
+import { startDeliveriesApp } from '../../support/deliveries-app';
+import { until } from '../../support/until';
+import type { Scene } from './scene';
+
+export interface Handled {
+  readonly payload: any;
+  readonly id: string;
+  readonly kind: string | undefined;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/** Starts a service that receives from the sender `orders`. Its handler runs one message at a time, in the order of storing. */
+export async function startConsumer(scene: Scene, orders: WebhookVerifierOptions, providers?: Type[]) {
+  const handled: Handled[] = [];
+  const all = handlerOf(received('orders'), { name: 'all', orderingKey: () => 1 }, (payload, { message }) =>
+    handled.push({ payload, ...message! }),
+  );
+  const app = await startDeliveriesApp(scene.database.url, providers ?? [all], {
+    imports: [WebhooksModule.forRoot({ keyring: keyringOf('a'), receive: { orders } })],
+    sendTimeout: '20s',
+    lease: '30s',
+  });
+  scene.afterTest(() => app.close());
+  const problems = (): string[] => app.module.get(Obstacles).current.map(({ problem }) => problem);
+  return {
+    app,
+    handled,
+    problems,
+    reports: (text: string) => until(`"${text}" is reported`, () => problems().join().includes(text), 60_000),
+    async payloads(count: number): Promise<unknown[]> {
+      await until(`${count} are handled`, () => handled.length >= count, 60_000);
+      return handled.map(({ payload }) => payload);
+    },
+  };
+}
+
+/** Collects the lines that are logged until the test ends. */
+export function watchLog(scene: Scene): string[] {
+  const lines: string[] = [];
+  const spies = (['log', 'warn', 'error'] as const).map((level) =>
+    jest.spyOn(Logger.prototype, level).mockImplementation((line) => void lines.push(String(line))),
+  );
+  scene.afterTest(async () => spies.forEach((spy) => spy.mockRestore()));
+  return lines;
+}

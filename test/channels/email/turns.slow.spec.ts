@@ -1,3 +1,0 @@
-import { describeTurns } from './support/turns';
-
-describeTurns(200);

@@ -1,0 +1,98 @@
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream';
+import { TLSSocket } from 'node:tls';
+import { createTestCa } from '../support/certificates';
+import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { runTs } from '../support/ts-child';
+
+let database: TestDatabase;
+let folder: string;
+
+beforeAll(async () => void (database = await createTestDatabase()));
+afterAll(() => database.drop());
+beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'command-'))));
+afterEach(() => rmSync(folder, { recursive: true }));
+
+const inherited = Object.keys(process.env).filter((name) => /^(PG|DATABASE_URL$)/.test(name));
+const run = (args: string[], env: Record<string, string> = {}) =>
+  runTs('libs/commands/src/bin.ts', {
+    args,
+    cwd: folder,
+    env: { ...Object.fromEntries(inherited.map((name) => [name, undefined])), ...env },
+  });
+
+function variables(): Record<string, string> {
+  const { hostname, port, username, password } = new URL(database.url);
+  return { PGHOST: hostname, PGPORT: port, PGUSER: username, PGPASSWORD: password, PGDATABASE: database.name };
+}
+
+const connected = { code: 0, stderr: '' };
+
+it('connects with the variables of psql', async () => {
+  expect(await run(['list'], { ...variables(), PGSSLMODE: 'prefer' })).toMatchObject(connected);
+});
+
+it('prefers --url to DATABASE_URL, and refuses an empty one', async () => {
+  expect(await run(['list', '--url', database.url], { DATABASE_URL: `${database.url}_x` })).toMatchObject(connected);
+  expect(await run(['list', '--url', ''], { DATABASE_URL: database.url })).toMatchObject({
+    code: 2,
+    stderr: expect.stringMatching(/^deliveries: --url must be a URL.*\n$/),
+  });
+});
+
+it('reads a .env with a line of spaces', async () => {
+  writeFileSync(join(folder, '.env'), `PORT=3000\n   \n  # The database\nDATABASE_URL=${database.url}\n`);
+  expect(await run(['list'])).toMatchObject(connected);
+});
+
+it('says that it pauses the database of .env, and not that of PGDATABASE', async () => {
+  writeFileSync(join(folder, '.env'), `DATABASE_URL=${database.url}\n`);
+  expect(await run(['pause', '--all'], { ...variables(), PGDATABASE: 'live' })).toMatchObject({
+    code: 0,
+    stdout: 'Paused until it is resumed.\n',
+    stderr: expect.stringMatching(`^deliveries: Using database "${database.name}" .* in .env. Ignored: PGDATABASE\\.`),
+  });
+});
+
+it('names all ways to give a database if none is given', async () => {
+  expect((await run(['list'])).stderr).toMatch(/^deliveries: DATABASE_URL is not set\..*--url.*PGHOST.*\n$/);
+});
+
+it('uses TLS if the server offers it, and verifies it as PGSSLMODE says', async () => {
+  const ca = await createTestCa();
+  const { certificate: cert, key } = await ca.issue({ hosts: ['db.example'] });
+  const { hostname, port } = new URL(database.url);
+  const onlyTls = createServer((socket) => {
+    socket.on('error', () => undefined);
+    socket.once('data', () => {
+      socket.write('S');
+      const secure = new TLSSocket(socket, { isServer: true, cert, key });
+      pipeline(secure, connect(Number(port), hostname), secure, () => undefined);
+    });
+  }).listen(0, '127.0.0.1');
+  await once(onlyTls, 'listening');
+  const env = { ...variables(), PGHOST: '127.0.0.1', PGPORT: String((onlyTls.address() as AddressInfo).port) };
+  writeFileSync(join(folder, 'ca.pem'), ca.certificate);
+  try {
+    expect(await run(['list'], env)).toMatchObject(connected);
+    expect(await run(['list'], { ...env, PGSSLMODE: 'verify-ca', PGSSLROOTCERT: 'ca.pem' })).toMatchObject(connected);
+    const { stderr } = await run(['list'], { ...env, PGSSLMODE: 'verify-full', PGSSLROOTCERT: 'ca.pem' });
+    expect(stderr).toContain('is for another host name');
+  } finally {
+    onlyTls.close();
+  }
+});
+
+it('names the role that lacks a right, and the cure', async () => {
+  const role = `${database.name}_guest`;
+  await database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'secret'`);
+  const env = { DATABASE_URL: Object.assign(new URL(database.url), { username: role, password: 'secret' }).href };
+  const [list, migrate] = [await run(['list'], env), await run(['migrate', '--schema', 'other'], env)];
+  await database.query(`DROP ROLE ${role}`);
+  expect(list.stderr).toMatch(new RegExp(`^deliveries: Role "${role}" .*permission denied.*doctor.*GRANT.*\n$`));
+  expect(migrate.stderr).toMatch(new RegExp(`^deliveries: Role "${role}" .*permission denied.*owns the tables.*\n$`));
+});

@@ -1,0 +1,349 @@
+import { setMaxListeners } from 'node:events';
+import { failed, retry, succeeded } from 'nest-deliveries';
+import { outcomeOfSmtpError } from 'nest-deliveries/email';
+import { createTransport } from 'nodemailer';
+import type { SMTPServerOptions } from 'smtp-server';
+import { createTestCa, type TestCa } from '../support/certificates';
+import { lateFactor, Relay } from '../../libs/email/src/relay/relay';
+import { readRelayUrl } from '../../libs/email/src/relay/relay-url';
+import { resolveEmailOptions } from '../../libs/email/src/email.options';
+import type { Message } from '../../libs/email/src/compose/composer';
+import { until } from '../support/until';
+import { withWait } from '../support/waits';
+import { withEnvironment } from '../outbound-http/environment';
+import { type RawRelay, startRawRelay, type Step, steps } from './support/raw-relay';
+import { reply, replyText, startRelay, type TestRelay } from './support/relay';
+
+const message: Message = {
+  from: { name: 'Example Shop', address: 'hello@shop.example' },
+  to: 'ada@example.com',
+  subject: 'Grüße, Ada',
+  text: 'Hello.\n.\nA line with a dot alone is before this one.\n',
+  html: '<p>Hello.</p>\n',
+  messageId: '<0190-1@shop.example>',
+  boundary: '0190-1',
+  headers: { 'Auto-Submitted': 'auto-generated' },
+};
+
+const closing: (() => unknown)[] = [];
+
+afterEach(async () => {
+  await Promise.all(closing.splice(0).map((close) => close()));
+});
+
+interface RelayOptions {
+  readonly scheme?: 'smtp' | 'smtps';
+  readonly host?: string;
+  readonly login?: boolean;
+  readonly requireTls?: boolean;
+  readonly ca?: string;
+  readonly timeout?: number;
+}
+
+/** The methods that a channel uses. */
+interface Client {
+  send(message: Message, signal: AbortSignal): ReturnType<Relay['send']>;
+  verify(): ReturnType<Relay['verify']>;
+}
+
+function clientOf(port: number, options: RelayOptions = {}): Client {
+  const { scheme = 'smtp', host = '127.0.0.1', login = false, requireTls = false, ca, timeout = 10_000 } = options;
+  const relay = readRelayUrl(`${scheme}://${login ? 'user:pass%3Aword@' : ''}${host}:${port}`);
+  const client = new Relay({
+    relay,
+    sender: message.from.address,
+    ehloName: 'shop.example',
+    requireTls,
+    ca,
+    timeout,
+  });
+  closing.push(() => client.close());
+  return {
+    send: (given, signal) => client.send(given, { id: '0190-1', channel: 'email', signal }),
+    verify: () => client.verify(10_000),
+  };
+}
+
+async function raw(...given: Parameters<typeof startRawRelay>): Promise<RawRelay> {
+  const relay = await startRawRelay(...given);
+  closing.push(() => relay.close());
+  return relay;
+}
+
+async function real(...given: Parameters<typeof startRelay>): Promise<TestRelay> {
+  const relay = await startRelay(...given);
+  closing.push(() => relay.close());
+  return relay;
+}
+
+const never = new AbortController().signal;
+// Many messages are sent with it at once.
+setMaxListeners(0, never);
+
+const codes = [421, 450, 451, 452, 530, 534, 535, 550, 552, 554];
+
+describe('replies of the relay', () => {
+  const speaking = steps.filter((step) => step !== 'STARTTLS');
+
+  it.each(codes)('%i at each step: the outcome has its code, but not its text [MAIL-19]', async (code) => {
+    const outcomes = await Promise.all(
+      speaking.map(async (step) => {
+        const relay = await raw({ [step]: code });
+        const result = await clientOf(relay.port, { login: true }).send(message, never);
+        expect(JSON.stringify(result)).not.toContain('CANARY');
+        return [step, result, relay.messages.length];
+      }),
+    );
+    const expected = speaking.map((step) => {
+      const isFinal = [550, 552, 554].includes(code);
+      // The steps before MAIL FROM are the same for every message.
+      const fails = isFinal && !['greeting', 'EHLO', 'AUTH'].includes(step);
+      const ofFinal = fails ? (step === 'MAIL' ? 'sender' : undefined) : 'account';
+      return [
+        step,
+        {
+          outcome: { type: fails ? 'failed' : 'retry', kind: `${code}` },
+          refused: [530, 534, 535].includes(code) ? 'login' : isFinal ? ofFinal : undefined,
+        },
+        step === 'dot' ? 1 : 0,
+      ];
+    });
+    expect(outcomes).toEqual(expected);
+  });
+
+  it('250 at each step: a successful send delivers one copy, any other none [MAIL-19]', async () => {
+    const outcomes = await Promise.all(
+      speaking.map(async (step) => {
+        const relay = await raw({ [step]: 250 });
+        const { outcome } = await clientOf(relay.port, { login: true }).send(message, never);
+        return [step, outcome.type, relay.messages.length];
+      }),
+    );
+    // The greeting must be 220 (RFC 5321, section 4.3.2), and DATA is answered with 354 before the message.
+    expect(outcomes).toEqual(
+      speaking.map((step) => (['greeting', 'DATA'].includes(step) ? [step, 'retry', 0] : [step, 'succeeded', 1])),
+    );
+  });
+
+  it('250: the relay gets one complete copy with the given headers', async () => {
+    const relay = await real();
+    const signal = new AbortController().signal;
+    expect(await clientOf(relay.port).send(message, signal)).toEqual({
+      outcome: { type: 'succeeded' },
+    });
+    const [copy, ...others] = relay.received('ada@example.com');
+    expect(others).toEqual([]);
+    const [head = '', body = ''] = copy!.split(/\r?\n\r?\n(.*)/s);
+    // Continuation lines of long headers begin with white space.
+    expect(new Set(head.split(/\r?\n(?! |\t)/))).toEqual(
+      new Set([
+        'Auto-Submitted: auto-generated',
+        expect.stringMatching(/^Content-Type: multipart\/alternative;\s+boundary="[^"]*0190-1[^"]*"$/),
+        expect.stringMatching(/^Date: .* \+0000$/),
+        'From: Example Shop <hello@shop.example>',
+        'Message-ID: <0190-1@shop.example>',
+        'MIME-Version: 1.0',
+        'Subject: =?UTF-8?Q?Gr=C3=BC=C3=9Fe=2C_Ada?=',
+        'To: ada@example.com',
+      ]),
+    );
+    expect(body).toContain('\r\n.\r\nA line with a dot alone');
+  });
+
+  it('reuses the connection for the next message, even after a refused recipient', async () => {
+    const relay = await real({
+      onLogin: () => undefined,
+      onRecipient: (recipient) => (recipient.startsWith('gone') ? 550 : undefined),
+    });
+    const client = clientOf(relay.port, { login: true });
+    const outcomes: unknown[] = [];
+    for (const to of ['ada@example.com', 'gone@example.com', 'bob@example.com']) {
+      outcomes.push((await client.send({ ...message, to }, never)).outcome);
+    }
+    expect(outcomes).toEqual([{ type: 'succeeded' }, { type: 'failed', kind: '550' }, { type: 'succeeded' }]);
+    expect(relay.logins).toBe(1);
+  });
+});
+
+describe('errors without a reply', () => {
+  const speaking = steps.filter((step) => step !== 'STARTTLS');
+
+  it('silence or an endless reply at any step times out, and the connection is closed [MAIL-20]', async () => {
+    const relays = await Promise.all(speaking.flatMap((step) => [raw({ [step]: 'silence' }), raw({ [step]: 'drip' })]));
+    const ends = await Promise.all(
+      relays.map(({ port }) =>
+        withWait(() => clientOf(port, { login: true, timeout: 500 }).send(message, AbortSignal.timeout(400))),
+      ),
+    );
+    // Once the message is handed over, the signal no longer ends the session.
+    expect(Math.max(...ends.map(({ waited }) => waited))).toBeLessThanOrEqual(400 + 500 + lateFactor * 500);
+    await until('all connections are closed', () => relays.every(({ sessions }) => sessions === 0));
+    for (const { result } of ends)
+      expect(result.outcome).toEqual({ type: 'retry', kind: expect.stringMatching(/^timeout/) });
+  });
+
+  it.each(['reset', 'close'] as const)(
+    'a connection that ends with a %s at any step causes a retry [MAIL-20]',
+    async (behaviour) => {
+      const results = await Promise.all(
+        speaking.map(async (step): Promise<[Step, unknown, number]> => {
+          const relay = await raw({ [step]: behaviour });
+          const { outcome } = await clientOf(relay.port, { login: true }).send(message, never);
+          expect(relay.opened).toBe(1);
+          return [step, outcome, relay.messages.length];
+        }),
+      );
+      const kind = behaviour === 'reset' ? 'ECONNRESET' : 'ECONNECTION';
+      expect(results).toEqual(speaking.map((step) => [step, { type: 'retry', kind }, step === 'dot' ? 1 : 0]));
+    },
+  );
+
+  it('each attempt sends the message only once, even if the relay disconnects after the final dot [MAIL-9]', async () => {
+    const relay = await raw({ dot: 'close' });
+    const client = clientOf(relay.port);
+    await client.send(message, never);
+    await client.send(message, never);
+    expect(relay.messages).toHaveLength(2);
+    relay.behaviours.delete('dot');
+    expect((await client.send(message, never)).outcome).toEqual({ type: 'succeeded' });
+    expect(relay.messages).toHaveLength(3);
+  });
+
+  it('a refused connection has the error code of the platform', async () => {
+    const relay = await startRawRelay();
+    await relay.close();
+    const client = clientOf(relay.port);
+    expect((await client.send(message, never)).outcome).toEqual({ type: 'retry', kind: 'ECONNREFUSED' });
+    expect(await client.verify()).toEqual({ reached: false, reason: 'ECONNREFUSED' });
+  });
+
+  it('an aborted attempt opens no connection', async () => {
+    const relay = await raw();
+    expect((await clientOf(relay.port).send(message, AbortSignal.abort())).outcome).toEqual({
+      type: 'retry',
+      kind: 'timeout',
+    });
+    expect(relay.commands).toEqual([]);
+  });
+});
+
+it('errors of an application’s own mailer have the same outcomes', async () => {
+  const relay = await raw();
+  const mailer = createTransport({ host: '127.0.0.1', port: relay.port });
+  const outcome = (): Promise<unknown> =>
+    mailer.sendMail({ from: 'hello@shop.example', to: message.to, text: 'Hello.' }).then(succeeded, outcomeOfSmtpError);
+  expect(await outcome()).toEqual(succeeded());
+  relay.behaviours.set('RCPT', 550);
+  expect(await outcome()).toEqual(failed(550));
+  relay.behaviours.set('RCPT', 450);
+  expect(await outcome()).toEqual(retry(450));
+  relay.behaviours.set('greeting', 554);
+  expect(await outcome()).toEqual(retry(554));
+  await relay.close();
+  expect(await outcome()).toEqual(retry('ECONNREFUSED'));
+  expect(outcomeOfSmtpError(new TypeError('a template is missing'))).toEqual(retry('TypeError'));
+});
+
+describe('TLS', () => {
+  let ca: TestCa;
+  let good: Pick<SMTPServerOptions, 'key' | 'cert'>;
+
+  beforeAll(async () => {
+    ca = await createTestCa();
+    good = await issue(['localhost', '127.0.0.1']);
+  });
+
+  async function issue(hosts: string[], dates: { notAfter?: Date } = {}) {
+    const { certificate, key } = await ca.issue({ hosts, ...dates });
+    return { key, cert: certificate };
+  }
+
+  const trusting = (options: RelayOptions = {}): RelayOptions => ({
+    login: true,
+    requireTls: true,
+    ca: ca.certificate,
+    host: 'localhost',
+    ...options,
+  });
+  const onlySecure: SMTPServerOptions = { allowInsecureAuth: false };
+
+  it.each(['smtp', 'smtps'] as const)('%s: logs in and sends only over TLS', async (scheme) => {
+    const passwords: string[] = [];
+    const relay = await real(
+      { onLogin: (user, password) => void passwords.push(`${user} ${password}`) },
+      { ...onlySecure, ...good, secure: scheme === 'smtps' },
+    );
+    const client = clientOf(relay.port, trusting({ scheme }));
+    expect((await client.send(message, never)).outcome).toEqual({ type: 'succeeded' });
+    expect(await client.verify()).toMatchObject({ reached: true });
+    expect(passwords).toEqual(['user pass:word', 'user pass:word']);
+  });
+
+  it('trusts every authority of a bundle', async () => {
+    const relay = await real({ onLogin: () => undefined }, { ...onlySecure, ...good });
+    const bundle = `# Other\n${(await createTestCa()).certificate}\n# Ours\n${ca.certificate}`;
+    for (const given of [bundle, bundle.replaceAll('\n', '\r\n'), bundle.replaceAll('\n', '\\n')]) {
+      const options = resolveEmailOptions({ from: message.from, kinds: [], ca: given });
+      expect((await clientOf(relay.port, trusting({ ca: options.ca })).send(message, never)).outcome).toEqual(
+        succeeded(),
+      );
+    }
+  });
+
+  it('sends nothing unencrypted if the relay doesn’t offer STARTTLS, and retries later [MAIL-20]', async () => {
+    const relay = await raw();
+    const { outcome } = await clientOf(relay.port, trusting()).send(message, never);
+    expect(outcome).toEqual({ type: 'retry', kind: 'starttls:502' });
+    expect(relay.commands).toEqual(['EHLO', 'STARTTLS']);
+  });
+
+  it.each([...codes, 454, 501])(
+    'retries if STARTTLS is refused with %i, because that doesn’t concern the message [MAIL-20]',
+    async (code) => {
+      const relay = await raw({ STARTTLS: code });
+      const { outcome } = await clientOf(relay.port, trusting()).send(message, never);
+      expect(outcome).toEqual({ type: 'retry', kind: `starttls:${code}` });
+    },
+  );
+
+  it.each([
+    ['from an unknown authority', 'UNABLE_TO_VERIFY_LEAF_SIGNATURE', {}],
+    ['for another name', 'ERR_TLS_CERT_ALTNAME_INVALID', { hosts: ['other.example'] }],
+    ['that has expired', 'CERT_HAS_EXPIRED', { notAfter: new Date(Date.now() - 1_000) }],
+  ])(
+    'a certificate %s causes a retry with %s, even with NODE_TLS_REJECT_UNAUTHORIZED=0 [MAIL-20]',
+    async (_what, kind, options) => {
+      const { hosts = ['localhost'], ...dates } = options as { hosts?: string[]; notAfter?: Date };
+      const certificate = await issue(hosts, dates);
+      const trusted = kind === 'UNABLE_TO_VERIFY_LEAF_SIGNATURE' ? (await createTestCa()).certificate : ca.certificate;
+      await withEnvironment({ NODE_TLS_REJECT_UNAUTHORIZED: '0' }, async () => {
+        for (const scheme of ['smtp', 'smtps'] as const) {
+          const relay = await real({ onLogin: () => undefined }, { ...certificate, secure: scheme === 'smtps' });
+          const { outcome } = await clientOf(relay.port, trusting({ scheme, ca: trusted })).send(message, never);
+          expect(outcome).toEqual({ type: 'retry', kind });
+          expect(relay.logins).toBe(0);
+        }
+      });
+    },
+  );
+
+  it('sends unencrypted to a relay on loopback if TLS is not required', async () => {
+    const relay = await real({}, await issue(['other.example']));
+    expect((await clientOf(relay.port).send(message, never)).outcome).toEqual({ type: 'succeeded' });
+  });
+});
+
+describe('a login', () => {
+  it('a probe tells a rejected login from other errors [MAIL-22]', async () => {
+    let code: number | undefined = 535;
+    const relay = await real({ onLogin: () => code });
+    const client = clientOf(relay.port, { login: true });
+    expect(await client.verify()).toEqual({ reached: false, refused: 'login', reason: '535' });
+    code = 454;
+    expect(await client.verify()).toEqual({ reached: false, reason: '454' });
+    code = undefined;
+    expect(await client.verify()).toMatchObject({ reached: true });
+    expect(relay.mailboxes.size).toBe(0);
+    expect(reply(535).message).toBe(replyText);
+  });
+});

@@ -1,0 +1,121 @@
+import { DeliveryChannel, type Delivery } from 'nest-deliveries';
+import { email, emailAddress, emailChannel, EmailChannel, EmailModule } from 'nest-deliveries/email';
+import type { Email, EmailExtras, EmailOptions } from 'nest-deliveries/email';
+import { captureLog } from '../../queue/faults/support/captured-log';
+import { startDeliveriesApp, type DeliveriesApp, type TestOptions } from '../../support/deliveries-app';
+import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { until } from '../../support/until';
+import { from, receipt, templates } from './kinds';
+
+export const receiptTo = (to: string, extras?: EmailExtras): Email =>
+  email(
+    receipt,
+    emailAddress(to),
+    { customer: 'Ada', message: 'It is on its way.', link: 'https://shop.example/orders/1', items: [] },
+    extras,
+  );
+
+export const readers = (count: number): string[] => Array.from({ length: count }, (_, n) => `reader-${n}@example.com`);
+
+export interface MailOptions extends TestOptions {
+  readonly email?: Partial<EmailOptions>;
+  readonly message?: (to: string) => Email | Promise<Email>;
+  readonly onProviderId?: (delivery: Delivery, providerId: string) => Promise<void> | void;
+}
+
+/** A database for each test, and applications with an email channel on it. */
+export function useMail() {
+  let database: TestDatabase;
+  let log: string[] = [];
+  const closing: (() => unknown)[] = [];
+
+  beforeEach(async () => {
+    database = await createTestDatabase();
+  });
+
+  afterEach(async () => {
+    for (const close of closing.splice(0).toReversed()) await close();
+    jest.restoreAllMocks();
+    await database.drop();
+  });
+
+  /** Closes it after the test, in reverse order. */
+  async function own<T extends { close(): unknown }>(started: Promise<T>): Promise<T> {
+    const thing = await started;
+    closing.push(() => thing.close());
+    return thing;
+  }
+
+  /** @param port of a relay on loopback; undefined with a transport */
+  async function start(port: number | undefined, given: MailOptions = {}) {
+    const { email: options, message = receiptTo, onProviderId, imports = [], ...queue } = given;
+    @DeliveryChannel(emailChannel)
+    class Letters extends EmailChannel<string> {
+      override onProviderId = onProviderId;
+      deliveries = () => [];
+      message = ({ payload }: Delivery<string>) => message(payload);
+    }
+    const url = port === undefined ? undefined : `smtp://user:s3cret@127.0.0.1:${port}`;
+    const module = EmailModule.forRoot({ url, from, kinds: [receipt], templates, probeInterval: 100, ...options });
+    const app: DeliveriesApp = await own(
+      startDeliveriesApp(database.url, [Letters], {
+        sendTimeout: '10s',
+        lease: '15s',
+        ...queue,
+        imports: [module, ...imports],
+      }),
+    );
+    log = captureLog();
+    const drafts = (to: string[]) => to.map((payload) => ({ destination: 'a reader', payload }));
+    const send = (...to: string[]) => app.recorder.transaction((tx) => app.recorder.enqueue(tx, Letters, drafts(to)));
+    return { app, send };
+  }
+
+  const rows = () =>
+    database.query<{ id: string; to: string; status: string; attempts: number; error: string | null }>(
+      `SELECT id, payload #>> '{}' AS to, status, attempts, last_error AS error
+         FROM deliveries.deliveries WHERE channel = 'email' ORDER BY 2`,
+    );
+
+  const pauses = async () =>
+    (
+      await database.query<{ reason: string }>(
+        'SELECT reason FROM deliveries.delivery_pauses WHERE until IS NULL OR until > now()',
+      )
+    ).map((row) => row.reason);
+
+  return {
+    own,
+    start,
+    rows,
+    pauses,
+    log: () => log,
+    database: () => database,
+    paused: () => until('the channel is paused', async () => (await pauses())[0]),
+    /** The deliveries, once none is pending. */
+    ended: (within?: number) =>
+      until(
+        'all deliveries have ended',
+        async () => {
+          const all = await rows();
+          return all.every(({ status }) => status !== 'pending') && all;
+        },
+        within,
+      ),
+    /** The text of all tables and of the log. */
+    async everythingKept() {
+      const tables = await database.query<{ name: string }>(
+        `SELECT tablename AS name FROM pg_tables WHERE schemaname = 'deliveries'`,
+      );
+      const dumps: unknown[] = [log];
+      for (const { name } of tables) dumps.push(await database.query(`SELECT t::text FROM deliveries.${name} t`));
+      return JSON.stringify(dumps);
+    },
+  };
+}
+
+export const statuses = (rows: readonly { status: string }[]): Record<string, number> => {
+  const counted: Record<string, number> = {};
+  for (const { status } of rows) counted[status] = (counted[status] ?? 0) + 1;
+  return counted;
+};

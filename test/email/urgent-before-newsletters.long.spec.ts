@@ -1,0 +1,3 @@
+import { describeTurns } from './support/urgent-before-newsletters';
+
+describeTurns(5_000);

@@ -1,0 +1,65 @@
+import { DeliveriesMetrics, scheduled } from 'nest-deliveries';
+import { Registry } from 'prom-client';
+import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
+import { ProcessReports } from '../../libs/queue/src/applications/process-reports';
+import { clockOf, sendAll } from '../handlers/jobs/support';
+import { handlerOf, orderPaid, orders, record, useStage } from '../handlers/support';
+import type { DeliveriesApp, TestOptions } from '../support/deliveries-app';
+import { findProgram, isMissing } from '../support/find-program';
+import { Prometheus } from './incidents/prometheus';
+import { countAgain } from './support/counted';
+
+const stage = useStage();
+const promtool = findProgram('promtool');
+
+const start = (handlers: TestOptions['handlers']): Promise<DeliveriesApp> =>
+  stage.start(
+    [
+      handlerOf(orderPaid, { name: 'crm' }),
+      handlerOf(orderPaid, { name: 'video' }),
+      handlerOf(scheduled('* * * * *', { disabled: true }), { name: 'report' }),
+    ],
+    { handlers, pollInterval: '1h', metrics: { registry: new Registry(), queue: 'shop' } },
+  );
+
+(isMissing('promtool', promtool, 'the alerts of divided handlers') ? describe.skip : describe)(
+  'a web server that leaves a handler to a worker, and a schedule that is switched off',
+  () => {
+    it('raise no alert until the worker is gone', async () => {
+      const web = await start({ byName: { video: { concurrency: 0 } } });
+      const worker = await start({ byName: { '*': { concurrency: 0 }, video: { concurrency: 2 } } });
+      await web.cleaner.runOnce();
+      const prometheus = new Prometheus(4);
+      const pass = async (steps: number, apps: Record<string, DeliveriesApp>): Promise<void> => {
+        for (let step = 0; step < steps; step += 1) {
+          await clockOf(web).advance('4m');
+          await record(web, ...orders(1));
+          for (const app of Object.values(apps)) {
+            await app.module.get(ProcessReports).report();
+            await sendAll(app);
+            await app.module.get(ReceiverReports).flush();
+          }
+          const texts: Record<string, string> = {};
+          for (const [name, app] of Object.entries(apps)) {
+            await countAgain(app);
+            texts[name] = await app.module.get(DeliveriesMetrics).registry!.metrics();
+          }
+          prometheus.add(texts);
+        }
+      };
+
+      // Longer than it takes work to be late.
+      await pass(11, { web, worker });
+      expect(prometheus.differenceTo(promtool!, [])).toBe('');
+
+      await worker.close();
+      await pass(5, { web });
+      const firing = 'group by (alertname, queue) (ALERTS{alertstate="firing"})';
+      const expected = ['{alertname="DeliveriesHandlerMissing",queue="shop"}'];
+      expect(prometheus.differenceOfSeries(promtool!, firing, expected)).toBe('');
+      // The manual's query for an autoscaler.
+      const backlog = 'max(deliveries_handler_due{handler="video"} * (1 - deliveries_handler_paused))';
+      expect(prometheus.differenceOf(promtool!, backlog, 5)).toBe('');
+    });
+  },
+);

@@ -1,0 +1,165 @@
+import { randomUUID } from 'node:crypto';
+import { OwnDatabase } from '../../libs/queue/src/database/own-database';
+import { mergeReceiversSql } from '../../libs/monitoring/src/receiver-reports.sql';
+import type { Queue } from '../../libs/queue/src/queue';
+import type { AttemptObserver } from '../../libs/queue/src/worker/attempt-observer';
+import { ReceiverReports, reportsOf } from '../../libs/monitoring/src/receiver-reports';
+import { ReceiverTally } from '../../libs/monitoring/src/receiver-tally';
+import { createTestDatabase, type TestDatabase } from '../support/test-database';
+
+const observer = { subscribe: () => undefined, onFlush: () => undefined } as unknown as AttemptObserver;
+let database: TestDatabase;
+let own: OwnDatabase;
+
+beforeAll(async () => {
+  database = await createTestDatabase();
+  own = new OwnDatabase({ connectionString: database.url }, { max: 1, name: 'test' });
+});
+
+afterAll(async () => {
+  await own.onApplicationShutdown();
+  await database.drop();
+});
+
+const minute = 60_000;
+
+/** A generator with a seed, so that a failure can be repeated. */
+function randomFrom(seed: number): () => number {
+  let state = seed;
+  return () => {
+    state = (state * 1_103_515_245 + 12_345) % 2_147_483_648;
+    return state / 2_147_483_648;
+  };
+}
+
+/** Makes JSON of maps, but leaves out the connections and the timer. */
+const keepMaps = (key: string, value: unknown): unknown =>
+  ['database', 'logger', 'timer'].includes(key) ? undefined : value instanceof Map ? [...value] : value;
+
+interface Attempted {
+  readonly at: number;
+  readonly ok: boolean;
+}
+
+/** What an observer of all attempts would say. */
+function truthOf(attempts: readonly Attempted[]): { failingSince: number | undefined; outages: [number, number][] } {
+  const outages: [number, number][] = [];
+  let since: number | undefined;
+  let failures = 0;
+  for (const { at, ok } of attempts) {
+    if (!ok) {
+      since ??= at;
+      failures += 1;
+    } else if (since !== undefined) {
+      if (at - since >= minute && failures >= 3) outages.push([since, at]);
+      since = undefined;
+      failures = 0;
+    }
+  }
+  return { failingSince: since, outages };
+}
+
+it('forgets the oldest reports while the tables are missing', async () => {
+  const reports = new ReceiverReports(own, { schema: 'missing' } as Queue, observer);
+  const times = { waited: 0, took: 5, endedAt: performance.now() };
+  const kept: number[] = [];
+  for (let nth = 0; nth < 210; nth += 1) {
+    reports.add({
+      channel: 'mail',
+      lane: `${nth}`,
+      deliveryId: randomUUID(),
+      outcome: 'retried',
+      error: '503',
+      times,
+    });
+    await reports.flush();
+    kept.push(JSON.stringify(reports, keepMaps).split('failingSince').length - 1);
+  }
+  expect(Math.max(...kept)).toBeLessThanOrEqual(101);
+  await reports.close();
+});
+
+it('reads thousands of dead receivers once, and then only those that have begun to fail', async () => {
+  const insert = `INSERT INTO deliveries.delivery_receivers (channel, lane, failing_since, failures) SELECT 'mail', $1::text || n, now() - $2::interval, 3
+    FROM generate_series(1, $3::integer) n`;
+  await database.query(insert, ['dead ', '30 days', 3_000]);
+  const reports = new ReceiverReports(own, { schema: 'deliveries' } as Queue, observer);
+  const clock = performance.now.bind(performance);
+  let later = 0;
+  const watch = jest.spyOn(performance, 'now').mockImplementation(() => clock() + later);
+  const read = jest.spyOn(own, 'rows');
+  const rowsRead: number[] = [];
+  for (const step of [1, 2, 3]) {
+    const times = { waited: 0, took: 5, endedAt: performance.now() };
+    reports.add({
+      channel: 'mail',
+      lane: 'alive',
+      deliveryId: randomUUID(),
+      outcome: 'succeeded',
+      error: undefined,
+      times,
+    });
+    await reports.flush();
+    rowsRead.push((await (read.mock.results.at(-1)!.value as Promise<unknown[]>)).length);
+    later += 6_000;
+    if (step === 1) await database.query(insert, ['new ', '5 seconds', 2]);
+  }
+  watch.mockRestore();
+  read.mockRestore();
+  await reports.close();
+  await database.truncate('deliveries.delivery_receivers, deliveries.delivery_counts');
+  expect(rowsRead).toEqual([3_000, 2, 2]);
+});
+
+it('finds the state and the outages of receivers from the reports of three processes in any order', async () => {
+  const random = randomFrom(20_261_222);
+  const start = performance.now() - 60 * minute;
+  const lanes = Array.from({ length: 150 }, (_, nth) => `lane ${nth}`);
+  const histories = new Map(lanes.map((lane) => [lane, [] as Attempted[]]));
+  const processes = [new ReceiverTally(), new ReceiverTally(), new ReceiverTally()];
+  const down = new Map<string, boolean>();
+  for (let step = 0; step < 150; step += 1) {
+    for (const [nth, lane] of lanes.entries()) {
+      if (random() < 0.03) down.set(lane, !down.get(lane));
+      const at = start + step * 20_000 + nth * 10 + random() * 9_000;
+      const ok = !down.get(lane);
+      histories.get(lane)!.push({ at, ok });
+      const outcome = ok ? 'succeeded' : 'retried';
+      const of = { channel: 'mail', lane, deliveryId: randomUUID(), outcome, error: ok ? undefined : '503' } as const;
+      processes[Math.floor(random() * 3)]!.add({ ...of, times: { waited: 0, took: 5, endedAt: at } });
+    }
+    // Each process writes at its own time, so that a later report may arrive before an earlier one.
+    for (const tally of processes) {
+      if (random() < 0.6 && step < 149) continue;
+      const receivers = tally.takeReceivers(() => true);
+      if (receivers.length > 0)
+        await own.transaction((run) => run(mergeReceiversSql('deliveries'), reportsOf(receivers)));
+    }
+  }
+
+  const rows = await database.query<{ lane: string; failing: number | null }>(
+    `SELECT lane, (extract(epoch FROM clock_timestamp() - failing_since) * 1000)::float8 AS failing FROM deliveries.delivery_receivers`,
+  );
+  const outages = await database.query<{ lane: string; since: Date; until: Date }>(
+    'SELECT lane, since, until FROM deliveries.delivery_outages ORDER BY since',
+  );
+  const now = performance.now();
+  const wrongStates = rows.filter(({ lane, failing }) => {
+    const { failingSince } = truthOf(histories.get(lane)!);
+    return (failing === null) !== (failingSince === undefined);
+  });
+  const late = rows.map(({ lane, failing }) => {
+    const { failingSince } = truthOf(histories.get(lane)!);
+    return failing === null || failingSince === undefined ? 0 : Math.abs(now - failingSince - failing);
+  });
+  const wrongOutages = lanes.filter(
+    (lane) => outages.filter((each) => each.lane === lane).length !== truthOf(histories.get(lane)!).outages.length,
+  );
+  expect(rows).toHaveLength(lanes.length);
+  expect(wrongStates).toEqual([]);
+  // A success that another process reported earlier hides when exactly the failures before it began.
+  expect(Math.max(...late)).toBeLessThan(minute);
+  // Reports that arrive late can split an outage or hide one.
+  expect(outages.length).toBeGreaterThan(200);
+  expect(wrongOutages.length).toBeLessThan(lanes.length / 20);
+});

@@ -1,0 +1,93 @@
+import { Logger } from '@nestjs/common';
+import { Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
+import { handlerOf, orderPaid, useStage } from '../handlers/support';
+import { newKeyring, oneEventType } from '../webhooks/support/webhooks-app';
+
+const stage = useStage();
+/** Just below the limit of payloads, which would refuse it first. */
+const huge = 'x'.repeat(200_000);
+
+type Calls = Record<string, () => unknown>;
+
+/** The calls that fail with a long message, with its length. */
+async function longErrorsOf(calls: Calls): Promise<string[]> {
+  const found: string[] = [];
+  for (const [name, call] of Object.entries(calls)) {
+    const length = await Promise.resolve()
+      .then(call)
+      .then(
+        () => 0,
+        (error: Error) => error.message.length,
+      );
+    if (length > 1_500) {
+      found.push(`${name}: ${length}`);
+    }
+  }
+  return found;
+}
+
+/** Calls each public method with huge text in each position, so that new methods are covered too. */
+function callsOf(target: object, skipped: readonly string[] = []): Calls {
+  const id = '0190f7e2-0000-7000-8000-000000000000';
+  const by = { actor: 'ada', timeout: 0 };
+  const argumentLists = [
+    [huge, by],
+    [huge, 'charge', by],
+    [id, huge, by],
+    [{ [huge]: 1 }, by],
+    ...['channel', 'handler', 'status', 'type', 'url'].map((field) => [{ [field]: huge }, by]),
+  ];
+  const prototype = Object.getPrototypeOf(target) as object;
+  const methods = Object.entries(Object.getOwnPropertyDescriptors(prototype)).filter(
+    ([name, { value }]) => typeof value === 'function' && !['constructor', ...skipped].includes(name),
+  );
+  return Object.fromEntries(
+    methods.flatMap(([name, { value }]) =>
+      argumentLists.map((given, index) => [`${name} ${index}`, () => Reflect.apply(value, target, given)]),
+    ),
+  );
+}
+
+test('errors of operations show only an excerpt of a huge argument', async () => {
+  const { operations, module } = await stage.start([handlerOf(orderPaid, { name: 'charge' })], {
+    imports: [WebhooksModule.forRoot({ keyring: newKeyring(), eventTypes: oneEventType, http: { testMode: true } })],
+  });
+  await expect(operations.show(huge)).rejects.toThrow('xxxxx…');
+  expect(await longErrorsOf(callsOf(operations))).toEqual([]);
+  expect(await longErrorsOf(callsOf(module.get(Webhooks).of('acme')))).toEqual([]);
+});
+
+test('errors about outputs, payloads and options show only an excerpt', async () => {
+  const invalid = [{ [huge]: Number.NaN }, { [`${huge}\0`]: 1 }, { [`${huge} `]: { deeper: undefined, list: [1n] } }];
+  const messages: string[] = [];
+  const app = await stage.start([
+    handlerOf(orderPaid, { name: 'charge' }, async (_payload, { delivery }) => {
+      for (const output of invalid) {
+        await app.operations.setOutput(delivery, output).catch((error: Error) => messages.push(error.message));
+      }
+    }),
+  ]);
+  await app.recorder.emit(orderPaid({ orderId: '1' }));
+  await stage.ended();
+  expect(messages.map((message) => message.length < 500 && message.includes('xxxxx…'))).toEqual([true, true, true]);
+  const calls: Calls = {
+    payload: () => app.recorder.emit({ type: 'order_paid', payload: invalid[0] }),
+    type: () => app.recorder.emit({ type: huge, payload: {} }),
+    value: () => stage.start([], { pollInterval: huge as never }),
+    list: () => stage.start([], { pollInterval: Array.from({ length: 50_000 }, () => 1) as never }),
+    name: () => stage.start([], { [huge]: 1 }),
+  };
+  expect(await longErrorsOf(calls)).toEqual([]);
+});
+
+test.each([
+  ['handlers.byName', { handlers: { byName: new Map([['charge', { concurrency: 1 }]]) } }],
+  ['channels', { channels: new Map([['handlers', { maxAttempts: 1 }]]) }],
+  ['health', { health: new Map([['timeout', '1s']]) }],
+])('a Map as %s causes one warning, and the application starts', async (path, options) => {
+  const warn = jest.spyOn(Logger.prototype, 'warn').mockClear();
+  await stage.start([handlerOf(orderPaid, { name: 'charge' })], options as never);
+  expect(warn.mock.calls.flat().filter((text) => String(text).includes('Map'))).toEqual([
+    `DeliveriesModule: ${path} is a Map, so its entries are ignored. Pass a plain object, such as Object.fromEntries(map).`,
+  ]);
+});

@@ -1,0 +1,161 @@
+import { createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { WebhookKeyring, WebhookSigningKey } from 'nest-deliveries/webhooks';
+import { Client } from 'pg';
+import { signingKeyFor } from '../../libs/backchannel-logout/src/signing-keys';
+import { loadEnvFile } from '../../libs/commands/src/env-file';
+import { resolveOptions } from '../../libs/deliveries/src/deliveries.options';
+import { StandardSecret } from '../../libs/webhooks/src/sign/standard';
+
+const read = (options: object) => resolveOptions(options);
+
+it('reads options from environment variables', () => {
+  const given = {
+    concurrency: '10',
+    poolSize: ' 4\n',
+    migrate: 'true',
+    paused: 'FALSE',
+    listen: 'false',
+    metrics: '0',
+  };
+  expect(read({ ...given, cleanUpInterval: 'off', run: 'email, webhooks', logAttempts: 'None' })).toMatchObject({
+    channelDefaults: { concurrency: 10 },
+    poolSize: 4,
+    migrate: true,
+    paused: false,
+    listen: false,
+    metrics: false,
+    cleanUpInterval: undefined,
+    run: ['email', 'webhooks'],
+    logAttempts: 'none',
+  });
+});
+
+it.each([{ concurrency: '' }, { concurrency: '1.000' }, { concurrency: '0x10' }, { migrate: '' }, { run: '' }])(
+  'refuses %j',
+  (options) => expect(() => read(options)).toThrow(Object.keys(options)[0]),
+);
+
+describe('durations', () => {
+  const ms = (maxPendingAge: string) => read({ health: { maxPendingAge } }).health.maxPendingAge;
+
+  it.each([
+    ['10 min', 600_000],
+    ['600000', 600_000],
+    ['1h30m', 5_400_000],
+    ['1 hour 30 Minutes', 5_400_000],
+    ['1,5h', 5_400_000],
+    ['1w', 604_800_000],
+    ['"2s"\n', 2_000],
+  ])('reads %j', (text, expected) => expect(ms(text)).toBe(expected));
+
+  it.each(['1h30', '1M', '1 month', '5m5m', '-5s', 'h', ''])('refuses %j', (text) => {
+    expect(() => ms(text)).toThrow('must be a duration');
+  });
+
+  it('names a comma that may separate thousands', () => expect(() => ms('1,500s')).toThrow('without a comma'));
+});
+
+describe('the URL of the database', () => {
+  const url = 'postgres://ada:secret@db.example:6543/shop';
+
+  it.each<[unknown, string]>([
+    [`"${url}"`, 'secret'],
+    [`\uFEFF${url}\r\n`, 'secret'],
+    [`psql '${url}'`, 'secret'],
+    [`DATABASE_URL="${url}"`, 'secret'],
+    [`${url}?application_name=a@b`, 'secret'],
+    ...['se#cret', '123#4', 'a/b?c', 'p@ss#1', 'pa$$word'].map((password): [string, string] => [
+      url.replace('secret', () => password),
+      password,
+    ]),
+    [url.replace('secret', 'se%23cret'), 'se#cret'],
+    [{ connectionString: `'${url}'` }, 'secret'],
+  ])('reads %j', (connection, password) => {
+    const { user, host, port, database, password: found } = new Client(read({ connection }).connection);
+    expect([user, found, host, port, database]).toEqual(['ada', password, 'db.example', 6543, 'shop']);
+  });
+
+  it.each([
+    ['', 'is empty'],
+    ['""', 'is empty'],
+    ['prisma+postgres://proxy.example/?api_key=secret', 'direct URL'],
+    ['postgres://ada:secret@db.example:port/shop', 'invalid host or port'],
+    ['jdbc:postgresql://db.example/shop?password=secret', 'is a JDBC URL'],
+    ['postgresql+asyncpg://ada:secret@db.example/shop', 'names a driver'],
+    ['host=db.example dbname=shop password=secret', 'is a list of settings'],
+    ['Host=db.example;Database=shop;Password=secret', 'is a list of settings'],
+    ['postgres://ada:secret@db.example:${PORT}/shop', 'variable that was not expanded'],
+    ['postgres://ada:secret@$HOST:$PORT/shop', 'variable that was not expanded'],
+    ['${{Postgres.DATABASE_URL}}', 'variable that was not expanded'],
+  ])('names what is wrong with %j', (connection, cause) => {
+    expect(() => read({ connection })).toThrow(cause);
+    expect(() => read({ connection })).not.toThrow('secret');
+  });
+});
+
+describe('keys', () => {
+  const bytes = randomBytes(32);
+  const base64 = bytes.toString('base64');
+
+  it('may have quotes and a final line break', () => {
+    expect(WebhookKeyring.from(`"a:${base64}"\n`).primary.bytes()).toEqual(bytes);
+    expect(new StandardSecret(`whsec_${base64}\n`).sign(bytes)).toBe(new StandardSecret(`whsec_${base64}`).sign(bytes));
+  });
+
+  it('names the line break after a key that must be canonical', () => {
+    expect(() => new WebhookSigningKey('a', `${bytes.toString('base64url')}\n`)).toThrow('line break around it');
+  });
+
+  it.each([
+    [undefined, 'is not set'],
+    ['', 'is empty'],
+    [base64, 'key 1 has no id'],
+    [`a:${base64},b:${bytes.toString('hex')}`, 'key 2 is not the base64 of 32 bytes'],
+  ])('names what is wrong with a keyring (%#)', (text, cause) => {
+    expect(() => WebhookKeyring.from(text)).toThrow(cause);
+  });
+
+  it('of logout tokens may be PEM', () => {
+    const { privateKey, publicKey } = generateKeyPairSync('ed25519');
+    const pem = privateKey.export({ type: 'pkcs8', format: 'pem' }) as string;
+    const keyOf = (given: any) => signingKeyFor('EdDSA', [{ kid: 'a', alg: 'EdDSA', privateKey: given }]).privateKey;
+    for (const given of [pem, Buffer.from(pem), JSON.stringify(pem)]) {
+      expect(createPublicKey(keyOf(given) as never).equals(publicKey)).toBe(true);
+    }
+    expect(() => keyOf(publicKey.export({ type: 'spki', format: 'pem' }))).toThrow('is not a private key in PEM');
+  });
+});
+
+describe('.env', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'env-'));
+  afterAll(() => rmSync(folder, { recursive: true }));
+
+  it.each([
+    ['a byte order mark', '\uFEFFURL=a\r\n', 'a'],
+    ['UTF-16', Buffer.from('\uFEFFURL=a\r\n', 'utf16le'), 'a'],
+    [
+      'variables',
+      'URL="${DB_USER}:${SET}@${HOST}"\nDB_USER=ada\nHOST=${DB_USER}.example\nSET=file',
+      'ada:shell@ada.example',
+    ],
+    ['a line of spaces, and an indented comment', 'A=1\n \t \n  # URL=b\n  URL = a ', 'a'],
+    ['a line without a value', 'A=\nsome words\nexport URL=a', 'a'],
+    ['a colon', 'URL: a', 'a'],
+    ['a value of several lines', 'URL="a\\nb" # c\nKEY=`x\nURL=y\n`', 'a\nb'],
+    ['other dollar signs', 'URL=$SET$$${UNSET}${URL}', '$SET$$${UNSET}${URL}'],
+    ['defaults', 'EMPTY=\nURL=${PORT:-5432},${SET:-a},${EMPTY:-b},${EMPTY-c},${PORT-d},${PORT:-}', '5432,shell,b,,d,'],
+    ['nested defaults', 'URL=${URL:-postgres://${HOST:-${SET}}:${PORT:=5432}/db}', 'postgres://shell:5432/db'],
+    ['required and alternative values', 'URL=${SET:?set it}${SET:+,a}${PORT:+,b},${PORT:?}', 'shell,a,${PORT:?}'],
+    ['braces that belong to no variable', 'URL=}{${SET}}${PORT:-${SET}', '}{shell}${PORT:-shell'],
+    ['UTF-16 in the other byte order', Buffer.from('\uFEFFURL=a\r\n', 'utf16le').swap16(), 'a'],
+    ['# in a password', 'URL=postgres://a:b#c@host/db # comment', 'postgres://a:b#c@host/db'],
+  ])('is read with %s', (_, content, expected) => {
+    writeFileSync(join(folder, '.env'), content);
+    const env: NodeJS.ProcessEnv = { SET: 'shell' };
+    loadEnvFile(join(folder, '.env'), env);
+    expect(env).toMatchObject({ URL: expected, SET: 'shell' });
+  });
+});

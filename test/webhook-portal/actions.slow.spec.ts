@@ -1,0 +1,216 @@
+import { DataSource } from 'typeorm';
+import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { gate, until } from '../support/until';
+import { type Customer, idsAt, type Stage } from '../webhooks/support/stage';
+import { verified } from './support/journeys';
+import { open, type Seen, startWithPortal } from './support/visitor';
+
+let database: TestDatabase;
+let stage: Stage;
+
+beforeAll(async () => {
+  database = await createTestDatabase();
+  stage = await startWithPortal(database.url);
+});
+
+afterAll(async () => {
+  await stage.close();
+  await database.drop();
+});
+
+const pageOf = (customer: Customer, rest = '') => open(stage, customer, `endpoints/${customer.id}${rest}`);
+
+/** Reloads as the browser would. */
+const settled = (page: Seen): Promise<Seen> =>
+  until('the page has its result', async () => {
+    const now = await page.reload();
+    return !now.reloads && now;
+  });
+
+describe('after an outage', () => {
+  /** Messages that failed once and wait for an hour. */
+  async function missing(count: number): Promise<Customer> {
+    const customer = await stage.customer();
+    customer.receiver.answer(() => 500);
+    await stage.publish(customer.tenant, 'order.paid', count);
+    await until('it is failing', async () => (await customer.own.endpoint(customer.id)).condition.label === 'failing');
+    // The queue may hold back the rest.
+    await database.query(
+      `UPDATE deliveries.deliveries SET due_at = now() + interval '10 hours' WHERE lane = $1 AND lease_expires_at IS NULL`,
+      [customer.id],
+    );
+    await until('none is in flight', async () => {
+      const inFlight = 'SELECT 1 FROM deliveries.deliveries WHERE lane = $1 AND lease_expires_at IS NOT NULL';
+      return (await database.query(inFlight, [customer.id])).length === 0;
+    });
+    customer.receiver.arrivals.length = 0;
+    return customer;
+  }
+
+  it('one button sends the 53 waiting messages, with progress and the result', async () => {
+    const customer = await missing(53);
+    const { passed, open: answer } = gate();
+    customer.receiver.answer(() => (customer.receiver.arrivals.length > 20 ? passed.then(() => 204) : 204));
+    const before = await pageOf(customer);
+    expect(before.text).toContain('53 messages are waiting.');
+    const [sending] = await Promise.all([1, 2].map(() => before.press('Send the 53 waiting messages now')));
+    const halfway = await until('20 were accepted', async () => {
+      const now = await sending!.reload();
+      return now.text.includes('Sending 53 missed messages 20 accepted, 33 not sent yet') && now;
+    });
+    expect(halfway.reloads).toBe(true);
+    expect(halfway.html).toContain('<progress max="53" value="20"');
+    answer();
+    const { text } = await settled(halfway);
+    expect(text).toContain('All 53 missed messages were accepted.');
+    expect(text).not.toContain('are waiting');
+    expect(idsAt(customer.receiver)).toHaveLength(53);
+  });
+
+  it('the result names what was not accepted, and offers it again', async () => {
+    const customer = await missing(4);
+    customer.receiver.answer(({ body }) => (body.includes('"n":3') ? 400 : 204));
+    const { text } = await settled(await (await pageOf(customer)).press('Send the 4 waiting messages now'));
+    expect(text).toMatch(/Not all missed messages were accepted\..* 3 accepted, 1 failed Answered 400/);
+    expect(text).toContain('Send the waiting message now');
+  });
+
+  it('the result says that the endpoint still fails', async () => {
+    const customer = await missing(30);
+    const { text } = await settled(await (await pageOf(customer)).press('Send the 30 waiting messages now'));
+    expect(text).toMatch(/Sending has stopped .* 0 accepted, \d+ failed, \d+ not sent yet Answered 500/);
+    expect(text).toMatch(/When your endpoint accepts messages again, send the rest\..* Send the \d+ waiting/);
+  });
+});
+
+describe('a double click', () => {
+  const twice = (page: Seen, label: string, fields?: Record<string, string>) =>
+    Promise.all([page.press(label, fields), page.press(label, fields)]);
+
+  it('adds one endpoint, and shows its secret', async () => {
+    const receiver = await stage.receiver();
+    const form = await open(stage, { tenant: 'twice' }, 'endpoints/new');
+    const [first, second] = await twice(form, 'Add endpoint', { url: receiver.url, which: 'all' });
+    expect(second.value('secret')).toBe(first.value('secret'));
+    expect((await stage.webhooks.of('twice').endpoints()).items).toHaveLength(1);
+    await (await second.follow('Continue')).press('Send test');
+    expect(verified(second.value('secret'), await until('it arrived', () => receiver.arrivals[0]))).toBeDefined();
+  });
+
+  it('rotates once, and shows the secret', async () => {
+    const customer = await stage.customer();
+    const [first, second] = await twice(await pageOf(customer, '/rotate'), 'Rotate secret');
+    expect(second.value('secret')).toBe(first.value('secret'));
+    await customer.publish();
+    const arrival = await until('it arrived', () => customer.receiver.arrivals[0]);
+    expect(arrival.headers['webhook-signature']!.split(' ')).toHaveLength(2);
+    expect(verified(second.value('secret'), arrival)).toBeDefined();
+  });
+
+  it('resends the failed messages of a time span once', async () => {
+    const customer = await stage.customer();
+    const { own, id, tenant, receiver } = customer;
+    await own.disable(id);
+    const ids = await stage.publish(tenant, 'order.paid', 3);
+    await until('they have failed', async () => (await own.endpoint(id)).condition.failed === 3);
+    const enabled = await (await pageOf(customer)).press('Enable');
+    expect(enabled.text).toContain('3 messages have failed.');
+    const pages = await twice(await enabled.follow('Choose a time span'), 'Resend 3 messages');
+    expect(pages.map(({ status }) => status)).toEqual([200, 200]);
+    expect((await settled(pages[1])).text).toContain('3 messages were queued again.');
+    await until('all have arrived', () => receiver.arrivals.length >= 3);
+    expect(idsAt(receiver).sort()).toEqual(ids);
+  });
+
+  it('tests once, resends once, and removes without an error', async () => {
+    const customer = await stage.customer();
+    const [test, sameTest] = await twice(await pageOf(customer), 'Send test');
+    expect(sameTest.url).toBe(test.url);
+    const id = await customer.publish();
+    await until('it was accepted', async () => (await customer.stateOf(id)).state === 'accepted');
+    const page = await open(stage, customer, `messages/${id}`);
+    await twice(page, 'Resend');
+    expect((await settled(await page.press('Resend'))).rows('Attempts')).toHaveLength(2);
+    expect(customer.receiver.arrivals).toHaveLength(3);
+    const removed = await twice(await pageOf(customer, '/edit'), 'Remove endpoint');
+    expect(removed.map(({ text }) => text.includes('No endpoints yet'))).toEqual([true, true]);
+  });
+});
+
+describe('a leaked secret', () => {
+  async function signatures({ publish, receiver }: Customer) {
+    receiver.arrivals.length = 0;
+    await publish();
+    const arrival = await until('it arrived', () => receiver.arrivals[0]);
+    return { arrival, count: arrival.headers['webhook-signature']!.split(' ').length };
+  }
+
+  it('ends with a rotation, if the customer asks for it', async () => {
+    const customer = await stage.customer();
+    await (await pageOf(customer, '/rotate')).press('Rotate secret');
+    const shown = await (await pageOf(customer, '/rotate')).press('Rotate secret', { old: 'end' });
+    expect(shown.text).toContain('The earlier secrets have ended.');
+    const { arrival, count } = await signatures(customer);
+    expect([count, verified(shown.value('secret'), arrival)]).toEqual([1, expect.anything()]);
+  });
+
+  it('can be ended after a rotation, which leaves the current one', async () => {
+    const customer = await stage.customer();
+    const shown = await (await pageOf(customer, '/rotate')).press('Rotate secret');
+    expect((await pageOf(customer, '/rotate?revoked')).text).not.toContain('only with the current secret');
+    const ended = await (await pageOf(customer, '/rotate')).press('End earlier secrets now');
+    expect(ended.text).toContain('Requests are signed only with the current secret.');
+    const { arrival, count } = await signatures(customer);
+    expect([count, verified(shown.value('secret'), arrival)]).toEqual([1, expect.anything()]);
+  });
+});
+
+describe('an endpoint in order', () => {
+  async function blocked() {
+    const customer = await stage.customer();
+    const { tenant, receiver } = customer;
+    const fields = { url: receiver.url, which: 'all', ordered: 'on' };
+    expect((await (await pageOf(customer, '/edit')).press('Save', fields)).text).toContain('All events · In order');
+    receiver.answer(() => 500);
+    const message = { tenant, type: 'order.paid', subject: 'ord_1', data: {} };
+    const published = await stage.app
+      .get(DataSource)
+      .transaction((tx) => stage.webhooks.publish(tx, [message, message, message]));
+    const page = await until('the first one blocks', async () => {
+      const now = await pageOf(customer);
+      return now.text.includes('Messages that block others') && now;
+    });
+    receiver.arrivals.length = 0;
+    receiver.answer(() => 204);
+    return { ...customer, page, ids: published.map(({ id }) => id!) };
+  }
+
+  it('says which message blocks how many, and Resend releases them', async () => {
+    const { tenant, page, ids, receiver } = await blocked();
+    expect(page.rows('Messages that block others')).toEqual([
+      'order.paid Waiting 2 messages about ord_1 wait for this one. Resend Skip',
+    ]);
+    const behind = await open(stage, { tenant }, `messages/${ids[2]}`);
+    expect(behind.text).toContain(`It waits for an earlier message about the same subject: ${ids[0]}`);
+    expect(behind.text).not.toMatch(/Resend|Send now|Skip/);
+    expect((await open(stage, { tenant }, 'messages?state=blocking')).rows('Messages')).toHaveLength(1);
+    await page.press('Resend');
+    await until('all have arrived', () => receiver.arrivals.length === 3);
+    expect(idsAt(receiver)).toEqual(ids);
+  });
+
+  it('sends the rest after Skip', async () => {
+    const { page, ids, receiver } = await blocked();
+    expect((await page.press('Skip')).text).toContain('Skipped');
+    await until('the rest has arrived', () => receiver.arrivals.length === 2);
+    expect(idsAt(receiver)).toEqual(ids.slice(1));
+  });
+
+  it('has the box checked, and ends without it', async () => {
+    const customer = await stage.customer({ ordered: true });
+    const form = await pageOf(customer, '/edit');
+    expect(form.html).toMatch(/name="ordered" value="on" checked/);
+    await form.press('Save', { url: customer.receiver.url, which: 'all' });
+    expect((await customer.own.endpoint(customer.id)).ordered).toBe(false);
+  });
+});

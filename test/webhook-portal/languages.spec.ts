@@ -1,0 +1,81 @@
+import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { until } from '../support/until';
+import type { Stage } from '../webhooks/support/stage';
+import { arabic } from './support/arabic';
+import { german } from './support/german';
+import { open, startWithPortal } from './support/visitor';
+
+let database: TestDatabase;
+let stage: Stage;
+
+const texts = {
+  de: german,
+  ar: arabic,
+  zh: { endpoints: '端点' },
+  'zh-TW': { endpoints: '端點' },
+  pt: { endpoints: 'Pontos finais', messages: 'Mensagens' },
+  pt_br: { endpoints: 'Pontos de extremidade' },
+  'es-MX': { endpoints: 'Puntos de conexión' },
+  'sr-Latn': { endpoints: 'Krajnje tačke' },
+  'en-GB': { endpoints: 'End points' },
+};
+
+beforeAll(async () => {
+  database = await createTestDatabase();
+  stage = await startWithPortal(database.url, { portal: { texts } });
+});
+
+afterAll(async () => {
+  await stage.close();
+  await database.drop();
+});
+
+const rootOf = (html: string) => /<html lang="([^"]+)" dir="(\w+)">.*?<title>(.*?) · /s.exec(html)!.slice(1);
+
+it.each([
+  ['zh-TW', 'zh-TW', 'ltr', '端點'],
+  ['zh-HK', 'zh-HK', 'ltr', '端點'],
+  ['zh-Hant', 'zh-Hant', 'ltr', '端點'],
+  ['zh-CN', 'zh-CN', 'ltr', '端点'],
+  ['PT-br', 'pt-BR', 'ltr', 'Pontos de extremidade'],
+  ['pt-PT', 'pt-PT', 'ltr', 'Pontos finais'],
+  ['es-AR', 'es-AR', 'ltr', 'Puntos de conexión'],
+  ['sr-Cyrl, de;q=0.5', 'de', 'ltr', 'Endpunkte'],
+  ['en-US', 'en-US', 'ltr', 'Endpoints'],
+  ['en-GB', 'en-GB', 'ltr', 'End points'],
+  ['ar-EG', 'ar-EG', 'rtl', 'نقاط النهاية'],
+  ['he', 'en', 'ltr', 'Endpoints'],
+  ['ar;q=0, zh;q=0.2, de-AT;q=0.9', 'de-AT', 'ltr', 'Endpunkte'],
+  ['*, en-abcd-abcd, constructor', 'en', 'ltr', 'Endpoints'],
+])('a browser that accepts %s gets %s, %s', async (accepted, ...expected) => {
+  const { html } = await open(stage, { tenant: 't' }, 'endpoints', { headers: { 'accept-language': accepted } });
+  expect(rootOf(html)).toEqual(expected);
+});
+
+it('takes missing regional texts from the language, and then from English', async () => {
+  const { html } = await open(stage, { tenant: 't', locale: 'pt_BR' }, 'endpoints');
+  expect(html).toMatch(/Pontos de extremidade<.*Mensagens<.*Events</s);
+});
+
+it('counts in English in the texts that a translation lacks, and isolates them on right-to-left pages', async () => {
+  const { tenant, id, own, receiver, publish } = await stage.customer();
+  receiver.answer(() => 500);
+  await publish();
+  await until('it failed', async () => (await own.endpoint(id)).lastAttempt);
+  const textIn = async (locale: string) => (await open(stage, { tenant, locale }, `endpoints/${id}`)).text;
+  expect(await textIn('zh')).toContain('1 message is waiting.');
+  expect(await textIn('de')).toMatch(/Test senden.*1 message is waiting\./);
+  const mixed = await textIn('ar');
+  expect(mixed).toContain('رسالة واحدة قيد الانتظار.');
+  expect(mixed).toContain('\u2068Send the waiting message now\u2069');
+  expect(mixed).not.toContain('\\u206');
+});
+
+it('refuses a name that is no language, and a misspelled text', async () => {
+  await expect(startWithPortal(database.url, { portal: { texts: { Portuguese: {} } } })).rejects.toThrow(
+    /texts\.Portuguese must be a language.*pt-BR/,
+  );
+  await expect(startWithPortal(database.url, { portal: { texts: { de: { serach: '' } as never } } })).rejects.toThrow(
+    'has the unknown text serach',
+  );
+});

@@ -1,0 +1,153 @@
+import type { Frame } from 'playwright-core';
+import { gate, until } from '../support/until';
+import { addEndpoint, type Customer, visit } from './support/journeys';
+import { PortalStage } from './support/portal-stage';
+import { answering } from './support/visitor';
+import { describeInBrowser } from '../admin/browser/support/browser';
+
+const order = (tenant: string, number: number) =>
+  ({ tenant, type: 'order.paid', subject: `ord_${number}`, data: { orderId: `ord_${number}`, total: 1 } }) as const;
+
+const publishAll = ({ app, tenant }: Customer, numbers: readonly number[]) =>
+  app.dataSource.transaction((tx) =>
+    app.webhooks.publish(
+      tx,
+      numbers.map((number) => order(tenant, number)),
+    ),
+  );
+
+/** Copies of a message with other subjects, each with its outcomes, a millisecond apart. $1 tenant · $2 copies */
+const copiesSql = `
+INSERT INTO deliveries.webhook_messages (tenant, id, type, subject, deliveries, outcomes, body)
+SELECT m.tenant, (lpad(to_hex((extract(epoch FROM now()) * 1000)::bigint + n), 12, '0') || '70008000' || lpad(to_hex(n), 12, '0'))::uuid,
+       m.type, 'ord_' || 1000 + n, '{}', (SELECT jsonb_object_agg(d.id, jsonb_build_array(d.lane, 'succeeded', NULL))
+                                            FROM deliveries.deliveries d WHERE d.id = ANY (m.deliveries)), m.body
+  FROM deliveries.webhook_messages m, generate_series(1, $2::integer) n
+ WHERE m.tenant = $1`;
+
+const section = (portal: Frame, name: string) =>
+  portal.locator('section', { has: portal.getByRole('heading', { name }) });
+
+describeInBrowser('a customer in the portal', () => {
+  let stage: PortalStage;
+
+  beforeAll(async () => {
+    stage = await PortalStage.start({ retry: '10h' });
+  });
+
+  afterAll(() => stage?.close());
+
+  afterEach(() => stage?.browser.requireContent());
+
+  it('finds an order among 100,000 messages with one search and one click', async () => {
+    const books = await answering(500, 'The ledger is locked');
+    await stage.asCustomer({}, async (customer) => {
+      const { app, database, tenant, portal, receiver } = customer;
+      const own = app.webhooks.of(tenant);
+      await own.create({ url: receiver.url, description: 'Warehouse' });
+      await own.create({ url: books.url, description: 'Accounting' });
+      await publishAll(customer, [123]);
+      await until('both were tried', async () => (await own.endpoints()).items.every((each) => each.lastAttempt));
+      await database.query(copiesSql, [tenant, 99_999]);
+      await database.query('ANALYZE deliveries.webhook_messages');
+
+      await portal.getByRole('searchbox').fill('ord_123');
+      await portal.getByRole('searchbox').press('Enter');
+      await portal.getByRole('link', { name: 'order.paid' }).click();
+
+      await portal.getByRole('heading', { name: 'order.paid ord_123' }).waitFor();
+      expect(await section(portal, 'Warehouse').innerText()).toMatch(/Accepted.*Answered 204/s);
+      expect(await section(portal, 'Accounting').innerText()).toMatch(/Waiting.*Answered 500.*The ledger is locked/s);
+    });
+    books.server.close();
+  });
+
+  it.each([
+    ['with scripts', {}],
+    ['on a phone without scripts', { viewport: { width: 390, height: 844 }, javaScriptEnabled: false }],
+  ])('learns why an endpoint fails, repairs it, and gets everything that was missed: %s', async (_, browser) => {
+    await stage.asCustomer(browser, async (customer) => {
+      const { app, tenant, portal, receiver } = customer;
+      const own = app.webhooks.of(tenant);
+      const moved = receiver.url.replace('/hooks', '/v2/hooks');
+      const { endpoint } = await own.create({ url: receiver.url, description: 'Shop' });
+      const counts = async () => (await own.endpoint(endpoint.id)).condition;
+      // Some messages fail permanently, and others wait.
+      await own.disable(endpoint.id);
+      const missed = await publishAll(
+        customer,
+        Array.from({ length: 40 }, (_each, at) => at),
+      );
+      await until('they have failed', async () => (await counts()).failed === 40);
+      await own.enable(endpoint.id);
+      receiver.answer(() => ({ status: 301, headers: { location: moved } }));
+      missed.push(...(await publishAll(customer, [40, 41, 42])));
+      await until(
+        'they were tried',
+        async () => (await own.attempts(endpoint.id)).items.filter(({ status }) => status).length === 3,
+      );
+
+      await visit(portal, 'Endpoints');
+      await portal
+        .getByRole('row', { name: /Failing\s+Answered 301/ })
+        .getByRole('link')
+        .click();
+      const notices = portal.getByRole('status');
+      await notices.getByText('Redirects are not followed').waitFor();
+      const target = await notices.locator('code').innerText();
+      receiver.arrivals.length = 0;
+      receiver.answer(() => 204);
+      await portal.getByRole('link', { name: 'Edit' }).click();
+      await portal.getByLabel('URL').fill(target);
+      await portal.getByRole('button', { name: 'Save' }).click();
+      await portal.getByRole('button', { name: /Send the 4\d missed messages now/ }).click();
+
+      await notices.getByText(/All 4\d missed messages were accepted\./).waitFor();
+      expect(await portal.locator('.title .badge').innerText()).toBe('Working');
+      expect((await own.endpoint(endpoint.id)).url).toBe(moved);
+      const arrived = receiver.arrivals.map(({ headers }) => headers['webhook-id']!);
+      expect(arrived.sort()).toEqual(missed.map(({ id }) => id!).sort());
+    });
+  });
+
+  it.each([true, false])('sees the result of a slow test without a reload; scripts: %s', async (javaScriptEnabled) => {
+    await stage.asCustomer({ javaScriptEnabled }, async (customer) => {
+      const { portal, receiver } = customer;
+      await addEndpoint(customer);
+      receiver.answer(() =>
+        portal
+          .getByText('The test is on its way.')
+          .waitFor()
+          .then(() => 401),
+      );
+      await portal.getByRole('button', { name: 'Send test' }).click();
+      await portal.getByText('The test failed.').waitFor();
+      expect(await portal.getByRole('status').innerText()).toContain('Answered 401 Check the signing secret');
+    });
+  });
+
+  it('keeps the keyboard’s focus while the page shows a result', async () => {
+    await stage.asCustomer({}, async (customer) => {
+      const { portal, receiver } = customer;
+      const { passed, open } = gate();
+      await addEndpoint(customer);
+      receiver.answer(() => passed.then(() => 204));
+      await portal.getByRole('button', { name: 'Send test' }).press('Enter');
+      await portal.getByText('The test is on its way.').waitFor();
+      await portal.getByRole('link', { name: 'Failed' }).focus();
+      open();
+      await portal.getByRole('row', { name: /Answered 204/ }).waitFor();
+      expect(await portal.evaluate('document.activeElement.textContent')).toBe('Failed');
+    });
+  });
+
+  it('sees the secret after a double click', async () => {
+    await stage.asCustomer({}, async ({ app, tenant, portal, receiver }) => {
+      await portal.getByRole('link', { name: 'Add endpoint' }).click();
+      await portal.getByLabel('URL').fill(receiver.url);
+      await portal.getByRole('button', { name: 'Add endpoint' }).dblclick({ delay: 15 });
+      expect(await portal.getByLabel('Signing secret', { exact: true }).inputValue()).toMatch(/^whsec_/);
+      expect((await app.webhooks.of(tenant).endpoints()).items).toHaveLength(1);
+    });
+  });
+});
