@@ -62,8 +62,6 @@ interface Attempted extends Sent {
 interface SlotEvents {
   /** @param took duration of the send, in ms */
   sent(took: number): void;
-  /** The wait for the handler's rate limit is over, or it has more free seats than expected. */
-  gotTurn(): void;
   /** A claim is returned with its due time, and its lane is held for a moment. */
   keptPlace(claim: Claim): void;
   /** A claim has waited in vain for a seat or a limit of this process, and is back in its place. */
@@ -90,7 +88,8 @@ export interface RunnerParts {
   readonly reactions: Reactions;
   readonly rates: HandlerRates;
   readonly seats: HandlerSeats;
-  readonly observer: Pick<AttemptObserver, 'ended'> & { heldBriefly?(): void; filtered?(): void };
+  /** `mayFallDue`: a claim has ended without a counted attempt, and its delivery or another one may be due in a moment. */
+  readonly observer: Pick<AttemptObserver, 'ended'> & { mayFallDue?(): void };
   readonly openTransaction: Queue['transaction'];
   readonly errorDetails?: boolean;
 }
@@ -234,7 +233,7 @@ export class AttemptRunner {
         if (seat === 'refused') return { outcome: waitedInVain(claim), startedAt };
         const later = await this.awaitTurn(claim, perSecond, limit, limitPatience[slot ? 'inSlot' : 'byHand']);
         if (later) return { outcome: later, startedAt };
-        if (perSecond !== undefined || seat === 'more') slot?.gotTurn();
+        if (perSecond !== undefined || seat === 'more') claim.slot?.gotTurn();
         startedAt = databaseNow(claim);
       }
       const left = lease.left();
@@ -306,7 +305,7 @@ export class AttemptRunner {
   private async returnToPlace(claim: Claim, slot?: SlotEvents): Promise<Ended> {
     await this.giveBack(claim);
     slot?.returned(claim);
-    this.parts.observer.heldBriefly?.();
+    this.parts.observer.mayFallDue?.();
     return { delivery: claim.delivery, result: 'postponed' };
   }
 
@@ -319,7 +318,7 @@ export class AttemptRunner {
     if (endsSoon) {
       // One wake-up for each handler and claim, because those deliveries fall due together.
       void holds.wakeAfter({ channel, lane: `${handlerNameOf(destination)} ${claim.token}` }, delay);
-      observer.heldBriefly?.();
+      observer.mayFallDue?.();
     }
     return { delivery: claim.delivery, result: 'postponed' };
   }
@@ -346,7 +345,7 @@ export class AttemptRunner {
     if (isBrief) {
       // `databaseNow` is ahead of the database by at most the time that the claim took, and so is `dueAt`.
       void holds.wakeAfter(held, keepsPlace ? ms : ms + startedAt - claim.claimedAt);
-      observer.heldBriefly?.();
+      observer.mayFallDue?.();
     }
     return { delivery: claim.delivery, result: 'postponed' };
   }
@@ -422,7 +421,7 @@ export class AttemptRunner {
   ): void {
     if (result === 'unrecorded') return;
     if (settlement.status === 'cancelled' && settlement.attempt.error === channel.instance[tuning]?.filteredKind) {
-      return this.parts.observer.filtered?.();
+      return this.parts.observer.mayFallDue?.();
     }
     const outcome = result === 'lost' ? 'lease_lost' : countedAs[settlement.status];
     const isDropped = settlement.status === 'cancelled' && delivery.lane !== null;

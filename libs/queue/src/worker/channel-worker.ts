@@ -315,7 +315,6 @@ export class ChannelWorker {
     try {
       await this.runner.deliver(this.channel, claim, {
         sent: (took) => this.lanes.answered(claim, took),
-        gotTurn,
         keptPlace: (returned) => this.lanes.keptPlace(returned),
         returned: (returned) => this.findAgain(returned),
         chained: (next) => this.contest.took(next.delivery.eventId),

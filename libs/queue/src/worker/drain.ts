@@ -44,13 +44,9 @@ export class Drain {
       parts.observer.ended(delivery, attempt, outcome, ...more);
     };
     // A hold can begin and end between two ticks, and a filtered delivery can make another one due.
-    const noteChange = (): void => void (this.hasChanged = true);
+    const mayFallDue = (): void => void (this.hasChanged = true);
     this.seats = parts.seats.forDrain();
-    this.workers = new WorkerSet({
-      ...parts,
-      seats: this.seats,
-      observer: { ended, heldBriefly: noteChange, filtered: noteChange },
-    });
+    this.workers = new WorkerSet({ ...parts, seats: this.seats, observer: { ended, mayFallDue } });
     for (const channel of channels) {
       // Taken, not shared: what one drain has seen says nothing to another that runs at the same time.
       const turns = unfinished.get(channel.name) ?? new Turns();
