@@ -96,6 +96,11 @@ interface Open {
  * Reports commits, in groups if there are many. For open transactions, it asks PostgreSQL on the workers' connections. A `NOTIFY` in the
  * caller's transaction would take a database-wide lock at its commit: eight clients then committed 800 transactions per second instead of
  * 1,840.
+ *
+ * Of the limits on wake-ups, only this one covers the workers of the same process and the queries about open
+ * transactions. In the simulation, 1,052 jobs with ordering keys at 700 commits per second take 2,472 statements with
+ * it, and 3,356 without. A limit as strict as that of notifications would start them after 5 ms instead of 1 ms at
+ * 200 commits per second (medians).
  */
 class Commits {
   private readonly open = new Map<string, Open>();

@@ -30,7 +30,13 @@ const longestDebounce = 25;
  */
 export const notifySql = `SELECT set_config('synchronous_commit', 'off', true), pg_notify($1, $2)::text`;
 
-/** Notifies other processes of due deliveries, on the workers' connections and never inside a caller's transaction. */
+/**
+ * Notifies other processes of due deliveries, on the workers' connections and never inside a caller's transaction.
+ *
+ * Its pauses matter between 100 and 300 commits per second, where `Commits` still reports each commit at once. In the
+ * simulation, 292 jobs at 200 commits per second take 154 notifications and 654 statements with the pauses, and 276 and
+ * 870 without. They cost 4 ms of the median delay. Unlike a longer rest in `Commits`, they don't delay local workers.
+ */
 class Notifier {
   private readonly pending = new DueWorkSum();
   private commits = 0;
@@ -95,7 +101,13 @@ class Notifier {
   }
 }
 
-/** In ms: minimum time between notifications that this process has more due deliveries than it has room for. */
+/**
+ * In ms: minimum time between notifications that this process has more due deliveries than it has room for.
+ *
+ * A full worker reports that after almost every claim, which is too slow for the other limits to apply. In the
+ * simulation, two workers with four slots each and six handlers with a backlog send 26 notifications in three seconds
+ * with this limit, and 190 without. They end the same number of jobs.
+ */
 const overflowEvery = 250;
 /** How long a shutdown waits for the last notification, in ms. */
 const lastWords = 1_000;
