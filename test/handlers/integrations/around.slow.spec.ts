@@ -1,9 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { type AroundHandler, failed, skipped } from 'nest-deliveries';
+import { type AroundHandler, deliveryEvent, failed, skipped } from 'nest-deliveries';
 import { received, WebhookInbox, WebhooksModule } from 'nest-deliveries/webhooks';
 import { keyringOf } from '../inbox-app';
 import { handlerOf, increment, orderPaid, orders, record, useStage } from '../support';
-import { until } from '../../support/until';
+import { gate, until } from '../../support/until';
 import { emailHandlerOf, mailer, once } from './support';
 
 const stage = useStage();
@@ -84,6 +84,60 @@ it('counts an email as sent if around hangs afterwards', async () => {
   const options = { ...once, sendTimeout: '3s', handlers: { around }, imports: mailer() } as const;
   await record(await stage.start([emailHandlerOf('receipt', () => undefined)], options), ...orders(1));
   expect(await attempted()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
+});
+
+it('keeps a job in line for a transaction beyond its lease, after it has waited in around', async () => {
+  const importAsked = deliveryEvent<object>('import_asked');
+  const importStarted = gate();
+  const importMayEnd = gate();
+  const entered: string[] = [];
+  const outcomes: string[] = [];
+  const around: AroundHandler = async ({ handler }, run) => {
+    if (handler === 'import') {
+      return run();
+    }
+    entered.push(handler);
+    await importStarted.passed;
+    const outcome = await run();
+    outcomes.push(outcome.type);
+    return outcome;
+  };
+  const app = await stage.start(
+    [
+      handlerOf(orderPaid, { name: 'ledger', transactional: true }, (_, { tx }) => tx.query(increment)),
+      // A renewal of the lease must not make this isolation level refuse the success.
+      handlerOf(orderPaid, { name: 'stock', transactional: true, isolation: 'SERIALIZABLE' }, (_, { tx }) =>
+        tx.query(increment),
+      ),
+      handlerOf(importAsked, { name: 'import', transactional: true, sendTimeout: '5m' }, () => {
+        importStarted.open();
+        return importMayEnd.passed;
+      }),
+    ],
+    { ...once, sendTimeout: '10s', lease: '15s', handlerTransactions: 1, handlers: { around } },
+  );
+  const readLeases = () =>
+    stage.database.query<{ endsAt: Date }>(
+      `SELECT lease_expires_at AS "endsAt" FROM deliveries.deliveries WHERE lane <> 'import' ORDER BY lane`,
+    );
+
+  try {
+    await record(app, ...orders(1));
+    await until('both jobs wait in around', () => entered.length === 2);
+    const firstLeases = await readLeases();
+    await record(app, importAsked({}));
+    await until('both leases are renewed, or a job has stopped waiting', async () => {
+      const leases = await readLeases();
+      return outcomes.length > 0 || leases.every(({ endsAt }, index) => endsAt > firstLeases[index]!.endsAt);
+    });
+  } finally {
+    importMayEnd.open();
+  }
+
+  expect(await attempted()).toMatchObject(Array(3).fill({ status: 'succeeded', attempts: 1, error: null }));
+  expect(outcomes).toEqual(['succeeded', 'succeeded']);
+  expect(entered).toHaveLength(2);
+  expect(await stage.counter()).toBe(2);
 });
 
 it('refuses an around that is no function', async () => {

@@ -63,6 +63,8 @@ export interface SendLease {
   isValid(): Promise<boolean>;
   /** Renews it until {@link release}, if the attempt may outlast it. */
   keep(onLost: () => void): void;
+  /** Renews it until {@link release}, because a wait has made the attempt longer than its time limit. */
+  startRenewing(onLost: () => void): void;
   /** Renews it until {@link release}, after the timeout. */
   prolong(onLost: () => void): void;
   release(): void;
@@ -121,7 +123,7 @@ export function send(
       timer = setTimeout(waitLonger, abortGrace);
     };
     const onShutdown = (): void => (attempt.abortedFor === undefined ? abort(shutdownKind) : giveUp());
-    const attempt = new AttemptInFlight(lease, timeout, () => abort(timeoutKind));
+    const attempt = new AttemptInFlight(lease, timeout, abort);
     const untilItReturns = async (): Promise<void> => {
       const outcome = await callChannel(channel, lease.claim, attempt, errorDetails);
       stopWaiting();
@@ -172,7 +174,7 @@ async function outcomeOf(
 }
 
 /** How long the clock of an attempt may be stopped, in ms. */
-const maxStoppedMs = 60_000;
+const maxStoppedMs = 3_600_000;
 
 /** Attempts that started in this turn of the event loop. */
 let begun: AttemptInFlight[] = [];
@@ -199,12 +201,12 @@ class AttemptInFlight implements Attempt {
 
   /**
    * @param deadline in ms from now
-   * @param onDeadline called at the deadline
+   * @param onAbort called at the deadline, and if the claim is lost after the clock was stopped
    */
   constructor(
     lease: SendLease,
     deadline: number,
-    private readonly onDeadline: () => void,
+    private readonly onAbort: (kind: string) => void,
   ) {
     const { claim } = lease;
     this.isHeld = () => lease.isValid();
@@ -259,15 +261,19 @@ class AttemptInFlight implements Attempt {
     else (this.listeners ??= []).push(listener);
   }
 
-  /** Runs a wait that doesn't count towards the time limit, as far as the lease and the delivery's deadline allow. */
+  /**
+   * Runs a wait that doesn't count towards the time limit, as far as the delivery's deadline allows. A long wait renews
+   * the lease. If the attempt gave up instead, it would lose its place in line, and could lose it again each time.
+   */
   async whileClockStopped<T>(wait: (maxWaitMs: number) => Promise<T>): Promise<T> {
     const lease = this.#lease;
     const remainingMs = this.remaining();
     const untilDeadlineMs = (lease.claim.delivery.deadline?.getTime() ?? Infinity) - Date.now();
-    const untilLeaseEndMs = lease.renews ? Infinity : lease.left() - abortGrace - writeMargin;
-    const spareMs = Math.min(maxStoppedMs, untilDeadlineMs - remainingMs, untilLeaseEndMs - remainingMs);
+    const spareMs = Math.min(maxStoppedMs, untilDeadlineMs - remainingMs);
+    const spareLeaseMs = Math.max(0, lease.left() - remainingMs - abortGrace - writeMargin);
     const beganAt = performance.now();
     clearTimeout(this.timer);
+    this.timer = setTimeout(() => lease.startRenewing(() => this.onAbort(claimLostKind)), spareLeaseMs);
     try {
       return await wait(Math.max(spareMs, Math.min(maxStoppedMs, remainingMs / 4)));
     } finally {
@@ -278,7 +284,7 @@ class AttemptInFlight implements Attempt {
 
   arm(): void {
     clearTimeout(this.timer);
-    if (!this.hasEnded && this.kind === undefined) this.timer = setTimeout(this.onDeadline, this.remaining());
+    if (!this.hasEnded && this.kind === undefined) this.timer = setTimeout(this.onAbort, this.remaining(), timeoutKind);
   }
 }
 

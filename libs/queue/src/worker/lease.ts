@@ -14,6 +14,8 @@ export class Lease implements SendLease {
   /** `performance.now()` before the statement that began or renewed it was sent. */
   private since: number;
   private isCovered = false;
+  /** Whether the attempt may last longer than the lease. */
+  private isOutlasted: boolean;
   private renewing: Promise<void> | undefined;
   private timer: NodeJS.Timeout | undefined;
 
@@ -27,6 +29,7 @@ export class Lease implements SendLease {
     private readonly onRegained?: () => Promise<boolean>,
   ) {
     this.since = claim.askedAt;
+    this.isOutlasted = outlastsLease(channel);
   }
 
   /** By `performance.now()`. */
@@ -40,7 +43,7 @@ export class Lease implements SendLease {
 
   /** The time limit of the attempt, in ms. */
   timeout(): number {
-    return outlastsLease(this.channel) ? this.channel.sendTimeout : Math.min(this.channel.sendTimeout, this.left());
+    return this.isOutlasted ? this.channel.sendTimeout : Math.min(this.channel.sendTimeout, this.left());
   }
 
   isValid(): Promise<boolean> {
@@ -48,11 +51,18 @@ export class Lease implements SendLease {
   }
 
   keep(onLost: () => void): void {
-    if (!this.isProlonged && !outlastsLease(this.channel)) return;
+    if (!this.isProlonged && !this.isOutlasted) return;
     this.timer = setTimeout(
       () => void (this.renewing = this.renew(onLost)),
       Math.max(this.isProlonged ? 250 : 0, Math.min(this.left(), this.channel.lease) / 4),
     );
+  }
+
+  startRenewing(onLost: () => void): void {
+    if (!this.isOutlasted) {
+      this.isOutlasted = true;
+      this.keep(onLost);
+    }
   }
 
   prolong(onLost: () => void): void {
@@ -62,7 +72,7 @@ export class Lease implements SendLease {
   }
 
   get renews(): boolean {
-    return outlastsLease(this.channel) && !this.isCovered;
+    return this.isOutlasted && !this.isCovered;
   }
 
   async cover(remaining: number): Promise<void> {
