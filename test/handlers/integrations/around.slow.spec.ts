@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Type } from '@nestjs/common';
 import { type AroundHandler, deliveryEvent, failed, skipped } from 'nest-deliveries';
 import { received, WebhookInbox, WebhooksModule } from 'nest-deliveries/webhooks';
 import { keyringOf } from '../inbox-app';
@@ -86,58 +87,71 @@ it('counts an email as sent if around hangs afterwards', async () => {
   expect(await attempted()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
 });
 
-it('keeps a job in line for a transaction beyond its lease, after it has waited in around', async () => {
+describe('a transactional job that has waited in around, while an import took the only transaction', () => {
   const importAsked = deliveryEvent<object>('import_asked');
-  const importStarted = gate();
-  const importMayEnd = gate();
-  const entered: string[] = [];
-  const outcomes: string[] = [];
-  const around: AroundHandler = async ({ handler }, run) => {
-    if (handler === 'import') {
-      return run();
-    }
-    entered.push(handler);
-    await importStarted.passed;
-    const outcome = await run();
-    outcomes.push(outcome.type);
-    return outcome;
-  };
-  const app = await stage.start(
-    [
-      handlerOf(orderPaid, { name: 'ledger', transactional: true }, (_, { tx }) => tx.query(increment)),
-      // A renewal of the lease must not make this isolation level refuse the success.
-      handlerOf(orderPaid, { name: 'stock', transactional: true, isolation: 'SERIALIZABLE' }, (_, { tx }) =>
-        tx.query(increment),
-      ),
-      handlerOf(importAsked, { name: 'import', transactional: true, sendTimeout: '5m' }, () => {
-        importStarted.open();
-        return importMayEnd.passed;
-      }),
-    ],
-    { ...once, sendTimeout: '10s', lease: '15s', handlerTransactions: 1, handlers: { around } },
-  );
-  const readLeases = () =>
-    stage.database.query<{ endsAt: Date }>(
-      `SELECT lease_expires_at AS "endsAt" FROM deliveries.deliveries WHERE lane <> 'import' ORDER BY lane`,
-    );
+  const countingHandler = (name: string, options = {}) =>
+    handlerOf(orderPaid, { name, transactional: true, ...options }, (_, { tx }) => tx.query(increment));
 
-  try {
-    await record(app, ...orders(1));
-    await until('both jobs wait in around', () => entered.length === 2);
-    const firstLeases = await readLeases();
-    await record(app, importAsked({}));
-    await until('both leases are renewed, or a job has stopped waiting', async () => {
-      const leases = await readLeases();
-      return outcomes.length > 0 || leases.every(({ endsAt }, index) => endsAt > firstLeases[index]!.endsAt);
+  /** Starts one job of each handler. They call `run` when the import has started. */
+  async function startWaiting(handlers: readonly Type[]) {
+    const importStarted = gate();
+    const importMayEnd = gate();
+    const entered: string[] = [];
+    const results: string[] = [];
+    const around: AroundHandler = async ({ handler, delivery }, run) => {
+      if (handler !== 'import') {
+        entered.push(delivery.id);
+        await importStarted.passed;
+        results.push(await run().then(({ type }) => type, String));
+      }
+      return run();
+    };
+    const importer = handlerOf(importAsked, { name: 'import', transactional: true, sendTimeout: '5m' }, () => {
+      importStarted.open();
+      return importMayEnd.passed;
     });
-  } finally {
-    importMayEnd.open();
+    const options = { sendTimeout: '10s', lease: '15s', handlerTransactions: 1, handlers: { around } } as const;
+    const app = await stage.start([...handlers, importer], { ...once, ...options });
+    stage.keep({ close: async () => importMayEnd.open() });
+    await record(app, ...orders(1));
+    await until('the jobs wait in around', () => entered.length === handlers.length);
+    await record(app, importAsked({}));
+    await importStarted.passed;
+    return { app, entered, results, endImport: importMayEnd.open };
   }
 
-  expect(await attempted()).toMatchObject(Array(3).fill({ status: 'succeeded', attempts: 1, error: null }));
-  expect(outcomes).toEqual(['succeeded', 'succeeded']);
-  expect(entered).toHaveLength(2);
-  expect(await stage.counter()).toBe(2);
+  it('stays in line beyond its first lease, and uses one attempt', async () => {
+    // A renewal of the lease must not make PostgreSQL refuse the success of a serializable transaction.
+    const handlers = [countingHandler('ledger'), countingHandler('stock', { isolation: 'SERIALIZABLE' })];
+    const { entered, results, endImport } = await startWaiting(handlers);
+    const readLeases = () =>
+      stage.database.query<{ endsAt: Date }>(
+        `SELECT lease_expires_at AS "endsAt" FROM deliveries.deliveries WHERE lane <> 'import' ORDER BY lane`,
+      );
+    const firstLeases = await readLeases();
+    await until('both leases are renewed, or a job has stopped waiting', async () => {
+      const leases = await readLeases();
+      return results.length > 0 || leases.every(({ endsAt }, index) => endsAt > firstLeases[index]!.endsAt);
+    });
+    endImport();
+
+    expect(await attempted()).toMatchObject(Array(3).fill({ status: 'succeeded', attempts: 1, error: null }));
+    expect(results).toEqual(['succeeded', 'succeeded']);
+    expect(entered).toHaveLength(2);
+    expect(await stage.counter()).toBe(2);
+  });
+
+  it('stops waiting when it is cancelled, and leaves the transaction to the next job', async () => {
+    const { app, entered, results, endImport } = await startWaiting([countingHandler('ledger')]);
+    await app.operations.cancel(entered[0]!, { actor: 'test' });
+    await until('run has rejected', () => results.length > 0);
+    expect(results).toEqual([expect.stringContaining('The delivery was cancelled')]);
+
+    endImport();
+    await record(app, ...orders(1));
+    await stage.ended();
+    expect(await stage.counter()).toBe(1);
+  });
 });
 
 it('refuses an around that is no function', async () => {

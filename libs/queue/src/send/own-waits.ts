@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import type { Attempt } from '../delivery/delivery';
 import { type Outcome, postponed } from '../delivery/outcome';
 import type { Claim, SlotWaits } from '../delivery/row';
@@ -33,7 +34,10 @@ const keepUnusedPlaceMs = 250;
 
 /** The place of an attempt in a start limit, while the application's code runs before the work that needs it. */
 export interface LentPlace {
-  /** Call just before that work. @returns undefined when the attempt has a place; otherwise the outcome that postpones the delivery */
+  /**
+   * Call just before that work.
+   * @returns undefined when the attempt has a place or is aborted; otherwise the outcome that postpones the delivery
+   */
   take(): Promise<Outcome | undefined> | undefined;
   /** Call when the attempt ends. */
   close(): void;
@@ -57,9 +61,25 @@ export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void): LentP
     close,
     take() {
       close();
-      return isLent && claim?.enterLimit ? whileClockStopped(attempt, claim.enterLimit) : undefined;
+      return isLent && claim?.enterLimit ? regainPlace(attempt, claim.enterLimit, withdraw) : undefined;
     },
   };
+}
+
+/** Ends early if the attempt is aborted, because the application's code may hold a mutex during this wait. */
+async function regainPlace(
+  attempt: Attempt,
+  enterLimit: NonNullable<Claim['enterLimit']>,
+  withdraw: () => void,
+): Promise<Outcome | undefined> {
+  const entering = whileClockStopped(attempt, enterLimit);
+  const aborted = once(attempt.signal, 'abort').then(() => undefined);
+  const outcome = await Promise.race([entering, aborted]);
+  if (attempt.signal.aborted) {
+    // The attempt is still in line, and would keep the place that it gets.
+    void entering.then(withdraw, withdraw);
+  }
+  return outcome;
 }
 
 /** Where a delivery stands. Due times are only compared within a queue, so that a newsletter can't block other handlers or tenants. */
