@@ -1,5 +1,7 @@
 // Plays seeds or named plans from the command line. See README.md.
 /* oxlint-disable no-console -- the output of a command */
+import { writeSync } from 'node:fs';
+import { constants } from 'node:os';
 import { parseArgs } from 'node:util';
 import type { Release } from '../../releases/support/checkout';
 import { compare } from './compare';
@@ -34,17 +36,44 @@ function runsOf(argument: string): Run[] {
   return seeds.map((seed) => ({ seed, plan: randomPlan(seed) }));
 }
 
+/** The seed or plan whose result is not printed yet. */
+let unfinished: string | undefined;
+
+/**
+ * Makes every early end a failure that names the run. Without this, a signal and an empty event loop end the command without a word, and
+ * so does `ts-hook.cjs` when the parent process has gone.
+ */
+function reportEarlyEnd(): void {
+  const parentPid = process.ppid;
+  let receivedSignal: string | undefined;
+  for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const) {
+    process.once(signal, () => {
+      receivedSignal = signal;
+      process.exit(128 + constants.signals[signal]);
+    });
+  }
+  process.once('exit', (code) => {
+    if (unfinished !== undefined) {
+      const cause = receivedSignal ?? (process.ppid === parentPid ? undefined : 'the parent process has ended');
+      process.exitCode = code || 1;
+      writeSync(process.stderr.fd, `The simulation stopped early, in ${unfinished}${cause ? `: ${cause}` : ''}.\n`);
+    }
+  });
+}
+
 async function main(): Promise<void> {
+  reportEarlyEnd();
   const simulator = new Simulator(flags.release as Release | undefined);
   const baseline = flags.compare ? new Simulator(flags.compare as Release) : undefined;
   for (const argument of positionals) {
     for (const run of runsOf(argument)) {
+      const title = Object.hasOwn(plans, argument) ? argument : `seed ${run.seed}`;
+      unfinished = title;
       const report = await simulator.play({ ...run, withTrace: flags.trace });
       const problems = [
         ...report.violations.map(({ rule, lane = '', atMs, detail }) => `${rule} ${lane} at ${atMs} ms: ${detail}`),
         ...(baseline ? compare(await baseline.play(run), report) : []).map(({ detail }) => detail),
       ];
-      const title = Object.hasOwn(plans, argument) ? argument : `seed ${run.seed}`;
       const trace = report.isReplayable ? `trace ${report.traceHash}` : 'not replayable';
       console.log([`${title}: ${trace}, ${countStatements(report)} statements`, ...problems].join('\n  '));
       if (flags.verbose) {
@@ -59,6 +88,7 @@ async function main(): Promise<void> {
       }
     }
   }
+  unfinished = undefined;
   await simulator.stop();
   await baseline?.stop();
 }

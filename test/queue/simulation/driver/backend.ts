@@ -66,6 +66,7 @@ export class Backend {
   }
 
   destroy(): void {
+    this.connection?.removeAllListeners('close');
     this.connection?.destroy();
   }
 
@@ -117,6 +118,7 @@ export class Backend {
         'data',
         splitMessages((message) => this.read(message)),
       );
+      this.connection.on('close', () => this.checkConnection());
       return this.send(request.bytes);
     }
     this.listensTo = /^LISTEN "(.*)"/.exec(request.name)?.[1] ?? this.listensTo;
@@ -133,9 +135,17 @@ export class Backend {
 
   private async send(bytes: Buffer): Promise<void> {
     this.expectProgress();
+    this.checkConnection();
     this.connection!.write(bytes);
     await this.awaitProgress();
     await this.network.resumeBlocked();
+  }
+
+  /** Ends the simulation if a request can't get its reply, because it would wait for ever. */
+  private checkConnection(): void {
+    if (this.progress && this.connection?.destroyed) {
+      throw new Error(`PostgreSQL closed the connection of ${this.socket.owner.name} during ${this.running?.label}.`);
+    }
   }
 
   private expectProgress(): void {
