@@ -1,36 +1,52 @@
 // How many claims a stream of events causes. In real time, these counts would depend on how busy the machine is.
-import type { Burst, LanePlan, Plan } from './plan';
-import { withRun } from './problems';
-import { countStatements } from './report';
-import { useSimulator } from './simulator';
+import { range } from '../turns/support/holds';
+import { stream, useExactRuns } from './exact-run';
+import type { LanePlan, Plan } from './plan';
+import { countStatements, type Report } from './report';
 
-const simulator = useSimulator();
+const play = useExactRuns();
 
-const stream = (count: number, gapMs: number, fromMs = 500): Burst[] =>
-  Array.from({ length: count }, (_, index) => ({ atMs: fromMs + index * gapMs, count: 1 }));
+const countClaims = (report: Report) => ({
+  claims: countStatements(report, /^deliveries_(claim|heads)/),
+  scans: countStatements(report, /^deliveries_(claim_lanes|heads)/),
+});
 
-async function play(settings: Omit<Plan, 'lanes'>, lane: Omit<LanePlan, 'name'>) {
-  const run = { seed: 1, plan: { warmUpMs: 6_000, ...settings, lanes: [{ name: 'crm', ...lane }] } };
-  const report = await simulator.play(run);
-  expect(withRun(run, report.violations)).toEqual([]);
-  return {
-    claims: countStatements(report, /^deliveries_(claim|heads)/),
-    scans: countStatements(report, /^deliveries_(claim_lanes|heads)/),
-  };
+async function claimsOf(settings: Omit<Plan, 'lanes'>, lane: Omit<LanePlan, 'name'>) {
+  return countClaims(await play({ warmUpMs: 6_000, ...settings, lanes: [{ name: 'crm', ...lane }] }));
 }
+
+describe('a backlog', () => {
+  const settings = { workers: 1, webServers: 1, withoutPolls: true, warmUpMs: 2_000, durationMs: 100 };
+  const bursts = [{ atMs: 0, count: 1_000 }];
+
+  it('takes at most 9 claims for 100 deliveries', async () => {
+    const counts = await claimsOf(settings, { takesMs: 0, bursts });
+    expect(counts.claims).toBeLessThanOrEqual(90);
+    expect(counts).toMatchSnapshot();
+  });
+
+  // The runs of one claim still have their slots when the next claim starts, so each claim fills half of the 18 slots.
+  it('takes at most 12 claims for 100 deliveries if the handler waits for a moment', async () => {
+    const counts = await claimsOf(settings, { takesMs: 1, bursts });
+    expect(counts.claims).toBeLessThanOrEqual(120);
+    expect(counts).toMatchSnapshot();
+  });
+});
 
 describe.each([8, 10, 14])('with %i runs of a handler in flight', (inFlight) => {
   // The first job shows the worker that the handler is quick, which gives it 18 of the 20 slots.
   const lane = { takesMs: inFlight * 20, bursts: [{ atMs: 0, count: 1 }, ...stream(100, 20)] };
 
   it('100 events of the same process need hardly any claim', async () => {
-    const { claims } = await play({ workers: 1, durationMs: 3_000 }, lane);
-    expect(claims).toBeLessThanOrEqual(25);
+    const counts = await claimsOf({ workers: 1, durationMs: 3_000 }, lane);
+    expect(counts.claims).toBeLessThanOrEqual(25);
+    expect(counts).toMatchSnapshot();
   });
 
   it('100 events of another process need hardly any scan', async () => {
-    const { scans } = await play({ workers: 1, webServers: 1, durationMs: 3_000 }, lane);
-    expect(scans).toBeLessThanOrEqual(25);
+    const counts = await claimsOf({ workers: 1, webServers: 1, durationMs: 3_000 }, lane);
+    expect(counts.scans).toBeLessThanOrEqual(25);
+    expect(counts).toMatchSnapshot();
   });
 });
 
@@ -39,12 +55,39 @@ describe('four replicas', () => {
 
   it('that are behind claim at most 50 times for 100 events', async () => {
     const lane = { concurrency: 3, takesMs: 5_000, bursts: [{ atMs: 0, count: 20 }, ...stream(100, 12)] };
-    const { claims } = await play({ ...replicas, leavesBacklog: true }, lane);
-    expect(claims).toBeLessThanOrEqual(50);
+    const counts = await claimsOf({ ...replicas, leavesBacklog: true }, lane);
+    expect(counts.claims).toBeLessThanOrEqual(50);
+    expect(counts).toMatchSnapshot();
   });
 
   it('that are idle claim at most 250 times for 100 events', async () => {
-    const { claims } = await play(replicas, { takesMs: 1, bursts: stream(100, 12) });
-    expect(claims).toBeLessThanOrEqual(250);
+    const counts = await claimsOf(replicas, { takesMs: 1, bursts: stream(100, 12) });
+    expect(counts.claims).toBeLessThanOrEqual(250);
+    expect(counts).toMatchSnapshot();
+  });
+});
+
+describe('ten replicas, and a process that only records', () => {
+  it('claim each commit about once, and go on when the quickest stops', async () => {
+    const survivor = 9;
+    const stopAtMs = 2_520;
+    const report = await play({
+      workers: 10,
+      webServers: 1,
+      withoutPolls: true,
+      durationMs: 3_000,
+      lanes: [{ name: 'shop', customer: 'acme', takesMs: 0, bursts: [...stream(50, 50, 0), ...stream(3, 50, 2_700)] }],
+      steps: range(survivor).map((worker) => ({ atMs: stopAtMs, action: 'stop', worker })),
+    });
+    expect(report.lanes.shop).toMatchObject({ ended: 53, attempts: 53 });
+    // The survivor had lost the last commits to the others, so it was resting when they stopped.
+    const workers = report.starts.map(({ worker }) => worker);
+    expect(workers.slice(47, 50)).not.toContain(survivor);
+    expect(workers.slice(50)).toEqual([survivor, survivor, survivor]);
+
+    // Each of the nine others loses three times before it rests, and then tries once a second.
+    const counts = countClaims(report);
+    expect(counts.claims - 9 * (3 + 3)).toBeLessThanOrEqual(2.5 * 53);
+    expect(counts).toMatchSnapshot();
   });
 });

@@ -23,6 +23,8 @@ export interface Plan {
   readonly latencyMs?: number;
   /** The probability that a listener misses a notification. */
   readonly lostNotifications?: number;
+  /** Makes the workers poll once an hour, so that only wake-ups start jobs. */
+  readonly withoutPolls?: boolean;
   readonly lanes: readonly LanePlan[];
   readonly steps?: readonly Step[];
 }
@@ -40,8 +42,8 @@ export interface LaneOptions {
   readonly perSecond?: number;
   readonly transactional?: boolean;
   readonly sendTimeoutMs?: number;
-  /** The number of ordering keys. With `rising`, each job has its own. */
-  readonly keys?: number | 'rising';
+  /** The number of ordering keys. With `rising` or `scattered`, each job has its own, in that order of names. */
+  readonly keys?: number | 'rising' | 'scattered';
   /** Uses the keys for `latestOnly` instead of `orderingKey`. */
   readonly latestOnly?: boolean;
   readonly tenants?: number | 'rising';
@@ -75,10 +77,12 @@ export interface Burst {
   readonly account?: string;
   /** How many attempts of each job kill their process. */
   readonly kills?: number;
+  /** Makes each job hold its whole lane once. See `holdMs`. */
+  readonly holds?: boolean;
 }
 
 export interface Behaviour {
-  /** How long an attempt takes. */
+  /** How long an attempt takes. With 0, it returns within the same turn of the event loop. */
   readonly takesMs: number;
   /** Gives each job between half and one and a half times `takesMs`. */
   readonly varies?: boolean;
@@ -101,6 +105,10 @@ export interface Behaviour {
 export type Step = { readonly atMs: number; readonly worker?: number } & (
   | { readonly action: 'crash' }
   | { readonly action: 'restart' }
+  /** A shutdown without a replacement. */
+  | { readonly action: 'stop' }
+  /** Calls `DeliveryWorkers.wake()`, which scans as a poll does. */
+  | { readonly action: 'poll' }
   | { readonly action: 'pause'; readonly lane: string; readonly forMs: number }
   | { readonly action: 'setConcurrency'; readonly lane: string; readonly to: number }
   /** Without workers, it runs in the first web server. */

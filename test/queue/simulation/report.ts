@@ -23,8 +23,12 @@ export interface Report {
 
 export interface Start {
   readonly atMs: number;
+  /** Jobs are numbered from 0, in the order in which they were recorded. */
+  readonly job: number;
   readonly lane: string;
   readonly tenant?: string;
+  /** The index of the worker; undefined for a drain in a web server. */
+  readonly worker?: number;
 }
 
 export interface LaneReport {

@@ -10,30 +10,44 @@ import { Server, virtualTimeSql } from './driver/server';
 import { VirtualSocket } from './driver/virtual-socket';
 import { resetWorld, world } from './driver/world';
 import { plantedFaults } from './planted-faults';
-import type { Report } from './report';
-import type { Run } from './simulator';
+import type { BacklogRun, Run, Traced } from './simulator';
 import type { PlaySettings } from './stage/play';
 
 const template = 'migrated';
 const finalRowsSql = `
   SELECT ctid, id, status, attempts, due_at::text, settled_at::text FROM deliveries.deliveries ORDER BY id`;
 
-async function simulate(server: Server, control: Client, run: Run, settings: PlaySettings): Promise<Report> {
-  // The library is loaded only now, so that it finds the replaced globals.
-  const { play } = require('./stage/play') as typeof import('./stage/play');
-  const { latencyMs = 0.1, lostNotifications = 0 } = run.plan;
+async function simulate(
+  server: Server,
+  control: Client,
+  run: Run | BacklogRun,
+  settings: PlaySettings,
+): Promise<Traced<object>> {
+  const { latencyMs = 0.1, lostNotifications = 0 } = 'plan' in run ? run.plan : {};
+  const playOn = loadPlay(run, settings);
   resetWorld(run.seed);
   const network = new Network(server, control, { latencyMs, lostNotifications });
   connectThrough(() => new VirtualSocket(network));
-  const report = await world.simulate(() => play(run.plan, network, settings)).finally(() => network.close());
+  const result = await world.simulate(() => playOn(network)).finally(() => network.close());
   const { rows } = await control.query(finalRowsSql);
   const hash = createHash('sha256').update(JSON.stringify([world.trace, rows]));
   return {
-    ...report,
+    ...result,
     traceHash: hash.digest('hex').slice(0, 16),
-    trace: run.withTrace ? world.trace : undefined,
+    trace: 'plan' in run && run.withTrace ? world.trace : undefined,
     isReplayable: network.races === 0,
   };
+}
+
+/** The library is loaded only now, so that it finds the replaced globals. */
+function loadPlay(run: Run | BacklogRun, settings: PlaySettings): (network: Network) => Promise<object> {
+  if ('plan' in run) {
+    const { play } = require('./stage/play') as typeof import('./stage/play');
+    return (network) => play(run.plan, network, settings);
+  }
+  const { play } = require('../turns/support/play') as typeof import('../turns/support/play');
+  return ({ server: { address } }) =>
+    play(run.backlog, `postgres://${address.user}@${address.host}:${address.port}/${settings.database}`);
 }
 
 async function createTemplate(server: Server, admin: Client): Promise<void> {
@@ -47,12 +61,15 @@ async function createTemplate(server: Server, admin: Client): Promise<void> {
   await control.end();
 }
 
-async function playInNewDatabase(server: Server, admin: Client, run: Run): Promise<Report> {
+async function playInNewDatabase(server: Server, admin: Client, run: Run | BacklogRun): Promise<Traced<object>> {
   const database = 'run';
   await admin.query(`CREATE DATABASE ${database} TEMPLATE ${template}`);
   const control = await server.connect(database);
   try {
-    return await simulate(server, control, run, { database, ...(run.fault && plantedFaults[run.fault]) });
+    return await simulate(server, control, run, {
+      database,
+      ...('plan' in run && run.fault && plantedFaults[run.fault]),
+    });
   } finally {
     await control.end();
     await admin.query(`DROP DATABASE ${database} (FORCE)`);
@@ -60,7 +77,7 @@ async function playInNewDatabase(server: Server, admin: Client, run: Run): Promi
 }
 
 async function main(): Promise<void> {
-  const runs = on(process, 'message') as AsyncIterable<[Run]>;
+  const runs = on(process, 'message') as AsyncIterable<[Run | BacklogRun]>;
   process.once('disconnect', () => process.exit());
   // Every application listens for signals.
   process.setMaxListeners(0);

@@ -2,6 +2,8 @@ import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { type Release, spawnRelease } from '../../releases/support/checkout';
 import { endOf, spawnTs, type TsChildEnd } from '../../support/ts-child';
+import type { Plan as BacklogPlan } from '../turns/support/plan';
+import type { Result as BacklogResult } from '../turns/support/play';
 import type { RuleName } from './judge/rules';
 import type { Plan } from './plan';
 import type { Report } from './report';
@@ -14,6 +16,15 @@ export interface Run {
   readonly withTrace?: boolean;
 }
 
+/** A plan of `../turns`, which ends each attempt itself and has its own judge. */
+export interface BacklogRun {
+  readonly seed: number;
+  readonly backlog: BacklogPlan;
+}
+
+/** What the driver adds to the result of every run. */
+export type Traced<Result> = Result & Pick<Report, 'traceHash' | 'trace' | 'isReplayable'>;
+
 /** The applications of past runs stay in memory, so the child is replaced after this many. */
 const maxRunsPerChild = 60;
 
@@ -24,19 +35,29 @@ export class Simulator {
   constructor(private readonly release?: Release) {}
 
   /** Call it for one run at a time. */
-  async play(run: Run): Promise<Report> {
+  play(run: Run): Promise<Report> {
+    return this.send(run);
+  }
+
+  playBacklog(backlog: BacklogPlan): Promise<Traced<BacklogResult>> {
+    return this.send({ seed: backlog.seed, backlog });
+  }
+
+  private async send<Result>(run: Run | BacklogRun): Promise<Result> {
     if (this.child?.runs === maxRunsPerChild) {
       await this.stop();
     }
     const child = (this.child ??= this.startChild());
     child.runs += 1;
-    child.process.send(run);
+    // If the child has died since the last run, its end says more than the error of this call.
+    child.process.send(run, () => undefined);
     const result = await Promise.race([once(child.process, 'message'), child.ended]);
     if (Array.isArray(result)) {
-      return result[0] as Report;
+      return result[0] as Result;
     }
     this.child = undefined;
-    throw new Error(`The simulation ended in seed ${run.seed} of ${JSON.stringify(run.plan)}:\n${result.stderr}`);
+    const cause = result.signal ?? `exit code ${result.code}`;
+    throw new Error(`The simulation ended with ${cause} in seed ${run.seed}: ${JSON.stringify(run)}\n${result.stderr}`);
   }
 
   async stop(): Promise<void> {

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { deliveryEvent, type DeliveryHandlerOptions, gaveUp, postponed, retry } from 'nest-deliveries';
 import { Claimer } from '../../../libs/queue/src/claim/claimer';
 import { workloadSql } from '../../../libs/monitoring/src/due.sql';
@@ -48,18 +47,6 @@ const age = (time: string, columns = ['created_at', 'waiting_since', 'due_at'], 
   );
 
 describe('after a hold', () => {
-  it('what has waited runs before what came just before its end', async () => {
-    const { app, ran, answers } = await held({ perSecond: 50 });
-    await place(app, range(40));
-    await scannedAgain();
-    await endHoldsIn(stage.database, '4.9 s');
-    await place(app, range(300, 40));
-    answers.later = undefined;
-    await endHoldsIn(stage.database, '0');
-    await until('60 have run', () => ran.length >= 60);
-    expect(ran.slice(0, 60)).toEqual(expect.arrayContaining(range(40)));
-  });
-
   it('a small tenant doesn’t wait for the backlog of a large one', async () => {
     const { app, ran, answers } = await held({ tenant }, oneSlot);
     await place(app, range(400));
@@ -69,23 +56,6 @@ describe('after a hold', () => {
     await endHoldsIn(stage.database, '0');
     await until('ten have run', () => ran.length >= 10);
     expect(ran.slice(0, 4)).toContain(400);
-  });
-
-  it.each([
-    ['is claimed by id', { leases: false }],
-    ['could be recorded with its lease', {}],
-  ])('an event that %s doesn’t pass the backlog before the next poll', async (_, settings) => {
-    const withoutPolls = { pollInterval: '1h', wakeUps: true, listen: false } as const;
-    const { app, ran, answers } = await held({}, { handlers: { concurrency: 2 }, ...withoutPolls, ...settings });
-    await place(app, range(20));
-    // The last poll of the hold, and what follows it.
-    app.workers.wake();
-    await sleep(500);
-    answers.later = undefined;
-    await endHoldsIn(stage.database, '0');
-    await place(app, [20]);
-    await until('the new one has run', () => ran.includes(20));
-    expect(ran.indexOf(20)).toBeGreaterThan(15);
   });
 });
 

@@ -1,5 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises';
-import { DeliveryDrainer, deliveryEvent, type DeliveryHandlerOptions, postponed } from 'nest-deliveries';
+import { deliveryEvent, type DeliveryHandlerOptions, postponed } from 'nest-deliveries';
 import { handlerOf, record, useStage } from '../../handlers/support';
 import { until } from '../../support/until';
 import { range } from './support/holds';
@@ -37,22 +36,4 @@ it('a key that is always postponed in its place doesn’t stop the other keys', 
   await record(await stage.start([handler], oneSlot), ...range(4).map(order));
   await until('the others have run', () => ran.length === 3);
   expect(ran.toSorted()).toEqual(['100000', '100002', '100003']);
-});
-
-it('drains that never catch up continue where the last one stopped', async () => {
-  const ran: string[] = [];
-  let timeUp = new AbortController();
-  const handler = handlerOf(changed, { name: 'sync', tenant: byId }, async ({ id }) => {
-    ran.push(id);
-    timeUp.abort();
-    // The drain stops claiming before the slot is free.
-    await sleep(50);
-  });
-  const app = await stage.start([handler], { ...oneSlot, run: [] });
-  await record(app, ...range(12).map((n) => order(n % 3)));
-  for (let drains = 0; drains < 3; drains += 1) {
-    timeUp = new AbortController();
-    await app.module.get(DeliveryDrainer).drain({ signal: timeUp.signal, channels: ['handlers'] });
-  }
-  expect(ran.slice(0, 3)).toEqual(['100000', '100001', '100002']);
 });

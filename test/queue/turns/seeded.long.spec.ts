@@ -1,22 +1,21 @@
-import { useRelease } from '../../releases/support/release-process';
+import { useSimulator } from '../simulation/simulator';
 import { range } from './support/holds';
 import type { Violation } from './support/ledger';
 import { type Plan, planOf } from './support/plan';
-import { play, type Result } from './support/play';
-import { plansOf, useQueue } from './support/seeds';
+import { plansOf } from './support/seeds';
 
-const queue = useQueue();
+const today = useSimulator();
 
 it.each(plansOf([7, 8, 11, ...range(100, 13)]))(
   'no delivery is overtaken beyond the bound, with seed %i',
   async (_, plan) => {
-    const { violations } = await play(plan, queue.database.url);
+    const { violations } = await today.playBacklog(plan);
     expect({ plan, violations: violations.slice(0, 3) }).toEqual({ plan, violations: [] });
   },
 );
 
 describe('the known faults of 1.2.0', () => {
-  const startOld = useRelease('1.2.0');
+  const released = useSimulator('1.2.0');
   const calm: Plan = {
     ...planOf(1),
     groups: 'one',
@@ -42,9 +41,7 @@ describe('the known faults of 1.2.0', () => {
     ['an interrupted attempt loses its place', { disturbances: ['restart'] }, { of: 'queue', after: 'a shutdown' }],
   ])('are found: %s', async (_, change, violation) => {
     const plan = { ...calm, ...change };
-    const old = await startOld('../../queue/turns/support/play.hosted.ts', [queue.database.url]);
-    expect((await old.ask<Result>(plan)).violations).toContainEqual(expect.objectContaining(violation));
-    await queue.empty();
-    expect((await play(plan, queue.database.url)).violations).toEqual([]);
+    expect((await released.playBacklog(plan)).violations).toContainEqual(expect.objectContaining(violation));
+    expect((await today.playBacklog(plan)).violations).toEqual([]);
   });
 });

@@ -39,16 +39,6 @@ async function warmUp(worker: DeliveriesApp, handler: ReturnType<typeof held>, e
   await becomesIdle(worker);
 }
 
-it('a backlog takes at most 9 claims for 100 deliveries', async () => {
-  const crm = handlerOf(orderPaid, { name: 'crm' });
-  const worker = await startWorker('worker', [crm], { listen: false });
-  await (await startWebServer([crm])).recorder.emit(orders(1_000));
-  const statements = watchStatements();
-  worker.module.get(DeliveryWorkers).wake();
-  await stage.reach(1_000);
-  expect(statements.claims().length).toBeLessThanOrEqual(90);
-});
-
 it('a process claims nothing for a handler that only others run', async () => {
   const [crm, video] = [handlerOf(orderPaid, { name: 'crm' }), handlerOf(videoAsked, { name: 'video' })];
   const [worker, api] = [await startWorker('worker', [crm]), await startWebServer([crm, video])];

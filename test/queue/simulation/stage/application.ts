@@ -67,6 +67,7 @@ function moduleOptionsOf(settings: ApplicationSettings): object {
   const webhooks = { lease: defaults.leaseMs, sendTimeout: '10s', retry: retryDelays, ...slots };
   return withoutUndefined({
     lease: defaults.leaseMs,
+    pollInterval: plan.withoutPolls ? '1h' : undefined,
     metrics: false,
     logAttempts: 'none',
     run: worker === undefined ? [] : undefined,

@@ -95,6 +95,11 @@ export class Stage {
   }
 
   async restart(process: RunningProcess): Promise<void> {
+    await this.stop(process);
+    await this.replace(process);
+  }
+
+  async stop(process: RunningProcess): Promise<void> {
     process.isUp = false;
     await world.runIn(process, () => process.app.close());
     this.network.kill(process);
@@ -102,7 +107,6 @@ export class Stage {
     if (this.ledger.countActive((job) => job.process === process) > 0) {
       this.ledger.lost(process, defaults.leaseMs + pollSlackMs);
     }
-    await this.replace(process);
   }
 
   /** The body of every handler and receiver. */
@@ -114,14 +118,17 @@ export class Stage {
     const mishap = script.mishaps[job.attempts];
     this.judge.beforeStart(job, process);
     this.ledger.started(job, process);
-    this.starts.push({ atMs: world.now - this.beganAt, lane: lane.name, tenant: job.tenant });
+    const atMs = world.now - this.beganAt;
+    this.starts.push({ atMs, job: id, lane: lane.name, tenant: job.tenant, worker: process.worker });
     world.note(`${process.name} starts job ${id} of ${lane.name} ${mishap ?? ''}`);
     if (mishap === 'kill') {
       world.schedule(world.now + 5, outside, () => void this.crash(process));
       return new Promise(() => undefined);
     }
     const refusedUntil = this.callApi(job);
-    await world.sleep(mishap === 'postpone' ? Math.min(script.takesMs, 20) : script.takesMs);
+    if (script.takesMs > 0) {
+      await world.sleep(mishap === 'postpone' ? Math.min(script.takesMs, 20) : script.takesMs);
+    }
 
     if (refusedUntil === undefined && !mishap) {
       this.ledger.ended(job);

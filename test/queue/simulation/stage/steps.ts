@@ -22,6 +22,12 @@ export async function takeStep(stage: Stage, step: Step): Promise<string | undef
     case 'restart':
       await stage.restart(process);
       break;
+    case 'stop':
+      await stage.stop(process);
+      break;
+    case 'poll':
+      await world.runIn(process, () => app.get(DeliveryWorkers).wake());
+      break;
     case 'pause': {
       const lane = stage.ledger.lane(step.lane);
       const target = { channel: lane.channel, lane: lane.name };

@@ -79,7 +79,9 @@ function write({ app }: RunningProcess, lane: LanePlan, payloads: readonly Paylo
 
 function createJob(id: number, lane: Lane, burst: Burst, random: Random): Job {
   const { keys, tenants, priorities, withoutKey } = lane.plan;
-  const choose = (count: number | 'rising'): number => (count === 'rising' ? id : random.below(count));
+  const ownNumbers = { rising: id, scattered: (id * 7_919) % 10_000 };
+  const choose = (count: number | keyof typeof ownNumbers): number =>
+    typeof count === 'number' ? random.below(count) : ownNumbers[count];
   const key = keys && !random.chance(withoutKey) ? choose(keys) : undefined;
   // All jobs of a key belong to one tenant.
   const randomTenant =
@@ -105,7 +107,7 @@ function createJob(id: number, lane: Lane, burst: Burst, random: Random): Job {
 function createScript(lane: LanePlan, burst: Burst, random: Random): Script {
   const chances = [
     ['postpone', lane.postpones],
-    ['hold', lane.holds],
+    ['hold', burst.holds ? 1 : lane.holds],
     ['throw', lane.throws],
   ] as const;
   const kills = Array.from({ length: burst.kills ?? 0 }, () => 'kill' as const);

@@ -44,8 +44,8 @@ interface Entry {
  */
 export class Ledger {
   readonly violations: Violation[] = [];
-  /** The highest counts, as parts of their limits. */
-  readonly worst = { queue: 0, priority: 0, group: 0, member: 0, key: 0 };
+  /** The counts that came closest to their limits. */
+  readonly worst: Partial<Record<Violation['of'], Pick<Violation, 'count' | 'limit'>>> = {};
   /** The lanes that are held or paused. */
   readonly closed = new Set<string>();
   /** The unfinished ones, in the order in which they were recorded. */
@@ -159,7 +159,10 @@ export class Ledger {
   }
 
   private check(of: Violation['of'], { job, after }: Entry, count: number, limit: number): void {
-    this.worst[of] = Math.max(this.worst[of], count / limit);
+    const worst = this.worst[of];
+    if (!worst || count / limit > worst.count / worst.limit) {
+      this.worst[of] = { count, limit };
+    }
     const name = of === 'queue' || of === 'priority' ? `job ${job.n}` : job[of]!;
     if (count === limit + 1) this.violations.push({ of, name, count, limit, after });
   }

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { INestApplicationContext } from '@nestjs/common';
+import type { ModuleRef } from '@nestjs/core';
 import {
   type DeliveriesOptions,
   type Delivery,
@@ -45,7 +45,7 @@ interface Trait {
   /** The option `handlers.byName` of a process. */
   byName?(process: number): NonNullable<DeliveriesOptions['handlers']>['byName'];
   /** Called when an attempt starts. */
-  starts?(app: INestApplicationContext, delivery: Delivery, plan: Plan, random: Random): void;
+  starts?(app: ModuleRef, delivery: Delivery, plan: Plan, random: Random): void;
   /** The level of a job, if it has one instead of a tenant. */
   readonly levelOf?: (job: Job) => number | undefined;
   /** Whether the receiver postpones this attempt for a moment. */
@@ -91,13 +91,13 @@ export const traits: Record<TraitName, Trait> = {
   setConcurrency: {
     fits: ({ of, slots }) => of === 'handlers' && slots > 1,
     starts(app, { lane }, { slots }, random) {
-      if (lane === 'first') app.get(DeliveryWorkers).setConcurrency('first', 1 + random(slots));
+      if (lane === 'first') app.get(DeliveryWorkers, { strict: false }).setConcurrency('first', 1 + random(slots));
     },
     limits: isFirst,
   },
   output: {
     fits: ({ of }) => of === 'handlers',
-    starts: (app, delivery) => void app.get(DeliveryOperations).setOutput(delivery, { percent: 50 }),
+    starts: (app, delivery) => void app.get(DeliveryOperations, { strict: false }).setOutput(delivery, { percent: 50 }),
     limits: () => false,
   },
 };

@@ -1,5 +1,5 @@
-import type { INestApplicationContext, Type } from '@nestjs/common';
-import { Test } from '@nestjs/testing';
+import { type INestApplicationContext, Module, type Type } from '@nestjs/common';
+import { ModuleRef, NestFactory } from '@nestjs/core';
 import {
   DeliveriesModule,
   type Delivery,
@@ -40,7 +40,8 @@ export class Stage {
   /** Oldest first. */
   readonly running = new Set<Running>();
   private readonly processes: INestApplicationContext[] = [];
-  private readonly apps: INestApplicationContext[] = [];
+  /** Attempts can start before their application is in `processes`. */
+  private readonly modules: ModuleRef[] = [];
   private readonly pool: Pool;
   private recorded = 0;
 
@@ -81,11 +82,19 @@ export class Stage {
       cleanUpInterval: false,
     });
     const providers = plan.of === 'handlers' ? this.handlers(process) : [this.ownChannel(process)];
-    const app = await Test.createTestingModule({ imports: [module], providers }).compile();
-    app.useLogger(false);
-    // Attempts can start before `init` resolves.
-    this.apps[process] = app;
-    this.processes[process] = await app.init();
+    const keepModule = {
+      provide: 'module',
+      inject: [ModuleRef],
+      useFactory: (ref: ModuleRef) => (this.modules[process] = ref),
+    };
+
+    @Module({ imports: [module], providers: [...providers, keepModule] })
+    class AppModule {}
+
+    this.processes[process] = await NestFactory.createApplicationContext(AppModule, {
+      abortOnError: false,
+      logger: false,
+    });
   }
 
   stop(process: number): Promise<void> {
@@ -142,7 +151,8 @@ export class Stage {
 
   private handlers(process: number): Type[] {
     const attempt = (job: Job, { signal, delivery }: Handling): Promise<Outcome> => {
-      for (const name of this.plan.traits) traits[name].starts?.(this.apps[process]!, delivery, this.plan, this.random);
+      for (const name of this.plan.traits)
+        traits[name].starts?.(this.modules[process]!, delivery, this.plan, this.random);
       return this.attempt(job, process, signal);
     };
     const { members, keys } = this.plan;
