@@ -88,6 +88,14 @@ test('a detour moves the position among the members, but not among the groups', 
   expect(cursor.isDone).toBe(false);
 });
 
+test('a detour without a member continues the round of its group', () => {
+  const cursor = new ScanCursor();
+  scan(cursor, [visit('a', '1', { taken: 1, nextMember: '2' })], 'b');
+  cursor.detourTo({ group: 'a', member: undefined });
+  const { group, members } = cursor.start();
+  expect([group?.next, members.get('a')?.next]).toEqual(['a', '2']);
+});
+
 describe('keys whose deliveries were returned', () => {
   const took = (nextKey: string, taken = 1) => [visit('a', '1', { taken, hasMore: true, nextKey })];
   const position = (cursor: ScanCursor) => cursor.start().keys.get('1');
