@@ -15,8 +15,8 @@ export { MigrationNotRevertedError, SchemaNameError } from './errors';
 /**
  * The libraries' migrations, for the application's `DataSource`: `migrations: [...deliveriesMigrations(), ...yours]`.
  *
- * The schema also stores its own version. So each step is applied once, whether by the application, the module at startup or the
- * command.
+ * The schema also stores its own version. So each step is applied once, whether by the application, the module at
+ * startup or the command.
  *
  * @param options.schema the schema of the tables, default `deliveries`
  * @throws SchemaNameError for an invalid schema name

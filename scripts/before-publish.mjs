@@ -2,7 +2,8 @@
 // commit that is published. `npm pack` and installations from a git URL don't run it.
 import { execFileSync, spawnSync } from 'node:child_process';
 
-// npm passes the flags of `npm publish` on in these variables. They would also apply to the packages that tests install.
+// npm passes the flags of `npm publish` on in these variables. They would also apply to the packages that tests
+// install.
 const publishFlags = ['npm_config_dry_run', 'npm_config_otp', 'npm_config_provenance', 'npm_config_tag'];
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !publishFlags.includes(name)));
 

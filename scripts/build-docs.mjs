@@ -1,5 +1,5 @@
-// Collects the pages of the docs site in .data/site: docs/, changelog and security policy, the API reference that `npm run docs:api`
-// wrote, and llms.txt with the pages as Markdown. VitePress then builds the site from them.
+// Collects the pages of the docs site in .data/site: docs/, changelog and security policy, the API reference that `npm
+// run docs:api` wrote, and llms.txt with the pages as Markdown. VitePress then builds the site from them.
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,6 +1,6 @@
-// Builds the package into build/: the libraries and their migrations, after deleting earlier output. Imports between libraries,
-// such as `nest-deliveries/outbound-http`, are not rewritten: in the installed package, Node and TypeScript resolve them through
-// the `exports` of its own package.json.
+// Builds the package into build/: the libraries and their migrations, after deleting earlier output. Imports between
+// libraries, such as `nest-deliveries/outbound-http`, are not rewritten: in the installed package, Node and TypeScript
+// resolve them through the `exports` of its own package.json.
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -16,8 +16,8 @@ if (status !== 0) process.exit(status ?? 1);
 const collection = 'libs/schematics/src/collection.json';
 copyFileSync(join(root, collection), join(build, collection));
 
-// With `skipLibCheck: false`, TypeScript would report the types of packages that the application doesn't need. `pg` has its types in
-// `@types/pg`, which may be missing as well.
+// With `skipLibCheck: false`, TypeScript would report the types of packages that the application doesn't need. `pg` has
+// its types in `@types/pg`, which may be missing as well.
 const { peerDependenciesMeta } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const names = [...Object.keys(peerDependenciesMeta), 'pg'].join('|');
 const optional = new RegExp(`^(?=import .* from '(${names})(/.*)?';$|.*import\\(["'](${names})["'/])`, 'gm');

@@ -1,5 +1,5 @@
-// Fails unless `npm test` and `npm run test:slow` together took every branch of the files in `collectCoverageFrom` of jest.config.cjs.
-// Jest's own threshold sees only one run.
+// Fails unless `npm test` and `npm run test:slow` together took every branch of the files in `collectCoverageFrom` of
+// jest.config.cjs. Jest's own threshold sees only one run.
 import { readFileSync, statSync } from 'node:fs';
 import { relative } from 'node:path';
 import istanbul from 'istanbul-lib-coverage';

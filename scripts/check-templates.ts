@@ -1,6 +1,6 @@
-// Checks the templates during the build, so that mistakes fail the build instead of the start. Arguments: the templates folder,
-// and the module that exports `messageKinds`. On mistakes, prints a line for each, with file and line number, and exits with code
-// 1.
+// Checks the templates during the build, so that mistakes fail the build instead of the start. Arguments: the templates
+// folder, and the module that exports `messageKinds`. On mistakes, prints a line for each, with file and line number,
+// and exits with code 1.
 import { checkTemplateFolder, type EmailKind } from 'nest-deliveries/email';
 import { resolve } from 'node:path';
 

@@ -4,9 +4,11 @@ const admits = ({ peerDependencies = {} }, { name, version }) =>
   !(name in peerDependencies) || satisfies(version, peerDependencies[name]);
 
 /**
- * The newest release of each package that agrees with the peer ranges of those before it. npm never goes back to an older release for
- * that, and the packages of one family aren't always published together.
- * @param {{ name: string, version: string, peerDependencies?: Record<string, string> }[][]} packages the releases of each
+ * The newest release of each package that agrees with the peer ranges of those before it. npm never goes back to an
+ * older release for that, and the packages of one family aren't always published together.
+ *
+ * @param {{ name: string; version: string; peerDependencies?: Record<string, string> }[][]} packages the releases of
+ *   each
  * @returns {Record<string, string>} versions by name
  */
 exports.chooseNewest = (packages) => {

@@ -1,5 +1,5 @@
-// Compares the address table with the IANA Special-Purpose Address Registries, given as the two CSV files that IANA publishes:
-// node scripts/compare-registries.mjs <ipv4.csv> <ipv6.csv>. Exits with code 1 if they differ.
+// Compares the address table with the IANA Special-Purpose Address Registries, given as the two CSV files that IANA
+// publishes: node scripts/compare-registries.mjs <ipv4.csv> <ipv6.csv>. Exits with code 1 if they differ.
 import { readFileSync } from 'node:fs';
 
 const files = process.argv.slice(2);

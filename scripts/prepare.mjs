@@ -1,5 +1,5 @@
-// Builds the package when another project installs it from a git URL, for which npm runs `prepare` but not `prepack`. npm also runs
-// `prepare` for `npm ci` and `npm pack` in this repository, which don't need this build.
+// Builds the package when another project installs it from a git URL, for which npm runs `prepare` but not `prepack`.
+// npm also runs `prepare` for `npm ci` and `npm pack` in this repository, which don't need this build.
 import { realpathSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 

@@ -1,5 +1,6 @@
-// `npm run test:newest -- [arguments of Jest]`: runs the specs of database clients, emails, signatures and HTTP with the newest versions that
-// our ranges admit. It works on a copy of the repository, so that child processes load those versions too, and the lock file stays as it is.
+// `npm run test:newest -- [arguments of Jest]`: runs the specs of database clients, emails, signatures and HTTP with
+// the newest versions that our ranges admit. It works on a copy of the repository, so that child processes load those
+// versions too, and the lock file stays as it is.
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -42,8 +43,9 @@ async function releasesOf(name) {
 /** Keeps the installed packages and the extracted releases of an earlier run. */
 function copyRepository() {
   mkdirSync(copy, { recursive: true });
-  for (const name of readdirSync(copy))
+  for (const name of readdirSync(copy)) {
     if (name !== 'node_modules' && name !== '.data') rmSync(join(copy, name), { recursive: true });
+  }
   const files = git('ls-files', '-z', '--cached', '--others', '--exclude-standard').split('\0');
   for (const file of files.filter((each) => existsSync(each))) cpSync(file, join(copy, file));
 }

@@ -1,5 +1,6 @@
-// Runs a program of scripts/tools, as in `node scripts/tool.mjs typedoc`. Only the docs site and the long tests need these programs,
-// so `npm ci` leaves them out. They are installed on first use, and again when their lock file has changed.
+// Runs a program of scripts/tools, as in `node scripts/tool.mjs typedoc`. Only the docs site and the long tests need
+// these programs, so `npm ci` leaves them out. They are installed on first use, and again when their lock file has
+// changed.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { createHash } from 'node:crypto';

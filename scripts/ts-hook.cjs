@@ -1,7 +1,7 @@
-// Preloaded with `node --require`, it lets a Node process run TypeScript with decorators, their metadata and the path aliases of
-// tsconfig.json. Uses the same compiler settings as Jest, so that children behave like the tests. Plain JavaScript, because
-// nothing can compile it before it runs. Compiled files are cached by content next to the dependencies: a full test run starts about a
-// hundred children with a few hundred files each.
+// Preloaded with `node --require`, it lets a Node process run TypeScript with decorators, their metadata and the path
+// aliases of tsconfig.json. Uses the same compiler settings as Jest, so that children behave like the tests. Plain
+// JavaScript, because nothing can compile it before it runs. Compiled files are cached by content next to the
+// dependencies: a full test run starts about a hundred children with a few hundred files each.
 const { createHash } = require('node:crypto');
 const { mkdirSync, readFileSync, renameSync, writeFileSync } = require('node:fs');
 const Module = require('node:module');
@@ -11,7 +11,10 @@ const root = path.join(__dirname, '..');
 const options = require('./swc-options.cjs');
 const { paths } = JSON.parse(readFileSync(path.join(root, 'tsconfig.json'), 'utf8')).compilerOptions;
 
-/** Turns `nest-deliveries/*` into a regular expression that captures the part for `*`, which is inserted into the target path. */
+/**
+ * Turns `nest-deliveries/*` into a regular expression that captures the part for `*`, which is inserted into the target
+ * path.
+ */
 const aliases = Object.entries(paths).map(([from, [to]]) => ({
   pattern: new RegExp(`^${from.replace('*', '([^/]+)')}$`),
   target: path.join(root, to.replace('*', '$1')),
@@ -46,8 +49,8 @@ function codeOf(text, ownOptions, file) {
 }
 
 /**
- * Writes a temporary file and renames it, because other children read and write the cache at the same time. Without write access, files are
- * compiled each time.
+ * Writes a temporary file and renames it, because other children read and write the cache at the same time. Without
+ * write access, files are compiled each time.
  */
 function keep(file, code) {
   const own = `${file}.${process.pid}`;

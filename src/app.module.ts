@@ -39,7 +39,8 @@ export class AppModule {
           dataSourceFactory: openDatabase,
         }),
         ScheduleModule.forRoot(),
-        // Migrate even with NODE_ENV=production, where `migrate` is off by default, so that a single command starts everything.
+        // Migrate even with NODE_ENV=production, where `migrate` is off by default, so that a single command starts
+        // everything.
         DeliveriesModule.forRoot({
           migrate: true,
           listen: canListen,

@@ -21,8 +21,8 @@ const unnamedDatabase = {
 };
 
 /**
- * A stub of a channel for commands. They need its settings, such as retention, but never send, so the stub works without keys and
- * a relay.
+ * A stub of a channel for commands. They need its settings, such as retention, but never send, so the stub works
+ * without keys and a relay.
  */
 const known = (channel: Type): Provider => ({
   provide: channel,

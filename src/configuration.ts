@@ -40,8 +40,8 @@ export class ReplicaName {
 }
 
 /**
- * The settings from the environment variables `DATABASE_URL`, `HOST`, `PORT`, `REPLICA`, `OPERATOR_TOKEN`, `PUBLIC_URL`,
- * `SECRETS`, `SMTP_URL`, `MAIL_FROM`, `TEST_LOGIN` and `SHOP`.
+ * The settings from the environment variables `DATABASE_URL`, `HOST`, `PORT`, `REPLICA`, `OPERATOR_TOKEN`,
+ * `PUBLIC_URL`, `SECRETS`, `SMTP_URL`, `MAIL_FROM`, `TEST_LOGIN` and `SHOP`.
  */
 export interface Environment {
   /** If undefined, the application starts its own PostgreSQL. */

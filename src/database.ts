@@ -25,9 +25,9 @@ export async function openDatabase(options: DataSourceOptions | undefined): Prom
 }
 
 /**
- * Runs the migrations under a lock, because TypeORM's migrations fail when several replicas start together on an empty database.
- * The lock and the migrations share a transaction: with a pooler in transaction mode, a session lock would remain on a connection
- * that others use.
+ * Runs the migrations under a lock, because TypeORM's migrations fail when several replicas start together on an empty
+ * database. The lock and the migrations share a transaction: with a pooler in transaction mode, a session lock would
+ * remain on a connection that others use.
  */
 async function migrate(dataSource: DataSource): Promise<void> {
   await dataSource.transaction(async (tx) => {

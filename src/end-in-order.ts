@@ -1,4 +1,7 @@
-/** npm forwards a terminal's Ctrl-C to a process that has already received it. Signals within this time count as one, in ms. */
+/**
+ * npm forwards a terminal's Ctrl-C to a process that has already received it. Signals within this time count as one, in
+ * ms.
+ */
 const oneSignal = 300;
 
 /** Resolves at the next SIGINT or SIGTERM. A second signal ends the process immediately with exit code 1. */
@@ -15,8 +18,8 @@ export function firstSignal(): Promise<void> {
 }
 
 /**
- * Runs a service until SIGINT or SIGTERM, then stops it and exits with code 0. A signal during startup takes effect after it. If
- * the start fails, stops what has already started and throws the error.
+ * Runs a service until SIGINT or SIGTERM, then stops it and exits with code 0. A signal during startup takes effect
+ * after it. If the start fails, stops what has already started and throws the error.
  */
 export async function endInOrder(service: { start(): Promise<void>; stop(): Promise<void> }): Promise<void> {
   const signalled = firstSignal();

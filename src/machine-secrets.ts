@@ -3,8 +3,8 @@ import { dirname } from 'node:path';
 import { newSecrets, readSecrets, type Secrets } from './secrets';
 
 /**
- * The secrets of a development machine. Created at the first start and reused, so that earlier links still work. Only readable by
- * the current user.
+ * The secrets of a development machine. Created at the first start and reused, so that earlier links still work. Only
+ * readable by the current user.
  */
 export function machineSecrets(file = '.data/secrets.json'): Secrets {
   mkdirSync(dirname(file), { recursive: true });

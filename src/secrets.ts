@@ -6,12 +6,13 @@ const algorithms = ['RS256', 'ES256', 'EdDSA'] as const;
 export type PrivateJwk = JsonWebKey & { readonly kid: string; readonly alg: (typeof algorithms)[number] };
 
 /**
- * Secrets that must be the same in all replicas and after restarts, and are not in the database. The first entry of each list is
- * the current one.
+ * Secrets that must be the same in all replicas and after restarts, and are not in the database. The first entry of
+ * each list is the current one.
  */
 export interface Secrets {
   /**
-   * 32 bytes each, as base64url. The tokens of links are derived from them. Keep older keys while links that use them are valid.
+   * 32 bytes each, as base64url. The tokens of links are derived from them. Keep older keys while links that use them
+   * are valid.
    */
   readonly tokenDigestKeys: readonly string[];
   /** Keys for ID tokens and logout tokens. All of them are published. */
@@ -29,6 +30,7 @@ export function newSecrets(): Secrets {
 
 /**
  * Parses the JSON of the variable `SECRETS` or of the local secrets file.
+ *
  * @param source its origin, for errors
  * @throws RangeError that contains no secrets
  */

@@ -184,7 +184,9 @@ groups:
           severity: warning
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}{{ or $labels.handler $labels.channel }} is late'
-          description: 'Work has waited for half an hour, or for its lateAfter. It fails, is slow or paused, or does not run. The dashboard says which.'
+          description:
+            'Work has waited for half an hour, or for its lateAfter. It fails, is slow or paused, or does not run. The
+            dashboard says which.'
           runbook_url: 'https://example.com/docs/runbooks.md#work-is-late'
 
       - alert: DeliveriesWorkAtRisk
@@ -193,8 +195,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}The work of {{ or $labels.handler $labels.channel "the application" }} is at risk'
-          description: 'Workers crash, a handler loops, a backlog will expire, or applications do not fit together. The dashboard says which.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}The work of {{ or $labels.handler $labels.channel "the
+            application" }} is at risk'
+          description:
+            'Workers crash, a handler loops, a backlog will expire, or applications do not fit together. The dashboard
+            says which.'
           runbook_url: 'https://example.com/docs/runbooks.md#work-is-at-risk'
 
       - alert: DeliveriesSenderAtRisk
@@ -229,7 +235,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value }} receivers fail at once, more than half of them'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value }} receivers fail at
+            once, more than half of them'
           description: 'Look at your own network first.'
           runbook_url: 'https://example.com/docs/runbooks.md#many-receivers-are-unreachable'
 
@@ -243,8 +251,13 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}{{ if $labels.handler }}Handler {{ $labels.handler }} has failed every run{{ else if eq $labels.channel "handlers" }}A handler has failed every run{{ else }}Channel {{ $labels.channel }}: a receiver has accepted nothing{{ end }} for {{ $value | humanizeDuration }}'
-          description: 'The dashboard {{ if $labels.handler }}shows the error{{ else }}says which one{{ end }}, and what waits for it.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}{{ if $labels.handler }}Handler {{ $labels.handler }} has failed
+            every run{{ else if eq $labels.channel "handlers" }}A handler has failed every run{{ else }}Channel {{
+            $labels.channel }}: a receiver has accepted nothing{{ end }} for {{ $value | humanizeDuration }}'
+          description:
+            'The dashboard {{ if $labels.handler }}shows the error{{ else }}says which one{{ end }}, and what waits for
+            it.'
           runbook_url: 'https://example.com/docs/runbooks.md#one-receiver-is-failing'
 
       - alert: DeliveriesStuck
@@ -256,8 +269,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}{{ with $labels.handler }}Handler {{ . }}{{ else }}Channel {{ $labels.channel }}{{ end }}: {{ $value }} deliveries keep failing'
-          description: 'The dashboard names {{ if not $labels.handler }}the handler or receiver, {{ end }}the error, and what waits behind them.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}{{ with $labels.handler }}Handler {{ . }}{{ else }}Channel {{
+            $labels.channel }}{{ end }}: {{ $value }} deliveries keep failing'
+          description:
+            'The dashboard names {{ if not $labels.handler }}the handler or receiver, {{ end }}the error, and what waits
+            behind them.'
           runbook_url: 'https://example.com/docs/runbooks.md#deliveries-are-stuck'
 
       - alert: DeliveriesChannelCannotSend
@@ -277,7 +294,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}{{ $value }} deliveries wait for a handler that no process runs'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}{{ $value }} deliveries wait for a handler that no process runs'
           description: 'It was removed or renamed, or its worker is down. The dashboard names it.'
           runbook_url: 'https://example.com/docs/runbooks.md#a-handler-is-missing'
 
@@ -292,7 +310,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Nothing from {{ $labels.sender }} is received ({{ $labels.reason }})'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}Nothing from {{ $labels.sender }} is received ({{ $labels.reason
+            }})'
           description: 'Its secret is wrong, its messages cannot be stored, or its broker is not consumed.'
           runbook_url: 'https://example.com/docs/runbooks.md#nothing-is-received-from-a-sender'
 
@@ -318,7 +338,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value | humanize }} deliveries are due, and more come than go'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value | humanize }} deliveries
+            are due, and more come than go'
           description: 'Raise concurrency, add a process, or look for a slow receiver.'
           runbook_url: 'https://example.com/docs/runbooks.md#a-channel-is-falling-behind'
 
@@ -328,8 +350,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: a delivery has been due for {{ $value | humanizeDuration }}, but no worker has claimed it'
-          description: 'Workers are too slow, or cannot claim deliveries. The readiness check and the log show the reason.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: a delivery has been due for {{
+            $value | humanizeDuration }}, but no worker has claimed it'
+          description:
+            'Workers are too slow, or cannot claim deliveries. The readiness check and the log show the reason.'
           runbook_url: 'https://example.com/docs/runbooks.md#a-channel-is-falling-behind'
 
       - alert: DeliveriesNothingAttempted
@@ -341,8 +366,11 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: deliveries are due, but there was no attempt for 5 minutes'
-          description: 'No process sends this channel. Check the options run and workers, and the liveness of the processes.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: deliveries are due, but there was
+            no attempt for 5 minutes'
+          description:
+            'No process sends this channel. Check the options run and workers, and the liveness of the processes.'
           runbook_url: 'https://example.com/docs/runbooks.md#no-worker-is-sending'
 
       - alert: DeliveriesFailing
@@ -355,8 +383,11 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value | humanize }} deliveries failed within 15 minutes, more than 1 in 20'
-          description: 'They are not sent until an operator retries them. The list of failed deliveries shows their errors.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value | humanize }} deliveries
+            failed within 15 minutes, more than 1 in 20'
+          description:
+            'They are not sent until an operator retries them. The list of failed deliveries shows their errors.'
           runbook_url: 'https://example.com/docs/runbooks.md#a-receiver-rejects-every-message'
 
       - alert: DeliveriesLeaseLost
@@ -364,8 +395,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value | humanize }} outcomes within 15 minutes came after their lease had expired'
-          description: 'Those deliveries were sent twice. Processes freeze, PostgreSQL is slow, or a channel ignores its abort signal. Cancelled deliveries in flight count, too.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value | humanize }} outcomes
+            within 15 minutes came after their lease had expired'
+          description:
+            'Those deliveries were sent twice. Processes freeze, PostgreSQL is slow, or a channel ignores its abort
+            signal. Cancelled deliveries in flight count, too.'
           runbook_url: 'https://example.com/docs/runbooks.md#deliveries-are-sent-twice'
 
       - alert: DeliveriesNotListening
@@ -375,7 +410,9 @@ groups:
           severity: warning
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}{{ $value }} processes receive no notifications'
-          description: 'Deliveries recorded by other processes wait for the next poll. State deaf: LISTEN uses a pooler in transaction mode; configure a direct connection.'
+          description:
+            'Deliveries recorded by other processes wait for the next poll. State deaf: LISTEN uses a pooler in
+            transaction mode; configure a direct connection.'
           runbook_url: 'https://example.com/docs/runbooks.md#new-deliveries-start-a-second-late'
 
       - alert: DeliveriesCleanUpNotRun
@@ -384,28 +421,40 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Clean-up has not completed for {{ $value | humanizeDuration }}'
-          description: 'The tables are growing. The log shows why clean-up failed, unless cleanUpInterval is false in every process.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}Clean-up has not completed for {{ $value | humanizeDuration }}'
+          description:
+            'The tables are growing. The log shows why clean-up failed, unless cleanUpInterval is false in every
+            process.'
           runbook_url: 'https://example.com/docs/runbooks.md#clean-up-does-not-run'
 
       - alert: DeliveriesCleanUpNeverRun
-        expr: group by (queue, queue_id) (job:deliveries_attempts_total:present) unless queue:deliveries_clean_up_timestamp_seconds:max
+        expr:
+          group by (queue, queue_id) (job:deliveries_attempts_total:present) unless
+          queue:deliveries_clean_up_timestamp_seconds:max
         for: 1h
         labels:
           severity: warning
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}No process has completed a clean-up since it started'
-          description: 'The tables are growing. The log shows why clean-up failed, unless cleanUpInterval is false in every process.'
+          description:
+            'The tables are growing. The log shows why clean-up failed, unless cleanUpInterval is false in every
+            process.'
           runbook_url: 'https://example.com/docs/runbooks.md#clean-up-does-not-run'
 
       - alert: DeliveriesNotCounted
-        expr: group by (queue, queue_id, channel) (job:deliveries_attempts_total:present) unless queue:deliveries_pending:max
+        expr:
+          group by (queue, queue_id, channel) (job:deliveries_attempts_total:present) unless
+          queue:deliveries_pending:max
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: pending deliveries cannot be counted'
-          description: 'PostgreSQL does not respond within 5 seconds. Alerts for pending deliveries do not work in the meantime.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: pending deliveries cannot be
+            counted'
+          description:
+            'PostgreSQL does not respond within 5 seconds. Alerts for pending deliveries do not work in the meantime.'
           runbook_url: 'https://example.com/docs/runbooks.md#the-database-does-not-answer'
 
       - alert: DeliveriesMetricsMissing
@@ -432,7 +481,9 @@ groups:
           severity: warning
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }} has been paused for an hour'
-          description: 'An operator may have forgotten to resume it, or a login is being rejected. Deliveries wait until their maxAge, and then fail.'
+          description:
+            'An operator may have forgotten to resume it, or a login is being rejected. Deliveries wait until their
+            maxAge, and then fail.'
           runbook_url: 'https://example.com/docs/runbooks.md#a-channel-is-paused'
 
       - alert: DeliveriesOldTransaction
@@ -440,6 +491,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ with $labels.queue }}{{ . }}: {{ end }}A transaction has been open for {{ $value | humanizeDuration }}'
-          description: 'Vacuum cannot remove newer dead rows, so claims become slower. Find the transaction by xact_start in pg_stat_activity.'
+          summary:
+            '{{ with $labels.queue }}{{ . }}: {{ end }}A transaction has been open for {{ $value | humanizeDuration }}'
+          description:
+            'Vacuum cannot remove newer dead rows, so claims become slower. Find the transaction by xact_start in
+            pg_stat_activity.'
           runbook_url: 'https://example.com/docs/runbooks.md#a-transaction-stays-open'

@@ -12,11 +12,12 @@ export const defaultSchema = 'deliveries';
 /**
  * Migrates the schema to version `upTo` in the caller's transaction, and returns the applied steps.
  *
- * An advisory lock ensures that only one process migrates at a time. Other processes wait for it before they read the version,
- * and then find nothing to do. If a process is killed, PostgreSQL rolls back its transaction and releases the lock.
+ * An advisory lock ensures that only one process migrates at a time. Other processes wait for it before they read the
+ * version, and then find nothing to do. If a process is killed, PostgreSQL rolls back its transaction and releases the
+ * lock.
  *
- * @throws the driver's error with code `55P03`, which names the blocking connections, if a lock isn't free within the session's
- * `lock_timeout`, or else within a minute
+ * @throws the driver's error with code `55P03`, which names the blocking connections, if a lock isn't free within the
+ *   session's `lock_timeout`, or else within a minute
  */
 export function applyMigrations(
   execute: Execute,
@@ -29,7 +30,10 @@ export function applyMigrations(
 export interface Run {
   /** Selects the steps to apply now. It is called while no other process migrates. */
   choose(missing: readonly MigrationStep[]): readonly MigrationStep[] | Promise<readonly MigrationStep[]>;
-  /** Whether the transaction ends after these steps. Otherwise, the tables of later steps are locked together with theirs. */
+  /**
+   * Whether the transaction ends after these steps. Otherwise, the tables of later steps are locked together with
+   * theirs.
+   */
   readonly commitsAfter?: boolean;
   /** Gets a sentence about every ten seconds while the migration waits for a lock. */
   readonly onWait?: (note: string) => void;
@@ -81,8 +85,8 @@ export async function wait(execute: Execute, [begin, turn]: Wait, { onWait }: Pi
 }
 
 /**
- * The version up to which every step is applied; 0 if the version table is empty, `undefined` if it doesn't exist. If a step was left
- * out, the steps after it don't count.
+ * The version up to which every step is applied; 0 if the version table is empty, `undefined` if it doesn't exist. If a
+ * step was left out, the steps after it don't count.
  */
 export async function appliedVersion(execute: Execute, schema: string): Promise<number | undefined> {
   const applied = await appliedSteps(execute, schema);
@@ -96,6 +100,7 @@ export const missingSteps = async (execute: Execute, schema: string): Promise<Mi
 
 /**
  * Whether the tables are still those of release 0.1.0, whose processes must be stopped before the migration.
+ *
  * @internal
  */
 export async function needsFirstUpgrade(execute: Execute, schema: string): Promise<boolean> {

@@ -2,8 +2,8 @@ import { SchemaNameError } from '../errors';
 import type { Execute } from './step';
 
 /**
- * Citus would create the tables on all nodes, and add them to its own metadata. The queue needs ordinary tables on this node. On
- * other servers, the settings don't exist and the statements change nothing.
+ * Citus would create the tables on all nodes, and add them to its own metadata. The queue needs ordinary tables on this
+ * node. On other servers, the settings don't exist and the statements change nothing.
  */
 const settings = `unnest(ARRAY['citus.enable_ddl_propagation', 'citus.use_citus_managed_tables']) AS name
  WHERE current_setting(name, true) IS NOT NULL`;

@@ -89,7 +89,10 @@ END $turn$`;
 /** The statement that begins a wait, and the one to repeat while {@link isWaiting}. */
 export type Wait = readonly [begin: string, turn: string];
 
-/** Lets one process migrate at a time. The time in which the other one works doesn't count: building an index can take minutes. */
+/**
+ * Lets one process migrate at a time. The time in which the other one works doesn't count: building an index can take
+ * minutes.
+ */
 export function waitForMigrations(schema: string): Wait {
   const key = `hashtextextended('nest-deliveries migrations of ${schema}', 0)`;
   const attempt = `
@@ -107,7 +110,10 @@ export function waitForMigrations(schema: string): Wait {
   return [beginWait({}), oneTurn('', attempt)];
 }
 
-/** The existing tables of the wait. The one that failed last comes first, since the first lock may wait longest and can't deadlock. */
+/**
+ * The existing tables of the wait. The one that failed last comes first, since the first lock may wait longest and
+ * can't deadlock.
+ */
 const wanted = `(SELECT * FROM jsonb_to_recordset(wait->'tables') AS t (n integer, name text, mode text, conflicts integer)
       WHERE to_regclass(name) IS NOT NULL ORDER BY name IS DISTINCT FROM wait->>'first', n)`;
 
@@ -115,7 +121,10 @@ const holders = (table: string, conflicts: string): string =>
   `pg_locks l WHERE l.relation = to_regclass(${table}) AND ${inThisDatabase} AND l.granted
       AND l.pid IS DISTINCT FROM pg_backend_pid() AND array_position(${allModes}, l.mode) >= ${conflicts}`;
 
-/** This mode blocks no writer. PostgreSQL cancels an autovacuum that holds it only for a wait of at least `deadlock_timeout`. */
+/**
+ * This mode blocks no writer. PostgreSQL cancels an autovacuum that holds it only for a wait of at least
+ * `deadlock_timeout`.
+ */
 const keepVacuumsOut = `
     FOR target IN SELECT * FROM ${wanted} w LOOP
       BEGIN
@@ -128,7 +137,10 @@ const keepVacuumsOut = `
       END;
     END LOOP;`;
 
-/** Writers would queue behind a request for a lock. So none is made while a transaction stays open for long, such as that of pg_dump. */
+/**
+ * Writers would queue behind a request for a lock. So none is made while a transaction stays open for long, such as
+ * that of pg_dump.
+ */
 const outwaitOpenTransactions = `
     earlier := ARRAY (SELECT unnest(ARRAY (SELECT l.virtualtransaction FROM ${holders('w.name', 'w.conflicts')})) FROM ${wanted} w);
     began := ${now};
@@ -146,9 +158,10 @@ const outwaitOpenTransactions = `
     END LOOP;`;
 
 /**
- * Takes all locks, or gives all back and lets writers catch up for twice as long as they waited. Processes use the tables in any order,
- * and a deadlock must never end one of their transactions. So a further lock isn't requested if its holder waits for an earlier one, and
- * is given up before `deadlock_timeout`. For online steps, that is the limit of all locks together.
+ * Takes all locks, or gives all back and lets writers catch up for twice as long as they waited. Processes use the
+ * tables in any order, and a deadlock must never end one of their transactions. So a further lock isn't requested if
+ * its holder waits for an earlier one, and is given up before `deadlock_timeout`. For online steps, that is the limit
+ * of all locks together.
  */
 const takeLocks = `
     began := ${now};

@@ -7,8 +7,9 @@ import { migrationSteps } from './steps';
 
 /**
  * Quotes a schema name for SQL.
- * @throws SchemaNameError unless the name consists of at most 63 lower-case letters, digits and underscores. Such names also work
- * without quotes.
+ *
+ * @throws SchemaNameError unless the name consists of at most 63 lower-case letters, digits and underscores. Such names
+ *   also work without quotes.
  */
 export function quoteSchema(schema: string): string {
   if (typeof schema !== 'string' || !/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) {
@@ -25,6 +26,7 @@ export type Action = string | { readonly wait: Wait; readonly onlyIf: string | u
 
 /**
  * What applies and records a step, for both the runner and the script.
+ *
  * @param later the steps that may follow in the same transaction
  */
 export function actionsOf(quoted: string, step: MigrationStep, later: readonly MigrationStep[]): Action[] {
@@ -47,7 +49,10 @@ export function actionsOf(quoted: string, step: MigrationStep, later: readonly M
   return [...actions, record];
 }
 
-/** SQL condition. Unlike `to_regclass`, it sees a table that was created while this transaction waited for another migration. */
+/**
+ * SQL condition. Unlike `to_regclass`, it sees a table that was created while this transaction waited for another
+ * migration.
+ */
 export const hasVersionTable = (schema: string): string =>
   `EXISTS (SELECT FROM pg_catalog.pg_tables WHERE schemaname = '${schema}' AND tablename = 'schema_migrations')`;
 

@@ -7,8 +7,8 @@ import type { MigrationStep } from './step';
 import { currentVersion, migrationSteps } from './steps';
 
 /**
- * The migrations as an SQL script, to be run by hand or as a migration of another tool. It applies only the steps that are missing, all
- * or none, and can run in the caller's transaction.
+ * The migrations as an SQL script, to be run by hand or as a migration of another tool. It applies only the steps that
+ * are missing, all or none, and can run in the caller's transaction.
  *
  * @param from leaves out the steps up to this version. The script stops if one of them is missing
  */

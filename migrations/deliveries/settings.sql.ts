@@ -2,8 +2,8 @@
 const defaultTimeout = '60s';
 
 /**
- * Without this setting, the server notices a killed client only when it sends a result, and keeps the locks until then. It applies from
- * the next statement on. Servers on Windows refuse it.
+ * Without this setting, the server notices a killed client only when it sends a result, and keeps the locks until then.
+ * It applies from the next statement on. Servers on Windows refuse it.
  */
 export const watchClient = (scope: 'session' | 'transaction'): string => `DO $$ BEGIN
   PERFORM set_config('client_connection_check_interval', '500ms', ${scope === 'transaction'});

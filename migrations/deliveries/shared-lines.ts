@@ -14,8 +14,9 @@ export class SharedLines {
   private readonly assignments: string[] = [];
 
   constructor(statements: readonly string[]) {
-    for (const line of statements.filter(isWorkerFunction).flatMap((statement) => statement.split('\n')))
+    for (const line of statements.filter(isWorkerFunction).flatMap((statement) => statement.split('\n'))) {
       if (line.length >= shortestShared) this.uses.set(line, (this.uses.get(line) ?? 0) + 1);
+    }
   }
 
   /** PL/pgSQL that runs exactly `statement`, after {@link takeAssignments}. */
@@ -28,7 +29,10 @@ export class SharedLines {
     return `EXECUTE format($text$${template.join('\n')}\n$text$, VARIADIC shared_lines)`;
   }
 
-  /** Sets the lines that were first used since the last call. Later steps use them too, so this must run even if a step is skipped. */
+  /**
+   * Sets the lines that were first used since the last call. Later steps use them too, so this must run even if a step
+   * is skipped.
+   */
   takeAssignments(): string[] {
     return this.assignments.length === 0 ? [] : [this.assignments.splice(0).join(';\n')];
   }

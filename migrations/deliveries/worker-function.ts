@@ -9,16 +9,20 @@ export interface WorkerFunction {
 
 export interface FunctionSettings {
   readonly running: Readonly<Record<string, string>>;
-  /** Results are printed after the function has returned, when `SET` clauses no longer apply. These last until the commit. */
+  /**
+   * Results are printed after the function has returned, when `SET` clauses no longer apply. These last until the
+   * commit.
+   */
   readonly printing: Readonly<Record<string, string>>;
 }
 
 /**
- * Wraps a statement in a function, whose plan PostgreSQL keeps for the session. It has the rights of its caller. Migrations depend on
- * this text, so it must not change.
+ * Wraps a statement in a function, whose plan PostgreSQL keeps for the session. It has the rights of its caller.
+ * Migrations depend on this text, so it must not change.
  *
- * A function can't choose its isolation level or its timeout. So it refuses a session that doesn't fit, and undoes its work if it ends
- * after `give_up_at`, in ms since 1970: the caller no longer waits then, and would not send what it has claimed.
+ * A function can't choose its isolation level or its timeout. So it refuses a session that doesn't fit, and undoes its
+ * work if it ends after `give_up_at`, in ms since 1970: the caller no longer waits then, and would not send what it has
+ * claimed.
  */
 export function createWorkerFunction(
   schema: string,
@@ -44,10 +48,11 @@ END $$`;
 }
 
 /**
- * Drops those of the named functions that exist. Only a database that an earlier release has migrated has them, and `IF EXISTS` would
- * print a notice for each one in all others. Migrations depend on this text, so it must not change.
+ * Drops those of the named functions that exist. Only a database that an earlier release has migrated has them, and `IF
+ * EXISTS` would print a notice for each one in all others. Migrations depend on this text, so it must not change.
  *
- * The drop waits for no caller. A process that still calls one of them runs its statement in a transaction from then on.
+ * The drop waits for no caller. A process that still calls one of them runs its statement in a transaction from then
+ * on.
  */
 export function dropWorkerFunctions(schema: string, names: readonly string[]): string {
   return `DO $$

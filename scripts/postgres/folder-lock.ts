@@ -5,8 +5,9 @@ import { join } from 'node:path';
 /**
  * Reserves a data folder until this process ends. PGlite has no lock, and two instances would corrupt the data.
  *
- * Each process writes its own file, and then looks for those of others. Of two processes that start together, at least one sees
- * the other.
+ * Each process writes its own file, and then looks for those of others. Of two processes that start together, at least
+ * one sees the other.
+ *
  * @returns `announce`, which stores the URL for the error message of other processes
  * @throws Error if another process uses the folder
  */

@@ -23,7 +23,9 @@ export interface Choice {
 }
 
 /**
- * Chooses the most recently used data that can be opened. New data goes to an installed server, and otherwise to PGlite.
+ * Chooses the most recently used data that can be opened. New data goes to an installed server, and otherwise to
+ * PGlite.
+ *
  * @param home Folder that contains the data folders. Default: the data is temporary
  */
 export function chooseDatabase(home?: string, installed = installedPrograms().filter(isSupported)): Choice {

@@ -14,6 +14,7 @@ export interface Unpacked {
 
 /**
  * Downloads PostgreSQL from the sources that the machine is configured to use, without root.
+ *
  * @param target an empty folder for the result
  * @param scratch an empty folder for lists and archives
  */

@@ -1,4 +1,5 @@
-// Runs PGlite in a separate process, since its statements block the event loop. It ends with its parent, even after SIGKILL.
+// Runs PGlite in a separate process, since its statements block the event loop. It ends with its parent, even after
+// SIGKILL.
 import { type Extension, PGlite } from '@electric-sql/pglite';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,8 +15,8 @@ export type PgliteMessage = { readonly url: string; readonly version: string } |
 const vacuumInterval = 300_000;
 
 /**
- * PostgreSQL's timeouts can only fire between statements here, where they end the session. PGlite has no other session, and then
- * loops until its memory is full. So they get no timer, and the pooler drops idle clients instead.
+ * PostgreSQL's timeouts can only fire between statements here, where they end the session. PGlite has no other session,
+ * and then loops until its memory is full. So they get no timer, and the pooler drops idle clients instead.
  */
 const withoutTimeouts: Extension = {
   name: 'without timeouts',

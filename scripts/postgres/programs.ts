@@ -43,6 +43,7 @@ export function programsIn(folder: string, account = serverAccount): Programs | 
 
 /**
  * All installations: those on PATH, then those in the usual folders, newest first.
+ *
  * @param account The account that runs the server
  * @param folders Patterns with `*` for the version
  */
@@ -54,6 +55,7 @@ export function installedPrograms(account = serverAccount, folders = usualFolder
 
 /**
  * The folder of the first supported installation; see {@link installedPrograms}.
+ *
  * @throws Error that says how to install PostgreSQL
  */
 export function findPrograms(account: Account | undefined = serverAccount, folders = usualFolders): string {

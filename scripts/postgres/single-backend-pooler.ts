@@ -11,8 +11,8 @@ const endsBatch = new Set(['Q', 'S', 'H']);
 const copyIn = /\bCOPY\s[^;]*\bFROM\s+STDIN\b/i;
 
 /**
- * Lets many clients share one backend, like PgBouncer in transaction mode with one server connection: a client keeps the backend
- * until its transaction ends.
+ * Lets many clients share one backend, like PgBouncer in transaction mode with one server connection: a client keeps
+ * the backend until its transaction ends.
  */
 export class SingleBackendPooler {
   readonly server: Server = createServer({ noDelay: true }, (socket) => void this.serve(socket));
@@ -22,7 +22,10 @@ export class SingleBackendPooler {
   private waiting = 0;
   private lastUser: object | undefined;
 
-  /** @param idleLimit how long a client may idle in a transaction while others wait, in ms. A frozen client would block them all */
+  /**
+   * @param idleLimit how long a client may idle in a transaction while others wait, in ms. A frozen client would block
+   *   them all
+   */
   constructor(
     private readonly backend: Backend,
     private readonly serverVersion: string,
@@ -88,7 +91,11 @@ export class SingleBackendPooler {
     socket.destroy();
   }
 
-  /** Waits for the backend. @returns the function that releases it */
+  /**
+   * Waits for the backend.
+   *
+   * @returns the function that releases it
+   */
   private async take(user: object): Promise<() => void> {
     const before = this.line;
     let release!: () => void;

@@ -15,8 +15,9 @@ export interface Pglite {
 }
 
 /**
- * Starts PGlite, which is PostgreSQL compiled to WebAssembly. It runs one transaction at a time, so to its clients it looks like a
- * pooler in transaction mode. It stops when this process ends, even by SIGKILL.
+ * Starts PGlite, which is PostgreSQL compiled to WebAssembly. It runs one transaction at a time, so to its clients it
+ * looks like a pooler in transaction mode. It stops when this process ends, even by SIGKILL.
+ *
  * @param directory Folder for persistent data. Default: the data is in memory
  */
 export async function startPglite(directory?: string): Promise<Pglite> {

@@ -17,7 +17,10 @@ export interface PostgresOptions {
   readonly programs?: string;
   /** The first port to try. If it is in use, the next one is tried. Default: a random port. */
   readonly port?: number;
-  /** Server settings as in postgresql.conf, such as `{ max_connections: '300' }`. Without a `directory`, durability is off by default. */
+  /**
+   * Server settings as in postgresql.conf, such as `{ max_connections: '300' }`. Without a `directory`, durability is
+   * off by default.
+   */
   readonly settings?: Readonly<Record<string, string>>;
 }
 
@@ -25,8 +28,8 @@ export interface Postgres {
   /** Connects as superuser without a password. Only reachable from this machine. */
   readonly url: string;
   /**
-   * Stops the server and removes temporary data. `immediate` simulates a crash: the next start with the same `directory` runs
-   * recovery.
+   * Stops the server and removes temporary data. `immediate` simulates a crash: the next start with the same
+   * `directory` runs recovery.
    */
   stop(how?: 'fast' | 'immediate'): Promise<void>;
 }

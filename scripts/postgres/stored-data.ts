@@ -15,8 +15,8 @@ export interface StoredData {
 }
 
 /**
- * The databases that belong to a folder such as `.data`, most recently used first: `pglite`, `postgres-<major version>`, and from
- * earlier releases `postgres-<hash>` (1.0.0-rc.1) and `postgres` (0.1.0).
+ * The databases that belong to a folder such as `.data`, most recently used first: `pglite`, `postgres-<major
+ * version>`, and from earlier releases `postgres-<hash>` (1.0.0-rc.1) and `postgres` (0.1.0).
  */
 export function storedData(home: string): StoredData[] {
   const inHome = entriesOf(home).filter((path) => /^(pglite|postgres(-\w+)?)$/.test(basename(path)));

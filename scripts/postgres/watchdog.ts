@@ -1,8 +1,9 @@
 /**
  * A shell script that starts PostgreSQL, waits until the parent process ends, and cleans up.
  *
- * Its standard input is a pipe that only the parent holds open. The kernel closes the pipe when the parent ends for any reason,
- * even SIGKILL, and `read` returns. The script prints `port <number>` when the server is ready, or the log if it can't start.
+ * Its standard input is a pipe that only the parent holds open. The kernel closes the pipe when the parent ends for any
+ * reason, even SIGKILL, and `read` returns. The script prints `port <number>` when the server is ready, or the log if
+ * it can't start.
  */
 export const watchdog = `
 temporary=$1 folder=$2 port=$3 options=$4

@@ -51,7 +51,10 @@ const readyAndIdle = message('Z', 'I');
 /** Whether the answer ends with ReadyForQuery outside a transaction. */
 export const isIdleAfter = (answer: Buffer): boolean => readyAndIdle.equals(answer.subarray(-readyAndIdle.length));
 
-/** Accepts any user without a password. The process id 0 is not the backend's, which tells clients that there is a pooler. */
+/**
+ * Accepts any user without a password. The process id 0 is not the backend's, which tells clients that there is a
+ * pooler.
+ */
 export function greeting(serverVersion: string): Buffer {
   const parameters = {
     server_version: serverVersion,

@@ -26,7 +26,11 @@ export class AccountsAdminService {
     private readonly webhooks: Webhooks<EventTypes>,
   ) {}
 
-  /** Creates all accounts or none, in one statement. @throws ConflictException when a handle or an address is taken */
+  /**
+   * Creates all accounts or none, in one statement.
+   *
+   * @throws ConflictException when a handle or an address is taken
+   */
   async move(accounts: readonly MovedAccount[]): Promise<void> {
     try {
       await this.recorder.transaction((tx) =>
@@ -46,7 +50,11 @@ export class AccountsAdminService {
     }
   }
 
-  /** Disables an account and ends all its sessions. @throws NotFoundException */
+  /**
+   * Disables an account and ends all its sessions.
+   *
+   * @throws NotFoundException
+   */
   async disable(accountId: string): Promise<void> {
     await this.recorder.transaction(async (tx) => {
       await this.setStatus(tx, accountId, 'disabled');
@@ -61,8 +69,9 @@ export class AccountsAdminService {
   }
 
   /**
-   * Deletes an account and all its data. Clients are notified that its sessions ended, and notifications already recorded for its
-   * addresses are still sent. Pending announcements are deleted, since their recipient no longer exists.
+   * Deletes an account and all its data. Clients are notified that its sessions ended, and notifications already
+   * recorded for its addresses are still sent. Pending announcements are deleted, since their recipient no longer
+   * exists.
    *
    * @throws NotFoundException
    */

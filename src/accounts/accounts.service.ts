@@ -24,8 +24,8 @@ export class AccountsService {
   ) {}
 
   /**
-   * Creates accounts, and records events and webhooks in the same transaction: partners are notified only if it commits. If an
-   * address is given, a verification link is sent to it.
+   * Creates accounts, and records events and webhooks in the same transaction: partners are notified only if it
+   * commits. If an address is given, a verification link is sent to it.
    *
    * @throws ConflictException when one of the handles is taken
    */

@@ -22,8 +22,9 @@ interface StoredAddress {
 const columns = `id, email, account_id AS "accountId", is_primary AS "primary", verified_at IS NOT NULL AS verified, replaces`;
 
 /**
- * Manages the email addresses of an account. Verifying an address requires a session of the account, not only access to the
- * mailbox. Otherwise, a stranger who owns a mistyped address could verify it and take over the account with a recovery.
+ * Manages the email addresses of an account. Verifying an address requires a session of the account, not only access to
+ * the mailbox. Otherwise, a stranger who owns a mistyped address could verify it and take over the account with a
+ * recovery.
  */
 @Injectable()
 export class AddressesService {
@@ -34,14 +35,18 @@ export class AddressesService {
     private readonly tokens: LinkTokens,
   ) {}
 
-  /** Adds an address, which must then be verified with a link. @returns its id */
+  /**
+   * Adds an address, which must then be verified with a link.
+   *
+   * @returns its id
+   */
   add(session: Session, email: EmailAddress): Promise<string> {
     return this.changing(session, (tx) => this.addIn(tx, session.accountId, email));
   }
 
   /**
-   * Like {@link add}, in a transaction that has already locked the account. @param replaces the verified address to remove when
-   * the new one is verified
+   * Like {@link add}, in a transaction that has already locked the account. @param replaces the verified address to
+   * remove when the new one is verified
    */
   async addIn(
     tx: EntityManager,
@@ -62,8 +67,9 @@ export class AddressesService {
   }
 
   /**
-   * Replaces an address: an unverified one immediately, a verified one when the new address is verified. A verified address has
-   * only one pending replacement. Correcting a typo therefore invalidates the link that was sent to the mistyped address.
+   * Replaces an address: an unverified one immediately, a verified one when the new address is verified. A verified
+   * address has only one pending replacement. Correcting a typo therefore invalidates the link that was sent to the
+   * mistyped address.
    *
    * @returns the new address's id
    * @throws NotFoundException, ConflictException
@@ -115,8 +121,9 @@ export class AddressesService {
 
   /**
    * Verifies an address of the signed-in user with the token of its link.
-   * @throws NotFoundException if the link was used, has expired, was replaced, or belongs to another account; ConflictException
-   * if another account has verified the address
+   *
+   * @throws NotFoundException if the link was used, has expired, was replaced, or belongs to another account;
+   *   ConflictException if another account has verified the address
    */
   async verify(session: Session, token: string): Promise<void> {
     await this.changing(session, async (tx) => {
@@ -175,10 +182,12 @@ export class AddressesService {
         return work(tx);
       });
     } catch (error) {
-      if (violates(error, 'addresses_once_for_each_account'))
+      if (violates(error, 'addresses_once_for_each_account')) {
         throw new ConflictException('You already have this address.');
-      if (violates(error, 'addresses_proven_once'))
+      }
+      if (violates(error, 'addresses_proven_once')) {
         throw new ConflictException('This address belongs to another account.');
+      }
       throw error;
     }
   }

@@ -37,8 +37,8 @@ interface Row {
 }
 
 /**
- * Sends announcements by email. A separate channel with its own workers, so that an announcement to all users doesn't delay
- * verification and recovery links. Deliveries store only ids; the address and the text are read when sending.
+ * Sends announcements by email. A separate channel with its own workers, so that an announcement to all users doesn't
+ * delay verification and recovery links. Deliveries store only ids; the address and the text are read when sending.
  */
 @DeliveryChannel({ name: 'announcement', maxAge: '3d' })
 export class AnnouncementChannel extends EmailChannel<AnnouncementPayload, AnnouncementRecipient> {
@@ -78,7 +78,10 @@ export class AnnouncementChannel extends EmailChannel<AnnouncementPayload, Annou
     );
   }
 
-  /** Reuses a link that was sent before while its key is configured, so that a retry after a key rotation sends the same email. */
+  /**
+   * Reuses a link that was sent before while its key is configured, so that a retry after a key rotation sends the same
+   * email.
+   */
   private async unsubscribeToken(accountId: string, digests: readonly Buffer[]): Promise<string> {
     const newest = this.tokens.newest('unsubscribe', accountId);
     const sent = digests.flatMap((digest) => this.tokens.rebuild('unsubscribe', accountId, digest) ?? []);

@@ -43,8 +43,8 @@ export class AnnouncementsService {
   ) {}
 
   /**
-   * Writes an announcement to every inbox and records its emails, in a fixed number of statements for any number of recipients.
-   * Does nothing if it was already sent. A concurrent request with the same id waits for the commit.
+   * Writes an announcement to every inbox and records its emails, in a fixed number of statements for any number of
+   * recipients. Does nothing if it was already sent. A concurrent request with the same id waits for the commit.
    *
    * @throws ConflictException when another announcement has this id
    */
@@ -83,8 +83,8 @@ export class AnnouncementsService {
   }
 
   /**
-   * Begins to cancel the emails that are still pending. The announcement stays in the inboxes, because some users have read it.
-   * Does nothing for an unknown id.
+   * Begins to cancel the emails that are still pending. The announcement stays in the inboxes, because some users have
+   * read it. Does nothing for an unknown id.
    */
   async callOff(id: string, actor: string): Promise<void> {
     const announcement = await this.find(id);

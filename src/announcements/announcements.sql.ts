@@ -1,6 +1,6 @@
 /**
- * Writes an announcement to the inbox of every active account. Locks the accounts until the commit, so that a concurrent purge
- * waits and then also deletes these rows.
+ * Writes an announcement to the inbox of every active account. Locks the accounts until the commit, so that a
+ * concurrent purge waits and then also deletes these rows.
  *
  * $1 announcement
  */
@@ -12,8 +12,8 @@ INSERT INTO notifications (account_id, kind, announcement_id)
 SELECT id, 'announcement', $1 FROM recipients`;
 
 /**
- * Creates a delivery for each recipient with a primary address. Skips users who have unsubscribed, unless the announcement is
- * essential.
+ * Creates a delivery for each recipient with a primary address. Skips users who have unsubscribed, unless the
+ * announcement is essential.
  *
  * $1 announcement
  */
@@ -27,7 +27,10 @@ SELECT 'account ' || n.account_id || ', announcement ' || n.announcement_id AS d
   JOIN addresses ad ON ad.account_id = a.id AND ad.is_primary
  WHERE n.announcement_id = $1 AND (an.essential OR a.announcements_by_email)`;
 
-/** Reads an announcement and one recipient for sending. Primary addresses are always verified. $1 announcement · $2 account */
+/**
+ * Reads an announcement and one recipient for sending. Primary addresses are always verified. $1 announcement · $2
+ * account
+ */
 export const messageSql = `
 SELECT an.subject, an.text, an.essential, a.handle, ad.email,
        a.status = 'active' AND n.id IS NOT NULL AS recipient, a.announcements_by_email AS wanted,

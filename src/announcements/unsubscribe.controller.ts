@@ -5,8 +5,8 @@ import { LinkTokens, tokenDigest } from '../links/link-tokens';
 import { page } from '../pages/page';
 
 /**
- * One-click unsubscribe (RFC 8058): mail clients send a POST, without cookies or confirmation. GET only shows a button, since
- * link scanners open every link in an email.
+ * One-click unsubscribe (RFC 8058): mail clients send a POST, without cookies or confirmation. GET only shows a button,
+ * since link scanners open every link in an email.
  */
 @ApiTags('announcements')
 @Controller('unsubscribe')

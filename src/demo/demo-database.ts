@@ -14,8 +14,9 @@ export interface DemoDatabase {
 }
 
 /**
- * Creates a new database on the server of `DATABASE_URL`, without changing existing ones. Without `DATABASE_URL`, starts a
- * temporary one: an installed server or PGlite.
+ * Creates a new database on the server of `DATABASE_URL`, without changing existing ones. Without `DATABASE_URL`,
+ * starts a temporary one: an installed server or PGlite.
+ *
  * @param say gets a line that names the database
  */
 export async function openDemoDatabase(

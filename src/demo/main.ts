@@ -11,8 +11,8 @@ import { table, verdict } from './verdict';
 const width = 100;
 
 /**
- * `npm run demo`: exits with code 0 if every guarantee was kept, 1 if not, and 130 after Ctrl-C during the story. In a terminal,
- * the shop of `npm start` follows.
+ * `npm run demo`: exits with code 0 if every guarantee was kept, 1 if not, and 130 after Ctrl-C during the story. In a
+ * terminal, the shop of `npm start` follows.
  */
 async function main(): Promise<number> {
   const signalled = firstSignal();

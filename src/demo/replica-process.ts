@@ -49,8 +49,8 @@ export class ReplicaProcess {
 
   /** Sends SIGSTOP. The process keeps its connections and stops running, like a suspended machine. */
   freeze(): void {
-    // A frozen process doesn't notice when this process ends, so a shell kills it. The shell waits for the end of a pipe that
-    // closes with this process.
+    // A frozen process doesn't notice when this process ends, so a shell kills it. The shell waits for the end of a
+    // pipe that closes with this process.
     this.guard = spawn('/bin/sh', ['-c', 'read -r line; kill -s KILL "$0"', String(this.child.pid)], {
       detached: true,
       stdio: ['pipe', 'ignore', 'ignore'],
@@ -73,7 +73,11 @@ export class ReplicaProcess {
     });
   }
 
-  /** Sends SIGTERM for a graceful shutdown. @returns its exit code */
+  /**
+   * Sends SIGTERM for a graceful shutdown.
+   *
+   * @returns its exit code
+   */
   async terminate(): Promise<number | null> {
     this.child.kill('SIGTERM');
     await this.ended;

@@ -5,6 +5,7 @@ const patience = 120_000;
 
 /**
  * Waits until `look` returns a value, and returns it.
+ *
  * @param what describes the condition. The error message is "Timed out after 120 s waiting until" and this text
  */
 export async function until<T>(what: string, look: () => Promise<T | undefined> | T | undefined): Promise<T> {

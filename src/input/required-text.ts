@@ -2,6 +2,7 @@ import { BadRequestException } from '@nestjs/common';
 
 /**
  * Reads a text from a request body.
+ *
  * @param rule describes `pattern`
  * @throws BadRequestException that names the field and the rule
  */

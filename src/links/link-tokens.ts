@@ -4,8 +4,9 @@ import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto';
 export type Purpose = 'verification' | 'recovery' | 'unsubscribe';
 
 /**
- * Creates the tokens in links. Tokens are not stored: each is an HMAC of an id, with a key derived from the token digest key, so
- * it can be derived again for each attempt to send the link. Only its SHA-256 digest is stored, to look up a received token.
+ * Creates the tokens in links. Tokens are not stored: each is an HMAC of an id, with a key derived from the token
+ * digest key, so it can be derived again for each attempt to send the link. Only its SHA-256 digest is stored, to look
+ * up a received token.
  */
 export class LinkTokens {
   private readonly keys: readonly Record<Purpose, Buffer>[];
@@ -34,7 +35,9 @@ export class LinkTokens {
   }
 
   /**
-   * Returns the token for a stored digest. Tries all configured keys, so links that are sent after a key rotation still work.
+   * Returns the token for a stored digest. Tries all configured keys, so links that are sent after a key rotation still
+   * work.
+   *
    * @returns undefined if no configured key matches
    */
   rebuild(purpose: Purpose, id: string, digest: Buffer): string | undefined {

@@ -21,8 +21,8 @@ import { notification as notificationKind, recoveryLink, verificationLink } from
 /**
  * The stored payload of a message.
  *
- * Links store only ids: the address and the token are determined when sending, and obsolete links are skipped. Notifications
- * store a copy of the address, so that removing the address can't suppress them.
+ * Links store only ids: the address and the token are determined when sending, and obsolete links are skipped.
+ * Notifications store a copy of the address, so that removing the address can't suppress them.
  */
 type AccountMessage =
   | { readonly is: 'verification_link'; readonly addressId: string }

@@ -1,6 +1,6 @@
 /**
- * Reads a verification link for sending: the address, the account, and the digest of the token. Returns no row if the address was
- * removed or replaced.
+ * Reads a verification link for sending: the address, the account, and the digest of the token. Returns no row if the
+ * address was removed or replaced.
  *
  * $1 address
  */
@@ -11,8 +11,8 @@ SELECT ad.email, a.handle, ad.token_digest AS digest, ad.verified_at IS NOT NULL
  WHERE ad.id = $1`;
 
 /**
- * Reads a recovery link for sending. Returns no row if the account was deleted. $1 recovery · $2 the address that was primary
- * when the recovery started
+ * Reads a recovery link for sending. Returns no row if the account was deleted. $1 recovery · $2 the address that was
+ * primary when the recovery started
  */
 export const recoverySql = `
 SELECT ad.email, a.handle, r.token_digest AS digest, a.status = 'active' AS active,
@@ -22,7 +22,10 @@ SELECT ad.email, a.handle, r.token_digest AS digest, a.status = 'active' AS acti
   LEFT JOIN addresses ad ON ad.id = $2 AND ad.account_id = a.id AND ad.verified_at IS NOT NULL
  WHERE r.id = $1`;
 
-/** Reads new notifications with their accounts and verified addresses. Announcements have their own channel. $1 notifications */
+/**
+ * Reads new notifications with their accounts and verified addresses. Announcements have their own channel. $1
+ * notifications
+ */
 export const noticesSql = `
 SELECT n.id, n.account_id AS "accountId", n.kind, n.data, a.handle,
        (SELECT coalesce(jsonb_agg(jsonb_build_object('id', ad.id, 'email', ad.email, 'primary', ad.is_primary)

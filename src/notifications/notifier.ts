@@ -21,8 +21,8 @@ export class Notifier {
   constructor(private readonly recorder: DeliveryRecorder) {}
 
   /**
-   * Writes notifications to the inboxes and records the event in the same transaction, so that inboxes and emails always match.
-   * All notifications must be created here.
+   * Writes notifications to the inboxes and records the event in the same transaction, so that inboxes and emails
+   * always match. All notifications must be created here.
    */
   async record(
     tx: EntityManager,

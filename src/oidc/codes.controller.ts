@@ -112,9 +112,10 @@ export class CodesController {
   }
 
   /**
-   * Redeems a code in one statement, so that it can only be used once. A trigger records that the client holds tokens. The
-   * statement locks the session before the code, in the same order as ending a session does. So either the end of the session
-   * waits and the client is notified of it, or the session has already ended and the client gets no tokens.
+   * Redeems a code in one statement, so that it can only be used once. A trigger records that the client holds tokens.
+   * The statement locks the session before the code, in the same order as ending a session does. So either the end of
+   * the session waits and the client is notified of it, or the session has already ended and the client gets no
+   * tokens.
    */
   private async redeemed(digest: Buffer, clientId: string, redirectUri: string): Promise<SessionOfCode | undefined> {
     const [[session]] = await this.dataSource.query<[SessionOfCode[], number]>(

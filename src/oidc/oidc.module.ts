@@ -14,7 +14,8 @@ import { SigningKeys } from './signing-keys';
 export class OidcModule {
   static forRoot(issuer: Issuer): DynamicModule {
     const { current } = issuer.keys;
-    // The module requires a key for RS256, the default of clients. Here all clients get the current key, so this one never signs.
+    // The module requires a key for RS256, the default of clients. Here all clients get the current key, so this one
+    // never signs.
     const spare = current.alg === 'RS256' ? [] : [new SigningKeys(newSecrets().signingKeys).current];
     return {
       module: OidcModule,

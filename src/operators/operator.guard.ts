@@ -11,9 +11,9 @@ interface Request extends IncomingMessage {
 }
 
 /**
- * Accepts requests with the operators' token. Browsers ask for a user name, which is used in the audit trail, and for the token
- * as password. Programs send `authorization: Bearer <token>`. This is only for trying things out; real applications should use
- * their own users and a guard that checks roles.
+ * Accepts requests with the operators' token. Browsers ask for a user name, which is used in the audit trail, and for
+ * the token as password. Programs send `authorization: Bearer <token>`. This is only for trying things out; real
+ * applications should use their own users and a guard that checks roles.
  */
 export class OperatorGuard implements CanActivate {
   /** @param isLocal whether requests from this machine need no token */

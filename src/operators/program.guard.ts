@@ -7,8 +7,8 @@ export class OperatorDoor {
 }
 
 /**
- * A guard for the operators' own API. It only accepts the token as `authorization: Bearer`. Browsers send basic credentials
- * automatically, so accepting those would allow CSRF.
+ * A guard for the operators' own API. It only accepts the token as `authorization: Bearer`. Browsers send basic
+ * credentials automatically, so accepting those would allow CSRF.
  */
 @Injectable()
 export class ProgramGuard implements CanActivate {

@@ -11,8 +11,8 @@ interface Request {
  * Whether a request was sent on this machine, by a program or by a page of this application.
  *
  * - The `Host` header must be a local name, because a foreign site can point its own name to 127.0.0.1 (DNS rebinding).
- * - Requests through a proxy or a tunnel come from elsewhere. By default, nginx sends the local name as `Host` and adds no header. Before
- *   version 1.29.7 it used HTTP/1.0; since then, only its configuration can tell.
+ * - Requests through a proxy or a tunnel come from elsewhere. By default, nginx sends the local name as `Host` and adds
+ *   no header. Before version 1.29.7 it used HTTP/1.0; since then, only its configuration can tell.
  * - Pages of other sites may only link here. Browsers tell with `Sec-Fetch-Site`, older ones with `Origin`.
  */
 export function isFromThisMachine({ method, httpVersion, headers, socket }: Request): boolean {

@@ -5,7 +5,10 @@ import { orderPlaced } from './order-placed';
 
 @Injectable()
 export class Loyalty {
-  /** The points commit together with the delivery's success, so a crash can't add them twice. A deleted account gets none. */
+  /**
+   * The points commit together with the delivery's success, so a crash can't add them twice. A deleted account gets
+   * none.
+   */
   @DeliveryHandler(orderPlaced, { name: 'loyalty', transactional: true })
   async addPoints({ accountId }: PayloadOf<typeof orderPlaced>, { tx }: Handling<EntityManager>): Promise<void> {
     await tx.query(

@@ -38,7 +38,10 @@ export class OrdersService {
     return number;
   }
 
-  /** Saves orders together with the messages that they cause: a confirmation by email, a notification of every partner, and webhooks. */
+  /**
+   * Saves orders together with the messages that they cause: a confirmation by email, a notification of every partner,
+   * and webhooks.
+   */
   place(orders: readonly NewOrder[]): Promise<Order[]> {
     return this.recorder.transaction(async (tx) => {
       const placed: StoredOrder[] = [];

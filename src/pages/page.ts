@@ -1,4 +1,8 @@
-/** Renders a plain HTML page. @param parts trusted HTML, without user input */
+/**
+ * Renders a plain HTML page.
+ *
+ * @param parts trusted HTML, without user input
+ */
 export const page = (title: string, ...parts: readonly string[]): string => `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">

@@ -26,7 +26,10 @@ interface Recipient {
   readonly partnerId: string;
 }
 
-/** Notifies every partner of every new account and order. Each partner has a lane, so that a slow one doesn't delay the others. */
+/**
+ * Notifies every partner of every new account and order. Each partner has a lane, so that a slow one doesn't delay the
+ * others.
+ */
 @DeliveryChannel({ name: 'partner_notification', maxAge: '1d' })
 export class PartnerNotificationChannel implements ChannelHandler<PartnerNotification, Recipient> {
   constructor(

@@ -32,8 +32,8 @@ export class RecoveryService {
   ) {}
 
   /**
-   * Sends a recovery link to a primary address of an active account, unless one was sent in the last five minutes. The result
-   * doesn't reveal whether the account exists, since anyone can call this.
+   * Sends a recovery link to a primary address of an active account, unless one was sent in the last five minutes. The
+   * result doesn't reveal whether the account exists, since anyone can call this.
    */
   async start(email: EmailAddress): Promise<void> {
     await this.recorder.transaction(async (tx) => {
@@ -69,8 +69,8 @@ export class RecoveryService {
   }
 
   /**
-   * Completes a recovery after its link was followed: ends every session, and adds the given passkey or, without one, removes all
-   * passkeys. Notifies every verified address.
+   * Completes a recovery after its link was followed: ends every session, and adds the given passkey or, without one,
+   * removes all passkeys. Notifies every verified address.
    *
    * @throws NotFoundException if the link was used, cancelled, has expired, or never existed
    */
@@ -94,8 +94,8 @@ export class RecoveryService {
   }
 
   /**
-   * Removes the passkey that a recovery added, and ends all other sessions. Requires a session that was started with a passkey
-   * older than the recovery, within seven days.
+   * Removes the passkey that a recovery added, and ends all other sessions. Requires a session that was started with a
+   * passkey older than the recovery, within seven days.
    *
    * @throws NotFoundException, ForbiddenException
    */

@@ -18,8 +18,8 @@ export class SessionsService {
   constructor(private readonly recorder: DeliveryRecorder) {}
 
   /**
-   * Creates a session. It locks the account, so it waits for a recovery that is ending the account's sessions, and a new recovery
-   * waits for the commit. Otherwise, a session created during a recovery could survive it.
+   * Creates a session. It locks the account, so it waits for a recovery that is ending the account's sessions, and a
+   * new recovery waits for the commit. Otherwise, a session created during a recovery could survive it.
    *
    * @returns the token, which is not stored; undefined if the account is not active or the passkey was removed
    */
@@ -46,8 +46,8 @@ export class SessionsService {
   }
 
   /**
-   * Locks the account of a signed-in user before a change. Changes to an account wait for each other and for a recovery. If the
-   * session ends while waiting, the request changes nothing.
+   * Locks the account of a signed-in user before a change. Changes to an account wait for each other and for a
+   * recovery. If the session ends while waiting, the request changes nothing.
    *
    * @throws UnauthorizedException when the session has ended
    */
@@ -58,11 +58,11 @@ export class SessionsService {
   }
 
   /**
-   * Ends sessions and records an event for each. Always use it to end sessions early. Expired sessions are deleted without an
-   * event, since clients know when they expire.
+   * Ends sessions and records an event for each. Always use it to end sessions early. Expired sessions are deleted
+   * without an event, since clients know when they expire.
    *
-   * Locks the account first, so that sessions being created are ended as well. Locking the sessions waits for codes that are
-   * being redeemed, so a client is either notified or gets no tokens.
+   * Locks the account first, so that sessions being created are ended as well. Locking the sessions waits for codes
+   * that are being redeemed, so a client is either notified or gets no tokens.
    *
    * @returns the number of ended sessions
    */

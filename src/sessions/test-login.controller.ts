@@ -21,8 +21,8 @@ class BegunSession {
 }
 
 /**
- * Signs in as any user without authentication, which this application doesn't demonstrate. The application doesn't start with it
- * in production.
+ * Signs in as any user without authentication, which this application doesn't demonstrate. The application doesn't
+ * start with it in production.
  */
 @ApiTags('test login')
 @Controller('test-login')
@@ -51,8 +51,9 @@ export class TestLoginController {
       );
       return account && this.sessions.begin(tx, account.id, account.passkeyId);
     });
-    if (!session)
+    if (!session) {
       throw new NotFoundException('There is no active account with this handle, or it has no such passkey.');
+    }
     return session;
   }
 }

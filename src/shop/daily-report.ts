@@ -11,7 +11,10 @@ const eachMorning = scheduled('0 6 * * *', { timeZone });
 export class DailyReport {
   constructor(private readonly dataSource: DataSource) {}
 
-  /** Counts back from the planned time, so a report that runs late covers the same orders. A local day can have 23 or 25 hours. */
+  /**
+   * Counts back from the planned time, so a report that runs late covers the same orders. A local day can have 23 or 25
+   * hours.
+   */
   @EmailHandler(eachMorning, { name: 'daily-report' })
   async write({ at }: PayloadOf<typeof eachMorning>): Promise<Email> {
     const [counts] = await this.dataSource.query<[{ orders: string; refunded: string }]>(

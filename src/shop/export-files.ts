@@ -12,6 +12,7 @@ const keptFor = 30 * 86_400_000;
 export class ExportFiles {
   /**
    * Replaces everything from `position` on, so a part that is repeated after a crash is in the file only once.
+   *
    * @returns the new length of the file
    */
   async write(id: string, position: number, text: string): Promise<number> {

@@ -3,7 +3,10 @@ import { DeliveryHandler, type PayloadOf } from 'nest-deliveries';
 import { orderPlaced } from '../orders/order-placed';
 import { items } from './customers';
 
-/** The shop also sells gift cards, which are missing here. Add one, restart the shop, and retry the failures in the dashboard. */
+/**
+ * The shop also sells gift cards, which are missing here. Add one, restart the shop, and retry the failures in the
+ * dashboard.
+ */
 const taxes: Readonly<Record<string, { readonly percent: number }>> = {
   ...Object.fromEntries(items.map((item) => [item, { percent: 20 }])),
 };

@@ -76,8 +76,9 @@ export class Live implements OnApplicationBootstrap {
   async onApplicationBootstrap(): Promise<void> {
     await this.opening.customers();
     const today = new Date(new Date().setHours(0, 0, 0, 0));
-    for (const row of await this.dataSource.query<Count[]>(arrivedSql, [today]))
+    for (const row of await this.dataSource.query<Count[]>(arrivedSql, [today])) {
       this.counts.get(nameOf(row))!.arrived += row.count;
+    }
   }
 
   async read(): Promise<ShopState> {

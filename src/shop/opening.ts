@@ -14,7 +14,10 @@ import { smallStores, storeEndpoints, storeNames, tenantOf } from './stores';
 
 const hour = 3_600_000;
 
-/** Registers customers and stores, and fills in the orders since the last start: at the first start, those of a day. The workers start afterwards. */
+/**
+ * Registers customers and stores, and fills in the orders since the last start: at the first start, those of a day. The
+ * workers start afterwards.
+ */
 @Injectable()
 export class Opening {
   private opened: Promise<Customer[]> | undefined;

@@ -5,7 +5,10 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '../free-port';
 
-/** The simulated partners. The demo notifies them on a channel of the application, and the shop sends them logout tokens. */
+/**
+ * The simulated partners. The demo notifies them on a channel of the application, and the shop sends them logout
+ * tokens.
+ */
 export const partnerNames = ['Acme', 'Initech', 'Globex', 'Hooli', 'Stark'] as const;
 
 /** Usually the same at each start, because the URLs of partners are stored with the messages for them. */

@@ -174,8 +174,9 @@ export class Past {
   private event(type: string, payload: object, at: number, deliveries: readonly DeliveryRow[]): string {
     const [id, time] = [uuidv7({ msecs: at }), iso(at)];
     this.rows.events.push({ id, type, payload, occurred_at: time, delivery_ids: deliveries.map((each) => each.id) });
-    for (const each of deliveries)
+    for (const each of deliveries) {
       this.rows.deliveries.push({ ...each, event_id: id, created_at: time, waiting_since: time });
+    }
     return id;
   }
 }

@@ -23,7 +23,10 @@ import { ShopController } from './shop.controller';
 import { Shop } from './shop.service';
 import { StoreServers } from './store-servers';
 
-/** Simulated customers and stores, for people who try the application. Never import it into an application with real data. */
+/**
+ * Simulated customers and stores, for people who try the application. Never import it into an application with real
+ * data.
+ */
 @Module({})
 export class ShopModule {
   static forRoot(

@@ -65,14 +65,21 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
     clearTimeout(this.next);
   }
 
-  /** Customers order more often while someone watches. @returns a function to call at the end */
+  /**
+   * Customers order more often while someone watches.
+   *
+   * @returns a function to call at the end
+   */
   watch(): () => void {
     this.watchers += 1;
     if (this.watchers === 1) this.continue();
     return () => void (this.watchers -= 1);
   }
 
-  /** Places many orders in the background, without payments. More presses of the button make the line longer, not faster. */
+  /**
+   * Places many orders in the background, without payments. More presses of the button make the line longer, not
+   * faster.
+   */
   rush(): void {
     const { line } = this;
     const { rush, batch, rest } = this.settings.load;
@@ -95,8 +102,9 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   /** Makes a store reachable again, and does what an operator would: send what waits for it now. */
   async bringBack(tenant: string): Promise<void> {
     this.servers.setDown(tenant, false);
-    for (const { id } of storeEndpoints.filter((each) => each.tenant === tenant))
+    for (const { id } of storeEndpoints.filter((each) => each.tenant === tenant)) {
       await this.operations.begin('send', { channel: 'webhooks', lane: id }, { actor: 'you' });
+    }
   }
 
   latest(count: number): Promise<RecentOrder[]> {
@@ -140,7 +148,11 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
     return { accountId: anyOf(this.customers).accountId, item: anyItem(), store: anyStore().tenant };
   }
 
-  /** The handler `checkout` places the order when the payment has arrived. @returns its number */
+  /**
+   * The handler `checkout` places the order when the payment has arrived.
+   *
+   * @returns its number
+   */
   private async pay(order = this.anyOrder()): Promise<number> {
     const number = await this.orders.reserveNumber();
     const { address, family, port } = this.server.address() as AddressInfo;

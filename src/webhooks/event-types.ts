@@ -33,5 +33,8 @@ export const subjectOf = ({ number }: Pick<OrderData, 'number'>): string => `ord
 
 export type EventTypes = typeof eventTypes;
 
-/** The tenant of all partners, whose endpoints are registered by operators. Each store and each account is a tenant, too. */
+/**
+ * The tenant of all partners, whose endpoints are registered by operators. Each store and each account is a tenant,
+ * too.
+ */
 export const partnersTenant = 'partners';

@@ -10,8 +10,9 @@ export interface WebhookSecrets {
 }
 
 /**
- * Derives the webhook secrets from the token digest keys (HKDF, RFC 5869), so that the application has only one set of secrets to
- * manage. There is one storage key per digest key, newest first. The derived keys don't reveal the digest keys.
+ * Derives the webhook secrets from the token digest keys (HKDF, RFC 5869), so that the application has only one set of
+ * secrets to manage. There is one storage key per digest key, newest first. The derived keys don't reveal the digest
+ * keys.
  */
 export function webhookSecrets({ tokenDigestKeys }: Pick<Secrets, 'tokenDigestKeys'>): WebhookSecrets {
   const [primary, ...older] = tokenDigestKeys.map((key) => {

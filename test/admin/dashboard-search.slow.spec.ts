@@ -14,8 +14,9 @@ describe('finding a webhook in the dashboard', () => {
     await app.endpoint('cust-1', 'Shop', 204);
     await app.endpoint('cust-1', 'ERP', 500);
     const { server } = await app.endpoint('cust-10', 'Shop', 204);
-    for (let nth = 11; nth < 20; nth++)
+    for (let nth = 11; nth < 20; nth++) {
       await app.webhooks.of(`cust-${nth}`).create({ url: server.url, eventTypes: ['*'] });
+    }
     id = await app.publish('cust-1', 'order.paid', 'ord_123');
     for (let nth = 0; nth < 22; nth++) await app.publish(`cust-${10 + (nth % 10)}`, 'order.shipped', `ord_${nth}`);
     const open = 'SELECT FROM deliveries.deliveries WHERE attempts = 0 OR claim_token IS NOT NULL';

@@ -25,8 +25,9 @@ describe('the first page of a webhook business', () => {
     count: number,
     type: Parameters<BusinessApp['publish']>[1] = 'order.paid',
   ): Promise<void> {
-    for (const tenant of tenants)
+    for (const tenant of tenants) {
       for (let nth = 0; nth < count; nth++) await app.publish(tenant, type, `ord_${orders++}`);
+    }
   }
 
   async function send(...what: Parameters<typeof publish>): Promise<void> {
@@ -103,8 +104,9 @@ describe('the first page of a webhook business', () => {
 
   it('shows disabled endpoints as disabled, and not as an outage', async () => {
     const tenants = await customers('shop', 6, 204);
-    for (const own of tenants.slice(1).map((tenant) => app.webhooks.of(tenant)))
+    for (const own of tenants.slice(1).map((tenant) => app.webhooks.of(tenant))) {
       await own.disable((await own.endpoints()).items[0]!.id);
+    }
     await send(tenants, 3);
     await letPass('5 minutes');
     const page = await firstPage();

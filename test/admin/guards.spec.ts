@@ -114,8 +114,9 @@ describe('guards whose dependencies only their own module provides', () => {
     };
     const frame = { ...image, 'sec-fetch-mode': 'navigate', 'sec-fetch-dest': 'iframe' };
     for (const headers of [image, frame]) {
-      for (const path of ['api/pauses', 'api/deliveries', ''])
+      for (const path of ['api/pauses', 'api/deliveries', '']) {
         expect(await ask(`${url}/${path}`, { headers })).toBe(403);
+      }
     }
     expect(app!.get(Users, { strict: false }).asked).toBe(asked);
     // A link in a chat, and an application on another domain that sends its token.

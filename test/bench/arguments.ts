@@ -68,8 +68,9 @@ function chosen<T extends string | number>(
   if (list === undefined) return known;
   return list.split(',').map((name) => {
     const value = known.find((each) => String(each) === name);
-    if (value === undefined)
+    if (value === undefined) {
       throw new Error(`--${option}: unknown value "${name}". Known values: ${known.join(', ')}.`);
+    }
     return value;
   });
 }

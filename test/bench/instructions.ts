@@ -45,7 +45,11 @@ function startApplication(connection: string) {
   );
 }
 
-/** Without valgrind, which slows the server down fifty times. @returns the server's URL */
+/**
+ * Without valgrind, which slows the server down fifty times.
+ *
+ * @returns the server's URL
+ */
 async function prepare(directory: string): Promise<string> {
   const server = await startPostgres({ directory });
   const app = await startApplication(server.url);

@@ -75,7 +75,10 @@ const read = (files: string): Result =>
     .map((file) => JSON.parse(readFileSync(file, 'utf8')) as Result)
     .reduce(joined);
 
-/** Combines parts that ran one after the other; later results replace earlier ones. Machine and server details come from the first. */
+/**
+ * Combines parts that ran one after the other; later results replace earlier ones. Machine and server details come from
+ * the first.
+ */
 const joined = (first: Result, second: Result): Result => ({
   ...first,
   command: `${first.command} && ${second.command}`,

@@ -7,7 +7,9 @@ import { endOf, spawnTs, type TsChildEnd } from '../support/ts-child';
 export type CommandResult = Pick<TsChildEnd, 'code' | 'stdout' | 'stderr'>;
 
 /**
- * Runs a command of the reference application in this process, one at a time. A separate process would take a second to load.
+ * Runs a command of the reference application in this process, one at a time. A separate process would take a second to
+ * load.
+ *
  * @param url Database URL; undefined to leave it unset
  */
 export async function runCommand(
@@ -53,7 +55,11 @@ export interface CommandEnd extends TsChildEnd {
   readonly lingered: number;
 }
 
-/** Runs a command of the reference application. @param url Database URL; undefined to leave it unset */
+/**
+ * Runs a command of the reference application.
+ *
+ * @param url Database URL; undefined to leave it unset
+ */
 export async function deliveries(args: readonly string[], url: string | undefined): Promise<CommandEnd> {
   const child = spawnTs('src/cli.ts', { args, env: { DATABASE_URL: url }, stdio: ['ignore', 'pipe', 'pipe'] });
   let lastWord = performance.now();

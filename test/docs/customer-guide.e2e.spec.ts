@@ -47,7 +47,8 @@ describe.each([
   });
 
   it('refuses a changed body, another key, an old request and an unsigned one', async () => {
-    for (const request of [{ isChanged: true }, { keys: [newKey()] }, { age: 310 }, { keys: [] }])
+    for (const request of [{ isChanged: true }, { keys: [newKey()] }, { age: 310 }, { keys: [] }]) {
       expect(await statusOf(request)).toBe(400);
+    }
   });
 });

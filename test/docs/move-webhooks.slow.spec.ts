@@ -86,8 +86,9 @@ it('each event goes out once through a switch and a rollback, while orders keep 
   };
   const duringOrders = (step: () => Promise<unknown>) => Promise.all([pay(), pay(), step().then(pay), pay(), pay()]);
   try {
-    for (let run = 0; run < 2; run += 1)
+    for (let run = 0; run < 2; run += 1) {
       await duringOrders(async () => expect(await importEndpoints(stage.webhooks as never, account, rows)).toEqual([]));
+    }
     await duringOrders(() => database.query('UPDATE accounts SET webhooks_moved = true'));
     await duringOrders(() => database.query('UPDATE accounts SET webhooks_moved = false'));
     await stage.tester.settled({ within: '1m' });

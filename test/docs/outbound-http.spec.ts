@@ -23,7 +23,10 @@ describe('the comparison with the IANA registries', () => {
 
   afterAll(() => rmSync(folder, { recursive: true }));
 
-  /** The format of the registries: quoted cells, footnote marks, two blocks in one cell, and blanks for deprecated blocks. */
+  /**
+   * The format of the registries: quoted cells, footnote marks, two blocks in one cell, and blanks for deprecated
+   * blocks.
+   */
   function csv(table: readonly Block[]): string {
     const rows = table
       .filter(({ allocated }) => allocated !== '—')

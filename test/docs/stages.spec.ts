@@ -60,9 +60,10 @@ test('the transactional handlers write once, although their first commit fails',
     CREATE TABLE credits (account_id text, amount int, attempt serial);
     CREATE TABLE sales (order_id text, attempt serial);
     CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'The first commit fails'; END $$`);
-  for (const table of ['credits', 'sales'])
+  for (const table of ['credits', 'sales']) {
     await database.query(`CREATE CONSTRAINT TRIGGER refuse AFTER INSERT ON ${table} INITIALLY DEFERRED
       FOR EACH ROW WHEN (NEW.attempt = 1) EXECUTE FUNCTION refuse()`);
+  }
   const app = await startApp({
     imports: [hostDatabase(database.url), DeliveriesModule.forRoot(), DeliveriesTestingModule],
     providers: [SignUps, WelcomeCredits, Sales],

@@ -48,8 +48,9 @@ describeInBrowser('how emails look', () => {
             const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth');
             if (overflow > 0) findings.push(`${place}: ${overflow} px wider than the screen`);
             const ground = await page.evaluate<number>(lightness);
-            if (ground > 0.5 !== (scheme === 'light'))
+            if (ground > 0.5 !== (scheme === 'light')) {
               findings.push(`${place}: its ground has a lightness of ${ground}`);
+            }
             findings.push(...(await seriousFindings(page)).map((finding) => `${place}: ${finding}`));
             const path = join(folder, `${name}-${width}-${scheme}.png`);
             if (isPictured) await page.screenshot({ path, fullPage: true });

@@ -178,8 +178,9 @@ describe('errors without a reply', () => {
     // Once the message is handed over, the signal no longer ends the session.
     expect(Math.max(...ends.map(({ waited }) => waited))).toBeLessThanOrEqual(400 + 500 + lateFactor * 500);
     await until('all connections are closed', () => relays.every(({ sessions }) => sessions === 0));
-    for (const { result } of ends)
+    for (const { result } of ends) {
       expect(result.outcome).toEqual({ type: 'retry', kind: expect.stringMatching(/^timeout/) });
+    }
   });
 
   it.each(['reset', 'close'] as const)(

@@ -93,7 +93,10 @@ it.each([
 describe('a sender that nodemailer refuses', () => {
   // As `docker run --env-file` passes a quoted value.
   const quoted = '"Shop <shop@example.com>"';
-  /** Earlier versions refuse few senders, so this transport does it for them. `npm run test:newest` runs nodemailer's own check. */
+  /**
+   * Earlier versions refuse few senders, so this transport does it for them. `npm run test:newest` runs nodemailer's
+   * own check.
+   */
   const strictTransport: object = {
     name: 'strict',
     version: '1',
@@ -203,8 +206,9 @@ for (const name of ['text', 'html', 'watchHtml', 'amp', 'icalEvent']) {
   for (const key of ['content', 'raw']) places.set(`${name}.${key}`, (content) => ({ [name]: { [key]: content } }));
 }
 for (const name of ['attachments', 'alternatives']) {
-  for (const key of ['content', 'raw'])
+  for (const key of ['content', 'raw']) {
     places.set(`${name}[0].${key}`, (content) => ({ [name]: [{ [key]: content }] }));
+  }
 }
 
 it('names an unreadable stream in every place for content, and survives one that is not used', async () => {

@@ -7,12 +7,16 @@ import { until } from '../support/until';
 import { readers, useMail } from './support/harness';
 
 /**
- * The bound of docs/guarantees.md for 20 slots. A lower number would limit time, because later emails leave while a returned one is claimed again.
- * An email that loses its place is passed by all that leave, so the tests wait for 30 more than this.
+ * The bound of docs/guarantees.md for 20 slots. A lower number would limit time, because later emails leave while a
+ * returned one is claimed again. An email that loses its place is passed by all that leave, so the tests wait for 30
+ * more than this.
  */
 const bound = 2 * 20;
 
-/** By how many later emails each of the first `count` was passed, at most. One that hasn't left yet was passed by all later ones. */
+/**
+ * By how many later emails each of the first `count` was passed, at most. One that hasn't left yet was passed by all
+ * later ones.
+ */
 function mostPassed(queued: readonly string[], sent: readonly string[], count: number): number {
   const passing = (address: string, place: number): number =>
     sent

@@ -16,8 +16,9 @@ const messageOf = (call: Promise<unknown>) => call.then(String, (error: Error) =
 /** What is logged at `log` and `debug`. */
 function logged(): any[] {
   const entries: unknown[] = [];
-  for (const level of ['log', 'debug'] as const)
+  for (const level of ['log', 'debug'] as const) {
     spies.push(jest.spyOn(Logger.prototype, level).mockImplementation((entry) => void entries.push(entry)));
+  }
   return entries;
 }
 

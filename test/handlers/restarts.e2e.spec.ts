@@ -75,8 +75,9 @@ it('names the missing hooks although earlier processes had them, and not their s
   );
   await endLease();
   expect(await stage.count(`deliveries WHERE last_error = 'shutdown'`)).toBe(1);
-  for (const command of ['situation', 'doctor'])
+  for (const command of ['situation', 'doctor']) {
     expect((await stage.command(command)).stdout).toMatch(/^(?!.*keeps failing).*app\.enableShutdownHooks\(\)/s);
+  }
 
   // With an expired lease, the worker's first claim would race its search for interrupted deliveries.
   await stage.database.query(`UPDATE deliveries.deliveries SET lease_expires_at = now() + interval '5 minutes'`);

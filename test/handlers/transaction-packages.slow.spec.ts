@@ -257,8 +257,9 @@ it.each(['TypeORM', 'Prisma', 'pg'] as const)(
   async (name) => {
     for (const then of [() => undefined, undo]) {
       const app = await start(name, async ({ tx }) => {
-        for (const text of ['BEGIN', increment, 'COMMIT'])
+        for (const text of ['BEGIN', increment, 'COMMIT']) {
           await (name === 'Prisma' ? tx.$executeRawUnsafe(text) : tx.query(text));
+        }
         await then();
       });
       await record(app, ...orders(1));

@@ -35,8 +35,9 @@ async function main() {
   skipWarmUp(app);
   let starts = 0;
   countStarts(app, () => (starts += 1) === 20 && process.kill(process.pid, 'SIGKILL'));
-  for (; ; await delay(10))
+  for (; ; await delay(10)) {
     await client.transaction((tx) => app.get(DeliveryRecorder).record(tx, orderPaid({ orderId: '1' })));
+  }
 }
 
 void main();

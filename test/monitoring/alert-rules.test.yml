@@ -80,7 +80,8 @@ tests:
           - exp_labels: { severity: critical, channel: push }
             exp_annotations:
               summary: 'Channel push: deliveries are due, but there was no attempt for 5 minutes'
-              description: 'No process sends this channel. Check the options run and workers, and the liveness of the processes.'
+              description:
+                'No process sends this channel. Check the options run and workers, and the liveness of the processes.'
               runbook_url: 'https://example.com/docs/runbooks.md#no-worker-is-sending'
 
   # A paused channel is not overdue.
@@ -306,7 +307,9 @@ tests:
           - exp_labels: { severity: warning, channel: email }
             exp_annotations:
               summary: 'email is late'
-              description: 'Work has waited for half an hour, or for its lateAfter. It fails, is slow or paused, or does not run. The dashboard says which.'
+              description:
+                'Work has waited for half an hour, or for its lateAfter. It fails, is slow or paused, or does not run.
+                The dashboard says which.'
               runbook_url: 'https://example.com/docs/runbooks.md#work-is-late'
 
   - interval: 1m
@@ -320,7 +323,9 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: 'The work of the application is at risk'
-              description: 'Workers crash, a handler loops, a backlog will expire, or applications do not fit together. The dashboard says which.'
+              description:
+                'Workers crash, a handler loops, a backlog will expire, or applications do not fit together. The
+                dashboard says which.'
               runbook_url: 'https://example.com/docs/runbooks.md#work-is-at-risk'
 
   - interval: 1m

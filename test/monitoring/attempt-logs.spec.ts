@@ -41,7 +41,8 @@ async function start(options: DeliveriesOptions = {}): Promise<void> {
 }
 
 /**
- * Collects the log entries about attempts, as a logger that accepts objects gets them. Call it after the start, which sets its own logger.
+ * Collects the log entries about attempts, as a logger that accepts objects gets them. Call it after the start, which
+ * sets its own logger.
  */
 function attemptLines(): Line[] {
   const lines: Line[] = [];

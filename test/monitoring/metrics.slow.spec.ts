@@ -338,8 +338,9 @@ it('exports exactly the metrics that the dashboard, the alert rules and the guid
     text('observability/alert-rules.yml') + text('observability/grafana-dashboard.json').replaceAll('\\"', '"');
   const asked = [...exact.matchAll(/\b(outcome|state|kind)=~?"([a-z_|]+)"/g)];
   expect(asked.length).toBeGreaterThan(5);
-  for (const [, label, values] of asked)
+  for (const [, label, values] of asked) {
     for (const value of values!.split('|')) expect(samples).toContain(`${label}="${value}"`);
+  }
 
   // The guide must list every alert.
   const alerts = [...text('observability/alert-rules.yml').matchAll(/- alert: (\w+)/g)].map(([, name]) => name);

@@ -132,8 +132,9 @@ it('finds the state and the outages of receivers from the reports of three proce
     for (const tally of processes) {
       if (random() < 0.6 && step < 149) continue;
       const receivers = tally.takeReceivers(() => true);
-      if (receivers.length > 0)
+      if (receivers.length > 0) {
         await own.transaction((run) => run(mergeReceiversSql('deliveries'), reportsOf(receivers)));
+      }
     }
   }
 

@@ -9,8 +9,8 @@ export interface BlackHole {
 }
 
 /**
- * An address that never answers connection attempts: its process is stopped and its queue of pending connections is full, so the kernel
- * drops every further SYN. Linux only.
+ * An address that never answers connection attempts: its process is stopped and its queue of pending connections is
+ * full, so the kernel drops every further SYN. Linux only.
  */
 export async function startBlackHole(host: string): Promise<BlackHole> {
   const script = `const s = require('node:net').createServer(() => {});

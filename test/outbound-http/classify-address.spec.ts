@@ -112,8 +112,9 @@ describe('the address table', () => {
 });
 
 /**
- * The first address of each section of the address space, with the verdicts of `registry` and `strict`. A single word applies to
- * both; an asterisk means that the embedded IPv4 address decides. Taken from the registries, not from the table under test.
+ * The first address of each section of the address space, with the verdicts of `registry` and `strict`. A single word
+ * applies to both; an asterisk means that the embedded IPv4 address decides. Taken from the registries, not from the
+ * table under test.
  */
 const stretches = {
   ipv4: `

@@ -5,7 +5,8 @@ function isEnvironment(value: unknown): value is NodeJS.ProcessEnv {
 }
 
 /**
- * Runs with changed variables in the real environment of the process. In Jest, `process.env` is a copy that Node's own modules don't use.
+ * Runs with changed variables in the real environment of the process. In Jest, `process.env` is a copy that Node's own
+ * modules don't use.
  */
 export async function withEnvironment<T>(
   variables: Readonly<Record<string, string | undefined>>,

@@ -29,8 +29,8 @@ export interface ReceiverOptions {
 }
 
 /**
- * A receiver that works with raw bytes instead of HTTP. `onRequest` is called when the head of a request has arrived, and can write
- * anything to the socket.
+ * A receiver that works with raw bytes instead of HTTP. `onRequest` is called when the head of a request has arrived,
+ * and can write anything to the socket.
  */
 export async function startReceiver(
   onRequest: (connection: Accepted) => void,

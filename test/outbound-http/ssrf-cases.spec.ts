@@ -136,7 +136,10 @@ describe('refused destinations are never connected to', () => {
     return await http.post(url, { body: 'x' });
   }
 
-  /** The original URL and the same with the canary's port; for IP addresses, both as a literal and as the result of a DNS query. */
+  /**
+   * The original URL and the same with the canary's port; for IP addresses, both as a literal and as the result of a
+   * DNS query.
+   */
   function urlsOf(row: Case): string[] {
     if (row.kind === 'ip') {
       const host = row.input.includes(':') ? `[${row.input}]` : row.input;

@@ -74,7 +74,10 @@ describe('the timeout includes the response body [BL-049]', () => {
     return started;
   }
 
-  /** Lateness is judged by a timer instead of the clock: a busy machine delays it as much as the client's, and keeps their order. */
+  /**
+   * Lateness is judged by a timer instead of the clock: a busy machine delays it as much as the client's, and keeps
+   * their order.
+   */
   async function timed({ origin }: Receiver) {
     let isLate = false;
     const start = performance.now();

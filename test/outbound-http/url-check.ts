@@ -155,8 +155,8 @@ export const strings: fc.Arbitrary<string> = fc.oneof(
 );
 
 /**
- * Fails if a string is allowed although its parsed host differs from the host in the raw text. The latter is read with the regular
- * expression of RFC 3986, appendix B, which is independent of the WHATWG algorithm and of our own parser.
+ * Fails if a string is allowed although its parsed host differs from the host in the raw text. The latter is read with
+ * the regular expression of RFC 3986, appendix B, which is independent of the WHATWG algorithm and of our own parser.
  *
  * @returns Whether the string was allowed
  */

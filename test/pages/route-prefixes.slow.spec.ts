@@ -65,7 +65,11 @@ async function start({ exclude = [], imports = [], platform, isSignedIn = true }
 const linkPath = (endpoint?: string): string =>
   new URL(app.get(WebhookPortal).link({ tenant: 'acme', timeZone: 'UTC', endpoint })).pathname;
 
-/** Follows redirects, and checks that the page and its stylesheet load. @returns The path of the page */
+/**
+ * Follows redirects, and checks that the page and its stylesheet load.
+ *
+ * @returns The path of the page
+ */
 async function open(path: string): Promise<string> {
   const page = await Seen.at(origin + path, { headers: { accept: 'text/html' } });
   expect([path, page.status]).toEqual([path, 200]);

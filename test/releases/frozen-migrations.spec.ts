@@ -6,15 +6,15 @@ import { type Release, releases } from './support/checkout';
 import { fixtureFile, readFixture } from './support/fixture';
 
 /**
- * A step stops creating a worker function when a later step drops it. `schema-size.slow.spec.ts` checks which functions remain, and
- * `upgrade.slow.spec.ts` that they are the same as in the database of each release.
+ * A step stops creating a worker function when a later step drops it. `schema-size.slow.spec.ts` checks which functions
+ * remain, and `upgrade.slow.spec.ts` that they are the same as in the database of each release.
  */
 const frozenStatementsOf = (step: MigrationStep): string[] =>
   step.up('"deliveries"').filter((statement) => !isWorkerFunction(statement));
 
 /**
- * Version, name and digest of the SQL of every migration. Add the line of a new migration, which the failing test prints. Never change
- * a line: databases that have this version won't run it again. Write another migration instead.
+ * Version, name and digest of the SQL of every migration. Add the line of a new migration, which the failing test
+ * prints. Never change a line: databases that have this version won't run it again. Write another migration instead.
  */
 const frozen: string[] = [
   '1 DeliveriesCreateQueue1764460800000 eb92dbee7ccb49b1bcbc66c2a4848943',

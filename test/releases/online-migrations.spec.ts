@@ -55,8 +55,9 @@ async function effectsOf(step: MigrationStep): Promise<Effects> {
   await applyMigrations((sql, values) => database.query(sql, values), 'deliveries', step.version - 1);
   await database.query('COMMIT; BEGIN');
   try {
-    for (const statement of step.up('"deliveries"').slice(0, locksOf(step).unlocked ?? 0))
+    for (const statement of step.up('"deliveries"').slice(0, locksOf(step).unlocked ?? 0)) {
       await database.query(statement);
+    }
     await database.query('COMMIT; BEGIN');
     const before = await tables();
     for (const statement of step.up('"deliveries"').slice(locksOf(step).unlocked)) await database.query(statement);

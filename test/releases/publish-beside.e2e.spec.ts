@@ -62,8 +62,9 @@ it('messages keep their keys and true states while 1.0.0-rc.1 publishes, sends a
     const arrived = receiver.arrivals.map(({ headers }) => headers['webhook-id']!);
     expect(arrived).toHaveLength(ids.length + 1);
     expect(new Set(arrived)).toEqual(new Set([sentBefore.id, ...ids]));
-    for (const id of ids)
+    for (const id of ids) {
       expect((await webhooks.of(tenant).message(id)).endpoints).toMatchObject([{ state: 'accepted' }]);
+    }
     for (const [key, { id }] of Object.entries({ 'sent-before': sentBefore, waiting, 'sent-after': sentAfter })) {
       expect(await publish(key)).toEqual({ id, duplicate: true });
     }

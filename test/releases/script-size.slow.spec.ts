@@ -32,8 +32,9 @@ it.each([
 });
 
 it('the script stays below 1 MiB with every --from', () => {
-  for (let from = 0; from < currentVersion; from += 1)
+  for (let from = 0; from < currentVersion; from += 1) {
     expect(Buffer.byteLength(migrationScript(longestName, from))).toBeLessThan(1024 * 1024);
+  }
 });
 
 // Which lines the worker functions share depends on the steps in the script.

@@ -138,8 +138,9 @@ describe('WebhookEndpoints', () => {
     const messageId = await endpoints.sendTest(tenant, id, Buffer.from('[1]'));
     const { headers, body } = await arrived(receiver);
     expect(headers['webhook-id']).toBe(messageId);
-    for (const { secret } of [secrets, next])
+    for (const { secret } of [secrets, next]) {
       expect(new Webhook(secret!).verify(body.toString(), headers)).toEqual([1]);
+    }
     expect(await webhooks.of(tenant).message(messageId)).toMatchObject({ type: testKind });
     await expect(endpoints.rotateSecret(tenant, id, { overlap: -1 })).rejects.toMatchObject({ code: 'WEBHOOK_INPUT' });
   });

@@ -6,8 +6,8 @@ export const mostInASecond = (times: readonly number[]): number =>
   Math.max(...times.map((from) => times.filter((at) => at >= from && at < from + 1_000).length));
 
 /**
- * Notes arrivals at a receiver in this process, and the times at which pacers let sends begin. Those are read from the pacers' clock, so
- * a stall between pacer and receiver doesn't change them.
+ * Notes arrivals at a receiver in this process, and the times at which pacers let sends begin. Those are read from the
+ * pacers' clock, so a stall between pacer and receiver doesn't change them.
  */
 export class Arrivals {
   readonly times: number[] = [];
@@ -39,6 +39,7 @@ export class Arrivals {
 
   /**
    * Ends the measurement, and returns the largest number of turns within one second.
+   *
    * @throws unless each arrival has waited for a turn of its own
    */
   mostInASecond(): number {

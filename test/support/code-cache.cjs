@@ -13,8 +13,8 @@ const folder = path.join(
 );
 
 /**
- * Only Node's own loader can run ES modules, `import()` and a `#!` line, and find source maps. While it runs the main module, it also
- * remembers which files exist.
+ * Only Node's own loader can run ES modules, `import()` and a `#!` line, and find source maps. While it runs the main
+ * module, it also remembers which files exist.
  */
 const needsNode = ({ id }, source, format) =>
   id === '.' ||

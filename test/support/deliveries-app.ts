@@ -46,8 +46,9 @@ export const shortLease = { sendTimeout: '1s', lease: '6s' } as const;
 
 interface Path {
   /**
-   * Whether handlers' deliveries are recorded with their lease from the start, as they are in production after five seconds. Turn this off
-   * to gate or count claims. `'later'` keeps those five seconds. Default: true, unless `TEST_LEASES` is `off`.
+   * Whether handlers' deliveries are recorded with their lease from the start, as they are in production after five
+   * seconds. Turn this off to gate or count claims. `'later'` keeps those five seconds. Default: true, unless
+   * `TEST_LEASES` is `off`.
    */
   readonly leases?: boolean | 'later';
 }
@@ -55,11 +56,14 @@ interface Path {
 /** The module's options and additional ones for tests. */
 export interface TestOptions extends DeliveriesOptions, Path {
   /**
-   * Whether commits, notifications and reconnects of the listener wake workers. Default: true, unless `pollInterval` is `'1h'`, which means
-   * that only the test wakes them.
+   * Whether commits, notifications and reconnects of the listener wake workers. Default: true, unless `pollInterval` is
+   * `'1h'`, which means that only the test wakes them.
    */
   readonly wakeUps?: boolean;
-  /** Turn this off to count statements or connections: the first query for operations runs at a random time. Default: true. */
+  /**
+   * Turn this off to count statements or connections: the first query for operations runs at a random time. Default:
+   * true.
+   */
   readonly runsOperations?: boolean;
   /** TypeORM's option. Without it, a connection that goes silent while it opens keeps the application from closing. */
   readonly connectTimeoutMS?: number;
@@ -102,8 +106,9 @@ export const hostDatabase = (
 
 /**
  * Builds an application on the database at `url` without starting it, for tests that serve HTTP.
- * @param options Override {@link testPace}. With `pollInterval: '1h'` only the test wakes the workers, not commits or the listener, which
- * wakes them at an unpredictable time when it connects
+ *
+ * @param options Override {@link testPace}. With `pollInterval: '1h'` only the test wakes the workers, not commits or
+ *   the listener, which wakes them at an unpredictable time when it connects
  */
 export function compileDeliveriesApp(
   url: string,

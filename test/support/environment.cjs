@@ -9,8 +9,9 @@ const server = servers[process.env.JEST_WORKER_ID % servers.length];
 process.env.TEST_PG_ADMIN_URL = server.url;
 
 /**
- * The storages that the current test file has used. Before version 24, Node copies the value of every storage that was ever used to
- * each new promise. Left enabled, they would make each file of a worker slower than the previous one, and keep its memory.
+ * The storages that the current test file has used. Before version 24, Node copies the value of every storage that was
+ * ever used to each new promise. Left enabled, they would make each file of a worker slower than the previous one, and
+ * keep its memory.
  */
 const storages = new Set();
 // oxlint-disable no-underscore-dangle -- Node's name. A wrapper around `run` would appear in the stacks that the library reads.
@@ -20,7 +21,10 @@ AsyncLocalStorage.prototype._enable = function () {
   enable.call(this);
 };
 
-/** Compiled modules by path. Jest would compile about 1,500 again for each test file, but a script can run in any number of contexts. */
+/**
+ * Compiled modules by path. Jest would compile about 1,500 again for each test file, but a script can run in any number
+ * of contexts.
+ */
 const scripts = new Map();
 const { compileFunction } = vm;
 vm.compileFunction = (source, parameters, options) => {
@@ -34,8 +38,8 @@ vm.compileFunction = (source, parameters, options) => {
 };
 
 /**
- * Jest's environment with an ordinary global object. By default, each read of a global such as `Promise` or `undefined` passes through
- * an interceptor in C++ and a Proxy, which V8 can't optimize.
+ * Jest's environment with an ordinary global object. By default, each read of a global such as `Promise` or `undefined`
+ * passes through an interceptor in C++ and a Proxy, which V8 can't optimize.
  */
 module.exports = class extends TestEnvironment {
   constructor(config, context) {

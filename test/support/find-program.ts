@@ -2,7 +2,10 @@
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
-/** Path of the first of these programs that is installed. Debian's servers are in /usr/sbin, which isn't on the PATH of every user. */
+/**
+ * Path of the first of these programs that is installed. Debian's servers are in /usr/sbin, which isn't on the PATH of
+ * every user.
+ */
 export function findProgram(...names: string[]): string | undefined {
   const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin'];
   const paths = names.flatMap((name) => (name.includes('/') ? name : folders.map((folder) => join(folder, name))));
@@ -28,6 +31,7 @@ export const findChromium = (): string | undefined =>
 
 /**
  * Whether to skip tests because a program is missing. Prints the reason.
+ *
  * @throws Error in CI, where nothing may be skipped
  */
 export function isMissing(program: string, path: string | undefined, tests: string): boolean {

@@ -20,8 +20,8 @@ declare global {
 }
 
 /**
- * Provides the server of `TEST_DATABASE_URL` (needs a superuser or CREATEDB), the one of `npm run db`, or new ones without durability.
- * Sets `PATH`, `TEST_PG_SERVERS` and `TEST_CHROMIUM` for the workers.
+ * Provides the server of `TEST_DATABASE_URL` (needs a superuser or CREATEDB), the one of `npm run db`, or new ones
+ * without durability. Sets `PATH`, `TEST_PG_SERVERS` and `TEST_CHROMIUM` for the workers.
  */
 export default async function globalSetup({ maxWorkers, testPathPatterns }: Run): Promise<void> {
   await putProgramsOnPath().catch((error: Error) => {

@@ -1,5 +1,6 @@
 /**
  * Holds back what Nest's logger prints, because many tests cause errors on purpose.
+ *
  * @returns `end(hasFailed)` to call after each test, which prints its lines only if it has failed, and `restore`
  */
 exports.holdLog = function holdLog() {

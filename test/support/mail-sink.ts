@@ -22,8 +22,8 @@ export interface MailArrival extends Mail {
 }
 
 /**
- * How to respond to a message. Undefined accepts it if the sender is still connected. `kept` accepts it even if the sender has
- * disconnected; real relays do either. A number rejects it with that code.
+ * How to respond to a message. Undefined accepts it if the sender is still connected. `kept` accepts it even if the
+ * sender has disconnected; real relays do either. A number rejects it with that code.
  */
 export type MailAnswer = number | 'kept' | undefined;
 

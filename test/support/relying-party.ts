@@ -92,7 +92,11 @@ async function readArrival(request: IncomingMessage, trust: Trust): Promise<Logo
   };
 }
 
-/** Verifies a logout token as required by OpenID Connect Back-Channel Logout 1.0, section 2.6. @param now in ms since 1970 */
+/**
+ * Verifies a logout token as required by OpenID Connect Back-Channel Logout 1.0, section 2.6.
+ *
+ * @param now in ms since 1970
+ */
 export async function verify(
   token: string,
   { issuer, clientId, keys }: Trust,

@@ -14,7 +14,10 @@ export interface TcpProxy {
   refuse(): void;
   /** Accepts new connections again. */
   accept(): void;
-  /** Simulates a black hole: no data passes in either direction and nothing is closed. New connections are accepted and frozen too. */
+  /**
+   * Simulates a black hole: no data passes in either direction and nothing is closed. New connections are accepted and
+   * frozen too.
+   */
   freeze(): void;
   /** Makes the current connections a black hole for good. New ones work. */
   silence(): void;
@@ -23,8 +26,8 @@ export interface TcpProxy {
   /** Delay of every chunk in each direction in ms. Default 0. */
   setLatency(milliseconds: number): void;
   /**
-   * Freezes as soon as a chunk matches, which is held back too, and then resolves. The chunks of a connection arrive in order but can be
-   * split anywhere, so match a short text. Only one call at a time.
+   * Freezes as soon as a chunk matches, which is held back too, and then resolves. The chunks of a connection arrive in
+   * order but can be split anywhere, so match a short text. Only one call at a time.
    */
   freezeAfter(predicate: (chunk: Buffer, direction: Direction) => boolean): Promise<void>;
   /** Number of open client connections. */
@@ -136,9 +139,9 @@ export async function startTcpProxy(target: { host: string; port: number }): Pro
 }
 
 /**
- * Sends RST instead of FIN, like a crashed machine or a firewall. Sockets that are still connecting, or whose end was already sent, can
- * only be destroyed: libuv fails to reset the latter (EINVAL), and Node 20 would then wait for the handle forever on exit, in a loop that
- * uses a whole core.
+ * Sends RST instead of FIN, like a crashed machine or a firewall. Sockets that are still connecting, or whose end was
+ * already sent, can only be destroyed: libuv fails to reset the latter (EINVAL), and Node 20 would then wait for the
+ * handle forever on exit, in a loop that uses a whole core.
  */
 function reset(socket: Socket): void {
   if (socket.connecting || socket.writableEnded) socket.destroy();

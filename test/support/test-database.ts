@@ -20,7 +20,8 @@ export const TEMPLATE = 'nest_deliveries_template';
 let adminPool: Pool | undefined;
 
 /**
- * Creates a database for one test file as a copy of the migrated template (about 20 ms with file_copy, 50 ms with wal_log).
+ * Creates a database for one test file as a copy of the migrated template (about 20 ms with file_copy, 50 ms with
+ * wal_log).
  *
  * @param options.empty Creates no tables, for tests of the migrations themselves; default false
  * @param options.copyOf Copies another database, which must have no connections
@@ -29,8 +30,9 @@ export async function createTestDatabase(
   options: { empty?: boolean; copyOf?: TestDatabase } = {},
 ): Promise<TestDatabase> {
   const adminUrl = process.env.TEST_PG_ADMIN_URL;
-  if (!adminUrl)
+  if (!adminUrl) {
     throw new Error('TEST_PG_ADMIN_URL is not set: test databases exist only under Jest, after its globalSetup.');
+  }
   const name = `t_${randomBytes(6).toString('hex')}`;
   const template = options.copyOf?.name ?? (options.empty ? 'template0' : TEMPLATE);
   const admin = (adminPool ??= new Pool({ connectionString: adminUrl, allowExitOnIdle: true }).on('error', () => {}));

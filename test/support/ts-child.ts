@@ -10,7 +10,10 @@ export interface TsChildOptions {
   readonly env?: Readonly<Record<string, string | undefined>>;
   /** Default: the repository's root. */
   readonly cwd?: string;
-  /** Default: piped output, which must be read because a full pipe blocks the child, and an IPC channel for `send` and `message`. */
+  /**
+   * Default: piped output, which must be read because a full pipe blocks the child, and an IPC channel for `send` and
+   * `message`.
+   */
   readonly stdio?: StdioOptions;
 }
 
@@ -20,8 +23,9 @@ const tsHook = join(__dirname, '../../scripts/ts-hook.cjs');
 export const codeCache = ['--require', join(__dirname, 'code-cache.cjs')];
 
 /**
- * Runs a TypeScript file in Node without a build step. Decorators and the path aliases of tsconfig.json work, and the child exits when this
- * process does. Source maps would take a fifth of its start, so set `NODE_OPTIONS=--enable-source-maps` to get exact lines in stack traces.
+ * Runs a TypeScript file in Node without a build step. Decorators and the path aliases of tsconfig.json work, and the
+ * child exits when this process does. Source maps would take a fifth of its start, so set
+ * `NODE_OPTIONS=--enable-source-maps` to get exact lines in stack traces.
  *
  * @param entryFile Absolute path, or relative to the repository's root
  */

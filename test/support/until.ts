@@ -1,10 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** A limit that only catches what hangs, in ms. In the long run, heavy tests share the cores, and each is several times slower. */
+/**
+ * A limit that only catches what hangs, in ms. In the long run, heavy tests share the cores, and each is several times
+ * slower.
+ */
 export const patient = (ms: number): number => (process.env.TEST_LONG ? 5 * ms : ms);
 
 /**
  * Polls `fact` until it returns a truthy value and returns that value.
+ *
  * @param what Describes the fact in the error message
  * @param within Timeout in ms. Generous, because only failing tests wait that long
  */

@@ -2,9 +2,9 @@ import { until } from './until';
 import type { TestDatabase } from './test-database';
 
 /**
- * Vacuums and analyzes a table until all its pages are marked all-visible, so that index-only scans don't read the table. VACUUM skips a
- * page while any snapshot in the database (such as autovacuum's ANALYZE) is older than its rows, and while the commit of its rows hasn't
- * been flushed to disk.
+ * Vacuums and analyzes a table until all its pages are marked all-visible, so that index-only scans don't read the
+ * table. VACUUM skips a page while any snapshot in the database (such as autovacuum's ANALYZE) is older than its rows,
+ * and while the commit of its rows hasn't been flushed to disk.
  */
 export async function vacuum(database: TestDatabase, table = 'deliveries.deliveries'): Promise<void> {
   await until(`all of ${table} is visible to all`, async () => {

@@ -37,7 +37,8 @@ export function watchTimers(counts: () => boolean = () => true) {
 const measured = new AsyncLocalStorage<object>();
 
 /**
- * Measures how long `work` waits for the timers that it sets, in ms. Computing, waiting for a core and waiting for answers don't count.
+ * Measures how long `work` waits for the timers that it sets, in ms. Computing, waiting for a core and waiting for
+ * answers don't count.
  */
 export async function withWait<T>(work: () => Promise<T>): Promise<{ result: T; waited: number }> {
   const mark = {};
@@ -49,8 +50,8 @@ export async function withWait<T>(work: () => Promise<T>): Promise<{ result: T; 
 }
 
 /**
- * Starts a clock in ms that is as slow as the machine. It advances by 100 after each pause of that length and the `probe` that follows it,
- * so it stands still while this process, or the server that `probe` asks, gets no core.
+ * Starts a clock in ms that is as slow as the machine. It advances by 100 after each pause of that length and the
+ * `probe` that follows it, so it stands still while this process, or the server that `probe` asks, gets no core.
  */
 export function startSlowingClock(probe?: () => Promise<unknown>) {
   let now = 0;

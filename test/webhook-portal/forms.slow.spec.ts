@@ -182,8 +182,9 @@ describe('addresses and filters', () => {
         const path = route.replace(':id', endpoint.id).replace(':message', sent!);
         for (const name of names) {
           const body = new URLSearchParams({ url, which: 'all', [name]: value });
-          if ((await open(stage, own, path, { method: 'POST', body })).status >= 500)
+          if ((await open(stage, own, path, { method: 'POST', body })).status >= 500) {
             broken.push(`${route} ${name} ${at}`);
+          }
         }
       }
     }

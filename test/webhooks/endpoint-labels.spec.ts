@@ -163,7 +163,11 @@ describe('the label of an endpoint', () => {
   });
 });
 
-/** Logs attempts of new messages. @param columns SQL for the age, duration, status and error of attempt `n` */
+/**
+ * Logs attempts of new messages.
+ *
+ * @param columns SQL for the age, duration, status and error of attempt `n`
+ */
 const insertAttempts = (endpoint: string, count: number, columns: string) =>
   database.query(
     `INSERT INTO deliveries.webhook_attempts (endpoint_id, message_id, started_at, duration, status, error)

@@ -125,7 +125,11 @@ async function drain(outbox: WebhookOutbox): Promise<void> {
   for (;;) if ((await outbox.dispatchNext('w')).type === 'idle') return;
 }
 
-/** Runs a call that must be rejected, then continues and commits the transaction. @returns The error's code */
+/**
+ * Runs a call that must be rejected, then continues and commits the transaction.
+ *
+ * @returns The error's code
+ */
 async function refusedIn(work: (tx: EntityManager) => Promise<unknown>): Promise<unknown> {
   return app.dataSource.transaction(async (tx) => {
     const code = await work(tx).then(
@@ -564,7 +568,11 @@ describe('event keys and quota', () => {
   });
 
   describe('concurrent transactions', () => {
-    /** Runs two transactions in parallel; each starts its second step when both have finished the first. @returns The error codes */
+    /**
+     * Runs two transactions in parallel; each starts its second step when both have finished the first.
+     *
+     * @returns The error codes
+     */
     const crossing = async (steps: readonly ((tx: EntityManager) => Promise<unknown>)[][]): Promise<string[]> => {
       const both = [gate(), gate()];
       const codes = steps.map(([first, second], index) =>
@@ -1012,8 +1020,9 @@ describe('listing and purging', () => {
     const outbox = await open({ quota: 104, window: '1h' });
     const ids: string[] = [];
     await app.dataSource.transaction(async (tx) => {
-      for (let count = 0; count < 104; count += 1)
+      for (let count = 0; count < 104; count += 1) {
         ids.push((await outbox.enqueue(tx, `k-${count}`, 'a', json(count))).id);
+      }
     });
     const channel = `webhooks.${outbox.namespace}`;
     const uuids = ids.map(uuidOf);

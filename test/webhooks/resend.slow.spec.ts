@@ -26,7 +26,11 @@ afterAll(async () => {
   await database.drop();
 });
 
-/** Waits until the message waits for its next attempt. @returns when that is */
+/**
+ * Waits until the message waits for its next attempt.
+ *
+ * @returns when that is
+ */
 const backedOff = ({ stateOf }: Customer, message: string) =>
   until('the message waits for a retry', async () => {
     const { nextAttemptAt } = await stateOf(message);

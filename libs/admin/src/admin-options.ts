@@ -26,8 +26,8 @@ export const adminOptions = {
     ),
   ),
   /**
-   * Decorators that your guards read, as on your own admin controllers: `[Roles(Role.Admin)]`. They apply to all routes. Default:
-   * none; required if a guard injects `Reflector`.
+   * Decorators that your guards read, as on your own admin controllers: `[Roles(Role.Admin)]`. They apply to all
+   * routes. Default: none; required if a guard injects `Reflector`.
    */
   decorators: like<readonly ClassDecorator[]>(
     (decorators) => Array.isArray(decorators) && decorators.every((each) => typeof each === 'function'),
@@ -35,8 +35,8 @@ export const adminOptions = {
     `Write, for example, ${example}`,
   ),
   /**
-   * Modules that export the providers injected by the guards. Not needed for global modules, nor for guards that your own
-   * controllers use.
+   * Modules that export the providers injected by the guards. Not needed for global modules, nor for guards that your
+   * own controllers use.
    */
   imports: like<NonNullable<ModuleMetadata['imports']>>(
     Array.isArray,
@@ -44,8 +44,8 @@ export const adminOptions = {
     'Write imports: [YourAuthModule]',
   ),
   /**
-   * Path of the dashboard, below the application's global prefix. The JSON API is at `<path>/api`. Default: `'admin/deliveries'`,
-   * or `'admin/deliveries-<name>'`.
+   * Path of the dashboard, below the application's global prefix. The JSON API is at `<path>/api`. Default:
+   * `'admin/deliveries'`, or `'admin/deliveries-<name>'`.
    */
   path: like<string>(
     (value) => typeof value === 'string' && path.test(value),
@@ -53,13 +53,16 @@ export const adminOptions = {
     "Write, for example, path: 'admin/deliveries'",
   ),
   /**
-   * `(request) => string`: the name of the user, recorded with each change. Without a name, changes are rejected with 403. Default:
-   * `email`, `username`, `name`, `id` or `sub` of `request.user`.
+   * `(request) => string`: the name of the user, recorded with each change. Without a name, changes are rejected with 403.
+   * Default: `email`, `username`, `name`, `id` or `sub` of `request.user`.
    */
   actor: functionOfRequest<string>('actor'),
   /** `(request) => boolean`, or a promise: whether the user may see payloads, outputs and recipients. Default: no. */
   canSeePayload: functionOfRequest<boolean>('canSeePayload'),
-  /** `(request) => boolean`, or a promise: whether the user may change anything. Others get pages without buttons. Default: yes. */
+  /**
+   * `(request) => boolean`, or a promise: whether the user may change anything. Others get pages without buttons.
+   * Default: yes.
+   */
   canAct: functionOfRequest<boolean>('canAct'),
   /** Whether to serve the JSON API. */
   api: byDefault(true, flag),
@@ -68,8 +71,8 @@ export const adminOptions = {
   /** Whether to serve the dashboard. */
   dashboard: byDefault(true, flag),
   /**
-   * Whether the dashboard has a sign-in page, for guards that accept only `Authorization: Bearer`, which browsers don't send. See
-   * [signing in](operate.md#signing-in).
+   * Whether the dashboard has a sign-in page, for guards that accept only `Authorization: Bearer`, which browsers don't
+   * send. See [signing in](operate.md#signing-in).
    */
   signInPage: byDefault(false, flag),
 };

@@ -32,6 +32,7 @@ import { Operators } from './operators';
 
 /**
  * The controllers and providers of the admin routes.
+ *
  * @param module the module's name, if it has one. Several modules of an application can have admin routes.
  * @throws DeliveriesOptionsError
  */

@@ -20,7 +20,10 @@ import {
   RequestTimeoutError,
 } from '../../queue/src';
 
-/** Converts the errors of operations to HTTP exceptions, so that the application's exception filters handle them as usual. */
+/**
+ * Converts the errors of operations to HTTP exceptions, so that the application's exception filters handle them as
+ * usual.
+ */
 @Injectable()
 export class ErrorsInterceptor implements NestInterceptor {
   intercept(_context: ExecutionContext, next: CallHandler): Observable<unknown> {

@@ -4,6 +4,7 @@ import type { ResolvedAdminOptions } from './admin-options';
 
 /**
  * Who may not see recipients can't select by them either: the result would tell who receives a delivery.
+ *
  * @throws ForbiddenException
  */
 export function requireOwnRights(conditions: DeliveryConditions, canSeePayload: boolean): void {

@@ -47,8 +47,8 @@ export interface LogoutRecipient {
 /**
  * Notifies relying parties that a session ended: OpenID Connect Back-Channel Logout 1.0.
  *
- * Tokens are not stored, but signed for each attempt. A stored token would have expired by the time of a retry, and its key might
- * no longer be published.
+ * Tokens are not stored, but signed for each attempt. A stored token would have expired by the time of a retry, and its
+ * key might no longer be published.
  */
 @DeliveryChannel({ name: 'backchannel_logout', maxAge: '1h' })
 export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestination, LogoutRecipient> {
@@ -119,8 +119,8 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
 }
 
 /**
- * The `error` of a response (section 2.8) after a colon, such as `:invalid_request`, or nothing. Only lowercase words count as a
- * code, so that no address, id or token is stored.
+ * The `error` of a response (section 2.8) after a colon, such as `:invalid_request`, or nothing. Only lowercase words
+ * count as a code, so that no address, id or token is stored.
  */
 function errorCodeIn(body: Uint8Array): string {
   try {
@@ -134,7 +134,10 @@ function errorCodeIn(body: Uint8Array): string {
 /** Ids from a database may be integers, but claims must be strings. */
 const asText = (id: string | number): string => String(id);
 
-/** @throws BackchannelLogoutOptionsError if the claims have neither `sub` nor `sid`, since clients would reject the token */
+/**
+ * @throws BackchannelLogoutOptionsError if the claims have neither `sub` nor `sid`, since clients would reject the
+ *   token
+ */
 function claimsFor({ clientId, claims }: GivenClient, session: LogoutSubject): LogoutSubject {
   const { sub, sid } = claims ?? session;
   if (sub || sid) return { ...(sub && { sub: asText(sub) }), ...(sid && { sid: asText(sid) }) };

@@ -25,8 +25,8 @@ interface ModuleWiring extends Pick<ModuleMetadata, 'imports'> {
 }
 
 /**
- * The options, the `DeliveriesModule` to use, and `imports` for modules that export `OutboundHttp` if `OutboundHttpModule` is not
- * global.
+ * The options, the `DeliveriesModule` to use, and `imports` for modules that export `OutboundHttp` if
+ * `OutboundHttpModule` is not global.
  */
 export interface BackchannelLogoutModuleOptions extends BackchannelLogoutOptions, ModuleWiring {}
 
@@ -38,8 +38,8 @@ export interface BackchannelLogoutAsyncOptions extends ModuleWiring, Pick<Factor
 const optionsToken = Symbol('nest-deliveries back-channel logout options');
 
 /**
- * Adds the channel `backchannel_logout`. Import it once, next to `DeliveriesModule` and an `OutboundHttpModule`. Then record a
- * `sessionRevoked` event in each transaction that ends a session before it expires.
+ * Adds the channel `backchannel_logout`. Import it once, next to `DeliveriesModule` and an `OutboundHttpModule`. Then
+ * record a `sessionRevoked` event in each transaction that ends a session before it expires.
  */
 @Module({})
 export class BackchannelLogoutModule implements OnModuleInit {

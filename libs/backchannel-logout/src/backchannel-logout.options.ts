@@ -15,17 +15,18 @@ export interface LoggedOutClient {
   /** Its registered `id_token_signed_response_alg`. Default `RS256`. */
   readonly alg?: SigningKey['alg'] | null;
   /**
-   * `sub` and `sid` as in this client's ID tokens. Default: both, as recorded. Set another `sub` for clients with pairwise
-   * subjects. Set only `{ sid }` for clients that would otherwise end all sessions of the `sub`, such as
+   * `sub` and `sid` as in this client's ID tokens. Default: both, as recorded. Set another `sub` for clients with
+   * pairwise subjects. Set only `{ sid }` for clients that would otherwise end all sessions of the `sub`, such as
    * `express-openid-connect`.
    */
   readonly claims?: LogoutSubject | null;
   /**
    * How to handle a 400 from this client. Default `fail`.
+   *
    * - `fail`: the client rejected the token; the delivery fails
    * - `retry`: the client could not end the session yet; the delivery is retried within `maxAge`
-   * - `replay`: if the response to an earlier attempt was lost, the client already has the token, and the delivery succeeds;
-   *   otherwise it fails. For clients that reject a repeated `jti`, such as `mod_auth_openidc`
+   * - `replay`: if the response to an earlier attempt was lost, the client already has the token, and the delivery
+   *   succeeds; otherwise it fails. For clients that reject a repeated `jti`, such as `mod_auth_openidc`
    */
   readonly on400?: 'fail' | 'retry' | 'replay' | null;
 }
@@ -60,13 +61,15 @@ export const backchannelLogoutOptions = {
     ),
   ),
   /**
-   * Returns the current signing keys: private JWKs, or `{ kid, alg, privateKey }`. The first key for the client's algorithm signs its
-   * tokens; at least one must be for `RS256`. Called for each attempt, so publish a new key in the JWKS before returning it here.
+   * Returns the current signing keys: private JWKs, or `{ kid, alg, privateKey }`. The first key for the client's
+   * algorithm signs its tokens; at least one must be for `RS256`. Called for each attempt, so publish a new key in the
+   * JWKS before returning it here.
    */
   signingKeys: aFunction<() => readonly GivenKey[] | Promise<readonly GivenKey[]>>(),
   /**
-   * Returns the clients to notify when a session ends, with their registered URIs. Runs in the transaction that ends the session;
-   * query only through `tx`. The result is copied, so later changes to a client don't affect recorded deliveries.
+   * Returns the clients to notify when a session ends, with their registered URIs. Runs in the transaction that ends
+   * the session; query only through `tx`. The result is copied, so later changes to a client don't affect recorded
+   * deliveries.
    */
   clientsOf: aFunction<Clients['of']>(),
 };
@@ -76,8 +79,12 @@ type Declared = Given<typeof backchannelLogoutOptions>;
 /** Options of `BackchannelLogoutModule`. None has a default. */
 export interface BackchannelLogoutOptions
   extends Omit<Declared, 'signingKeys' | 'clientsOf'>, Partial<Pick<Declared, 'signingKeys'>>, DeprecatedOptions {
-  // Declared again, because the inferred type is published as a function type, which is stricter about `tx` than a method.
-  /** Returns the clients to notify when a session ends. Runs in the transaction that ends the session; query only through `tx`. */
+  // Declared again, because the inferred type is published as a function type, which is stricter about `tx` than a
+  // method.
+  /**
+   * Returns the clients to notify when a session ends. Runs in the transaction that ends the session; query only
+   * through `tx`.
+   */
   readonly clientsOf: Clients['of'];
 }
 
@@ -95,6 +102,7 @@ export function readOptions(given: BackchannelLogoutOptions): Declared & Depreca
 
 /**
  * Checks the options that must be known when the module is defined. The others are checked at startup.
+ *
  * @throws BackchannelLogoutOptionsError
  */
 export const readDeliveries = (given: Given<typeof deliveriesOption>): string | undefined =>

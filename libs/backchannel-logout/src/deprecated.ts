@@ -6,6 +6,7 @@ type SigningKeys = () => readonly GivenKey[] | Promise<readonly GivenKey[]>;
 export interface DeprecatedOptions {
   /**
    * Returns the only key, of any supported algorithm. It signs the tokens of all clients.
+   *
    * @deprecated Use `signingKeys`.
    */
   readonly signingKey?: () => SigningKey | Promise<SigningKey>;

@@ -1,5 +1,6 @@
 /**
- * An option is missing, unknown or malformed. Thrown at startup, and by `record` for an invalid client returned by `clientsOf`.
+ * An option is missing, unknown or malformed. Thrown at startup, and by `record` for an invalid client returned by
+ * `clientsOf`.
  */
 export class BackchannelLogoutOptionsError extends Error {
   override readonly name = 'BackchannelLogoutOptionsError';

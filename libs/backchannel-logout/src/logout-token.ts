@@ -8,8 +8,8 @@ export const tokenLifetime = 120;
 const logoutEvent = 'http://schemas.openid.net/event/backchannel-logout';
 
 /**
- * The ended session, with the claims of the client's ID tokens. At least one is required; `sub` alone ends all sessions of the
- * subject at the client.
+ * The ended session, with the claims of the client's ID tokens. At least one is required; `sub` alone ends all sessions
+ * of the subject at the client.
  */
 export interface LogoutSubject {
   readonly sub?: string;
@@ -27,7 +27,8 @@ export interface LogoutOccasion extends LogoutSubject {
 }
 
 /**
- * The claims of a logout token (section 2.4). It must not have a `nonce`, so that an ID token can't be used as a logout token.
+ * The claims of a logout token (section 2.4). It must not have a `nonce`, so that an ID token can't be used as a logout
+ * token.
  */
 export interface LogoutClaims extends LogoutSubject {
   readonly iss: string;
@@ -54,8 +55,8 @@ export function logoutClaims({ issuer, clientId, sub, sid, deliveryId, now }: Lo
 }
 
 /**
- * Returns the signed token in compact form. `typ` prevents confusion with other kinds of tokens (section 2.4; RFC 8725, section
- * 3.11).
+ * Returns the signed token in compact form. `typ` prevents confusion with other kinds of tokens (section 2.4; RFC 8725,
+ * section 3.11).
  */
 export const signLogoutToken = (claims: LogoutClaims, { kid, alg, privateKey }: SigningKey): Promise<string> =>
   new SignJWT({ ...claims }).setProtectedHeader({ alg, kid, typ: 'logout+jwt' }).sign(privateKey);

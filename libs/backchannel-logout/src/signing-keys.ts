@@ -4,7 +4,10 @@ import { SigningKeyError } from './errors';
 
 const rsa = 'RSA of 2048 bits or more';
 
-/** The key that each algorithm needs (RFC 7518, section 3.1; RFC 8037, section 3.1). `none` and shared secrets are excluded. */
+/**
+ * The key that each algorithm needs (RFC 7518, section 3.1; RFC 8037, section 3.1). `none` and shared secrets are
+ * excluded.
+ */
 const keyTypes = {
   RS256: rsa,
   ES256: 'P-256',
@@ -53,7 +56,11 @@ export type GivenKey = SigningKey | (Omit<SigningKey, 'privateKey'> & { readonly
 /** The algorithm for clients that registered none (OpenID Connect Registration 1.0, section 2). */
 export const defaultAlgorithm = 'RS256';
 
-/** Returns the first key for the algorithm. @throws SigningKeyError */
+/**
+ * Returns the first key for the algorithm.
+ *
+ * @throws SigningKeyError
+ */
 export function signingKeyFor(alg: string, keys: readonly GivenKey[]): SigningKey {
   for (const given of keys) {
     const key = (given.alg ?? alg) === alg && readKey(given).find((each) => each.alg === alg);
@@ -66,13 +73,18 @@ export function signingKeyFor(alg: string, keys: readonly GivenKey[]): SigningKe
 
 /** @throws SigningKeyError unless every key is usable and at least one is for `alg` */
 export function requireSigningKeys(keys: readonly GivenKey[], alg: string = defaultAlgorithm): void {
-  if (!Array.isArray(keys))
+  if (!Array.isArray(keys)) {
     throw new SigningKeyError('signingKeys must return a list of keys. Write [{ kid, alg, privateKey }].');
+  }
   for (const key of keys) readKey(key);
   signingKeyFor(alg, keys);
 }
 
-/** A JWK without `alg` signs with every algorithm that fits it. @throws SigningKeyError */
+/**
+ * A JWK without `alg` signs with every algorithm that fits it.
+ *
+ * @throws SigningKeyError
+ */
 function readKey(given: GivenKey): SigningKey[] {
   if (!isJwk(given)) return [requireSigningKey(Object(given) as object)];
   if (given.use === 'enc' || /^(?:RSA|ECDH)/.test(given.alg ?? '')) return [];

@@ -1,6 +1,9 @@
 import { DeliveriesError } from 'nest-deliveries';
 
-/** An option of a broker is invalid, its client is not installed, or a channel was given no broker. Only thrown at startup. */
+/**
+ * An option of a broker is invalid, its client is not installed, or a channel was given no broker. Only thrown at
+ * startup.
+ */
 export class BrokerOptionsError extends DeliveriesError {
   readonly code = 'BROKER_OPTIONS';
 }

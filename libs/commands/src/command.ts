@@ -6,7 +6,10 @@ export abstract class DeliveriesCommand {
   /** The name and its arguments, such as `show <id>`. */
   protected abstract readonly usage: string;
   protected abstract readonly description: string;
-  /** Whether it needs the application's channels. Such commands are missing in `npx nest-deliveries`, which doesn't know them. */
+  /**
+   * Whether it needs the application's channels. Such commands are missing in `npx nest-deliveries`, which doesn't know
+   * them.
+   */
   readonly needsChannels: boolean = false;
   protected command!: Command;
 

@@ -10,6 +10,7 @@ export const withOrigin = (name: string, fromFile: ReadonlySet<string>): string 
 
 /**
  * Names the database if the variables suggest that the user meant another one.
+ *
  * @param url that of `DATABASE_URL`, if it is set
  */
 export function choiceNote(

@@ -59,9 +59,9 @@ const commandOptions = { name: placeOptions.name };
 export interface DeliveriesCommandOptions extends Given<typeof commandOptions>, DeprecatedCommandOptions {}
 
 /**
- * Provides the command line. Import it in a module together with `DeliveriesModule` and the channels, and run that module with
- * {@link runCommands}. Commands connect to the database when they need it, and don't use the `DataSource` of `TypeOrmModule`: if
- * channels inject it, import it with `manualInitialization`.
+ * Provides the command line. Import it in a module together with `DeliveriesModule` and the channels, and run that
+ * module with {@link runCommands}. Commands connect to the database when they need it, and don't use the `DataSource` of
+ * `TypeOrmModule`: if channels inject it, import it with `manualInitialization`.
  */
 @Module({})
 export class DeliveriesCommandModule {

@@ -38,11 +38,13 @@ export const reportFailure: (error: unknown) => void = output.reportFailure;
 export interface DeprecatedCommandOptions {
   /**
    * The schema that `migrate` works on.
+   *
    * @deprecated Set the option `schema` of `DeliveriesModule`.
    */
   readonly schema?: string;
   /**
    * Injection token of the `DataSource` that `migrate` works on.
+   *
    * @deprecated Set the option `dataSource` of `DeliveriesModule`.
    */
   readonly dataSource?: InjectionToken;
@@ -76,7 +78,10 @@ export function optional<T>(
   }
 }
 
-/** The schema for `migrate` if there is no `DeliveriesModule`, or if the commands have their own `schema` or `dataSource`. */
+/**
+ * The schema for `migrate` if there is no `DeliveriesModule`, or if the commands have their own `schema` or
+ * `dataSource`.
+ */
 @Injectable()
 export class StandaloneSchema implements OnApplicationShutdown {
   private database: OwnDatabase | undefined;
@@ -120,7 +125,10 @@ function loadedNestCommander(): typeof NestCommander | undefined {
   }
 }
 
-/** The program of nest-commander, if it runs this application. Only this private field has the program of a `@RootCommand`. */
+/**
+ * The program of nest-commander, if it runs this application. Only this private field has the program of a
+ * `@RootCommand`.
+ */
 const programOf = (modules: ModuleRef | INestApplicationContext): Command | undefined =>
   optional<{ commander: Command }>(modules, loadedNestCommander()?.CommandRunnerService)?.commander;
 
@@ -146,7 +154,9 @@ class NestCommanderCommands implements OnApplicationBootstrap {
 }
 
 /**
- * Starts an application that has loaded nest-commander with that package, because it may have commands of its own or inject the program.
+ * Starts an application that has loaded nest-commander with that package, because it may have commands of its own or
+ * inject the program.
+ *
  * @returns undefined for other applications
  */
 export async function startWithNestCommander(
@@ -165,7 +175,10 @@ export function addSpreadOver(command: Command): void {
   command.addOption(command.createOption('--spread-over <duration>').conflicts('over').hideHelp());
 }
 
-/** `retry --spread-over`: unlike `--over`, it has retried all deliveries when it ends, and only their due times are spread. */
+/**
+ * `retry --spread-over`: unlike `--over`, it has retried all deliveries when it ends, and only their due times are
+ * spread.
+ */
 export async function retrySpreadOver(
   operations: DeliveryOperations,
   conditions: DeliveryConditions,
@@ -184,11 +197,15 @@ export async function retrySpreadOver(
   } while (after !== undefined);
   if (json) output.printJson(total);
   else output.print(`Retried ${total.changed} deliveries.\n`);
-  if (total.busy > 0)
+  if (total.busy > 0) {
     output.reportFailure(new Error(`${total.busy} more were locked by another session. Run it again.`));
+  }
 }
 
-/** Further fields of `retry --json` and `cancel --json`. An operation waits for locked deliveries, so none is left as `busy`. */
+/**
+ * Further fields of `retry --json` and `cancel --json`. An operation waits for locked deliveries, so none is left as
+ * `busy`.
+ */
 export const withBulkReport = (operation: Operation): object => ({ ...operation, changed: operation.done, busy: 0 });
 
 /** Further fields of `stats --json`. */

@@ -2,13 +2,19 @@ import type { Provider } from '@nestjs/common';
 import { codeOf, deliveriesToken, QueueSeam } from '../../queue/src';
 import { EndpointDescriber } from '../../webhooks/src';
 
-/** The role of an application without `WebhooksModule` has no rights on its tables (42501), and there is nothing in them. */
+/**
+ * The role of an application without `WebhooksModule` has no rights on its tables (42501), and there is nothing in
+ * them.
+ */
 function nothingWithoutRights(error: unknown): never[] {
   if (codeOf(error) === '42501') return [];
   throw error;
 }
 
-/** Lets a process without `WebhooksModule` name endpoints and find their messages. It has no keyring, so it can't show bodies. */
+/**
+ * Lets a process without `WebhooksModule` name endpoints and find their messages. It has no keyring, so it can't show
+ * bodies.
+ */
 export const describeWebhooks: Provider = {
   provide: EndpointDescriber,
   inject: [deliveriesToken(QueueSeam, undefined)],

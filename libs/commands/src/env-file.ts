@@ -19,7 +19,10 @@ function variablesIn(text: string): Map<string, string> {
 
 type Lookup = (name: string) => string | undefined;
 
-/** Expands `${NAME}` and forms such as `${NAME:-default}`, from the inside out. Any other `$` may be part of a password, so it stays. */
+/**
+ * Expands `${NAME}` and forms such as `${NAME:-default}`, from the inside out. Any other `$` may be part of a password,
+ * so it stays.
+ */
 function expanded(text: string, valueOf: Lookup): string {
   const open = [''];
   for (const part of text.split(/(\$\{|\})/)) {
@@ -46,6 +49,7 @@ const encodings: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'u
 
 /**
  * Adds the variables of a `.env` file, if it exists, as tools such as Prisma do. Variables that are already set win.
+ *
  * @returns the names that it has added
  */
 export function loadEnvFile(path: string, env: NodeJS.ProcessEnv): Set<string> {

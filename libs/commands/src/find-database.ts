@@ -8,8 +8,8 @@ import { choiceNote, selectingVariables, variableNote, withOrigin } from './data
 import { printNote } from './output';
 
 /**
- * The database of `npx nest-deliveries`: that of `--url`, of `DATABASE_URL`, or of the variables of psql. Without any, only connecting
- * fails, because some commands need no database.
+ * The database of `npx nest-deliveries`: that of `--url`, of `DATABASE_URL`, or of the variables of psql. Without any,
+ * only connecting fails, because some commands need no database.
  *
  * @param fromFile the variables that came from `.env`
  */
@@ -25,8 +25,9 @@ export async function findDatabase(
   }
   if (env.DATABASE_URL) {
     const found = checkedUrl(env.DATABASE_URL, withOrigin('DATABASE_URL', fromFile));
-    for (const note of [choiceNote(found, env, fromFile), variableNote(found, env, fromFile)])
+    for (const note of [choiceNote(found, env, fromFile), variableNote(found, env, fromFile)]) {
       if (note) printNote(note);
+    }
     return found;
   }
   if (Object.keys(selectingVariables).some((name) => env[name])) {

@@ -119,8 +119,9 @@ export class ListCommand extends OperationsCommand {
       ]),
     );
     if (next !== undefined) print(`More with --after ${next}\n`);
-    if (conditions.status === 'failed' && deliveries.some(isFailedJob) && !deliveries.some(({ subject }) => subject))
+    if (conditions.status === 'failed' && deliveries.some(isFailedJob) && !deliveries.some(({ subject }) => subject)) {
       printNote('To see what each job is about, set the option subject of deliveryEvent. It applies to new events.');
+    }
   }
 }
 
@@ -163,8 +164,9 @@ export class ShowCommand extends OperationsCommand {
       printStack(stack);
     }
     const thrown = found.attemptRows.filter(({ place }) => place);
-    if (options.payload && thrown.length > 0 && thrown.every(({ stack }) => stack === undefined))
+    if (options.payload && thrown.length > 0 && thrown.every(({ stack }) => stack === undefined)) {
       print('\nThe module option errorDetails keeps the message and the stack of errors.\n');
+    }
     if (delivery.operations.length > 0) {
       print('\n');
       printTable(['OPERATION', 'ACTOR', 'AT'], delivery.operations.map(operationOf));

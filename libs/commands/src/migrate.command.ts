@@ -44,10 +44,11 @@ export class MigrateCommand extends DeliveriesCommand {
     if (from !== undefined && !sql) this.refuse('--from requires --sql');
     if (timeout !== undefined && (status || sql)) this.refuse(`--timeout can't be combined with --status or --sql`);
     const schema = this.schema();
-    if (sql)
+    if (sql) {
       return print(
         migrationScript(schema.name, this.versionOf(from as string | undefined)) || '-- The schema is up to date.\n',
       );
+    }
     await (status ? this.printStatus(schema) : this.apply(schema, timeoutOf(timeout)));
   }
 

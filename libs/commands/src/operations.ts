@@ -35,11 +35,15 @@ import { choiceIn, didYouMean, pasted, uuidIn } from '../../options/src';
 /** Provides the name of the `DeliveriesModule` that the commands use; `undefined` for the unnamed one. */
 export const commandModuleToken = Symbol('nest-deliveries commands: module');
 
-/** Timeout of a query on the client, in ms. The server cancels reads after 3 s, but a frozen connection never reports that. */
+/**
+ * Timeout of a query on the client, in ms. The server cancels reads after 3 s, but a frozen connection never reports
+ * that.
+ */
 const answerPatience = 6_000;
 
 /**
  * Finds a provider of the `DeliveriesModule` that the commands work on.
+ *
  * @throws DeliveriesOptionsError if it is missing
  */
 export function findProvider<T>(modules: ModuleRef, type: Type<T>): T {
@@ -100,11 +104,16 @@ export abstract class OperationsCommand extends DeliveriesCommand {
     const known = (await this.answer(operations.processes())).flatMap(({ handlers }) =>
       handlers.map(({ name }) => name),
     );
-    if (!known.includes(pasted(handler)))
+    if (!known.includes(pasted(handler))) {
       printNote(`No recent process has a handler "${handler}"${didYouMean(handler, known)}.`);
+    }
   }
 
-  /** Adds the channel to a lane that was given without one. @throws InvalidRequestError unless exactly one channel has the lane */
+  /**
+   * Adds the channel to a lane that was given without one.
+   *
+   * @throws InvalidRequestError unless exactly one channel has the lane
+   */
   protected async withChannel(given: Partial<PauseTarget>): Promise<Partial<PauseTarget>> {
     const { lane } = given;
     if (lane === undefined || given.channel !== undefined) return given;
@@ -223,8 +232,9 @@ abstract class BulkCommand extends ManyCommand {
     conditions: DeliveryConditions,
     options: Record<string, unknown>,
   ): Promise<void> {
-    if (this.operation === 'retry' && conditions.state)
+    if (this.operation === 'retry' && conditions.state) {
       throw new InvalidRequestError('state', 'selects pending deliveries, which need no retry. Use send-now --all');
+    }
     if (options.spreadOver !== undefined && !options.dryRun) {
       if (options.waiting) throw new InvalidRequestError('waiting', 'needs --over instead of --spread-over');
       return retrySpreadOver(operations, conditions, actorOf(options), options);
@@ -239,12 +249,13 @@ abstract class BulkCommand extends ManyCommand {
     // Only for a hint, which must not keep the retry from running.
     const waiting = mayMiss && (await this.answer(operations.preview('send', conditions)).catch(() => undefined));
     await this.change([this.operation], conditions, options, given);
-    if (waiting && waiting.count > 0)
+    if (waiting && waiting.count > 0) {
       printLines(
         countText(waiting) === '1'
           ? '1 delivery waits for its next attempt. Add --waiting to send it now.'
           : `${countText(waiting)} deliveries wait for their next attempt. Add --waiting to send them now.`,
       );
+    }
   }
 }
 
@@ -253,7 +264,11 @@ function printDryRun(operation: string, counted: CappedCount, { json }: Record<s
   else print(`It would ${operation} ${deliveriesInWords(countText(counted))}. Nothing was changed.\n`);
 }
 
-/** A preview takes no durations, but must not approve a command that would then be refused. @throws InvalidRequestError */
+/**
+ * A preview takes no durations, but must not approve a command that would then be refused.
+ *
+ * @throws InvalidRequestError
+ */
 export function checkDryRun({ dryRun, over, startIn, spreadOver }: Record<string, unknown>): void {
   if (!dryRun) return;
   optionalDelay(over, 'over');

@@ -6,8 +6,8 @@ import { printable } from '../../options/src';
 export const printJson = (value: unknown): void => print(`${JSON.stringify(value, null, 2)}\n`);
 
 /**
- * Prints a table with headings. Long cells are truncated in a terminal, but not in a file or pipe. `console.table` would draw
- * boxes and quote every text.
+ * Prints a table with headings. Long cells are truncated in a terminal, but not in a file or pipe. `console.table`
+ * would draw boxes and quote every text.
  */
 export function printTable(headings: readonly string[], rows: readonly (readonly unknown[])[], widest = 48): void {
   const most = process.stdout.isTTY ? widest : Infinity;
@@ -59,8 +59,8 @@ const cut = (text: string, most: number): string => (text.length > most ? `${tex
 export const exitCodes = { done: 0, failed: 1, usage: 2 } as const;
 
 /**
- * Exits with 0 after help and with 2 after wrong usage. Commander's default is 1, which `migrate --status` uses for an outdated
- * schema.
+ * Exits with 0 after help and with 2 after wrong usage. Commander's default is 1, which `migrate --status` uses for an
+ * outdated schema.
  */
 export function exitAfterUsage(error: Error): never {
   // Exiting immediately is safe: nothing else is running, and the usage text fits into the buffer of a pipe.

@@ -17,6 +17,7 @@ export interface KnownNames {
 
 /**
  * A channel comes before a handler of the same name.
+ *
  * @returns with `handler` if it was found by its name
  * @throws InvalidRequestError for what contradicts itself or names no single handler. The operations validate the rest.
  */
@@ -26,8 +27,9 @@ export async function pauseTargetOf(
 ): Promise<{ target: PauseTarget; handler?: ListedHandler }> {
   if (all && argument !== undefined) throw new InvalidRequestError('all', 'and a channel cannot be combined');
   if (handler !== undefined) {
-    if (all || lane !== undefined)
+    if (all || lane !== undefined) {
       throw new InvalidRequestError('handler', `and --${all ? 'all' : 'lane'} cannot be combined`);
+    }
     const { handlers } = await known();
     const rule = `must be the name of a handler${didYouMean(handler, namesOf(handlers))}. A handler is known once its application has started`;
     return oneOf(named(handler, handlers), argument) ?? read.refuse('handler', rule);

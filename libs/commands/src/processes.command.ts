@@ -55,11 +55,12 @@ export class UnsubscribeCommand extends OperationsCommand {
     // Its statements have their own timeout, which allows for a large backlog.
     const result = await (await this.operations()).unsubscribe(handler!, { actor: actorOf(options) });
     if (options.json) printJson(result);
-    else
+    else {
       printLines(
         unsubscribedText(result),
         ...consequences,
         ...(result.ended.length > 0 ? cancelAdvice(handler!, result.ended) : []),
       );
+    }
   }
 }

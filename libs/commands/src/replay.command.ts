@@ -52,13 +52,15 @@ export class ReplayCommand extends OperationsCommand {
       operations.replay(request, { actor: actorOf(options), ...overOf(options) }),
       countPatience,
     );
-    if (!options.json)
+    if (!options.json) {
       printLines(...begun.warnings, `The replay has begun. To stop it: npx nest-deliveries replays ${begun.id} --stop`);
+    }
     const replay = options.over === undefined ? await this.follow(operations, begun) : begun;
     if (replay.status === 'stopped') process.exitCode = exitCodes.failed;
     if (options.json) printJson({ ...replay, warnings: begun.warnings });
-    else
+    else {
       printLines(replayText(replay), ...(replay.endedAt ? [] : ['Your application continues it in the background.']));
+    }
   }
 
   /** This process helps, but it doesn't wait for a handler that stands still. */

@@ -12,8 +12,8 @@ const startPatience = 9_000;
 const description = 'Manages the deliveries in the PostgreSQL database of DATABASE_URL.';
 
 /**
- * Runs the command given in `process.argv` and ends the process. `DeliveriesModule` runs no workers, clean-up or `LISTEN` in this
- * process, regardless of its options.
+ * Runs the command given in `process.argv` and ends the process. `DeliveriesModule` runs no workers, clean-up or
+ * `LISTEN` in this process, regardless of its options.
  *
  * @param module imports `DeliveriesCommandModule`, `DeliveriesModule` and the channels
  * @param addOptions declares options that `module` reads from `process.argv` itself

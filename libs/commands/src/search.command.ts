@@ -69,8 +69,9 @@ function messageRows({ createdAt, customer, title, subject, deliveries }: Messag
 
 function rowOf(hit: Exclude<SearchHit, { kind: 'message' }>): unknown[] {
   if (hit.kind === 'delivery') return [hit.kind, hit.id, `show ${hit.id}`];
-  if (hit.kind === 'receiver')
+  if (hit.kind === 'receiver') {
     return [hit.kind, hit.receiver.name, `list --channel ${hit.receiver.channel} --lane ${hit.receiver.lane}`];
+  }
   if (hit.kind === 'event') return [hit.kind, hit.value, hit.conditions.ids!.map((id) => `show ${id}`).join('; ')];
   const flag = { ordering_key: 'ordering-key', customer: 'customer', destination: 'destination' }[hit.kind];
   return [hit.kind.replace('_', ' '), hit.value, `list --${flag} ${JSON.stringify(hit.value)}`];

@@ -33,8 +33,9 @@ export class SendNowCommand extends ManyCommand {
     const conditions = readConditions(options);
     const { channel, lane, ...others } = conditions;
     const { all, failing, over, dryRun, json } = options;
-    if (all && (id !== undefined || failing))
+    if (all && (id !== undefined || failing)) {
       throw new InvalidRequestError('all', 'and an id or --failing cannot be combined');
+    }
     if (all) return this.change(['send'], conditions, options, overOf(options));
     const [needsAll] = [
       ...Object.keys(others),
@@ -42,8 +43,9 @@ export class SendNowCommand extends ManyCommand {
       ...(dryRun ? ['dry-run'] : []),
     ];
     if (needsAll) throw new InvalidRequestError(needsAll, 'can only be used with --all');
-    if ((id === undefined) === ((channel ?? lane) === undefined))
+    if ((id === undefined) === ((channel ?? lane) === undefined)) {
       throw new InvalidRequestError('id', 'or --channel must be given');
+    }
     if (failing && (id ?? lane) !== undefined) throw new InvalidRequestError('failing', 'takes only --channel');
 
     const operations = await this.operations();
@@ -53,10 +55,11 @@ export class SendNowCommand extends ManyCommand {
       ? this.next(operations, await this.withChannel({ channel, lane }), by)
       : this.answer(operations.sendNow({ id }, by)));
     if (json) printJson(sent);
-    else
+    else {
       printLines(
         textOf(sent, sent.outcome === 'succeeded' ? (await this.answer(operations.show(sent.id!))).channel : channel),
       );
+    }
     if (sent.outcome === 'failed') process.exitCode = exitCodes.failed;
   }
 

@@ -58,10 +58,9 @@ export interface DeliveriesAsyncOptions extends Pick<ModuleMetadata, 'imports'>,
 type LateOptions = Omit<DeliveriesOptions, 'name' | 'dataSource' | 'admin'>;
 
 /**
- * The delivery queue. Import it once, in the root module. It uses the `DataSource` of
- * `TypeOrmModule`; without TypeORM, set the option `connection`.
- * `DeliveryRecorder` can then be injected everywhere, and channels are discovered in all modules. A second `DeliveriesModule`,
- * for another database, needs a `name`.
+ * The delivery queue. Import it once, in the root module. It uses the `DataSource` of `TypeOrmModule`; without TypeORM,
+ * set the option `connection`. `DeliveryRecorder` can then be injected everywhere, and channels are discovered in all
+ * modules. A second `DeliveriesModule`, for another database, needs a `name`.
  */
 @Module({})
 export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
@@ -165,8 +164,8 @@ function build(
 }
 
 /**
- * The admin routes, if enabled. They are loaded with `require` on demand: their templates and OpenAPI decorators are a fifth of
- * what this library loads, and many processes have no admin routes.
+ * The admin routes, if enabled. They are loaded with `require` on demand: their templates and OpenAPI decorators are a
+ * fifth of what this library loads, and many processes have no admin routes.
  */
 function adminOf(
   options: Admin.AdminOptions | undefined,

@@ -207,7 +207,8 @@ export {
   UnknownChannelError,
 } from '../../queue/src';
 
-// Machinery that releases have exported. Its declarations are marked as internal, which keeps it out of the API reference.
+// Machinery that releases have exported. Its declarations are marked as internal, which keeps it out of the API
+// reference.
 export { QueueCounter, type PendingCount } from '../../monitoring/src';
 export {
   AttemptTally,

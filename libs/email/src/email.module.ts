@@ -63,8 +63,9 @@ interface Queue {
 }
 
 /**
- * Sends emails through the application's `MailerService`, an SMTP relay or another transport. Import it once, in the root module, next to
- * `DeliveriesModule`. It provides `EmailSender`, which channels that extend `EmailChannel` inject, and `EmailHealthIndicator` globally.
+ * Sends emails through the application's `MailerService`, an SMTP relay or another transport. Import it once, in the
+ * root module, next to `DeliveriesModule`. It provides `EmailSender`, which channels that extend `EmailChannel` inject,
+ * and `EmailHealthIndicator` globally.
  */
 @Module({})
 export class EmailModule implements OnModuleInit, OnApplicationShutdown {

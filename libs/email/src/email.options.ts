@@ -69,7 +69,8 @@ const isKind = (kind: unknown): kind is EmailKind => {
 const certificates: Rule<string, string> = {
   read(value, at) {
     try {
-      // Environment variables often have `\n` for line breaks. X509Certificate reads only the first certificate of a text.
+      // Environment variables often have `\n` for line breaks. X509Certificate reads only the first certificate of a
+      // text.
       const [, ...blocks] = String(value)
         .replaceAll(/(?:\\r)?\\n/g, '\n')
         .split('-----BEGIN ');
@@ -104,11 +105,14 @@ const oauth2 = secretLike<OAuth2Login>(
 
 const moduleOptions = {
   /**
-   * URL of the relay: `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`, without a path or query. Without it or
-   * `transport`, emails of your `kinds` are cancelled, while your mailer still sends the others. Default: none.
+   * URL of the relay: `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`, without a path or query. Without
+   * it or `transport`, emails of your `kinds` are cancelled, while your mailer still sends the others. Default: none.
    */
   url: relayUrl,
-  /** Sends instead of a relay: `nestMail(mailer)`, `nodemailerTransport(transporter)` or your own. Default: the relay in `url`. */
+  /**
+   * Sends instead of a relay: `nestMail(mailer)`, `nodemailerTransport(transporter)` or your own. Default: the relay in
+   * `url`.
+   */
   transport: secretLike<EmailTransport>(
     (value: Partial<EmailTransport>) =>
       typeof value.send === 'function' && !('sendMail' in value) && !('render' in value),
@@ -131,7 +135,10 @@ const moduleOptions = {
   language: byDefault('en', language),
   /** Maximum size of all attachments of an email, in bytes before encoding. */
   attachmentLimit: byDefault(20_971_520, count(1, 104_857_600)),
-  /** Maximum number of emails per second, for all channels and processes together, up to 1,000. `30 / 60` is 30 a minute. Default: no limit. */
+  /**
+   * Maximum number of emails per second, for all channels and processes together, up to 1,000. `30 / 60` is 30 a
+   * minute. Default: no limit.
+   */
   perSecond: numberLike(
     (value) => value >= 0.000_01 && value <= 1_000,
     'must be a number from 0.00001 to 1000',
@@ -153,8 +160,8 @@ const moduleOptions = {
     ),
   ),
   /**
-   * Require TLS before sending a password or an email. With a login, it can only be turned off on loopback. Default: on, unless the
-   * relay is on loopback.
+   * Require TLS before sending a password or an email. With a login, it can only be turned off on loopback. Default:
+   * on, unless the relay is on loopback.
    */
   requireTls: flag,
   /** Certificates (PEM) of private authorities to trust instead of the public ones. Default: the public authorities. */
@@ -169,7 +176,10 @@ const moduleOptions = {
   connections: byDefault(20, count(1, 1_000)),
   /** How long to wait for the greeting and each reply of the relay. The time limit of the attempt also applies. */
   timeout: byDefault('10s', duration(100, '10m')),
-  /** How long an email stays in flight after `sendTimeout` while its transport still holds it. Then it fails with `no_answer`. */
+  /**
+   * How long an email stays in flight after `sendTimeout` while its transport still holds it. Then it fails with
+   * `no_answer`.
+   */
   answerTimeout: byDefault('15m', duration(100, '1d')),
   /** How often to test the relay or provider while it is paused. */
   probeInterval: byDefault('20s', duration(100, '1h')),
@@ -256,7 +266,11 @@ export function checkDeliveries(deliveries: string | undefined): void {
   place.read(deliveriesOption, { deliveries });
 }
 
-/** Checks the options returned by a factory. @throws EmailOptionsError also for options that must be given outside the factory */
+/**
+ * Checks the options returned by a factory.
+ *
+ * @throws EmailOptionsError also for options that must be given outside the factory
+ */
 export function resolveLateOptions(given: EmailOptions | MailerOnlyOptions): ResolvedEmailOptions {
   place.refuseLate(given, Object.keys(deliveriesOption));
   return resolveEmailOptions(given);

@@ -47,7 +47,10 @@ export function requireNamed(
   );
 }
 
-/** The names that classes declare which serve as injection tokens. A test may have replaced such a class with a mock, which has no handlers. */
+/**
+ * The names that classes declare which serve as injection tokens. A test may have replaced such a class with a mock,
+ * which has no handlers.
+ */
 export const namesOfTokens = (discovery: DiscoveryService, module: string | undefined): string[] =>
   discovery
     .getProviders()

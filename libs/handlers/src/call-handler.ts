@@ -28,8 +28,9 @@ const unsuccessful = Object.entries({ retry, failed, cancelled, postponed });
 export async function callHandler(...call: Parameters<typeof resultOfHandler>): Promise<Outcome> {
   const result = await resultOfHandler(...call);
   const [name] = unsuccessful.find(([, create]) => create === result) ?? [];
-  if (name)
+  if (name) {
     throw new TypeError(`The handler returned the function ${name} without calling it. Write return ${name}(…).`);
+  }
   const outcome = isOutcome(result) ? result : succeeded();
   const [handler, , delivery, attempt] = call;
   // An abort rolls a transactional handler back, whatever it returns.

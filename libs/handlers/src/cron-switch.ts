@@ -5,6 +5,7 @@ const scheduleOptionsToken = 'SCHEDULE_MODULE_OPTIONS';
 
 /**
  * A method that was moved from `@Cron()` no longer follows `cronJobs: false`.
+ *
  * @param names of the scheduled handlers that this process runs, and for which neither of our switches is set
  * @returns the warning, if `ScheduleModule` has its cron jobs off
  */

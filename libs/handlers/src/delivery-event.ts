@@ -35,7 +35,8 @@ export interface TypedEvent<Payload> extends Handled<Stored<Payload>> {
   (payload: Payload, options?: Pick<DeliveryEvent, 'actor' | 'subject'>): DeliveryEvent & { readonly payload: Payload };
   readonly type: string;
   /** Whether an event has this type. Use it in a channel's `deliveries`, and in a handler of several events. */
-  // One signature, because `filter` can't infer from overloads. With `StoredEvent` as the condition, a type parameter would get both payloads.
+  // One signature, because `filter` can't infer from overloads. With `StoredEvent` as the condition, a type parameter
+  // would get both payloads.
   readonly is: <Event extends DeliveryEvent>(
     event: Event | undefined,
   ) => event is Event &
@@ -44,9 +45,11 @@ export interface TypedEvent<Payload> extends Handled<Stored<Payload>> {
 
 /**
  * Declares an event and the type of its payload.
+ *
  * @example
- * export const orderPaid = deliveryEvent<{ orderId: string }>('order_paid', { subject: (event) => event.orderId });
- * await recorder.record(tx, orderPaid({ orderId }));
+ *   export const orderPaid = deliveryEvent<{ orderId: string }>('order_paid', { subject: (event) => event.orderId });
+ *   await recorder.record(tx, orderPaid({ orderId }));
+ *
  * @param type stored with each event: 1 to 200 characters
  * @param options a number is ignored: it is the index in `names.map(deliveryEvent)`
  * @param options.subject returns what an event is about. Operators search for it, and see its story
@@ -83,8 +86,9 @@ function checkOptions(type: string, options: unknown): void {
   const { subject, ...others } = options as Record<string, unknown>;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) refuse(`the option ${shown(unknown)} is unknown`);
-  if (subject !== undefined && typeof subject !== 'function')
+  if (subject !== undefined && typeof subject !== 'function') {
     refuse(`subject must be a function; got ${shown(subject)}`);
+  }
 }
 
 /** The messages of a sender, which the inbox stores. */

@@ -78,7 +78,10 @@ function timingOf({ orderingKey, notBefore, delay }: Handler): HandlerTiming | u
   return delay ? { delay } : undefined;
 }
 
-/** Adds the channel of the handlers and their metric, if the application has a handler. The inbox reaches handlers through it. */
+/**
+ * Adds the channel of the handlers and their metric, if the application has a handler. The inbox reaches handlers
+ * through it.
+ */
 @Injectable()
 export class DeliveryHandlers implements OnModuleInit {
   /** See `ChannelRegistry.declare`. */
@@ -138,7 +141,9 @@ export class DeliveryHandlers implements OnModuleInit {
   }
 
   /**
-   * Adds the channel for the handlers of another decorator, if the application has one. Call it from a constructor or a factory.
+   * Adds the channel for the handlers of another decorator, if the application has one. Call it from a constructor or a
+   * factory.
+   *
    * @param channelFor also gets the names of the application's own channels
    */
   serve(kind: HandlerKind, channelFor: (handlers: Handler[], others: string[]) => ReturnType<DeclareChannel>): void {
@@ -146,8 +151,9 @@ export class DeliveryHandlers implements OnModuleInit {
     this.channels.declare(() => {
       const handlers = [...findHandlers(this.discovery, this.queue.options.name, kind).values()];
       const channel = handlers.length > 0 ? channelFor(handlers, this.channels.names()) : undefined;
-      if (channel)
+      if (channel) {
         this.known.declare(handlers.map((handler) => localHandler(channel.options.name, handler, this.queue)));
+      }
       return channel;
     });
   }
@@ -205,7 +211,10 @@ export class DeliveryHandlers implements OnModuleInit {
     return this.recorder.enqueue(tx, HandlersChannel, drafts);
   }
 
-  /** A channel's `concurrency` counts per worker, so a single worker makes that of the option `handlers` count per process. */
+  /**
+   * A channel's `concurrency` counts per worker, so a single worker makes that of the option `handlers` count per
+   * process.
+   */
   private settings(all: readonly Handler[]): ChannelSettings & Pick<DeliveryChannelOptions, 'maxAge'> {
     const { channelDefaults } = this.queue.options;
     const { sendTimeout, maxAttempts, retry, maxAge = '3d', concurrency } = this.queue.options.handlers ?? {};

@@ -30,7 +30,10 @@ import { readSchedule, Scheduled } from './scheduled';
 export interface Source {
   readonly type: string | undefined;
   readonly messages: InboxSelection | undefined;
-  /** Of its deliveries. It names what the handler listens to, so a payload can't reach a handler that now expects another one. */
+  /**
+   * Of its deliveries. It names what the handler listens to, so a payload can't reach a handler that now expects
+   * another one.
+   */
   readonly destination: string;
   /** For `gaveUp`: the destination whose failures it gets. */
   readonly reactsTo?: string;
@@ -69,6 +72,7 @@ type Provided = ReturnType<DiscoveryService['getProviders']>[number];
 
 /**
  * The handlers of one `DeliveriesModule`, by name.
+ *
  * @throws HandlerDefinitionError
  */
 export function findHandlers(
@@ -143,17 +147,20 @@ function checked(
       `${subject}: recipient is only for recorded events, not for received(…). Remove it.`,
     );
   }
-  if (read.isolation && !read.transactional)
+  if (read.isolation && !read.transactional) {
     throw new HandlerDefinitionError(
       `${subject}: isolation is only for a @DeliveryHandler with transactional: true. Add that, or remove it.`,
     );
-  if (schedule && read.priority)
+  }
+  if (schedule && read.priority) {
     throw new HandlerDefinitionError(
       `${subject}: priority cannot be combined with scheduled(…), because only one tick waits at a time. Remove it.`,
     );
+  }
   for (const [one, other, reason] of contradictions) {
-    if (read[one] !== undefined && read[other] !== undefined)
+    if (read[one] !== undefined && read[other] !== undefined) {
       throw new HandlerDefinitionError(`${subject}: ${one} cannot be combined with ${other}, because ${reason}.`);
+    }
   }
   const methods = instance as Record<string | symbol, Handler['call']>;
   if (typeof methods[method] !== 'function') {
@@ -195,24 +202,29 @@ const refuserOf =
   };
 
 function sourcesOf(given: unknown, name: string, subject: string): Source[] {
-  if (given instanceof Scheduled)
+  if (given instanceof Scheduled) {
     return [{ type: tickType, messages: undefined, destination: scheduleDestination(name) }];
+  }
   const refuse = refuserOf(subject);
   const sources = (Array.isArray(given) ? given : [given]).map((event: unknown): Source => {
-    if (event instanceof Scheduled)
+    if (event instanceof Scheduled) {
       refuse('scheduled(…) cannot be in a list. Add a second decorator with another name to the method');
+    }
     if (event instanceof GaveUp) {
       const reactsTo = readGaveUp(event, (...failed) => sourcesOf(...failed, `${subject}, in gaveUp`), refuse);
       const type = gaveUpType(reactsTo);
       return { type, messages: undefined, destination: eventDestination(name, type), reactsTo };
     }
-    if (typeof event === 'string' && /^@|\* /.test(event))
+    if (typeof event === 'string' && /^@|\* /.test(event)) {
       refuse(`the cron expression ${shown(event)} needs scheduled(…) around it`);
+    }
     const { type, sender } = Object(event) as { type?: unknown; sender?: unknown };
-    if (typeof event === 'function' && typeof type === 'string')
+    if (typeof event === 'function' && typeof type === 'string') {
       return { type, messages: undefined, destination: eventDestination(name, type) };
-    if (typeof sender === 'string')
+    }
+    if (typeof sender === 'string') {
       return { type: undefined, messages: event as InboxSelection, destination: inboxDestination(name, sender) };
+    }
     const advice =
       event === undefined ? 'Check for a circular import' : "Write, for example, deliveryEvent('order_paid')";
     return refuse(`the first argument must come from deliveryEvent(…) or received(…); got ${shown(event)}. ${advice}`);

@@ -16,8 +16,10 @@ recognizeAcrossCopies(GaveUp, 'GaveUp');
 
 /**
  * The event that is recorded together with a handler's final failure. Pass it to `@DeliveryHandler` or `@EmailHandler`.
+ *
  * @example
- * const exportFailed = gaveUp(exportAsked, 'export');
+ *   const exportFailed = gaveUp(exportAsked, 'export');
+ *
  * @param event the event or schedule that the failing handler listens to
  * @param handler its `name`. It must belong to the same application and `DeliveriesModule`
  */
@@ -37,6 +39,7 @@ export function gaveUp<Payload>(
 
 /**
  * Checks the arguments of `gaveUp`, and returns the destination whose failures it stands for.
+ *
  * @param sourcesOf reads an event as the first argument of a handler's decorator
  */
 export function readGaveUp(
@@ -51,8 +54,9 @@ export function readGaveUp(
   }
   const call = `gaveUp(…, ${shown(handler)})`;
   if (Array.isArray(event)) refuse(`${call} takes one event. Give the handler a list with one gaveUp for each`);
-  if (event instanceof GaveUp)
+  if (event instanceof GaveUp) {
     refuse(`${call} cannot react to another gaveUp. Remove it: a failed reaction alerts like any other failure`);
+  }
   const { destination, messages } = sourcesOf(event, handler)[0]!;
   if (messages) {
     refuse(
@@ -63,7 +67,11 @@ export function readGaveUp(
   return destination;
 }
 
-/** Call it when all providers exist. @throws HandlerDefinitionError if a reaction could never run */
+/**
+ * Call it when all providers exist.
+ *
+ * @throws HandlerDefinitionError if a reaction could never run
+ */
 export function checkReactions(handlers: readonly LocalHandler[]): void {
   for (const { name, sources } of handlers) {
     for (const { reactsTo } of sources) {

@@ -14,6 +14,7 @@ import { askFor, type Placement } from './placement';
 
 /**
  * The deliveries of a recorded event, for the handlers that listen to it.
+ *
  * @param occurredAt from when a `delay` counts. Default: now
  * @throws InvalidDraftError
  */

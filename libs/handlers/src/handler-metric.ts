@@ -12,7 +12,10 @@ type Counts = Record<EndedSend['outcome'], number>;
 const sendersOf = ({ sources }: LocalHandler): string[] =>
   sources.flatMap(({ type, destination }) => (type === null ? (inboxSenderOf(destination) ?? []) : []));
 
-/** Counts attempts by handler, also by email handler. Only names from the code become labels, never lanes read from the tables. */
+/**
+ * Counts attempts by handler, also by email handler. Only names from the code become labels, never lanes read from the
+ * tables.
+ */
 export class HandlerMetric implements SendSubscriber, MetricDefinition {
   readonly name = 'deliveries_handler_attempts_total';
   readonly help = 'Attempts of this process by handler and outcome. For handlers of the inbox, also by sender.';

@@ -65,7 +65,10 @@ export class HandlerRunner {
     }
   }
 
-  /** Keeps the handler's result itself, so that an `around` that forgets to wait, return or rethrow can't turn a failure into a success. */
+  /**
+   * Keeps the handler's result itself, so that an `around` that forgets to wait, return or rethrow can't turn a failure
+   * into a success.
+   */
   private async inside(around: AroundHandler, run: HandlerRun, opened: OpenedMessage): Promise<Outcome> {
     const { handler, delivery, attempt } = run;
     let started: Promise<Outcome> | undefined;
@@ -94,8 +97,9 @@ export class HandlerRunner {
     const [outer] = await Promise.allSettled([Promise.race([call(), overdue])]);
     hasReturned = true;
     const [inner] = started ? await Promise.allSettled([started]) : [];
-    if (outer.status === 'rejected' && !(inner?.status === 'rejected' && inner.reason === outer.reason))
+    if (outer.status === 'rejected' && !(inner?.status === 'rejected' && inner.reason === outer.reason)) {
       this.report(run, outer.reason, true);
+    }
     if (inner?.status === 'fulfilled' && run.isFinal) return inner.value;
     if (outer.status === 'fulfilled') return isOutcome(outer.value) ? outer.value : await started!;
     noteThrown(attempt, outer.reason, 'handlers.around');
@@ -132,9 +136,9 @@ export class HandlerRunner {
     const culprit = isOfAround ? `handlers.around of handler "${name}"` : `Handler "${name}"`;
     const fields = { handler: name, deliveryId: delivery.id, eventId: delivery.eventId, attempt: attempt.number };
     const advice = adviceForThrownOutcome(error);
-    if (advice)
+    if (advice) {
       this.logger.error(`${culprit} threw an outcome on ${which}, so it is retried like an error. ${advice}.`);
-    else this.logger.error(new LoggedError(`${culprit} failed on ${which}`, error, fields).entryFor(this.options));
+    } else this.logger.error(new LoggedError(`${culprit} failed on ${which}`, error, fields).entryFor(this.options));
   }
 }
 

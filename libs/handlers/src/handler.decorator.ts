@@ -15,7 +15,10 @@ export interface Handling<Tx = undefined> {
   readonly attempt: number;
   /** For a recorded event: which one it is. `orderPaid.is(event)` gives its payload a type. */
   readonly event?: StoredEvent | undefined;
-  /** For a message of the inbox: the sender's id of it, its kind, and the headers of a broker's message or those from `verify`. */
+  /**
+   * For a message of the inbox: the sender's id of it, its kind, and the headers of a broker's message or those from
+   * `verify`.
+   */
   readonly message?:
     | { readonly id: string; readonly kind: string | undefined; readonly headers?: Readonly<Record<string, string>> }
     | undefined;
@@ -23,38 +26,48 @@ export interface Handling<Tx = undefined> {
 
 export interface DeliveryHandlerOptions<Payload = unknown> {
   /**
-   * The handler's permanent id, which the dashboard, commands and metrics show: 1 to 100 of `A-Z a-z 0-9 . _ : -`. Keep it when you
-   * rename or move the method. A new name is a second handler: it gets none of the waiting deliveries, and with `subscribe`, both
-   * get each new event.
+   * The handler's permanent id, which the dashboard, commands and metrics show: 1 to 100 of `A-Z a-z 0-9 . _ : -`. Keep
+   * it when you rename or move the method. A new name is a second handler: it gets none of the waiting deliveries, and
+   * with `subscribe`, both get each new event.
    */
   readonly name: string;
-  /** Runs the handler in a transaction that commits together with its success, so that its writes happen exactly once. Default: false. */
+  /**
+   * Runs the handler in a transaction that commits together with its success, so that its writes happen exactly once.
+   * Default: false.
+   */
   readonly transactional?: boolean;
-  /** Isolation level of a transactional handler's transaction. Default: `READ COMMITTED`, or that of the option `transaction` or your `TransactionHost`. */
+  /**
+   * Isolation level of a transactional handler's transaction. Default: `READ COMMITTED`, or that of the option
+   * `transaction` or your `TransactionHost`.
+   */
   readonly isolation?: Isolation;
   /** The handler gets events with the same key one at a time, in the order of their commits. Return null for no order. */
   readonly orderingKey?: (payload: Payload) => string | number | null | undefined;
   /**
-   * A newer event with the same key replaces one that still waits or has failed. The last one always runs, and never beside or before
-   * an older one. With `delay`, it debounces. Return null for an event that replaces nothing. Not with `orderingKey`.
+   * A newer event with the same key replaces one that still waits or has failed. The last one always runs, and never
+   * beside or before an older one. With `delay`, it debounces. Return null for an event that replaces nothing. Not with
+   * `orderingKey`.
    */
   readonly latestOnly?: (payload: Payload) => string | number | null | undefined;
   /** Runs the handler this long after the event, such as `'1h'`. Not with `notBefore` or `orderingKey`. */
   readonly delay?: Duration;
   /** Runs the handler at this time. Return null or a past time to run it now. Not with `delay` or `orderingKey`. */
   readonly notBefore?: (payload: Payload) => Date | null | undefined;
-  /** The customer that an event belongs to, in up to 150 characters. Tenants share the handler's slots, and operators search for them. */
+  /**
+   * The customer that an event belongs to, in up to 150 characters. Tenants share the handler's slots, and operators
+   * search for them.
+   */
   readonly tenant?: (payload: Payload) => string | number | null | undefined;
   /**
-   * Orders the handler's due deliveries: a whole number from 1 (first) to 10, or null for 5. Later levels wait for as long as earlier
-   * ones have work. Not with `tenant` or `scheduled`.
+   * Orders the handler's due deliveries: a whole number from 1 (first) to 10, or null for 5. Later levels wait for as
+   * long as earlier ones have work. Not with `tenant` or `scheduled`.
    */
   readonly priority?: (payload: Payload) => number | null | undefined;
   /** Maximum number of attempts that begin per second, over all processes and tenants. Waiting uses up no attempt. */
   readonly perSecond?: number;
   /**
-   * A delivery that is not done this long after its event or scheduled time is late, which raises a warning and an alert. It still runs.
-   * Default: 30 minutes, not counting an attempt that is running.
+   * A delivery that is not done this long after its event or scheduled time is late, which raises a warning and an
+   * alert. It still runs. Default: 30 minutes, not counting an attempt that is running.
    */
   readonly lateAfter?: Duration;
   /** Who an event is about, such as `{ accountId }`, so that `purge` finds its delivery. Not for received webhooks. */
@@ -68,11 +81,17 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
    * Default: the module's, normally from 10 seconds up to an hour.
    */
   readonly retry?: ChannelSettings['retry'];
-  /** How long after the event, or after its scheduled time, the handler is still retried. Default: the module's, normally `'3d'`. */
+  /**
+   * How long after the event, or after its scheduled time, the handler is still retried. Default: the module's,
+   * normally `'3d'`.
+   */
   readonly maxAge?: ChannelSettings['maxAge'];
   /** Maximum number of its attempts that one process runs at once. Default: its fair share of what all handlers may use. */
   readonly concurrency?: number;
-  /** Maximum number of its attempts that run at once, over all processes and tenants: 1 to 100. Waiting uses up no attempt. */
+  /**
+   * Maximum number of its attempts that run at once, over all processes and tenants: 1 to 100. Waiting uses up no
+   * attempt.
+   */
   readonly globalConcurrency?: number;
   /** Name of the `DeliveriesModule` that the handler belongs to. Default: the unnamed module. */
   readonly module?: string;
@@ -139,8 +158,9 @@ const keyOf = (kind: HandlerKind): string =>
   `nest-deliveries:${kind === deliveryHandlerKind ? 'handlers' : kind.decorator}`;
 
 /**
- * Runs a method of a provider after each commit that recorded the event, at least once. Returning succeeds and throwing retries. It can
- * also return an outcome, such as `failed('no_account')`. With a list of events, one `orderingKey` puts all of them in order.
+ * Runs a method of a provider after each commit that recorded the event, at least once. Returning succeeds and throwing
+ * retries. It can also return an outcome, such as `failed('no_account')`. With a list of events, one `orderingKey` puts
+ * all of them in order.
  */
 export function DeliveryHandler<Payload>(
   event: Handled<Payload>,
@@ -158,7 +178,8 @@ export function DeliveryHandler<const Events extends readonly Handled[]>(
   events: Events,
   options: DeliveryHandlerOptions<NoInfer<PayloadOf<Events[number]>>>,
 ): HandlerDecorator<PayloadOf<Events[number]>, undefined>;
-// If no signature fits, the compiler explains the last one. This one takes any events, so that the error names the option.
+// If no signature fits, the compiler explains the last one. This one takes any events, so that the error names the
+// option.
 export function DeliveryHandler<const Events extends Handled | readonly Handled[]>(
   events: EventOrList<Events>,
   options: DeliveryHandlerOptions<NoInfer<PayloadOfAny<Events>>>,
@@ -177,7 +198,8 @@ export function declareHandler(kind: HandlerKind, event: unknown, options: Deliv
         `@${kind.decorator} is on ${target.name}${method === undefined ? '' : `.${String(method)}`}, which is not a method of an instance. Move it to one.`,
       );
     }
-    // On the prototype, because other decorators may replace the method. A subclass can declare an inherited handler again.
+    // On the prototype, because other decorators may replace the method. A subclass can declare an inherited handler
+    // again.
     const inherited = Reflect.hasOwnMetadata(metadataKey, target)
       ? []
       : handlersOf(target, kind).map((each) => ({ ...each, isInherited: true }));

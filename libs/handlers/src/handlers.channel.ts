@@ -27,7 +27,11 @@ import { TransactionLimit } from './transaction-limit';
 
 /** Reads the messages of the inbox. */
 export interface StoredMessages {
-  /** Returns an outcome instead if the message can't be read. @param selections of its sender */
+  /**
+   * Returns an outcome instead if the message can't be read.
+   *
+   * @param selections of its sender
+   */
   open(delivery: Delivery, selections: readonly InboxSelection[], handler: Handler): Promise<OpenedMessage | Outcome>;
   bodyOf(delivery: Delivery): Promise<Uint8Array | null>;
 }
@@ -80,8 +84,9 @@ export class HandlersChannel implements ChannelHandler {
     };
     for (const handler of all) {
       for (const source of handler.sources) {
-        if (source.type !== undefined && !handler.schedule)
+        if (source.type !== undefined && !handler.schedule) {
           this.byType.set(source.type, [...(this.byType.get(source.type) ?? []), [handler, source]]);
+        }
       }
     }
   }

@@ -3,8 +3,9 @@ import { isCreated } from '../../queue/src';
 import { type HandlerKind, handlerKinds, handlersOf } from './handler.decorator';
 
 /**
- * While Nest creates providers: the name of one without which a handler would miss an event. A class that Nest instantiates itself is
- * not needed, because the decorators of its prototype decide its deliveries.
+ * While Nest creates providers: the name of one without which a handler would miss an event. A class that Nest
+ * instantiates itself is not needed, because the decorators of its prototype decide its deliveries.
+ *
  * @param served the kinds whose module has added its channel
  */
 export function missingForHandlers(

@@ -16,7 +16,11 @@ const longestTenant = 150;
 
 type Refuse = (rule: string) => never;
 
-/** Calls one of a handler's functions. Undefined if the handler doesn't have it, or if it returns nothing. @throws InvalidDraftError */
+/**
+ * Calls one of a handler's functions. Undefined if the handler doesn't have it, or if it returns nothing.
+ *
+ * @throws InvalidDraftError
+ */
 type Ask<T> = (handler: Handler, payload: () => unknown) => T | undefined;
 
 const asking =
@@ -71,8 +75,9 @@ export const askFor = {
     );
   }),
   notBefore: asking('notBefore', (value, refuse) => {
-    if (!types.isDate(value))
+    if (!types.isDate(value)) {
       return refuse(`must return a Date, such as new Date(event.startsAt); got ${kindOf(value)}`);
+    }
     if (Number.isNaN(value.getTime())) return refuse('must return a valid Date; got Invalid Date');
     const year = value.getUTCFullYear();
     return year < 10_000 ? new Date(value) : refuse(`must return a Date before the year 10000; got one in ${year}`);
@@ -80,8 +85,9 @@ export const askFor = {
 };
 
 function textOf(value: unknown, refuse: Refuse): string {
-  if (typeof value === 'number')
+  if (typeof value === 'number') {
     return Number.isFinite(value) ? String(value) : refuse(`must return a finite number; got ${value}`);
+  }
   if (typeof value !== 'string') return refuse(`must return text or a number; got ${kindOf(value)}`);
   if (value === '') return refuse('must not return empty text; null stands for none');
   const isStorable = !value.includes('\0') && !/\p{Surrogate}/u.test(value);

@@ -11,7 +11,9 @@ export const isPoolTimeout = (thrown: unknown): boolean =>
   causesOf(thrown).some((error) => propertyOf(error, 'name') === 'PoolTimeoutError' || saysPoolTimeout(error));
 
 /**
- * Most pools let callers wait without a limit. So a timeout is put down to the pool if the transaction took most of the time to begin.
+ * Most pools let callers wait without a limit. So a timeout is put down to the pool if the transaction took most of the
+ * time to begin.
+ *
  * @param timeout of the attempt, in ms
  * @param transaction calls `onBegun` before the handler
  */

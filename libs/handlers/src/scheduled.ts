@@ -12,10 +12,12 @@ export class Scheduled {
 recognizeAcrossCopies(Scheduled, 'Scheduled');
 
 /**
- * Runs a handler at the times of a cron expression, once among all processes. Pass it to `@DeliveryHandler` or `@EmailHandler` instead of
- * an event. The handler gets the planned time as `at`, in ISO form.
+ * Runs a handler at the times of a cron expression, once among all processes. Pass it to `@DeliveryHandler` or
+ * `@EmailHandler` instead of an event. The handler gets the planned time as `at`, in ISO form.
+ *
  * @example
- * scheduled('0 6 * * *', { timeZone: 'Europe/Berlin' })
+ *   scheduled('0 6 * * *', { timeZone: 'Europe/Berlin' });
+ *
  * @param expression as for `@Cron()`: five fields, or six with the seconds first
  * @param options.timeZone default: UTC
  * @param options.disabled with true, this process records no ticks. It still runs the handler, as after _Run now_
@@ -93,8 +95,9 @@ export function readSchedule(
     if (code !== undefined) throw error;
     if (message.includes('No execution date')) return refuse(`${lead} never matches. Check its day and its month`);
     const advice = dialects.find(([pattern]) => pattern.test(text))?.[1];
-    if (!advice && message.includes('invalid range'))
+    if (!advice && message.includes('invalid range')) {
       return refuse(`${lead} has a range that runs backwards. Split it, as in 22-23,0-2`);
+    }
     return refuse(advice ? `${lead} is invalid. ${advice}` : `${lead} is invalid: ${message}. ${fields}`);
   }
   checkSteps(text, (problem) => refuse(`${lead} ${problem}`));
@@ -112,7 +115,11 @@ function readDisabled(disabled: unknown, refuse: Refuse): boolean | undefined {
 /** The number of values in each field, from the last to the first, because the seconds are optional. */
 const fieldSizes = Object.entries({ weekdays: 7, months: 12, days: 31, hours: 24, minutes: 60, seconds: 60 });
 
-/** `cron` accepts a step of 90 minutes, and then ticks every hour. @param text a valid expression */
+/**
+ * `cron` accepts a step of 90 minutes, and then ticks every hour.
+ *
+ * @param text a valid expression
+ */
 function checkSteps(text: string, refuse: Refuse): void {
   for (const [index, field] of text.split(' ').toReversed().entries()) {
     const [unit, size] = fieldSizes[index]!;

@@ -1,8 +1,14 @@
 import { type Delivery, slowFromMs, type StartLimit, waitsForLongerWork } from '../../queue/src';
 
-/** A long handler whose transactions take longer than this only borrows the last one while quick handlers have no work, in ms. */
+/**
+ * A long handler whose transactions take longer than this only borrows the last one while quick handlers have no work,
+ * in ms.
+ */
 const maxBorrowMs = 10_000;
-/** Workers claim the deliveries that will get a transaction within this time, in ms. Otherwise, quick handlers would wait for each claim. */
+/**
+ * Workers claim the deliveries that will get a transaction within this time, in ms. Otherwise, quick handlers would
+ * wait for each claim.
+ */
 const claimedAhead = 100;
 
 /** When the open transactions of each handler began, oldest first. A handler without any has no entry. */
@@ -14,8 +20,9 @@ interface Waiter {
 }
 
 /**
- * Limits the open transactions of handlers. Handlers with fewer of them go first, and among those the one that has waited longest. The last
- * free one is kept for a handler that has none, and long handlers together leave it to the others, unless they would wait for far longer ones.
+ * Limits the open transactions of handlers. Handlers with fewer of them go first, and among those the one that has
+ * waited longest. The last free one is kept for a handler that has none, and long handlers together leave it to the
+ * others, unless they would wait for far longer ones.
  */
 export class TransactionLimit implements StartLimit {
   /** When each open transaction began, oldest first. */
@@ -76,7 +83,10 @@ export class TransactionLimit implements StartLimit {
     this.startWaiting();
   }
 
-  /** Like {@link leave}, for a delivery that has not opened its transaction. It says nothing about its handler's durations. */
+  /**
+   * Like {@link leave}, for a delivery that has not opened its transaction. It says nothing about its handler's
+   * durations.
+   */
   withdraw(delivery: Delivery): void {
     this.open.delete(delivery);
     this.startWaiting();

@@ -35,8 +35,11 @@ const inKeys = (schema: string, channel: string, columns: string, where: string)
   );
 
 /**
- * A query for the postponed deliveries of handlers that have an ordering key. The index of keys has no due time, so it counts them as due.
- * @param within how far to look ahead, as an interval. Delayed deliveries are in the same index, and there may be millions
+ * A query for the postponed deliveries of handlers that have an ordering key. The index of keys has no due time, so it
+ * counts them as due.
+ *
+ * @param within how far to look ahead, as an interval. Delayed deliveries are in the same index, and there may be
+ *   millions
  */
 export const postponedInKeysSql = (schema: string, channel: string, within = '30 min'): string => `
         SELECT d.channel, d.ordering_key, d.destination, d.due_at FROM (
@@ -47,8 +50,10 @@ export const postponedInKeysSql = (schema: string, channel: string, within = '30
          WHERE d.ordering_key IS NOT NULL AND ${isPostponed}`;
 
 /**
- * A query for the ordering keys of a channel in which a delivery has failed, is retried or is postponed, which counts like a retry. `is_due`
- * says that its retry is due. Only retries have a `destination`, because the failures are read from an index.
+ * A query for the ordering keys of a channel in which a delivery has failed, is retried or is postponed, which counts
+ * like a retry. `is_due` says that its retry is due. Only retries have a `destination`, because the failures are read
+ * from an index.
+ *
  * @param channel SQL expression
  * @param retries a condition on the retries `d` that count
  */
@@ -65,8 +70,10 @@ export const troubledKeysSql = (schema: string, channel: string, retries = 'true
      GROUP BY ordering_key`;
 
 /**
- * A query for the number of waiting deliveries that are not due, in the keys of a channel that are blocked as in `isBlocked`. It finds the
- * heads, and then counts their keys in one pass. Nothing waits behind a `latestOnly` delivery, so it reads only the retries of those.
+ * A query for the number of waiting deliveries that are not due, in the keys of a channel that are blocked as in
+ * `isBlocked`. It finds the heads, and then counts their keys in one pass. Nothing waits behind a `latestOnly`
+ * delivery, so it reads only the retries of those.
+ *
  * @param channel SQL expression
  * @param retries a condition on the retries `d` that count
  */
@@ -79,8 +86,9 @@ export function blockedSql(schema: string, channel: string, retries = 'true'): s
 }
 
 /**
- * A query for the workload of a channel, which the metrics call due: deliveries whose time has come, also running and paused ones, without
- * blocked ones and those of lanes on hold. The README compares it with the state `due`.
+ * A query for the workload of a channel, which the metrics call due: deliveries whose time has come, also running and
+ * paused ones, without blocked ones and those of lanes on hold. The README compares it with the state `due`.
+ *
  * @param channel SQL expression
  */
 export function workloadSql(schema: string, channel: string): string {
@@ -97,7 +105,10 @@ export function workloadSql(schema: string, channel: string): string {
   return `SELECT greatest(0, count(*) - ${blocked}) FROM (${due} UNION ALL (${latest})) d`;
 }
 
-/** Returns the `ms` until the next minute. Without its settings, a backlog of one channel makes PostgreSQL read the whole table for each of the others. */
+/**
+ * Returns the `ms` until the next minute. Without its settings, a backlog of one channel makes PostgreSQL read the
+ * whole table for each of the others.
+ */
 export const beginSampleSql = `
 SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true), 60000 - date_part('milliseconds', now()) AS ms`;
 

@@ -16,9 +16,10 @@ export type ErrorCause = (typeof errorCauses)[number];
 type Fault = 'message' | 'receiver' | 'either';
 
 /**
- * The one reading of a failure: by status, by the kinds of `OutboundHttp` and of webhooks, and by the codes of Node, `fetch` and OpenSSL.
- * The first match counts. Operators are told the cause; pages choose their words by the detail. Without a fault, it is the receiver's.
- * The statuses of `message` aren't in use as replies of SMTP, whose 4xx are outages.
+ * The one reading of a failure: by status, by the kinds of `OutboundHttp` and of webhooks, and by the codes of Node,
+ * `fetch` and OpenSSL. The first match counts. Operators are told the cause; pages choose their words by the detail.
+ * Without a fault, it is the receiver's. The statuses of `message` aren't in use as replies of SMTP, whose 4xx are
+ * outages.
  */
 const failures = [
   [/^3\d\d$/, 'answer', 'redirect'],

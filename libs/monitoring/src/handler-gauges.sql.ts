@@ -30,7 +30,10 @@ export interface HandlerCount {
   readonly lastSuccess: number | null;
 }
 
-/** Emails that are counted of one index. Only their rows name their handler, and other deliveries are counted from indexes alone. */
+/**
+ * Emails that are counted of one index. Only their rows name their handler, and other deliveries are counted from
+ * indexes alone.
+ */
 const mostEmails = 50_000;
 
 const isNotBlocked = `NOT ${hasKeyOf('SELECT ordering_key FROM troubled WHERE NOT is_latest_only')}`;
@@ -51,13 +54,20 @@ function inIndexSql(schema: string, { where }: (typeof waits)[keyof typeof waits
      GROUP BY d.owner`;
 }
 
-/** The index of keys has no due times, so this adds the due retries of blocked keys, and subtracts other retries of `latestOnly` keys. */
+/**
+ * The index of keys has no due times, so this adds the due retries of blocked keys, and subtracts other retries of
+ * `latestOnly` keys.
+ */
 const retriesInKeysSql = `
     SELECT destination, 0, is_due::integer - is_latest_only::integer, NULL
       FROM troubled
      WHERE destination IS NOT NULL`;
 
-/** Partial counts by handler, also of deliveries that wait to be prepared. @param hasLanes selects the channels by `hasLanePerHandler` */
+/**
+ * Partial counts by handler, also of deliveries that wait to be prepared.
+ *
+ * @param hasLanes selects the channels by `hasLanePerHandler`
+ */
 function partsSql(schema: string, hasLanes: boolean): string {
   const channels = [...handlerChannels, ...handlerChannels.map(incomingOf)]
     .filter((stored) => hasLanePerHandler(stored) === hasLanes)
@@ -71,11 +81,17 @@ function partsSql(schema: string, hasLanes: boolean): string {
     ${parts.join(' UNION ALL ')}) part`;
 }
 
-/** A rate limit holds its handler for moments, and its backlog must not flicker. The minute also lets a worker start in time. */
+/**
+ * A rate limit holds its handler for moments, and its backlog must not flicker. The minute also lets a worker start in
+ * time.
+ */
 const isHeldForLong = (schema: string): string =>
   laneHeld(schema, 'known.channel', 'known.lane', `h.held_until > now() + interval '1 minute'`);
 
-/** The start of the last ten minutes in which the handler had such attempts. An email handler without a lane has no receiver. */
+/**
+ * The start of the last ten minutes in which the handler had such attempts. An email handler without a lane has no
+ * receiver.
+ */
 const lastCounted = (schema: string, attempts: string): string => `(
   SELECT c.at
     FROM ${schema}.delivery_counts c

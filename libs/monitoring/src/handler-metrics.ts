@@ -42,8 +42,9 @@ export const handlerMetrics: readonly MetricDefinition[] = [
 ];
 
 /**
- * A gauge for each handler of the queue, also if this process lacks its code: a web server must show the backlog of a stopped worker.
- * A removed handler is left out once its deliveries are gone.
+ * A gauge for each handler of the queue, also if this process lacks its code: a web server must show the backlog of a
+ * stopped worker. A removed handler is left out once its deliveries are gone.
+ *
  * @param valueOf returns undefined to leave the series out
  */
 function gauge(

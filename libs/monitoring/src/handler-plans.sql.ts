@@ -21,8 +21,9 @@ export interface HandlerPlan {
 export const longAttempt = 5 * 60_000;
 
 /**
- * A query for the rows of {@link HandlerPlan}. They come from the reports of workers, so every process judges alike. Workers report
- * their successes once a minute.
+ * A query for the rows of {@link HandlerPlan}. They come from the reports of workers, so every process judges alike.
+ * Workers report their successes once a minute.
+ *
  * @param channel SQL expression; may be an incoming channel
  */
 export const handlerPlansSql = (schema: string, channel: string): string => `

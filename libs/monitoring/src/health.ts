@@ -34,9 +34,9 @@ type ProbeAnswer = { reached: true; schemaVersion: number } | { reached: false; 
 const goodFor = 1_000;
 
 /**
- * Checks whether PostgreSQL responds, and reads the schema version. Only one query runs at a time, so that a database that
- * doesn't respond blocks a single connection however often health is checked. That connection is used for nothing else, so that
- * slow reads of operators don't look like an outage.
+ * Checks whether PostgreSQL responds, and reads the schema version. Only one query runs at a time, so that a database
+ * that doesn't respond blocks a single connection however often health is checked. That connection is used for nothing
+ * else, so that slow reads of operators don't look like an outage.
  */
 @Injectable()
 export class DatabaseProbe implements OnApplicationShutdown {
@@ -90,12 +90,15 @@ export class DatabaseProbe implements OnApplicationShutdown {
   }
 }
 
-/** Extra time for a late poll, or for a claim that ran into all of its timeouts, before a worker counts as stalled; in ms. */
+/**
+ * Extra time for a late poll, or for a claim that ran into all of its timeouts, before a worker counts as stalled; in
+ * ms.
+ */
 const slack = 60_000;
 
 /**
- * Health indicators for terminus. Use `() => deliveries.liveness()` in the liveness probe and `() => deliveries.readiness()` in
- * the readiness probe.
+ * Health indicators for terminus. Use `() => deliveries.liveness()` in the liveness probe and `() =>
+ * deliveries.readiness()` in the readiness probe.
  */
 @Injectable()
 export class DeliveriesHealthIndicator {
@@ -111,8 +114,8 @@ export class DeliveriesHealthIndicator {
   ) {}
 
   /**
-   * Whether the polling loops of this process's workers are alive. It doesn't check the database, receivers or mail relays: a
-   * restart would not fix them, and would interrupt the attempts in flight. Makes no queries.
+   * Whether the polling loops of this process's workers are alive. It doesn't check the database, receivers or mail
+   * relays: a restart would not fix them, and would interrupt the attempts in flight. Makes no queries.
    */
   liveness<Key extends string = 'deliveries'>(key: Key = 'deliveries' as Key): DeliveriesHealth<Key, 'up' | 'down'> {
     const stalled = this.workers.pulses().filter((pulse) => !this.isAlive(pulse));
@@ -125,10 +128,11 @@ export class DeliveriesHealthIndicator {
 
   /**
    * - `down`: PostgreSQL doesn't respond in time, or the schema is older than this version needs
-   * - `degraded`: deliveries can't be sent or wait too long, notifications don't arrive, or clean-up doesn't run. The field
-   *   `degraded` lists the problems and what to do. Terminus responds with 200.
+   * - `degraded`: deliveries can't be sent or wait too long, notifications don't arrive, or clean-up doesn't run. The
+   *   field `degraded` lists the problems and what to do. Terminus responds with 200.
    *
-   * `notes` lists less urgent problems. Terminus 11 has no `degraded`, so its response says `up`, with the same details.
+   * `notes` lists less urgent problems. Terminus 11 has no `degraded`, so its response says `up`, with the same
+   * details.
    */
   readiness<Key extends string = 'deliveries', Degraded extends 'up' | 'degraded' | 'down' = 'degraded'>(
     key?: Key,
@@ -196,8 +200,9 @@ export class DeliveriesHealthIndicator {
 }
 
 function deafness(state: WakeUps['state']): string[] {
-  if (state === 'deaf')
+  if (state === 'deaf') {
     return ['notifications do not arrive (a pooler in transaction mode?), so workers rely on polling'];
+  }
   return state === 'connecting' ? ['the connection for notifications is down, so workers rely on polling'] : [];
 }
 

@@ -44,8 +44,8 @@ export interface MetricDefinition {
   /** Changes the samples after those of all applications with the same registry are merged. */
   readonly combine?: (samples: Sample[]) => Sample[];
   /**
-   * Left out if the registry has another metric with this name, instead of stopping the start. Set it for every new metric, since
-   * applications that work today may use its name.
+   * Left out if the registry has another metric with this name, instead of stopping the start. Set it for every new
+   * metric, since applications that work today may use its name.
    */
   readonly isOptional?: boolean;
 }

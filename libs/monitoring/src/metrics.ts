@@ -28,8 +28,9 @@ const metricsOf = new WeakMap<Registry, Map<string, SharedMetric>>();
 type Collected = Awaited<ReturnType<Metric['get']>>;
 
 /**
- * A metric whose values are read from the applications when the registry is scraped. Applications in one process may share a
- * registry, such as prom-client's default one. Then they share this metric, and the last one to shut down removes it.
+ * A metric whose values are read from the applications when the registry is scraped. Applications in one process may
+ * share a registry, such as prom-client's default one. Then they share this metric, and the last one to shut down
+ * removes it.
  */
 class SharedMetric {
   /** Each application has its own definition of a metric that a library adds. */
@@ -84,6 +85,7 @@ class SharedMetric {
 
 /**
  * Adds a source to a metric, and registers the metric if this is its first source.
+ *
  * @throws DeliveriesOptionsError if the registry has another metric with the same name
  */
 function addSource(registry: Registry, definition: MetricDefinition, prefix: string, source: MetricsSource): void {
@@ -145,6 +147,7 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
 
   /**
    * Registers the metrics before any worker starts, so that an error here leaves nothing running.
+   *
    * @throws DeliveriesOptionsError if the registry has another metric with the same name
    */
   onModuleInit(): void {
@@ -171,6 +174,7 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
 
   /**
    * Registers a metric of another library.
+   *
    * @returns false if metrics are off
    * @internal
    */

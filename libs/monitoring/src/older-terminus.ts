@@ -17,9 +17,9 @@ interface Executor {
 }
 
 /**
- * Makes Terminus 10 and 11 understand our indicators. Version 10 counts an indicator as down only if it throws, and version 11 drops one
- * that is degraded. The indicators can't throw instead, because applications also call them directly. So this wraps the executor, and
- * changes only what it does with our own results.
+ * Makes Terminus 10 and 11 understand our indicators. Version 10 counts an indicator as down only if it throws, and
+ * version 11 drops one that is degraded. The indicators can't throw instead, because applications also call them
+ * directly. So this wraps the executor, and changes only what it does with our own results.
  */
 @Injectable()
 export class OlderTerminus implements OnModuleInit {

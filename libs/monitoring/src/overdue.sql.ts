@@ -15,12 +15,18 @@ import { handlerPlansSql, longAttempt } from './handler-plans.sql';
 const probes = 1_000;
 /** Maximum number of deliveries per lane to search for one that is being sent. */
 const next = 100;
-/** Maximum number of tenants of one handler to check, so that they don't hide other handlers. Their names begin with its own. */
+/**
+ * Maximum number of tenants of one handler to check, so that they don't hide other handlers. Their names begin with its
+ * own.
+ */
 const tenants = 100;
 const unclaimed = unleased('d');
 const inLane = waits.inLane.where;
 
-/** Defines the `lanes` of a channel that have unordered deliveries, and the `heads` of its keys. For use in WITH RECURSIVE. */
+/**
+ * Defines the `lanes` of a channel that have unordered deliveries, and the `heads` of its keys. For use in WITH
+ * RECURSIVE.
+ */
 const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS (
   (SELECT d.tenant, d.lane, 1 AS probes, 1 AS nth FROM ${schema}.deliveries d WHERE d.channel = ${channel} AND ${inLane} ORDER BY d.tenant, d.lane LIMIT 1)
   UNION ALL
@@ -56,9 +62,10 @@ const isUnplanned = (dueAt: string, lane: string): string =>
 /**
  * How long the longest-waiting delivery has been due without being claimed, in seconds, or null.
  *
- * This measures the workers, not the receivers. It ignores deliveries that wait for a retry, for an earlier delivery of their
- * key, for a paused lane, or for a lane whose receiver is busy with another delivery. Of a lane on hold, it takes the time at which
- * workers should have looked at it again, and just after a hold, its end. It also ignores a handler that works as planned, such as at its rate limit.
+ * This measures the workers, not the receivers. It ignores deliveries that wait for a retry, for an earlier delivery of
+ * their key, for a paused lane, or for a lane whose receiver is busy with another delivery. Of a lane on hold, it takes
+ * the time at which workers should have looked at it again, and just after a hold, its end. It also ignores a handler
+ * that works as planned, such as at its rate limit.
  *
  * $1 channel
  */

@@ -25,11 +25,11 @@ import { mayReadSenders, type SenderTrouble } from './senders.sql';
 import { type StuckCount, type StuckRow, stuckSql } from './stuck.sql';
 
 /**
- * Counts the pending deliveries of a channel, the age of the oldest one in seconds, and the pauses. The age is negative if all
- * deliveries are scheduled for later.
+ * Counts the pending deliveries of a channel, the age of the oldest one in seconds, and the pauses. The age is negative
+ * if all deliveries are scheduled for later.
  *
- * It uses index-only scans of the indexes on pending rows: about 200 ms for a million rows, and twice that before a vacuum. A
- * scan of the table takes 800 ms.
+ * It uses index-only scans of the indexes on pending rows: about 200 ms for a million rows, and twice that before a
+ * vacuum. A scan of the table takes 800 ms.
  *
  * $1 channel
  */
@@ -45,9 +45,9 @@ SELECT count(*)::float8 AS pending, extract(epoch FROM clock_timestamp() - min(w
   FROM (${inEachIndex(({ where }) => `SELECT d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND d.channel = $1`)}) waiting`;
 
 /**
- * Age of the oldest transaction in this database that may hold back vacuum, including prepared transactions. Without the role
- * `pg_read_all_stats`, only transactions of the same role are visible. It also says whether the senders may be read, and whether there are
- * handlers.
+ * Age of the oldest transaction in this database that may hold back vacuum, including prepared transactions. Without
+ * the role `pg_read_all_stats`, only transactions of the same role are visible. It also says whether the senders may be
+ * read, and whether there are handlers.
  *
  * $1 their table
  */
@@ -64,11 +64,15 @@ SELECT coalesce(extract(epoch FROM clock_timestamp() - least(
 export const countInterval = 30_000;
 /** Timeout of a count, in ms. Counting a million rows takes far less. */
 const countDeadline = 5_000;
-/** How soon the identity is read again, in ms. A database can move while processes run, and they must agree before an alert fires. */
+/**
+ * How soon the identity is read again, in ms. A database can move while processes run, and they must agree before an
+ * alert fires.
+ */
 const identityInterval = 50_000;
 
 /**
  * Counts of the pending deliveries of a channel, across all processes.
+ *
  * @internal
  */
 export interface PendingCount {
@@ -76,8 +80,8 @@ export interface PendingCount {
   /** Seconds since the oldest pending delivery was created or last retried by an operator; 0 if none is pending. */
   readonly oldest: number;
   /**
-   * Seconds for which a delivery has been due without being claimed by a worker, or 0.
-   * Always a `number`. Optional and `any`, so that objects built without it compile.
+   * Seconds for which a delivery has been due without being claimed by a worker, or 0. Always a `number`. Optional and
+   * `any`, so that objects built without it compile.
    */
   readonly overdue?: any;
   /** Whether the whole channel is paused. */
@@ -101,7 +105,10 @@ export interface ReceiverCount {
   readonly longest: number;
   /** Deliveries that wait for failing receivers. */
   readonly waiting: number;
-  /** Deliveries that keep failing, and those that wait behind them. Also of receivers that have failed for more than a day. */
+  /**
+   * Deliveries that keep failing, and those that wait behind them. Also of receivers that have failed for more than a
+   * day.
+   */
   readonly stuck: number;
   readonly blocked: number;
   /** Whether the channel has paused itself. */
@@ -110,6 +117,7 @@ export interface ReceiverCount {
 
 /**
  * The troubles that belong to no channel of this process.
+ *
  * @internal
  */
 export interface Troubles {
@@ -121,8 +129,9 @@ export interface Troubles {
 }
 
 /**
- * Counts the pending deliveries of each channel, across all processes. If a count fails, the channel is left out instead of
- * reporting an old value.
+ * Counts the pending deliveries of each channel, across all processes. If a count fails, the channel is left out
+ * instead of reporting an old value.
+ *
  * @internal
  */
 @Injectable()
@@ -164,7 +173,10 @@ export class QueueCounter implements BeforeApplicationShutdown {
  CROSS JOIN (SELECT (${workloadSql(schema, '$1')})::float8 AS due) due`;
   }
 
-  /** Counts now and then every 30 seconds. With a longer `pollInterval`, only while the counts are read, so that an idle database can sleep. */
+  /**
+   * Counts now and then every 30 seconds. With a longer `pollInterval`, only while the counts are read, so that an idle
+   * database can sleep.
+   */
   start(): void {
     this.hasMetrics = true;
     const onlyIf = (): boolean => {

@@ -30,8 +30,8 @@ SELECT d.datname AS database,
 const clusterSql = 'SELECT system_identifier::text AS cluster FROM pg_control_system()';
 
 /**
- * Two new servers can give a table the same OIDs, so the id includes the cluster. If not every role may read that, the transaction that
- * created the table stands in. A copy of the server's files has the same id.
+ * Two new servers can give a table the same OIDs, so the id includes the cluster. If not every role may read that, the
+ * transaction that created the table stands in. A copy of the server's files has the same id.
  */
 export async function readQueueIdentity(run: WorkerStatement, schema: string): Promise<QueueIdentity> {
   const [row] = await run<Row>(placeSql, [`${schema}.deliveries`]);

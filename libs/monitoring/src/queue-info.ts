@@ -1,7 +1,8 @@
 import type { MetricDefinition, Sample } from './metric';
 
 /**
- * Says which queue a process belongs to. Alerts and panels join the other series of the process with it, so those keep their labels.
+ * Says which queue a process belongs to. Alerts and panels join the other series of the process with it, so those keep
+ * their labels.
  */
 export const queueInfo: MetricDefinition = {
   name: 'deliveries_queue_info',

@@ -9,6 +9,7 @@ export interface Part {
 
 /**
  * Reads parts in their order, in one transaction. After one has failed, the rest gets a new one.
+ *
  * @param timeout of each statement, in ms
  * @param hurried the same after a timeout, since one locked table can hold up many parts
  */
@@ -35,8 +36,8 @@ export async function readInParts(
 }
 
 /**
- * Runs a statement that reads all retries of a channel. They are scattered over the table, so an index scan fetches a page for each row,
- * and a bitmap scan each page once.
+ * Runs a statement that reads all retries of a channel. They are scattered over the table, so an index scan fetches a
+ * page for each row, and a bitmap scan each page once.
  */
 export async function readInBulk<Row extends object>(
   run: WorkerStatement,

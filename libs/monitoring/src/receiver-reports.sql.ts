@@ -1,14 +1,16 @@
 /**
- * Merges the reports of a process into the receivers' rows. Processes can write in any order: a report says when a receiver first
- * failed and when it last succeeded, and the latest success of all reports decides which failures still count.
+ * Merges the reports of a process into the receivers' rows. Processes can write in any order: a report says when a
+ * receiver first failed and when it last succeeded, and the latest success of all reports decides which failures still
+ * count.
  *
  * If a receiver that failed for at least a minute, at least three times, succeeds again, its outage is inserted.
  *
- * All times are ages in ms, because the clocks of processes differ. The tenant is read from the delivery, so that a late
- * report doesn't store the name of a tenant that has been erased.
+ * All times are ages in ms, because the clocks of processes differ. The tenant is read from the delivery, so that a
+ * late report doesn't store the name of a tenant that has been erased.
  *
- * $1 channels · $2 lanes · $3 last deliveries · $4 since when each fails · $5 failures since then · $6 failures before its first success · $7
- * first and $8 last success · $9 last failure · $10 last failure that is retried · $11 last error · $12 whether the errors differ
+ * $1 channels · $2 lanes · $3 last deliveries · $4 since when each fails · $5 failures since then · $6 failures before
+ * its first success · $7 first and $8 last success · $9 last failure · $10 last failure that is retried · $11 last
+ * error · $12 whether the errors differ
  */
 export const mergeReceiversSql = (schema: string): string => `
 WITH clock AS MATERIALIZED (
@@ -53,8 +55,8 @@ ON CONFLICT (channel, lane) DO UPDATE
 /**
  * Adds attempts to the counts: of channels by minute, of lanes by ten minutes.
  *
- * $1 channels · $2 lanes, empty for the whole channel · $3 age of the counts in ms · $4 succeeded · $5 retried · $6 failed · $7 total
- * duration in ms · $8 histograms of delays as text, null for lanes
+ * $1 channels · $2 lanes, empty for the whole channel · $3 age of the counts in ms · $4 succeeded · $5 retried · $6
+ * failed · $7 total duration in ms · $8 histograms of delays as text, null for lanes
  */
 export const addCountsSql = (schema: string): string => `
 INSERT INTO ${schema}.delivery_counts AS c (channel, lane, at, succeeded, retried, failed, took_ms, delays)

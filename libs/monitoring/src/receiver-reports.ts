@@ -26,7 +26,10 @@ import {
 const tick = 1_000;
 /** How often the counts of channels are written, and the list of failing receivers is brought up to date, in ms. */
 const countsEvery = 5_000;
-/** How often the list of failing receivers is read as a whole, in ms. There may be thousands that have been dead for weeks. */
+/**
+ * How often the list of failing receivers is read as a whole, in ms. There may be thousands that have been dead for
+ * weeks.
+ */
 const failingEvery = 600_000;
 /** How long ago a receiver can have begun to fail if it was not in the list before, in ms. */
 const begunWithin = 60_000;
@@ -49,8 +52,9 @@ interface Batch {
 }
 
 /**
- * Writes the health of receivers and the counts of attempts, in groups: in the statement that writes an outcome they would cost each
- * delivery a fifth more WAL. A process that is killed loses the counts of its last seconds, never a delivery.
+ * Writes the health of receivers and the counts of attempts, in groups: in the statement that writes an outcome they
+ * would cost each delivery a fifth more WAL. A process that is killed loses the counts of its last seconds, never a
+ * delivery.
  */
 @Injectable()
 export class ReceiverReports implements SendSubscriber {
@@ -162,7 +166,10 @@ export class ReceiverReports implements SendSubscriber {
     }
   }
 
-  /** Whether a receiver starts or stops failing. Three failures in a row count as an outage, so the first three are written at once. */
+  /**
+   * Whether a receiver starts or stops failing. Three failures in a row count as an outage, so the first three are
+   * written at once.
+   */
   private isNews(report: ReceiverReport): boolean {
     const known = this.failing.get(keyOf(report));
     return report.failingSince === undefined ? known !== undefined : known === undefined || known < 3;

@@ -2,7 +2,8 @@ import { emailHandlersChannel, type EndedSend } from '../../queue/src';
 import { isRefusedAddress } from './refused-addresses';
 
 /**
- * Upper bounds of the histogram of delays, in ms. With 2, 5 and 10 in each decade, "half of them within 100 ms" is close enough.
+ * Upper bounds of the histogram of delays, in ms. With 2, 5 and 10 in each decade, "half of them within 100 ms" is
+ * close enough.
  */
 export const delayBounds = [
   10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 30_000, 60_000, 300_000, 3_600_000,

@@ -8,7 +8,12 @@ export const pendingOfReceiver = [
   waits.parked.where,
 ].map((where) => `${where} AND d.channel = r.channel AND d.lane = r.lane`);
 
-/** A query for what waits with an ordering key, by channel and lane. Their index has no lane, so it reads whole channels. @param of a query of channels */
+/**
+ * A query for what waits with an ordering key, by channel and lane. Their index has no lane, so it reads whole
+ * channels.
+ *
+ * @param of a query of channels
+ */
 export const inOrderSql = (schema: string, of: string, and = 'true'): string => `
   SELECT c.channel, d.lane, count(*) AS waiting, min(d.waiting_since) AS oldest
     FROM (${of}) c CROSS JOIN LATERAL (
@@ -17,7 +22,9 @@ export const inOrderSql = (schema: string, of: string, and = 'true'): string => 
    GROUP BY c.channel, d.lane`;
 
 /**
- * A table of receivers with what waits for each: `waiting`, `oldest`, the `next` attempt without a key, and the first `deadline`.
+ * A table of receivers with what waits for each: `waiting`, `oldest`, the `next` attempt without a key, and the first
+ * `deadline`.
+ *
  * @param receivers name of an expression with `channel`, `tenant` and `lane`
  */
 export const withWaiting = (schema: string, receivers: string): string => `(
@@ -36,8 +43,8 @@ export const isDown = (r: string): string =>
   `(${r}.failing_since IS NOT NULL AND ${r}.failing_since <= now() - interval '1 minute' AND ${r}.failures >= 3)`;
 
 /**
- * The receivers of each channel for the gauges. Those that have failed for more than a day are left out: nobody repairs them, and they
- * would hide one that has just failed. So are paused ones.
+ * The receivers of each channel for the gauges. Those that have failed for more than a day are left out: nobody repairs
+ * them, and they would hide one that has just failed. So are paused ones.
  *
  * $1 channels
  */

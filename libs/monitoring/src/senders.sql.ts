@@ -16,13 +16,17 @@ export interface SenderTrouble {
 const isUnverified = `s.reason IN ('unsigned', 'signature', 'timestamp', 'size', 'unreadable')`;
 
 /**
- * SQL condition on two rows of `webhook_senders`: `a` shows that the reason of `s` doesn't apply to all messages. An ignored message had a
- * valid signature.
+ * SQL condition on two rows of `webhook_senders`: `a` shows that the reason of `s` doesn't apply to all messages. An
+ * ignored message had a valid signature.
  */
 export const endsStreak = `a.source = s.source AND CASE WHEN a.reason = 'connected' THEN s.reason = 'disconnected'
        ELSE a.outcome = 'accepted' OR (a.outcome = 'ignored' AND ${isUnverified}) END`;
 
-/** SQL condition. The role of an application without the inbox has no rights on its table. @param table an SQL expression for its name */
+/**
+ * SQL condition. The role of an application without the inbox has no rights on its table.
+ *
+ * @param table an SQL expression for its name
+ */
 export const mayReadSenders = (table: string): string =>
   `coalesce(has_table_privilege(to_regclass(${table}), 'SELECT'), false)`;
 
@@ -30,11 +34,12 @@ export const mayReadSenders = (table: string): string =>
 export const longestGap = `CASE s.reason WHEN 'disconnected' THEN interval '1 hour' ELSE interval '3 days' END`;
 
 /**
- * Rows of {@link SenderTrouble}: messages in a row, the first over a minute ago. A streak is forgotten after three of its own gaps, but not
- * within an hour, so the rule is the same at any rate.
+ * Rows of {@link SenderTrouble}: messages in a row, the first over a minute ago. A streak is forgotten after three of
+ * its own gaps, but not within an hour, so the rule is the same at any rate.
  *
- * Anyone can send invalid requests between two valid ones. So two must be five minutes apart, or there must be three while the sender's
- * silence is ten times as long as usual. Kinds without a handler are normal for a sender that has worked, but messages without a kind are not.
+ * Anyone can send invalid requests between two valid ones. So two must be five minutes apart, or there must be three
+ * while the sender's silence is ten times as long as usual. Kinds without a handler are normal for a sender that has
+ * worked, but messages without a kind are not.
  */
 export const senderTroubleSql = (schema: string): string => `
 SELECT DISTINCT ON (s.source, s.outcome) s.source, s.reason, s.kind, s.problem, s.streak::float8 AS count, s.streak_since AS since, s.last_at,
@@ -56,8 +61,8 @@ SELECT DISTINCT ON (s.source, s.outcome) s.source, s.reason, s.kind, s.problem, 
  ORDER BY s.source, s.outcome, evidence, s.last_at DESC`;
 
 /**
- * The senders of the gauge `deliveries_sender_failing`. Users' own alerts rely on it from three messages in a row on, which may be too few
- * to be certain, and know a missing signature as the reason `signature`.
+ * The senders of the gauge `deliveries_sender_failing`. Users' own alerts rely on it from three messages in a row on,
+ * which may be too few to be certain, and know a missing signature as the reason `signature`.
  */
 export const failingSendersSql = (schema: string): string => `
 SELECT s.source, replace(s.reason, 'unsigned', 'signature') AS reason FROM (${senderTroubleSql(schema)}) s

@@ -3,12 +3,17 @@ import { mostHeads } from './due.sql';
 /** A delivery is stuck from this many failed attempts on. */
 export const stuckFrom = 3;
 
-/** SQL for the failed attempts of `d`. A crash leaves `last_error` as it was, so it doesn't count as a failure with that error. */
+/**
+ * SQL for the failed attempts of `d`. A crash leaves `last_error` as it was, so it doesn't count as a failure with that
+ * error.
+ */
 export const ownFailures = 'd.attempts - d.attempts_at_retry - d.crashes - (d.claim_token IS NOT NULL)::integer';
 
 /**
- * FROM and WHERE for the pending deliveries `d` of `latestOnly` keys that keep failing, each with the streak `s` of those that it replaced.
- * A reminder that was moved by more than a day starts afresh, because no fix could end its warning before then.
+ * FROM and WHERE for the pending deliveries `d` of `latestOnly` keys that keep failing, each with the streak `s` of
+ * those that it replaced. A reminder that was moved by more than a day starts afresh, because no fix could end its
+ * warning before then.
+ *
  * @param channel SQL expression
  */
 export const fromFailingKeys = (schema: string, channel: string): string => `

@@ -81,7 +81,10 @@ const columnsOfKey = `
 /** FROM and WHERE for the deliveries `d` of the channel `c`. */
 const fromChannel = (schema: string): string => `FROM ${schema}.deliveries d WHERE d.channel = c.channel`;
 
-/** The deliveries whose last attempt failed: retries, failing `latestOnly` keys, and those that were rejected in the last day. */
+/**
+ * The deliveries whose last attempt failed: retries, failing `latestOnly` keys, and those that were rejected in the
+ * last day.
+ */
 const erredSql = (schema: string): string => `
   (SELECT ${columns}
      ${fromChannel(schema)}
@@ -122,7 +125,10 @@ function queuesSql(schema: string): string {
   return besideLatestOnly('c.channel').map(inRange).join(' UNION ALL ');
 }
 
-/** Each row of `erred` with the number behind it. A FULL JOIN is never planned as a nested loop, and OFFSET 0 keeps it one. */
+/**
+ * Each row of `erred` with the number behind it. A FULL JOIN is never planned as a nested loop, and OFFSET 0 keeps it
+ * one.
+ */
 const erredWithBlockedSql = `
   SELECT e.*,
          coalesce(k.pending - 1, 0) AS blocked,
@@ -233,9 +239,9 @@ const failedOnlyInOutage = (schema: string): string => `(
 const countOf = (condition: string): string => `coalesce(sum(d.count) FILTER (WHERE ${condition}), 0)::integer`;
 
 /**
- * The one rule for trouble, as rows of {@link StuckRow}. A delivery is stuck if it has waited for a minute, its last attempt failed, and it
- * has failed three times, was rejected for its content, or blocks others. What else succeeds at its receiver doesn't matter. With
- * `latestOnly`, the failures of the deliveries that it replaced count as its own.
+ * The one rule for trouble, as rows of {@link StuckRow}. A delivery is stuck if it has waited for a minute, its last
+ * attempt failed, and it has failed three times, was rejected for its content, or blocks others. What else succeeds at
+ * its receiver doesn't matter. With `latestOnly`, the failures of the deliveries that it replaced count as its own.
  *
  * `isLeftover` and `overtaken` need attempts, so among many deliveries they are estimated from one of each slice.
  *

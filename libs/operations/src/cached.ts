@@ -6,8 +6,8 @@ interface Kept<T> {
 }
 
 /**
- * A stale-while-revalidate cache. Any number of viewers causes one query at a time, and an open page that refreshes regularly
- * never waits for the database. `@nestjs/cache-manager` would be another dependency of every application.
+ * A stale-while-revalidate cache. Any number of viewers causes one query at a time, and an open page that refreshes
+ * regularly never waits for the database. `@nestjs/cache-manager` would be another dependency of every application.
  */
 export class Cached<T> {
   private readonly answers = new Map<string, Kept<T>>();
@@ -50,7 +50,10 @@ export class Cached<T> {
     );
   }
 
-  /** Does nothing if the cache was cleared in the meantime, because the answer may be older than the change that cleared it. */
+  /**
+   * Does nothing if the cache was cleared in the meantime, because the answer may be older than the change that cleared
+   * it.
+   */
   private replace(key: string, known: Kept<T>, next: Kept<T> | undefined): void {
     if (this.answers.get(key) !== known) return;
     if (next) this.answers.set(key, next);

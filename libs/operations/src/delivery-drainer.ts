@@ -15,7 +15,10 @@ import { OperationRunner } from './background/operation-runner';
 import { QueueWatch } from './situation/queue-watch';
 
 const drainOptions = {
-  /** How long to take deliveries at most. Sends that have begun may then take up to their `sendTimeout`. Default: `'30s'`. */
+  /**
+   * How long to take deliveries at most. Sends that have begun may then take up to their `sendTimeout`. Default:
+   * `'30s'`.
+   */
   for: byDefault('30s', duration('1ms', '1d')),
   /** Names of the channels to send. Default: all channels of the application, regardless of `run` and `workers: 0`. */
   channels: names('must be a list of channel names', "Write channels: ['email']"),
@@ -41,7 +44,10 @@ export interface DrainerReport {
   readonly changed: number;
   /** Undefined with `cleanUp: false`. */
   readonly cleanUp: CleanUpReport | undefined;
-  /** Whether it ended because nothing was left to send or change now. False if the time was up, or the application is stopping. */
+  /**
+   * Whether it ended because nothing was left to send or change now. False if the time was up, or the application is
+   * stopping.
+   */
   readonly complete: boolean;
 }
 
@@ -63,10 +69,11 @@ export class DeliveryDrainer {
   ) {}
 
   /**
-   * Sends what is due, continues background operations and cleans up, until nothing is left or the time is up. Resolves when all outcomes
-   * are stored. Calls may overlap, in one process or in several.
+   * Sends what is due, continues background operations and cleans up, until nothing is left or the time is up. Resolves
+   * when all outcomes are stored. Calls may overlap, in one process or in several.
    *
-   * @throws DeliveriesOptionsError for an invalid option; the driver's error if PostgreSQL fails, after the sends in flight have ended
+   * @throws DeliveriesOptionsError for an invalid option; the driver's error if PostgreSQL fails, after the sends in
+   *   flight have ended
    */
   async drain(options: DrainerOptions = {}): Promise<DrainerReport> {
     const { for: ms, channels, cleanUp, signal } = place.read(drainOptions, options);

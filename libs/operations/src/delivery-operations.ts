@@ -59,13 +59,13 @@ import { Waits } from './wait/waits';
 /** Deliveries deleted per transaction. */
 const deletedAtOnce = 1_000;
 
-// `any`, because the type arguments are used both as input (`send`) and as output (`deliveries`). No other type accepts every
-// channel.
+// `any`, because the type arguments are used both as input (`send`) and as output (`deliveries`). No other type accepts
+// every channel.
 type AnyChannel = ChannelHandler<any, any, any>;
 
 /**
- * The operations for operators, used by the admin routes, the dashboard and the commands. Every retry and cancel is recorded as
- * an event with its actor, in the same transaction.
+ * The operations for operators, used by the admin routes, the dashboard and the commands. Every retry and cancel is
+ * recorded as an event with its actor, in the same transaction.
  */
 @Injectable()
 export class DeliveryOperations extends DeprecatedOperations {
@@ -105,20 +105,22 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Retries a failed delivery now. A cancelled one can be retried if it has no ordering key and its channel allows it. The
-   * delivery keeps its id, history and deadline, but its `maxAge` restarts.
+   * Retries a failed delivery now. A cancelled one can be retried if it has no ordering key and its channel allows it.
+   * The delivery keeps its id, history and deadline, but its `maxAge` restarts.
    *
-   * @param options.restartAgeBehind also restart the `maxAge` of the deliveries that waited behind it in its ordering key
-   * @throws DeliveryNotFoundError, DeliveryStateError, InvalidRequestError; RequestTimeoutError after ten seconds, except with
-   * `restartAgeBehind`
+   * @param options.restartAgeBehind also restart the `maxAge` of the deliveries that waited behind it in its ordering
+   *   key
+   * @throws DeliveryNotFoundError, DeliveryStateError, InvalidRequestError; RequestTimeoutError after ten seconds,
+   *   except with `restartAgeBehind`
    */
   async retry(id: string, options: { actor: string; restartAgeBehind?: boolean }): Promise<RetriedDelivery> {
     return this.noticed(this.one.retry(await this.deliveryOf(id), options));
   }
 
   /**
-   * Cancels a pending or failed delivery. If it is being sent, the attempt can't be stopped, but its outcome is dropped. A
-   * cancelled delivery with an ordering key can't be retried, because later ones may already have been sent.
+   * Cancels a pending or failed delivery. If it is being sent, the attempt can't be stopped, but its outcome is
+   * dropped. A cancelled delivery with an ordering key can't be retried, because later ones may already have been
+   * sent.
    *
    * @throws DeliveryNotFoundError, DeliveryStateError, InvalidRequestError; RequestTimeoutError after ten seconds
    */
@@ -132,23 +134,26 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Replaces the progress or the result of a running handler, for `waitFor` and `show`. The last value is stored before the attempt's
-   * outcome, so you need not await this. A transactional handler's output is only stored with its success. After a cancel, a takeover
-   * or the handler's end, it does nothing.
+   * Replaces the progress or the result of a running handler, for `waitFor` and `show`. The last value is stored before
+   * the attempt's outcome, so you need not await this. A transactional handler's output is only stored with its
+   * success. After a cancel, a takeover or the handler's end, it does nothing.
    *
    * @param delivery from the handler's second parameter
    * @param output up to 256 KiB of JSON. It is not encrypted, so leave out secrets
-   * @throws InvalidRequestError for a value that is too large or no JSON, and for a message of the inbox. The earlier output stays
+   * @throws InvalidRequestError for a value that is too large or no JSON, and for a message of the inbox. The earlier
+   *   output stays
    */
   setOutput(delivery: Delivery, output: unknown): Promise<void> {
     return setOutput(delivery, output);
   }
 
   /**
-   * Waits until a handler's delivery has succeeded, failed or was cancelled, in whichever process it runs. At the timeout or a shutdown,
-   * it resolves with the status `pending`. It follows replacements by `latestOnly`, and after a replay it reads the newest delivery.
+   * Waits until a handler's delivery has succeeded, failed or was cancelled, in whichever process it runs. At the
+   * timeout or a shutdown, it resolves with the status `pending`. It follows replacements by `latestOnly`, and after a
+   * replay it reads the newest delivery.
    *
-   * It keeps waiting while PostgreSQL doesn't answer. If it could read nothing until the timeout, the result's `id` and `payload` throw.
+   * It keeps waiting while PostgreSQL doesn't answer. If it could read nothing until the timeout, the result's `id` and
+   * `payload` throw.
    *
    * @param eventId what `emit` or `record` returned. Call this after their commit
    * @param handler the `name` in `@DeliveryHandler` or `@EmailHandler`
@@ -163,21 +168,24 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Counts the deliveries of an event by status, and says whether they have all ended. It includes the events that the named handlers have
-   * recorded for it, to any depth. A delivery that `latestOnly` has replaced counts as its successor.
+   * Counts the deliveries of an event by status, and says whether they have all ended. It includes the events that the
+   * named handlers have recorded for it, to any depth. A delivery that `latestOnly` has replaced counts as its
+   * successor.
    *
    * @param eventId what `emit` or `record` returned, or `delivery.eventId`. Call this after their commit
-   * @param names of handlers of any application, or of channels. Deliveries with other names are neither counted nor followed
-   * @throws DeliveryNotFoundError if no such event is stored; InvalidRequestError for an unknown name, and for handlers of which none
-   * handles this event; RequestTimeoutError after 30 seconds
+   * @param names of handlers of any application, or of channels. Deliveries with other names are neither counted nor
+   *   followed
+   * @throws DeliveryNotFoundError if no such event is stored; InvalidRequestError for an unknown name, and for handlers
+   *   of which none handles this event; RequestTimeoutError after 30 seconds
    */
   eventProgress<Name extends string>(eventId: string, names: Name | readonly Name[]): Promise<EventProgress<Name>> {
     return this.progress.progressOf(eventId, names);
   }
 
   /**
-   * Lists deliveries, newest first: by the time they ended, and pending ones by their creation. If the list includes more
-   * than 5,000 pending deliveries, it is ordered by id only. With `state: 'scheduled'`, the soonest come first.
+   * Lists deliveries, newest first: by the time they ended, and pending ones by their creation. If the list includes
+   * more than 5,000 pending deliveries, it is ordered by id only. With `state: 'scheduled'`, the soonest come first.
+   *
    * @throws InvalidRequestError
    */
   async list(filter: DeliveryFilter = {}): Promise<Required<DeliveryPage>> {
@@ -187,6 +195,7 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /**
    * Counts matching deliveries, for up to about a second.
+   *
    * @throws InvalidRequestError
    */
   async count(conditions: DeliveryConditions = {}): Promise<CappedCount> {
@@ -195,7 +204,9 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Groups the deliveries that have failed or are being retried by their last error and where it was thrown, the largest group first.
+   * Groups the deliveries that have failed or are being retried by their last error and where it was thrown, the
+   * largest group first.
+   *
    * @throws InvalidRequestError
    */
   async failures(filter: FailureFilter = {}): Promise<FailureGroup[]> {
@@ -204,6 +215,7 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /**
    * Counts what an operation would change, to be confirmed.
+   *
    * @throws InvalidRequestError
    */
   async preview(kind: OperationKind, conditions: DeliveryConditions): Promise<OperationPreview> {
@@ -211,26 +223,34 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Begins to change all deliveries that match now, in the background. Any process continues it, and the audit trail gets one entry.
+   * Begins to change all deliveries that match now, in the background. Any process continues it, and the audit trail
+   * gets one entry.
    *
-   * A `retry` or `send` tries one delivery per receiver at a time, and sends the rest once one succeeds. After a few failures in a row, it
-   * leaves the rest as it is, and lists the receiver in `gaveUp`. A `cancel` starts after ten seconds by default: until then, `stop` undoes it completely.
+   * A `retry` or `send` tries one delivery per receiver at a time, and sends the rest once one succeeds. After a few
+   * failures in a row, it leaves the rest as it is, and lists the receiver in `gaveUp`. A `cancel` starts after ten
+   * seconds by default: until then, `stop` undoes it completely.
    *
-   * @param conditions at least one condition. Cancelled deliveries are retried only if they are selected by status or id
+   * @param conditions at least one condition. Cancelled deliveries are retried only if they are selected by status or
+   *   id
    * @throws InvalidRequestError
    */
   async begin(kind: OperationKind, conditions: DeliveryConditions, options: BeginOptions): Promise<Operation> {
     return this.noticed(this.many.begin(kind, await this.spelled(conditions), options));
   }
 
-  /** Stops an operation. What it has not changed yet stays as it is. @throws InvalidRequestError */
+  /**
+   * Stops an operation. What it has not changed yet stays as it is.
+   *
+   * @throws InvalidRequestError
+   */
   stop(id: string, options: { readonly actor: string }): Promise<Operation> {
     return this.noticed(this.many.stop(idOf(id), options));
   }
 
   /**
-   * Makes the deliveries of a `cancel` pending again, except those with an ordering key: later ones of the key may have been sent.
-   * Scheduled ones keep their time.
+   * Makes the deliveries of a `cancel` pending again, except those with an ordering key: later ones of the key may have
+   * been sent. Scheduled ones keep their time.
+   *
    * @throws InvalidRequestError
    */
   restore(id: string, options: { readonly actor: string }): Promise<Operation> {
@@ -242,22 +262,31 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.many.one(idOf(id));
   }
 
-  /** Operations, newest first. @throws InvalidRequestError */
+  /**
+   * Operations, newest first.
+   *
+   * @throws InvalidRequestError
+   */
   async operationList(filter: OperationFilter = {}): Promise<Operation[]> {
     return this.many.list(await this.spelled(filter));
   }
 
-  /** Counts the events that `replay` would give to a handler. @throws InvalidRequestError, as `replay` does */
+  /**
+   * Counts the events that `replay` would give to a handler.
+   *
+   * @throws InvalidRequestError, as `replay` does
+   */
   previewReplay(request: ReplayRequest): Promise<ReplayPreview> {
     return this.replayer.preview(request);
   }
 
   /**
-   * Begins to give stored events to a handler of any application, oldest first, in the background. Without `again`, the handler only gets
-   * events that it never got. Purged events are always left out.
+   * Begins to give stored events to a handler of any application, oldest first, in the background. Without `again`, the
+   * handler only gets events that it never got. Purged events are always left out.
    *
    * @returns the replay, with the warnings of its preview
-   * @throws InvalidRequestError for an unknown handler, one with `latestOnly` or of the inbox, and a period or subject without events
+   * @throws InvalidRequestError for an unknown handler, one with `latestOnly` or of the inbox, and a period or subject
+   *   without events
    */
   replay(request: ReplayRequest, options: ReplayOptions): Promise<Replay & Pick<ReplayPreview, 'warnings'>> {
     return this.noticed(this.replayer.begin(request, options));
@@ -270,6 +299,7 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /**
    * The replays that run, and then the newest.
+   *
    * @param filter.limit 1 to 1,000. Default: 20
    * @throws InvalidRequestError
    */
@@ -277,13 +307,18 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.replayer.list(filter);
   }
 
-  /** Stops a replay. The deliveries that it has queued still run. @throws InvalidRequestError */
+  /**
+   * Stops a replay. The deliveries that it has queued still run.
+   *
+   * @throws InvalidRequestError
+   */
   stopReplay(id: string, options: { readonly actor: string }): Promise<Replay> {
     return this.replayer.stop(idOf(id), options);
   }
 
   /**
    * The handlers of all applications with their settings, deliveries and recent runs. Those in trouble come first.
+   *
    * @throws InvalidRequestError
    */
   handlers(filter: HandlerFilter = {}): Promise<HandlerView[]> {
@@ -296,8 +331,9 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Ends the subscriptions of a handler that was removed, and cancels the events that have piled up for it. Event types to which a live
-   * process subscribes are kept.
+   * Ends the subscriptions of a handler that was removed, and cancels the events that have piled up for it. Event types
+   * to which a live process subscribes are kept.
+   *
    * @throws InvalidRequestError if the handler is unknown, or nothing can be ended
    */
   unsubscribe(handler: string, options: { readonly actor: string }): Promise<Unsubscribed> {
@@ -310,7 +346,9 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Records an extra tick for a scheduled handler, with the current time as `at`. It doesn't wait for the run, and the schedule stays as it is.
+   * Records an extra tick for a scheduled handler, with the current time as `at`. It doesn't wait for the run, and the
+   * schedule stays as it is.
+   *
    * @param options.channel only needed if a `@DeliveryHandler` and an `@EmailHandler` share the name
    * @throws InvalidRequestError if no such handler has a schedule
    */
@@ -319,8 +357,9 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Sends a waiting delivery now, or the next one of a receiver, to find out whether it answers again. Its attempts, age and backoff
-   * stay, and a hold of its lane doesn't apply to it. Waits up to three seconds for the outcome.
+   * Sends a waiting delivery now, or the next one of a receiver, to find out whether it answers again. Its attempts,
+   * age and backoff stay, and a hold of its lane doesn't apply to it. Waits up to three seconds for the outcome.
+   *
    * @throws DeliveryNotFoundError, DeliveryStateError, InvalidRequestError
    */
   async sendNow(target: SendNowTarget, options: { readonly actor: string }): Promise<SentNow> {
@@ -329,7 +368,11 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.noticed(this.nowSender.send(await this.spelled(one), options));
   }
 
-  /** Receivers, those that fail first, from a moment at most ten seconds ago. @throws InvalidRequestError */
+  /**
+   * Receivers, those that fail first, from a moment at most ten seconds ago.
+   *
+   * @throws InvalidRequestError
+   */
   async receivers(filter: ReceiverFilter = {}): Promise<ReceiverHealth[]> {
     return this.receiverList.list(await this.spelled(filter));
   }
@@ -339,14 +382,20 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.receiverList.one(await this.spelled(target));
   }
 
-  /** Exact counts of attempts over time, with the outages of receivers. @throws InvalidRequestError */
+  /**
+   * Exact counts of attempts over time, with the outages of receivers.
+   *
+   * @throws InvalidRequestError
+   */
   async chart(options: ChartOptions = {}): Promise<Chart> {
     return this.charts.read(await this.spelled(options));
   }
 
   /**
-   * Finds messages by id, subject, key, event type or customer, each with all of its deliveries. Also finds receivers, ordering keys and
-   * failed destinations that begin with the text, and values of recipients. Exact matches come first.
+   * Finds messages by id, subject, key, event type or customer, each with all of its deliveries. Also finds receivers,
+   * ordering keys and failed destinations that begin with the text, and values of recipients. Exact matches come
+   * first.
+   *
    * @throws InvalidRequestError
    */
   search(text: string, options: SearchOptions = {}): Promise<SearchHit[]> {
@@ -354,8 +403,9 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * What happened to a subject in all channels, with what led to it and what followed. Also takes a sender's id, an ordering key, the
-   * account of an email, or the id of an event or a delivery.
+   * What happened to a subject in all channels, with what led to it and what followed. Also takes a sender's id, an
+   * ordering key, the account of an email, or the id of an event or a delivery.
+   *
    * @param options.after the `next` of the previous result
    * @throws InvalidRequestError
    */
@@ -379,10 +429,11 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Pauses a channel or one of its lanes in all processes. Deliveries in flight are completed, but no more are claimed. A new
-   * pause replaces the operator's previous one.
+   * Pauses a channel or one of its lanes in all processes. Deliveries in flight are completed, but no more are claimed.
+   * A new pause replaces the operator's previous one.
    *
-   * @param options.until when it resumes automatically; alternatively, `for` sets the duration. Default: until it is resumed.
+   * @param options.until when it resumes automatically; alternatively, `for` sets the duration. Default: until it is
+   *   resumed.
    * @throws InvalidRequestError
    */
   async pause(target: PauseTarget, options: PauseOptions): Promise<PauseResult> {
@@ -391,6 +442,7 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /**
    * Removes all pauses of a channel or one of its lanes, regardless of their reason.
+   *
    * @returns the removed pauses; empty if it was not paused
    * @throws InvalidRequestError
    */
@@ -400,6 +452,7 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /**
    * Lists what operators and clean-up did, newest first.
+   *
    * @throws InvalidRequestError
    */
   async audit(filter: AuditFilter = {}): Promise<AuditPage> {
@@ -408,14 +461,15 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /**
    * Deletes a person's deliveries of a channel, in any status, in the caller's transaction. If one of them has an
-   * ordering key, nothing is deleted. Those that a subscribed handler has yet to take over are deleted when it does, and are not counted.
-   * If they are cancelled before that, as by `unsubscribe`, they stay until their retention ends.
+   * ordering key, nothing is deleted. Those that a subscribed handler has yet to take over are deleted when it does,
+   * and are not counted. If they are cancelled before that, as by `unsubscribe`, they stay until their retention ends.
    *
    * @param tx what your database client hands you inside a transaction
    * @param channel its class, or its name, such as `'handlers'`
    * @param options.recipient deletes deliveries whose recipient contains this value, for example `{ accountId: 42 }`
    * @returns the number of deleted deliveries
-   * @throws TransactionRequiredError, UnknownChannelError, InvalidRequestError, OrderedPurgeError; the transaction stays usable
+   * @throws TransactionRequiredError, UnknownChannelError, InvalidRequestError, OrderedPurgeError; the transaction
+   *   stays usable
    */
   purge<C extends AnyChannel>(
     tx: Transaction,
@@ -435,7 +489,11 @@ export class DeliveryOperations extends DeprecatedOperations {
     });
   }
 
-  /** The handlers may all be in other applications. @throws UnknownChannelError */
+  /**
+   * The handlers may all be in other applications.
+   *
+   * @throws UnknownChannelError
+   */
   private purgeable(channel: Type | string): { readonly name: string; readonly instance?: AnyChannel } {
     if (typeof channel !== 'string') return this.channels.of(channel);
     return handlerChannels.includes(channel) && !this.channels.get(channel)
@@ -445,6 +503,7 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /**
    * Deletes all deliveries of a channel whose class was removed, in transactions of 1,000. Clean-up never deletes them.
+   *
    * @returns the number of deleted deliveries
    * @throws InvalidRequestError for a channel of this application or of a webhook outbox
    */
@@ -452,8 +511,9 @@ export class DeliveryOperations extends DeprecatedOperations {
     const actor = actorOf(options);
     ({ channel } = await this.spelled({ channel }));
     if (typeof channel !== 'string' || channel === '') throw new InvalidRequestError('channel', 'must name a channel');
-    if (isIncoming(channel))
+    if (isIncoming(channel)) {
       throw new InvalidRequestError('channel', 'must not hold what waits for handlers: use unsubscribe or cancel');
+    }
     if (channel.startsWith(outboxPrefix)) {
       throw new InvalidRequestError('channel', 'must not be that of a webhook outbox: use its purgeTerminal()');
     }
@@ -482,7 +542,9 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * What a name may stand for. Unlike `channelStates` and `handlers`, it counts nothing, so it also answers during an incident.
+   * What a name may stand for. Unlike `channelStates` and `handlers`, it counts nothing, so it also answers during an
+   * incident.
+   *
    * @internal
    */
   async knownNames(): Promise<{ channels: string[]; handlers: ListedHandler[] }> {
@@ -494,7 +556,10 @@ export class DeliveryOperations extends DeprecatedOperations {
     return { channels: [...new Set([...names, ...pauses.map(({ channel }) => channel)])], handlers };
   }
 
-  /** A message shares its UUID with its first delivery. A change to only that one would look like a change to the message. */
+  /**
+   * A message shares its UUID with its first delivery. A change to only that one would look like a change to the
+   * message.
+   */
   private async deliveryOf(id: string): Promise<string> {
     if (uuidIn(id) === undefined || !/msg_/i.test(id)) return idOf(id);
     const latest = (await this.show(id)).message?.deliveries.filter(({ isLatest }) => isLatest) ?? [];
@@ -504,7 +569,10 @@ export class DeliveryOperations extends DeprecatedOperations {
     throw new InvalidRequestError('id', rule);
   }
 
-  /** Puts the channel and the ids of an argument into their stored spelling. What can't be read stays, and is refused later. */
+  /**
+   * Puts the channel and the ids of an argument into their stored spelling. What can't be read stays, and is refused
+   * later.
+   */
   private spelled<T>(given: T): Promise<T> {
     const { id, deliveryId, eventId, ids } = Object(given) as Record<string, unknown>;
     const found = {

@@ -10,8 +10,8 @@ export function recognizeAcrossCopies(type: abstract new (...given: never[]) => 
 const thisFile = /[\\/]build[\\/]libs[\\/]options[\\/]src[\\/]copies\.js$/;
 
 /**
- * Warns if another copy of this package is loaded already. It can't wait for the start, because Nest stops before any hook if a provider
- * injects the other copy's class, and Nest's error suggests a missing import.
+ * Warns if another copy of this package is loaded already. It can't wait for the start, because Nest stops before any
+ * hook if a provider injects the other copy's class, and Nest's error suggests a missing import.
  */
 export function warnOfOtherCopy(): void {
   // A bundle has no paths in its cache, or no cache.

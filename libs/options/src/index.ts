@@ -27,15 +27,15 @@ export {
   visible,
 } from './values';
 
-// Options are declared once, as an object of rules with comments. Types, defaults, checks and the options tables of the docs are
-// derived from it.
+// Options are declared once, as an object of rules with comments. Types, defaults, checks and the options tables of the
+// docs are derived from it.
 //
-// An object that spreads another file's options needs a type of the form `typeof theirs & typeof own`: without it, the comments of
-// the spread options are missing in the published types.
+// An object that spreads another file's options needs a type of the form `typeof theirs & typeof own`: without it, the
+// comments of the spread options are missing in the published types.
 //
-// A schema library would only replace the walk over the objects: the rules, the advice in the errors and the protection of secrets
-// would still be written here. For the same checks, the modules have their own `forRootAsync`: that of Nest's
-// `ConfigurableModuleBuilder` accepts unknown options.
+// A schema library would only replace the walk over the objects: the rules, the advice in the errors and the protection
+// of secrets would still be written here. For the same checks, the modules have their own `forRootAsync`: that of
+// Nest's `ConfigurableModuleBuilder` accepts unknown options.
 
 /** Checks and converts one option. `G` is the type that users write, `V` the type that the code gets. */
 export interface Rule<G = any, V = any> {
@@ -80,6 +80,7 @@ export class OptionPath {
 
   /**
    * Checks `given` and adds defaults. Rejects null, which usually comes from a missing configuration value.
+   *
    * @param lower values for options that are not given. Default: their defaults
    * @param others further known options, which are read elsewhere
    */
@@ -137,7 +138,11 @@ export class OptionPath {
     throw new this.Failure(`${this.subject}: ${this.path} ${rule}; got ${shown(value)}. ${advice}.`);
   }
 
-  /** Rejects a value that may contain a secret. @param problem such as `is empty` */
+  /**
+   * Rejects a value that may contain a secret.
+   *
+   * @param problem such as `is empty`
+   */
   refuseUnseen(problem: string, advice: string): never {
     throw new this.Failure(`${this.subject}: ${this.path} ${problem}. ${advice}.`);
   }

@@ -61,8 +61,8 @@ const spans = [
 ] as const;
 
 /**
- * Reads the values of requests, forms and command lines. Each method returns the clean value, or throws the error of the library
- * that uses it. Errors never repeat the value, which may be a secret in the wrong field.
+ * Reads the values of requests, forms and command lines. Each method returns the clean value, or throws the error of
+ * the library that uses it. Errors never repeat the value, which may be a secret in the wrong field.
  */
 export class InputReader {
   /** @param failure gets the name of the field, and a rule that begins with "must" */
@@ -152,8 +152,8 @@ export class InputReader {
   }
 
   /**
-   * Reads a query, a form or a JSON body. Empty values are left out, because forms send empty fields. Unknown names are refused: if a
-   * misspelled filter were ignored, an action would affect too much.
+   * Reads a query, a form or a JSON body. Empty values are left out, because forms send empty fields. Unknown names are
+   * refused: if a misspelled filter were ignored, an action would affect too much.
    */
   fields<const K extends FieldKinds>(given: unknown, kinds: K, { zone, keepEmpty }: FieldOptions = {}): Fields<K> {
     const names = Object.keys(kinds);

@@ -1,6 +1,6 @@
 /**
- * Gives classes the names under which they are exported, if a bundler has renamed them. Injection tokens and the `name` of errors are
- * made from these names. Each entry point calls it with its own exports.
+ * Gives classes the names under which they are exported, if a bundler has renamed them. Injection tokens and the `name`
+ * of errors are made from these names. Each entry point calls it with its own exports.
  */
 export function keepNames(exported: object): void {
   for (const [name, value] of Object.entries(exported) as [string, unknown][]) {

@@ -1,8 +1,11 @@
-// The one place that decides why an optional package didn't load. Each `require` stays with its user, directly inside a `try`: bundlers
-// accept a missing package only there, and a list of all packages here would put them into bundles that never use them.
+// The one place that decides why an optional package didn't load. Each `require` stays with its user, directly inside a
+// `try`: bundlers accept a missing package only there, and a list of all packages here would put them into bundles that
+// never use them.
 
 /**
- * Call it in the `catch` of a package that the module can do without. It warns if the package is installed, but incomplete.
+ * Call it in the `catch` of a package that the module can do without. It warns if the package is installed, but
+ * incomplete.
+ *
  * @throws the error, unless it says that a package is missing
  */
 export function continueWithout(name: string, error: unknown): undefined {
@@ -17,6 +20,7 @@ export function continueWithout(name: string, error: unknown): undefined {
 
 /**
  * Call it in the `catch` of packages that a feature needs.
+ *
  * @param packages as arguments of `npm install`
  * @returns what to install, as a sentence without its full stop
  * @throws the error, unless it says that a package is missing
@@ -37,7 +41,9 @@ interface LoadError {
 }
 
 /**
- * Only the code decides whether a package is missing, because Node, Yarn, Jest and the bundlers word their messages differently.
+ * Only the code decides whether a package is missing, because Node, Yarn, Jest and the bundlers word their messages
+ * differently.
+ *
  * @returns undefined if the error doesn't name the package
  */
 function missingPackageOf(error: unknown): string | undefined {

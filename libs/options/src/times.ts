@@ -1,4 +1,5 @@
-// `new Date(text)` can't be used: it turns February 31 into March 3, guesses the order of day and month, and uses the server's zone.
+// `new Date(text)` can't be used: it turns February 31 into March 3, guesses the order of day and month, and uses the
+// server's zone.
 import { pasted } from './values';
 
 const example = '2026-03-01T08:30:00Z';
@@ -21,6 +22,7 @@ const formats = [
 
 /**
  * Reads a time. A day without a time is its start, in UTC unless there is a zone.
+ *
  * @param zone IANA name, for times that name none. Without it, they are refused
  * @param refuse gets the rule that the text breaks
  */
@@ -76,8 +78,9 @@ function offsetIn(text: string, refuse: (rule: string) => never): number {
   if (/^(z|utc|gmt)$/.test(zone)) return 0;
   const [, sign, hours, minutes = '0'] =
     /^(?:utc|gmt)? ?([+-])(\d\d?)(?::?([0-5]\d))?(?: [a-z]{3,5})?$/.exec(zone) ?? [];
-  if (sign === undefined || Number(hours) > 23)
+  if (sign === undefined || Number(hours) > 23) {
     refuse('must end with Z, UTC or an offset such as +01:00 as its time zone');
+  }
   return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
 }
 

@@ -1,21 +1,31 @@
-// Reads values as people write them in options, variables and arguments. Each function returns undefined for what it can't read.
+// Reads values as people write them in options, variables and arguments. Each function returns undefined for what it
+// can't read.
 import { closest, distance } from 'fastest-levenshtein';
 
-/** Removes what comes along when a text is pasted or read from a file: white space, a byte order mark, and quotes around it. */
+/**
+ * Removes what comes along when a text is pasted or read from a file: white space, a byte order mark, and quotes around
+ * it.
+ */
 export function cleaned<T>(value: T): T | string {
   if (typeof value !== 'string') return value;
   const text = value.trim();
   return /^(["']).*\1$/s.test(text) ? text.slice(1, -1).trim() : text;
 }
 
-/** Characters that chats, word processors and web pages add unseen, such as zero-width spaces, soft hyphens and direction marks. */
+/**
+ * Characters that chats, word processors and web pages add unseen, such as zero-width spaces, soft hyphens and
+ * direction marks.
+ */
 const invisible = /\p{Default_Ignorable_Code_Point}/gu;
 const quoted = /^(?:["“”„].*["“”]|['‘’‚].*['‘’]|`.*`|<.*>|«.*»)$/s;
 
 /** Removes invisible characters, and white space at both ends. */
 export const visible = (text: string): string => text.replaceAll(invisible, '').trim();
 
-/** Like {@link cleaned}, for values that never contain invisible characters or begin with a quote: ids, times, numbers, URLs. */
+/**
+ * Like {@link cleaned}, for values that never contain invisible characters or begin with a quote: ids, times, numbers,
+ * URLs.
+ */
 export function pasted(text: string): string {
   const seen = visible(text);
   return quoted.test(seen) ? seen.slice(1, -1).trim() : seen;
@@ -87,7 +97,10 @@ const units: readonly (readonly [spellings: RegExp, ms: number])[] = [
   [/^(w|wks?|weeks?)$/i, 604_800_000],
 ];
 
-/** Reads `600000`, `'600000'`, `'10m'`, `'10 min'`, `'1h30m'`, `'1w'` or `'1,5h'`. Undefined if it is negative or not finite. */
+/**
+ * Reads `600000`, `'600000'`, `'10m'`, `'10 min'`, `'1h30m'`, `'1w'` or `'1,5h'`. Undefined if it is negative or not
+ * finite.
+ */
 export function milliseconds(value: unknown): number | undefined {
   const ms = numberIn(value) ?? (typeof value === 'string' ? sumOfParts(pasted(value)) : undefined);
   return ms !== undefined && Number.isFinite(ms) && ms >= 0 ? ms : undefined;
@@ -109,8 +122,8 @@ function sumOfParts(text: string): number | undefined {
 }
 
 /**
- * Cleans the URL of a server, and escapes characters in its password that would end the host: `#`, `/` and `?`. A valid URL stays as it
- * is, unless its host would be in the fragment.
+ * Cleans the URL of a server, and escapes characters in its password that would end the host: `#`, `/` and `?`. A valid
+ * URL stays as it is, unless its host would be in the fragment.
  */
 export function serverUrlIn(value: string): string {
   const text = cleaned(value);

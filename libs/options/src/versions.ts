@@ -29,7 +29,10 @@ const isOlder = (version: string, lowest: string): boolean =>
 
 let hasCheckedPeers = false;
 
-/** Warns once of each peer that the process has loaded in a version below its range. Package managers install those if they are forced to. */
+/**
+ * Warns once of each peer that the process has loaded in a version below its range. Package managers install those if
+ * they are forced to.
+ */
 export function warnOfOutdatedPeers(): void {
   if (hasCheckedPeers) {
     return;

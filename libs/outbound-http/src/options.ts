@@ -71,8 +71,8 @@ export const outboundHttpOptions = {
   /** CIDR ranges of internal receivers to allow despite the profile. Refused with `requireProduction`. */
   allow: byDefault([], allowed),
   /**
-   * `true` or `{ ca }`: allows literal loopback addresses, over HTTPS or HTTP. `ca` (PEM) is trusted in addition to the public
-   * roots. Refused in production.
+   * `true` or `{ ca }`: allows literal loopback addresses, over HTTPS or HTTP. `ca` (PEM) is trusted in addition to the
+   * public roots. Refused in production.
    */
   testMode: byDefault(false, either(true, either(false, group(testMode)))),
   /** Refuses test mode. Default: `true` if `NODE_ENV` is `production`. */
@@ -105,12 +105,17 @@ export const optionNames = Object.keys(outboundHttpOptions) as (keyof OutboundHt
 
 const place = new OptionPath('OutboundHttp cannot start', InvalidOptionsError);
 
-/** Options that must be known when the module is defined. @throws InvalidOptionsError */
+/**
+ * Options that must be known when the module is defined.
+ *
+ * @throws InvalidOptionsError
+ */
 export const readIsGlobal = (given: OutboundHttpModuleOptions): boolean =>
   place.read(early, given, undefined, optionNames).isGlobal;
 
 /**
  * Checks the options and fills in the defaults.
+ *
  * @throws InvalidOptionsError that names the option, the rule and the given value, and says what to do
  */
 export function readOptions(given: OutboundHttpOptions): Settings {

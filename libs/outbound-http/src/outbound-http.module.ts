@@ -47,7 +47,8 @@ function wired(
   imports: ModuleMetadata['imports'],
   client: FactoryProvider<OutboundHttp>,
 ): DynamicModule {
-  // NestJS 10 merges dynamic modules that serialize alike, and can't see the options in a factory. Their address policies must stay apart.
+  // NestJS 10 merges dynamic modules that serialize alike, and can't see the options in a factory. Their address
+  // policies must stay apart.
   const identity = { provide: 'nest-deliveries: OutboundHttpModule', useValue: ++registrations };
   return {
     module: OutboundHttpModule,

@@ -40,8 +40,8 @@ export async function resolveDestination(
 }
 
 /**
- * Whether DNS64 (RFC 6147) made this refused address from an allowed IPv4 address. That address need not be in the same answer,
- * since name servers rotate their records between two queries.
+ * Whether DNS64 (RFC 6147) made this refused address from an allowed IPv4 address. That address need not be in the same
+ * answer, since name servers rotate their records between two queries.
  */
 function isTranslatedTwin(address: string, rules: AddressRules): boolean {
   if (!address.includes(':')) return false;
@@ -83,8 +83,9 @@ function codeOf(error: unknown): string {
 }
 
 /**
- * Resolves a host name to all its addresses, in the order in which to try them. Called once per attempt, and never for literals.
- * If it rejects with a `code`, the attempt ends with the kind `dns:<code>`. Return an empty list if there is no address. It needs
- * no separate time limit: the attempt's connect timeout applies, and `signal` aborts when the result is no longer needed.
+ * Resolves a host name to all its addresses, in the order in which to try them. Called once per attempt, and never for
+ * literals. If it rejects with a `code`, the attempt ends with the kind `dns:<code>`. Return an empty list if there is
+ * no address. It needs no separate time limit: the attempt's connect timeout applies, and `signal` aborts when the
+ * result is no longer needed.
  */
 export type Resolver = (hostname: string, signal?: AbortSignal) => Promise<readonly string[]>;

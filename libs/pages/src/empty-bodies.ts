@@ -11,8 +11,9 @@ interface FastifyLike {
 }
 
 /**
- * Lets a DELETE without a body reach the route, although its client sends `content-type: application/json` with every request. Fastify
- * would answer 400. Call it in `onModuleInit`.
+ * Lets a DELETE without a body reach the route, although its client sends `content-type: application/json` with every
+ * request. Fastify would answer 400. Call it in `onModuleInit`.
+ *
  * @param route the end of the route's path, such as `/api/webhooks/endpoints/:endpoint`
  */
 export function acceptEmptyDelete({ httpAdapter }: HttpAdapterHost, route: string): void {

@@ -4,8 +4,9 @@ import { foreignRequest, hasBearerToken, refuseForeignReads } from './foreign-re
 import type { IncomingRequest } from './request';
 
 /**
- * Runs before the application's guards. It turns off caching and protects against cross-site request forgery: it requires JSON
- * or DELETE, which other sites can only send after a CORS preflight, and checks `Sec-Fetch-Site` or `Origin`.
+ * Runs before the application's guards. It turns off caching and protects against cross-site request forgery: it
+ * requires JSON or DELETE, which other sites can only send after a CORS preflight, and checks `Sec-Fetch-Site` or
+ * `Origin`.
  */
 @Injectable()
 export class EntranceGuard implements CanActivate {
@@ -40,8 +41,8 @@ export class EntranceGuard implements CanActivate {
 }
 
 /**
- * Also admits front ends on other origins that send a bearer token, which browsers never add by themselves. With a cookie beside it, the
- * application's guards might accept the cookie and ignore a made-up token.
+ * Also admits front ends on other origins that send a bearer token, which browsers never add by themselves. With a
+ * cookie beside it, the application's guards might accept the cookie and ignore a made-up token.
  */
 @Injectable()
 export class BearerEntranceGuard extends EntranceGuard {

@@ -2,8 +2,10 @@ import { ForbiddenException } from '@nestjs/common';
 import { headerOf, type IncomingRequest } from './request';
 
 /**
- * Rejects reads by pages of other sites. The browser hides the answers from them, but sends the user's cookies, so that another site
- * could keep the database busy. Links still work, and so do applications on another domain that send a token themselves.
+ * Rejects reads by pages of other sites. The browser hides the answers from them, but sends the user's cookies, so that
+ * another site could keep the database busy. Links still work, and so do applications on another domain that send a
+ * token themselves.
+ *
  * @throws ForbiddenException
  */
 export function refuseForeignReads(request: IncomingRequest): void {

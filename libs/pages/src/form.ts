@@ -9,14 +9,16 @@ const formType = 'application/x-www-form-urlencoded';
 const largest = 200_000;
 
 /**
- * The fields of a submitted form. Repeated fields keep all their values. Reads the body itself if the application doesn't parse
- * forms.
+ * The fields of a submitted form. Repeated fields keep all their values. Reads the body itself if the application
+ * doesn't parse forms.
+ *
  * @throws BadRequestException, PayloadTooLargeException
  */
 export async function readForm(request: IncomingRequest): Promise<URLSearchParams> {
   const { body } = request;
-  if (body === undefined || Buffer.isBuffer(body))
+  if (body === undefined || Buffer.isBuffer(body)) {
     return new URLSearchParams((body ?? (await bodyOf(request))).toString());
+  }
   const form = new URLSearchParams();
   for (const [name, value] of Object.entries(Object(body) as Record<string, unknown>)) {
     for (const each of Array.isArray(value) ? (value as unknown[]) : [value]) {
@@ -52,8 +54,8 @@ interface FastifyLike {
 }
 
 /**
- * Lets forms reach the pages below `path`. Fastify rejects them if the application has no parser for them. Other routes still
- * answer 415. Call it in `onModuleInit`.
+ * Lets forms reach the pages below `path`. Fastify rejects them if the application has no parser for them. Other routes
+ * still answer 415. Call it in `onModuleInit`.
  */
 export function acceptForms({ httpAdapter }: HttpAdapterHost, path: string): void {
   if (httpAdapter?.getType() !== 'fastify') return;

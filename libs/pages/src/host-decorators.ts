@@ -3,15 +3,18 @@ import { MetadataScanner } from '@nestjs/core';
 
 type Route = (this: unknown, ...given: unknown[]) => unknown;
 
-/** Metadata that Nest and `@nestjs/swagger` merge from class and method. If guards were set on both, they would run twice. */
+/**
+ * Metadata that Nest and `@nestjs/swagger` merge from class and method. If guards were set on both, they would run
+ * twice.
+ */
 const collected = /^__(guards|interceptors|pipes|exceptionFilters)__$|^swagger\//;
 
 /**
- * Applies the application's decorators to a controller, and copies their metadata to each route, because some guards read only
- * one of them.
+ * Applies the application's decorators to a controller, and copies their metadata to each route, because some guards
+ * read only one of them.
  *
- * The controller gets its own route functions. The inherited ones are shared by all applications in the process, and metadata is
- * stored on the function.
+ * The controller gets its own route functions. The inherited ones are shared by all applications in the process, and
+ * metadata is stored on the function.
  */
 export function decorateRoutes(controller: Type, decorators: readonly ClassDecorator[]): void {
   const before = new Set(Reflect.getOwnMetadataKeys(controller));
@@ -39,7 +42,10 @@ function copyMetadata(keys: readonly unknown[], from: object, to: object): void 
   for (const key of keys) Reflect.defineMetadata(key, Reflect.getOwnMetadata(key, from), to);
 }
 
-/** Whether a guard injects Nest's `Reflector`, which reads decorators. It can't detect a guard that calls `new Reflector()`. */
+/**
+ * Whether a guard injects Nest's `Reflector`, which reads decorators. It can't detect a guard that calls `new
+ * Reflector()`.
+ */
 export function injectsReflector(guard: Type<CanActivate> | CanActivate): boolean {
   const type = typeof guard === 'function' ? guard : guard.constructor;
   const parameters = (Reflect.getMetadata('design:paramtypes', type) ?? []) as unknown[];

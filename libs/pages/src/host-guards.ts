@@ -15,15 +15,19 @@ export const hostGuardsToken = Symbol('nest-deliveries guards');
 /** The value of {@link hostGuardsToken}. */
 export interface GivenGuards {
   readonly guards: readonly (Type<CanActivate> | CanActivate)[];
-  /** Makes the error for a guard that can't be created. @param advice a sentence, after the name of the option */
+  /**
+   * Makes the error for a guard that can't be created.
+   *
+   * @param advice a sentence, after the name of the option
+   */
   readonly refuse: (advice: string, options: { cause?: unknown }) => Error;
 }
 
 type Find = (context: ExecutionContext) => CanActivate | Promise<CanActivate>;
 
 /**
- * Runs the application's guards. It uses the instances that the application already has, whose dependencies its own modules
- * provide. Nest would create new ones in this module, which fails unless their dependencies are global.
+ * Runs the application's guards. It uses the instances that the application already has, whose dependencies its own
+ * modules provide. Nest would create new ones in this module, which fails unless their dependencies are global.
  */
 @Injectable()
 export class HostGuards implements CanActivate, OnModuleInit {

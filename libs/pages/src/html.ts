@@ -51,8 +51,8 @@ const shown = (text: string): string =>
 const formValues = new WeakMap<TemplateStringsArray, readonly boolean[]>();
 
 /**
- * For each value of a template, whether a form sends it back, so that its control characters must stay as they are. Only the
- * template's own text decides this, because a value could imitate the start of an attribute.
+ * For each value of a template, whether a form sends it back, so that its control characters must stay as they are.
+ * Only the template's own text decides this, because a value could imitate the start of an attribute.
  */
 function formValuesOf(template: TemplateStringsArray): readonly boolean[] {
   let found = formValues.get(template);

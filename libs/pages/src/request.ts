@@ -21,8 +21,8 @@ export function queryOf(request: IncomingRequest): URLSearchParams {
 }
 
 /**
- * The relative path from a page to the root of its pages, used as the prefix of all links. Relative links work behind any prefix,
- * including one that a proxy removes.
+ * The relative path from a page to the root of its pages, used as the prefix of all links. Relative links work behind
+ * any prefix, including one that a proxy removes.
  *
  * @param depth number of path segments of the page below the root
  */

@@ -4,7 +4,9 @@ import { RoutePathFactory } from '@nestjs/core/router/route-path-factory';
 import { type IncomingRequest, pathOf } from './request';
 
 /**
- * The path at which Nest serves a route without a version: below the global prefix, unless the application has excluded the route.
+ * The path at which Nest serves a route without a version: below the global prefix, unless the application has excluded
+ * the route.
+ *
  * @param route as it is declared, with parameters such as `:id`, because Nest compares exclusions with that text
  */
 export function servedPath(config: ApplicationConfig, route: string, method: RequestMethod): string {
@@ -30,7 +32,10 @@ interface Route {
   readonly path: string;
 }
 
-/** Tells where the application serves the pages of a site. A global prefix, its exclusions and `RouterModule` can each move them. */
+/**
+ * Tells where the application serves the pages of a site. A global prefix, its exclusions and `RouterModule` can each
+ * move them.
+ */
 export class SiteRoutes implements OnModuleInit {
   static providerFor(site: Site): FactoryProvider {
     return {
@@ -46,14 +51,19 @@ export class SiteRoutes implements OnModuleInit {
     private readonly site: Site,
   ) {}
 
-  /** The absolute path of a page. @param route as it is declared below the site's path, such as `endpoints/:id` */
+  /**
+   * The absolute path of a page.
+   *
+   * @param route as it is declared below the site's path, such as `endpoints/:id`
+   */
   pathOf(route: string): string {
     return servedPath(this.config, this.inModule(joinSteps(this.site.path, route)), RequestMethod.GET);
   }
 
   /**
-   * The folder of the pages, relative to a request for the site's own path. An exclusion such as `webhooks/*path` moves the pages
-   * out of the global prefix, but not that path. The result is relative, so that it works behind a proxy that removes a prefix.
+   * The folder of the pages, relative to a request for the site's own path. An exclusion such as `webhooks/*path` moves
+   * the pages out of the global prefix, but not that path. The result is relative, so that it works behind a proxy that
+   * removes a prefix.
    */
   folderFromStart(request: IncomingRequest): string {
     const requested = pathOf(request);

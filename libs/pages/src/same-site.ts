@@ -12,8 +12,8 @@ export function formToken(request: IncomingRequest): { token: string; cookie: st
 }
 
 /**
- * Why a form is rejected, or `undefined` if one of these pages sent it. There are two checks, because each has a gap: browsers send
- * `Sec-Fetch-Site` only to HTTPS and localhost, and a sibling domain can set the cookie.
+ * Why a form is rejected, or `undefined` if one of these pages sent it. There are two checks, because each has a gap:
+ * browsers send `Sec-Fetch-Site` only to HTTPS and localhost, and a sibling domain can set the cookie.
  *
  * - `Sec-Fetch-Site` must be `same-origin`. If it is missing, `Origin` must match the requested host, if sent.
  * - The token in the form must match the cookie, which other sites can't read.

@@ -21,6 +21,7 @@ export interface SchemaStatus {
 
 /**
  * Applies missing migrations in one transaction.
+ *
  * @deprecated Use `applyMigrations` of `nest-deliveries/migrations`.
  */
 export function migrateSchema(dataSource: DataSource, schema: string): Promise<readonly MigrationStep[]> {
@@ -29,6 +30,7 @@ export function migrateSchema(dataSource: DataSource, schema: string): Promise<r
 
 /**
  * Reads the versions without changing anything.
+ *
  * @deprecated Use `appliedVersion` of `nest-deliveries/migrations`.
  */
 export async function schemaStatus(dataSource: DataSource, schema: string): Promise<SchemaStatus> {
@@ -50,8 +52,8 @@ export abstract class DeprecatedRuntimeChannels {
   constructor(private readonly queue: Queue) {}
 
   /**
-   * @throws DeliveriesOptionsError if the module doesn't use TypeORM
    * @deprecated Inject your `DataSource`.
+   * @throws DeliveriesOptionsError if the module doesn't use TypeORM
    */
   get dataSource(): DataSource {
     if (this.queue.dataSource) return this.queue.dataSource;
@@ -62,8 +64,9 @@ export abstract class DeprecatedRuntimeChannels {
 
   /**
    * The `QueryRunner` of the caller's TypeORM transaction.
-   * @throws TransactionRequiredError
+   *
    * @deprecated Use `tx.queryRunner` of your `EntityManager`.
+   * @throws TransactionRequiredError
    */
   connectionOf(tx: Transaction): QueryRunner {
     const runner = queryRunnerOf(tx);

@@ -87,7 +87,8 @@ export class DeliveryNotFoundError extends DeliveriesError {
 
   /**
    * @param deliveryId for `waitFor` and `eventProgress`, the id of the event
-   * @param abandoned whether clean-up deleted this failed delivery and cancelled the deliveries behind it in its ordering key
+   * @param abandoned whether clean-up deleted this failed delivery and cancelled the deliveries behind it in its
+   *   ordering key
    * @param handler the handler that `waitFor` was asked for
    * @param advice replaces the general advice, if more is known about the cause
    * @param missingKind whether a delivery or an event was looked for

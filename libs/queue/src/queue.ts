@@ -42,6 +42,7 @@ export class Queue implements OnApplicationShutdown {
 
   /**
    * Opens a transaction for code of the application, with the handle of its database client.
+   *
    * @returns the result of `work`, after the commit
    */
   transaction<T>(work: (tx: any) => Promise<T>, options: TransactionOptions = {}): Promise<T> {

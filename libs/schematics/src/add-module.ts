@@ -12,7 +12,11 @@ export function configuresModule(content: string): boolean {
   return name !== undefined && new RegExp(`\\b${name}\\s*\\.forRoot`).test(content);
 }
 
-/** Adds `DeliveriesModule.forRoot` to the imports of a module. @returns undefined if the file has no `@Module` */
+/**
+ * Adds `DeliveriesModule.forRoot` to the imports of a module.
+ *
+ * @returns undefined if the file has no `@Module`
+ */
 export function addModule(content: string, options: string): string | undefined {
   const imported = importedName(content);
   // An application that delivers goods may have its own module of this name.

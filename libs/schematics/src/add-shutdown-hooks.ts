@@ -9,23 +9,28 @@ export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: st
   if (fileThat(enablesHooks) !== undefined) return;
 
   const listener = fileThat((text) => /\bprocess\s*\.on(ce)?\(/.test(onlyCode(text)) && text.includes('SIGTERM'));
-  if (listener !== undefined)
+  if (listener !== undefined) {
     logger.warn(`${listener} handles SIGTERM. Check that it awaits app.close(), so that running handlers can finish.`);
-  else if (tree.exists(entry) && edit(tree, entry, withHooks))
+  } else if (tree.exists(entry) && edit(tree, entry, withHooks)) {
     logger.info(`Enabled shutdown hooks in ${entry}, so that running handlers can finish before a restart.`);
-  else
+  } else {
     logger.warn(
       'Add app.enableShutdownHooks() where you create the application. Otherwise, every restart interrupts running handlers.',
     );
+  }
 }
 
-/** Names the other files that create an application without the hooks. They aren't edited, because some are scripts that run no handlers. */
+/**
+ * Names the other files that create an application without the hooks. They aren't edited, because some are scripts that
+ * run no handlers.
+ */
 export function mentionOtherEntries(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
   const main = String(tree.read(entry) ?? '');
   const lacksHooks = (text: string): boolean => /\bNestFactory\s*\.create/.test(onlyCode(text)) && !enablesHooks(text);
   const others = findSources(tree, sourceRoot, (text) => text !== main && lacksHooks(text));
-  if (others.length > 0)
+  if (others.length > 0) {
     logger.warn(`Every entry point that runs handlers needs app.enableShutdownHooks(). Check ${others.join(', ')}.`);
+  }
 }
 
 /** A common recipe for Prisma has a method of this name, which takes the application and handles no signal. */
@@ -46,8 +51,9 @@ function withHooks(text: string): string | undefined {
   if (!creation || another) return undefined;
   const [start, indent, app] = creation;
   let end = creation.index + start.length;
-  for (let depth = 1; depth > 0 && end < code.length; end += 1)
+  for (let depth = 1; depth > 0 && end < code.length; end += 1) {
     depth += Number(code[end] === '(') - Number(code[end] === ')');
+  }
   const [lineEnd, semicolon] = /^(;?)[ \t]*\n(?!\s*\.)/.exec(code.slice(end)) ?? [];
   if (!lineEnd) return undefined;
   end += lineEnd.length;

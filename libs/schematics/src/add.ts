@@ -27,7 +27,10 @@ const aboutDashboard = `For a dashboard that shows payloads and error messages o
   errorDetails: process.env.NODE_ENV !== 'production',
   admin: { guards: [YourAdminGuard], canSeePayload: () => process.env.NODE_ENV !== 'production' },`;
 
-/** `nest add nest-deliveries`: installs the peer dependencies, adds the module to the root module, and enables shutdown hooks. */
+/**
+ * `nest add nest-deliveries`: installs the peer dependencies, adds the module to the root module, and enables shutdown
+ * hooks.
+ */
 export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rule {
   return (tree, context) => {
     const { logger } = context;
@@ -45,10 +48,11 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
     const isAdded =
       configured === undefined && tree.exists(path) && edit(tree, path, (text) => addModule(text, options));
     if (configured !== undefined) logger.info(`DeliveriesModule is already set up in ${configured}.`);
-    else if (!isAdded)
+    else if (!isAdded) {
       logger.warn(
         `No module found in ${path}. Add DeliveriesModule.forRoot(${options}) to the imports of your root module.`,
       );
+    }
     const entry = entryPath(tree, sourceRoot);
     addShutdownHooks(tree, context, sourceRoot, entry);
     mentionOtherEntries(tree, context, sourceRoot, entry);

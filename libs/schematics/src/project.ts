@@ -1,8 +1,8 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 
-// The parts of `@angular-devkit/schematics` that are used here. The package itself belongs to the Nest CLI that runs the schematics, and
-// can't be imported from here with every package manager.
+// The parts of `@angular-devkit/schematics` that are used here. The package itself belongs to the Nest CLI that runs
+// the schematics, and can't be imported from here with every package manager.
 
 /** The files of the application. Changes are written when the schematic has finished. */
 export interface Tree {
@@ -42,7 +42,11 @@ export interface Manifest {
 
 export const readManifest = (tree: Tree): Manifest => JSON.parse(String(tree.read('package.json') ?? '{}')) as Manifest;
 
-/** Replaces a file's text with what `change` returns for it, and keeps its line endings. @returns false if `change` returned nothing */
+/**
+ * Replaces a file's text with what `change` returns for it, and keeps its line endings.
+ *
+ * @returns false if `change` returned nothing
+ */
 export function edit(tree: Tree, path: string, change: (text: string) => string | undefined): boolean {
   const text = String(tree.read(path));
   const changed = change(text.replaceAll('\r\n', '\n'));

@@ -81,6 +81,7 @@ type Row = Omit<TestedDelivery, 'event'> & { eventType: string | null; eventPayl
 
 /**
  * Reads deliveries in the order in which they were recorded.
+ *
  * @param channels default: all channels
  */
 async function readDeliveries(
@@ -118,15 +119,16 @@ type TestedOf<C extends AnyChannel> = TestedDelivery<DraftOf<C>['payload'], NonN
 
 export interface DrainOptions {
   /**
-   * When to stop. Default: when nothing is due now. A duration moves the clock from one due time to the next, until that much
-   * time has passed. `'settled'` continues until no delivery is waiting, and records no further ticks of schedules on the way.
+   * When to stop. Default: when nothing is due now. A duration moves the clock from one due time to the next, until
+   * that much time has passed. `'settled'` continues until no delivery is waiting, and records no further ticks of
+   * schedules on the way.
    */
   readonly until?: Duration | 'settled';
   /** The channel whose deliveries are sent. Default: all channels. */
   readonly channel?: Type<AnyChannel>;
   /**
-   * Maximum number of attempts, to detect endless drains. Default 5,000. With the default backoff, a delivery that always fails
-   * makes 200 attempts in a week.
+   * Maximum number of attempts, to detect endless drains. Default 5,000. With the default backoff, a delivery that
+   * always fails makes 200 attempts in a week.
    */
   readonly atMost?: number;
 }
@@ -165,8 +167,10 @@ export class DeliveriesTester extends DeprecatedTester {
   }
 
   /**
-   * Sends due deliveries one after another, in order where they have an ordering key. Uses the same code as workers, from the
-   * claim to the stored outcome. Don't call it while workers are running: they would send some of the deliveries.
+   * Sends due deliveries one after another, in order where they have an ordering key. Uses the same code as workers,
+   * from the claim to the stored outcome. Don't call it while workers are running: they would send some of the
+   * deliveries.
+   *
    * @returns the attempts in order
    * @throws EndlessDrainError, UnknownChannelError, InvalidRequestError
    */
@@ -196,6 +200,7 @@ export class DeliveriesTester extends DeprecatedTester {
 
   /**
    * Returns a channel's committed deliveries, in the order in which they were recorded.
+   *
    * @param match fields that they must have, or a predicate
    * @throws UnknownChannelError for a class without `@DeliveryChannel`
    */
@@ -206,6 +211,7 @@ export class DeliveriesTester extends DeprecatedTester {
 
   /**
    * Returns a handler's committed deliveries, in the order in which they were recorded.
+   *
    * @param handler the `name` in `@DeliveryHandler`
    * @param match fields that they must have, or a predicate
    * @throws UnknownChannelError if the application has no such handler
@@ -221,6 +227,7 @@ export class DeliveriesTester extends DeprecatedTester {
 
   /**
    * Waits until all deliveries have ended. In manual mode, it drains them; otherwise it waits for the workers.
+   *
    * @returns all deliveries of all channels
    * @throws NotSettledError when some are still pending; EndlessDrainError
    */
@@ -240,8 +247,9 @@ export class DeliveriesTester extends DeprecatedTester {
   }
 
   /**
-   * Deletes all deliveries, events, pauses, webhook endpoints and messages, sent or received. After `app.init()`, webhook namespaces stay,
-   * with their whole quota. Call it before `app.init()` to delete those too, and to keep workers from sending what the last run left.
+   * Deletes all deliveries, events, pauses, webhook endpoints and messages, sent or received. After `app.init()`,
+   * webhook namespaces stay, with their whole quota. Call it before `app.init()` to delete those too, and to keep
+   * workers from sending what the last run left.
    */
   async reset(): Promise<void> {
     await emptyTables(this.seam, this.isStarted());

@@ -73,8 +73,8 @@ function testing(mode: 'manual' | 'workers', name?: string): Required<Pick<Dynam
 
 /**
  * Import it next to the application's modules in a test: `Test.createTestingModule({ imports: [AppModule,
- * DeliveriesTestingModule] })`. It stops the workers of `DeliveriesModule` from starting, so nothing is sent until the test calls
- * `drain()`. `app.get(DeliveriesTester)` sends and inspects deliveries and moves the clock.
+ * DeliveriesTestingModule] })`. It stops the workers of `DeliveriesModule` from starting, so nothing is sent until the
+ * test calls `drain()`. `app.get(DeliveriesTester)` sends and inspects deliveries and moves the clock.
  */
 @Module(testing('manual'))
 export class DeliveriesTestingModule {
@@ -86,6 +86,7 @@ export class DeliveriesTestingModule {
 
   /**
    * Provides the tester in an application whose workers run as in production.
+   *
    * @param name as in {@link forModule}. Default: the module without a name
    */
   static withWorkers(name?: string): DynamicModule {

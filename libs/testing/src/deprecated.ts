@@ -6,8 +6,8 @@ export abstract class DeprecatedTester {
   constructor(private readonly channels: RuntimeChannels) {}
 
   /**
-   * @throws DeliveriesOptionsError if the module doesn't use TypeORM
    * @deprecated Use `app.get(DataSource)`.
+   * @throws DeliveriesOptionsError if the module doesn't use TypeORM
    */
   get dataSource(): DataSource {
     return this.channels.dataSource;

@@ -14,8 +14,8 @@ import { type Duration, milliseconds } from 'nest-deliveries';
 import { NotReceivedError } from './errors';
 
 /**
- * How a receiver responds to a request: a status, a whole response, or a function of the request, which may be asynchronous.
- * `'hang'` never responds; `'cut'` closes the connection without a response.
+ * How a receiver responds to a request: a status, a whole response, or a function of the request, which may be
+ * asynchronous. `'hang'` never responds; `'cut'` closes the connection without a response.
  */
 export type Answer = number | AnswerScript | 'hang' | 'cut' | AnswerFunction;
 
@@ -87,6 +87,7 @@ export interface ScriptedReceiver {
   always(answer: Answer): void;
   /**
    * Waits until `count` requests have arrived.
+   *
    * @param within in real time; default `'5s'`
    * @returns the first `count` requests
    * @throws NotReceivedError
@@ -109,7 +110,8 @@ export async function startReceiver({ tls, answer = 204 }: ReceiverOptions = {})
   const listener: RequestListener = (message, response) => {
     take(message)
       .then(([scripted, request]) => play(scripted, request, response))
-      // The sender has disconnected, or the response function threw. Closing the connection is the only way to report it.
+      // The sender has disconnected, or the response function threw. Closing the connection is the only way to report
+      // it.
       .catch(() => response.socket?.destroy());
   };
   const server = tls ? createTlsServer(tls, listener) : createServer(listener);

@@ -18,10 +18,12 @@ export interface StubbedRecords {
 
 /**
  * A `DeliveryRecorder` for unit tests that mock the database. It calls no channels and writes nothing.
+ *
  * @example
- * const recorder = stubRecorder();
- * await new OrdersService(recorder).place('a lamp');
- * expect(recorder.events).toEqual([{ type: 'order_placed', payload: { item: 'a lamp' } }]);
+ *   const recorder = stubRecorder();
+ *   await new OrdersService(recorder).place('a lamp');
+ *   expect(recorder.events).toEqual([{ type: 'order_placed', payload: { item: 'a lamp' } }]);
+ *
  * @param tx passed to the callback of `recorder.transaction`, such as a mocked `EntityManager`
  */
 export function stubRecorder(tx: object = {}): DeliveryRecorder & StubbedRecords {

@@ -2,12 +2,13 @@ import { randomBytes } from 'node:crypto';
 import type { Catalog, Message, Published, Webhooks } from 'nest-deliveries/webhooks';
 
 /**
- * A `Webhooks` for unit tests that mock the database. `publish` adds its messages to `published`, and checks and sends nothing. The
- * other methods throw, unless you replace them.
+ * A `Webhooks` for unit tests that mock the database. `publish` adds its messages to `published`, and checks and sends
+ * nothing. The other methods throw, unless you replace them.
+ *
  * @example
- * const webhooks = stubWebhooks<typeof eventTypes>();
- * await new OrdersService(stubRecorder(), webhooks).pay('ord_1');
- * expect(webhooks.published).toMatchObject([{ tenant: 'acme', type: 'order.paid' }]);
+ *   const webhooks = stubWebhooks<typeof eventTypes>();
+ *   await new OrdersService(stubRecorder(), webhooks).pay('ord_1');
+ *   expect(webhooks.published).toMatchObject([{ tenant: 'acme', type: 'order.paid' }]);
  */
 export function stubWebhooks<C extends Catalog = Catalog>(): Webhooks<C> & {
   readonly published: Message<C, string | number | bigint>[];

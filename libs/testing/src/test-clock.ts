@@ -15,9 +15,9 @@ interface TimeColumns {
 const farAway = `interval '9000000 hours'`;
 
 /**
- * Simulates the passage of time by moving all times in the queue's tables into the past: when deliveries were recorded, are due,
- * expire, were leased, paused and settled. This works for all processes, while the clocks of the machine, PostgreSQL and timers
- * are unchanged. The application's own tables are not changed.
+ * Simulates the passage of time by moving all times in the queue's tables into the past: when deliveries were recorded,
+ * are due, expire, were leased, paused and settled. This works for all processes, while the clocks of the machine,
+ * PostgreSQL and timers are unchanged. The application's own tables are not changed.
  */
 export class TestClock {
   /** @param quotedSchema schema of the queue's tables */
@@ -43,7 +43,8 @@ export class TestClock {
   }
 
   private async move(run: Statement, ms: number): Promise<void> {
-    // Workers lock the tables in other orders. Giving way before `deadlock_timeout` keeps their statements from failing.
+    // Workers lock the tables in other orders. Giving way before `deadlock_timeout` keeps their statements from
+    // failing.
     await run('SET LOCAL lock_timeout = 200');
     for (const { table, columns, unique } of await this.timeColumns(run)) {
       const update = `UPDATE ${this.quotedSchema}."${table}" SET`;
@@ -51,9 +52,11 @@ export class TestClock {
       const moved = columns.map(
         (name) => `"${name}" = "${name}" - $1::float8 * interval '1 ms'${unique.includes(name) ? ` - ${farAway}` : ''}`,
       );
-      // An expression names times of the calendar, which can't be moved. So a schedule remembers how far its clock is ahead.
-      if (table === 'delivery_schedules')
+      // An expression names times of the calendar, which can't be moved. So a schedule remembers how far its clock is
+      // ahead.
+      if (table === 'delivery_schedules') {
         moved.push(`clock_ahead = clock_ahead + $1::float8 * interval '1 ms'`, 'version = version + 1');
+      }
       await run(`${update} ${moved.join(', ')}`, [ms]);
       // Rows that were inserted meanwhile have not taken it.
       for (const name of unique) {
@@ -63,7 +66,8 @@ export class TestClock {
   }
 
   /**
-   * Returns the ms until the next delivery becomes due, or the next pause or lease ends. Undefined if nothing pending is waiting.
+   * Returns the ms until the next delivery becomes due, or the next pause or lease ends. Undefined if nothing pending
+   * is waiting.
    */
   async untilNext(): Promise<number | undefined> {
     const [next] = await this.database.transaction((run) =>
@@ -78,8 +82,8 @@ export class TestClock {
   }
 
   /**
-   * All tables of the schema, including those of other libraries. Uses the system catalog, which takes a tenth of the time of
-   * information_schema. A drain runs this query at each step.
+   * All tables of the schema, including those of other libraries. Uses the system catalog, which takes a tenth of the
+   * time of information_schema. A drain runs this query at each step.
    */
   private timeColumns(run: Statement): Promise<TimeColumns[]> {
     return run<TimeColumns>(

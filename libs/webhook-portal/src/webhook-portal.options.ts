@@ -77,13 +77,13 @@ const early = {
     text(path, 'must be plain path segments separated by slashes', "Write, for example, path: 'settings/webhooks'"),
   ),
   /**
-   * Decorators for the pages behind links. If a global guard protects all routes, pass the one that makes a route public, such as
-   * `[Public()]`.
+   * Decorators for the pages behind links. If a global guard protects all routes, pass the one that makes a route
+   * public, such as `[Public()]`.
    */
   linkDecorators: byDefault([], decorators('Public()')),
   /**
-   * Also serves the pages at `path` to users who are signed in with a cookie: `{ guards, tenantOf }`. Default: the pages are only
-   * reached through links.
+   * Also serves the pages at `path` to users who are signed in with a cookie: `{ guards, tenantOf }`. Default: the
+   * pages are only reached through links.
    */
   session: nested(session) as Rule<PortalSession, ResolvedSession>,
 };
@@ -122,8 +122,8 @@ const late = {
     like<string>(isBaseUrl, 'must be an HTTPS URL, or a local one', "Write, for example, 'https://api.acme.example'"),
   ),
   /**
-   * Origins of the pages that may embed the portal, such as `['https://app.acme.example']`. Default: none; with `session`, your own
-   * origin.
+   * Origins of the pages that may embed the portal, such as `['https://app.acme.example']`. Default: none; with
+   * `session`, your own origin.
    */
   frameAncestors: like<readonly string[]>(
     (list) => Array.isArray(list) && list.every((each) => typeof each === 'string' && origin.test(each)),
@@ -134,7 +134,10 @@ const late = {
   theme: byDefault({}, nested(themeOptions) as Rule<PortalTheme, ResolvedTheme>),
   /** Path of an image file. Shown above the pages, unless they are embedded. Default: the name. */
   logo: text(/./, 'must be the path of an image file', "Write, for example, join(__dirname, 'logo.svg')"),
-  /** Your own texts by language, such as `de` or `pt-BR`: `{ de: { endpoints: 'Endpunkte' } }`. Missing ones are in English. */
+  /**
+   * Your own texts by language, such as `de` or `pt-BR`: `{ de: { endpoints: 'Endpunkte' } }`. Missing ones are in
+   * English.
+   */
   texts: byDefault({}, texts),
 };
 

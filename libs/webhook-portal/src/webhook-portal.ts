@@ -27,8 +27,9 @@ export class WebhookPortal {
   ) {}
 
   /**
-   * Returns a URL that opens the portal for this tenant, without a login. It is valid for an hour, and for a day while it is used. Create
-   * one for each visit, and don't log it.
+   * Returns a URL that opens the portal for this tenant, without a login. It is valid for an hour, and for a day while
+   * it is used. Create one for each visit, and don't log it.
+   *
    * @throws WebhookInputError
    */
   link({ tenant: given, rights = 'manage', endpoint, locale, timeZone }: PortalLink<string | number | bigint>): string {
@@ -36,8 +37,9 @@ export class WebhookPortal {
     if (typeof tenant !== 'string' || !/^[\x21-\x7e]{1,128}$/.test(tenant)) {
       throw WebhookInputError.ofApplication('tenant', '1 to 128 visible ASCII characters, or an integer');
     }
-    if (timeZone !== undefined && !knownZone(timeZone))
+    if (timeZone !== undefined && !knownZone(timeZone)) {
       throw WebhookInputError.ofApplication('timeZone', 'a name such as Europe/Berlin');
+    }
     const token = this.links.issue({ tenant, rights, locale, timeZone });
     const page = endpoint === undefined ? 'endpoints' : 'endpoints/:id';
     const route = this.routes.pathOf(`link/${linkRoute}/${page}`);

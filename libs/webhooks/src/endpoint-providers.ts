@@ -65,7 +65,11 @@ function undiciCheck(deliveries: string | undefined): Provider {
   };
 }
 
-/** The providers for tenants' endpoints. @param deliveries name of the `DeliveriesModule` */
+/**
+ * The providers for tenants' endpoints.
+ *
+ * @param deliveries name of the `DeliveriesModule`
+ */
 export function endpointProviders(deliveries: string | undefined): Provider[] {
   const channelClass = channelIn(EndpointChannel, deliveries);
   const ofDeliveries = (each: Type): string => deliveriesToken(each, deliveries);

@@ -2,8 +2,9 @@ import { HttpException } from '@nestjs/common';
 import { excerpt } from '../../options/src';
 
 /**
- * Base class of errors that customers cause. Nest turns them into a response with this status and the body `{ statusCode, code,
- * message, field }`. `code` is stable; the message says what to do and never contains the given value.
+ * Base class of errors that customers cause. Nest turns them into a response with this status and the body `{
+ * statusCode, code, message, field }`. `code` is stable; the message says what to do and never contains the given
+ * value.
  */
 export abstract class WebhookError extends HttpException {
   /** @param field the name of the invalid argument, for forms */
@@ -46,8 +47,9 @@ const inputMessage = (subject: string, rule: string): string =>
   `The ${subject} ${rule.startsWith('must ') ? rule : `must be ${rule}`}. Nothing was done; correct it and try again.`;
 
 /**
- * An invalid argument. The message never contains the value, which may be a secret. For what customers enter, the status is 400. For
- * what only the application's code provides, such as a message to publish, Nest logs the error and answers 500.
+ * An invalid argument. The message never contains the value, which may be a secret. For what customers enter, the
+ * status is 400. For what only the application's code provides, such as a message to publish, Nest logs the error and
+ * answers 500.
  */
 export class WebhookInputError extends WebhookError {
   /** Set for URLs and headers. */
@@ -73,6 +75,7 @@ export class WebhookInputError extends WebhookError {
 
   /**
    * The error for an argument that the application's code provides.
+   *
    * @internal
    */
   static ofApplication(subject: string, rule: string, field?: string): Error {
@@ -228,8 +231,8 @@ export class WebhookCapacityError extends WebhookFailure {
 }
 
 /**
- * Concurrent transactions held the last places of the quota for ten seconds, or used the same event key. Nothing was recorded,
- * and the transaction stays usable.
+ * Concurrent transactions held the last places of the quota for ten seconds, or used the same event key. Nothing was
+ * recorded, and the transaction stays usable.
  */
 export class WebhookBusyError extends WebhookFailure {
   readonly code = 'WEBHOOK_BUSY';
@@ -242,8 +245,8 @@ export class WebhookBusyError extends WebhookFailure {
 }
 
 /**
- * The receiver accepted a message, but the outcome could not be stored: the claim was lost (cancelled, or its lease expired), or
- * the database did not respond. The message may be sent again, with the same id.
+ * The receiver accepted a message, but the outcome could not be stored: the claim was lost (cancelled, or its lease
+ * expired), or the database did not respond. The message may be sent again, with the same id.
  */
 export class WebhookAcknowledgementError extends WebhookFailure {
   readonly code = 'WEBHOOK_ACKNOWLEDGEMENT';

@@ -16,15 +16,20 @@ export interface StorageKeyUse {
   /** Namespaces that could not be opened, for the same reasons. */
   readonly namespaces: number;
   /**
-   * Pending, failed and cancelled events of namespaces, and all messages to endpoints. They need their key until they are accepted or
-   * deleted. Also messages with a failed attempt under this key, and messages in the inbox that could not be opened.
+   * Pending, failed and cancelled events of namespaces, and all messages to endpoints. They need their key until they
+   * are accepted or deleted. Also messages with a failed attempt under this key, and messages in the inbox that could
+   * not be opened.
    */
   readonly messages: number;
 }
 
 type Row = EndpointRow & { readonly namespace: string; readonly name: string; readonly seal: Sealed };
 
-/** Returns the row's sealed value under the primary key, as JSON. @throws SealBrokenError */
+/**
+ * Returns the row's sealed value under the primary key, as JSON.
+ *
+ * @throws SealBrokenError
+ */
 type Reseal = (keyring: WebhookKeyring, row: Row) => string;
 
 const resealEndpoint: Reseal = (keyring, row) => sealContent(keyring, row, openContent(keyring, row));
@@ -50,7 +55,8 @@ export class WebhookStorage {
   }
 
   /**
-   * Reseals endpoints, namespaces and the inbox under the primary storage key. Run it after every process has that key as its primary key.
+   * Reseals endpoints, namespaces and the inbox under the primary storage key. Run it after every process has that key
+   * as its primary key.
    *
    * @param keyring default: the module's keyring
    * @returns the other keys that are still in use. Older keys that are not listed can be removed
@@ -115,9 +121,9 @@ function unlessSealBroken(reseal: () => string): string | undefined {
 }
 
 /**
- * Accepted events of namespaces are never opened again, so they don't count. Pending and ended ones are queried separately because they
- * have separate indexes. Messages to endpoints can be seen and sent again until they are deleted, so all of them are read: no index has
- * their keys. $1 id of the primary key
+ * Accepted events of namespaces are never opened again, so they don't count. Pending and ended ones are queried
+ * separately because they have separate indexes. Messages to endpoints can be seen and sent again until they are
+ * deleted, so all of them are read: no index has their keys. $1 id of the primary key
  */
 const keysInUseSql = (schema: string, withInbox: boolean): string => `
 SELECT key,

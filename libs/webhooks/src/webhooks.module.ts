@@ -81,12 +81,19 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
     });
   }
 
-  /** Nest calls it in HTTP applications: after `main.ts` has set the global prefix, and before it adds the routes of controllers. @internal */
+  /**
+   * Nest calls it in HTTP applications: after `main.ts` has set the global prefix, and before it adds the routes of
+   * controllers. @internal
+   */
   configure(): void {
     this.routes.beforeControllers();
   }
 
-  /** Checks the names in `@VerifyWebhook` at startup instead of on the first request. @throws WebhookConfigurationError */
+  /**
+   * Checks the names in `@VerifyWebhook` at startup instead of on the first request.
+   *
+   * @throws WebhookConfigurationError
+   */
   onModuleInit(): void {
     for (const source of routeSources(this.discovery)) {
       if (this.receivers.get(source).hasKeys) continue;
@@ -97,7 +104,11 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
     this.routes.afterControllers();
   }
 
-  /** Runs after the hook that migrates the tables. @throws WebhookConfigurationError */
+  /**
+   * Runs after the hook that migrates the tables.
+   *
+   * @throws WebhookConfigurationError
+   */
   async onApplicationBootstrap(): Promise<void> {
     for (const { config, signingKey, ...workers } of this.options.outboxes) {
       await this.outboxes.open(config, signingKey, workers);

@@ -56,13 +56,19 @@ const endpoints = {
   maxMessageSize: byDefault(1_048_576, count(1_024, 16_777_216)),
   /** How long tenants can see messages and attempts, and send messages again. */
   keep: byDefault('30d', duration('1d', '3650d')),
-  /** Keeps the first KiB of each failed response, encrypted, so that customers see why it failed. Refused with `http.allow`. */
+  /**
+   * Keeps the first KiB of each failed response, encrypted, so that customers see why it failed. Refused with
+   * `http.allow`.
+   */
   responses: byDefault(false, flag),
   /** Ports that endpoints may use. */
   ports: byDefault([443, 8443], listOf(count(1, 65_535), 100)),
   /** How long an endpoint may fail without a success before it is disabled: 5 to 3,650 days. Default: five days. */
   disableAfter: duration('5d', '3650d'),
-  /** Your own bodies, signatures and filters, by name: `{ acme: { filter, body, headers } }`. An endpoint can have one of them. */
+  /**
+   * Your own bodies, signatures and filters, by name: `{ acme: { filter, body, headers } }`. An endpoint can have one
+   * of them.
+   */
   formats: formatsRule,
   /** The format of new endpoints, also in the portal and the JSON API. Default: none, which is Standard Webhooks. */
   defaultFormat: like<string>(
@@ -71,8 +77,8 @@ const endpoints = {
     "Write defaultFormat: 'acme'",
   ),
   /**
-   * `({ body, secrets, timestamp, id, type }) => headers`: adds headers in the format that you used before, so that receivers can change
-   * to the standard ones later.
+   * `({ body, secrets, timestamp, id, type }) => headers`: adds headers in the format that you used before, so that
+   * receivers can change to the standard ones later.
    */
   legacyHeaders: like<LegacyHeaders>(
     (value) => typeof value === 'function',
@@ -90,11 +96,12 @@ const endpoints = {
 export interface EndpointOptions extends Given<typeof endpoints> {}
 
 const catalog = {
-  /** The events that your customers can subscribe to, declared with `eventType`. Required to use the `Webhooks` provider. */
-  eventTypes: object<Catalog>("Write eventTypes: { 'order.paid': eventType<OrderPaid>({ … }) }"),
   /**
-   * Serves the JSON API for your customers: `{ guards, tenantOf, decorators, imports, path }`. Default: no routes.
+   * The events that your customers can subscribe to, declared with `eventType`. Required to use the `Webhooks`
+   * provider.
    */
+  eventTypes: object<Catalog>("Write eventTypes: { 'order.paid': eventType<OrderPaid>({ … }) }"),
+  /** Serves the JSON API for your customers: `{ guards, tenantOf, decorators, imports, path }`. Default: no routes. */
   api: nested(tenantApi) as Rule<TenantApiOptions, ResolvedTenantApi>,
 };
 
@@ -106,13 +113,20 @@ export interface EarlyOptions extends Given<typeof early> {}
 const lateOptions = {
   /** Storage keys that encrypt events, endpoints and the inbox. Required unless you only verify webhooks. */
   keyring: instanceOf(WebhookKeyring),
-  /** Settings of your customers' endpoints: `{ maxPerTenant, maxMessageSize, keep, responses, ports, disableAfter, formats, defaultFormat, legacyHeaders }`. */
+  /**
+   * Settings of your customers' endpoints: `{ maxPerTenant, maxMessageSize, keep, responses, ports, disableAfter,
+   * formats, defaultFormat, legacyHeaders }`.
+   */
   endpoints: group(endpoints),
   /**
-   * Outboxes to open at startup, one per receiver: `{ config, signingKey, workers, concurrency }`. `WebhookOutboxes` opens more at runtime.
+   * Outboxes to open at startup, one per receiver: `{ config, signingKey, workers, concurrency }`. `WebhookOutboxes`
+   * opens more at runtime.
    */
   outboxes: byDefault([], outboxes),
-  /** The senders of webhooks and messages, by name: `{ path, standard, stripe, github, rullst, verify, from, limit, … }`. */
+  /**
+   * The senders of webhooks and messages, by name: `{ path, standard, stripe, github, rullst, verify, from, limit, …
+   * }`.
+   */
   receive: byDefault({}, receive),
   /** Options of `OutboundHttp`, except profile and timeouts. */
   http: nested(webhookHttpOptions) as Rule<WebhookHttpOptions, WebhookHttpOptions>,
@@ -156,7 +170,11 @@ export const defaultDisableAfterMs = 5 * 86_400_000;
 /** Whether customers can point an endpoint at internal hosts. */
 export const reachesInternalHosts = ({ http }: ResolvedWebhooksOptions): boolean => (http?.allow?.length ?? 0) > 0;
 
-/** Checks the options that the module needs when it is defined. @throws WebhookConfigurationError */
+/**
+ * Checks the options that the module needs when it is defined.
+ *
+ * @throws WebhookConfigurationError
+ */
 export function readEarly({
   deliveries,
   eventTypes,
@@ -167,7 +185,11 @@ export function readEarly({
   throw new WebhookConfigurationError('WebhooksModule: api needs eventTypes. Declare them with eventType(…).');
 }
 
-/** Combines the options returned by a factory with those given beside it. @throws WebhookConfigurationError */
+/**
+ * Combines the options returned by a factory with those given beside it.
+ *
+ * @throws WebhookConfigurationError
+ */
 export function readLateOptions(
   given: WebhooksOptions,
   beside: EarlyOptions & Pick<WebhooksOptions, 'endpoints'>,

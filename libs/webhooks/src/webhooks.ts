@@ -10,7 +10,8 @@ import { TenantWebhooks } from './tenant/tenant-webhooks';
 import { checkTenant } from './sign/values';
 
 /**
- * Sends webhooks to the endpoints of your customers. Inject it with the type of your catalogue: `Webhooks<typeof eventTypes>`.
+ * Sends webhooks to the endpoints of your customers. Inject it with the type of your catalogue: `Webhooks<typeof
+ * eventTypes>`.
  */
 export class Webhooks<C extends Catalog> {
   constructor(
@@ -31,15 +32,16 @@ export class Webhooks<C extends Catalog> {
 
   /**
    * Publishes up to 10,000 messages in one round trip, for any tenants. If one of them is refused, none is stored.
+   *
    * @returns a result for each message, in the same order
    */
   publish(tx: Transaction, messages: readonly Message<C, string | number | bigint>[]): Promise<Published[]>;
   /**
-   * Sends a message to each of the tenant's endpoints that subscribe to its type. It is recorded in your transaction, and sent after the
-   * commit.
+   * Sends a message to each of the tenant's endpoints that subscribe to its type. It is recorded in your transaction,
+   * and sent after the commit.
    *
-   * @throws WebhookInputError; WebhookKeyError if the key was used for another message; TransactionRequiredError. The transaction stays
-   *   usable
+   * @throws WebhookInputError; WebhookKeyError if the key was used for another message; TransactionRequiredError. The
+   *   transaction stays usable
    */
   publish(tx: Transaction, message: Message<C, string | number | bigint>): Promise<Published>;
   publish(
@@ -52,8 +54,9 @@ export class Webhooks<C extends Catalog> {
   /**
    * Manages the endpoints and messages of one tenant. Your application must check that the caller may act for it.
    *
-   * For requests of customers, set `limited`. It allows 30 changes of endpoints, 10 tests and 60 resends per minute. Further calls throw
-   * `WebhookLimitError` (429).
+   * For requests of customers, set `limited`. It allows 30 changes of endpoints, 10 tests and 60 resends per minute.
+   * Further calls throw `WebhookLimitError` (429).
+   *
    * @throws WebhookInputError
    */
   of(tenant: string | number | bigint, { limited = false }: { readonly limited?: boolean } = {}): TenantWebhooks {

@@ -52,7 +52,10 @@ describeInBrowser('how the pages look', () => {
     return browser.page(context);
   };
 
-  /** Opens each page in each width and colour scheme. Without screenshots, each width and scheme is covered, but not every combination. */
+  /**
+   * Opens each page in each width and colour scheme. Without screenshots, each width and scheme is covered, but not
+   * every combination.
+   */
   async function look(state: string, pages: Readonly<Record<string, string>>): Promise<string[]> {
     const findings: string[] = [];
     for (const { name: width, viewport } of widths) {
@@ -167,7 +170,10 @@ describeInBrowser('how the pages look', () => {
 const lookAgain = (page: Page): Promise<unknown> =>
   page.evaluate(`document.dispatchEvent(new Event('visibilitychange'))`);
 
-/** Controls that never got the focus, or got it without a visible outline. In a chart, only the last bar is a stop for Tab. */
+/**
+ * Controls that never got the focus, or got it without a visible outline. In a chart, only the last bar is a stop for
+ * Tab.
+ */
 async function unreached(page: Page): Promise<string[]> {
   const usable = await page.evaluate<number>(`(() => {
     const selector = 'a[href], button, input:not([type=hidden]), select, summary, [tabindex="0"]';

@@ -21,7 +21,11 @@ async function idsOn(page: ServedPage): Promise<string[]> {
   return page.html.includes('rel="next"') ? [...ids, ...(await idsOn(await page.follow(/^(Older|Later)$/)))] : ids;
 }
 
-/** Visits every page that links lead to. @returns the linked numbers of deliveries, each with the number of rows that it opens */
+/**
+ * Visits every page that links lead to.
+ *
+ * @returns the linked numbers of deliveries, each with the number of rows that it opens
+ */
 async function followNumbers(root: string, withTabs = /./): Promise<{ where: string; said: number; found: number }[]> {
   const opened = new Map<string, { page: ServedPage; rows?: number }>();
   const open = async (url: string) =>

@@ -57,8 +57,9 @@ describe('a list', () => {
 
   test('on the command line has the state, and suggests a handler for a misspelled name', async () => {
     expect(await scene.command('list', '--handler', 'welcome')).toMatch(/STATE +HANDLER.* scheduled +welcome/s);
-    for (const command of ['list', 'cancel'])
+    for (const command of ['list', 'cancel']) {
       expect(await scene.command(command, '--handler', 'Welcom')).toContain('did you mean "welcome"?');
+    }
   });
 });
 
@@ -168,8 +169,9 @@ describe('Run again', () => {
 
   test('is not offered to users who may not act', async () => {
     const id = await idOf('export');
-    for (const path of [`messages/${id}`, `run-again?id=${id}`])
+    for (const path of [`messages/${id}`, `run-again?id=${id}`]) {
       expect((await scene.page(path, 'reader')).text).not.toContain('Run again');
+    }
   });
 
   test('is a replay with eventId in code, the API and the command line', async () => {
@@ -180,9 +182,11 @@ describe('Run again', () => {
     expect(await scene.command('replay', '--handler', 'export', '--again', '--event-id', eventId)).toContain(
       'Queued 1 event',
     );
-    for (const wrong of [{ eventId: uuidv7() }, { handler: 'crm' }])
+    for (const wrong of [{ eventId: uuidv7() }, { handler: 'crm' }]) {
       await expect(scene.operations.replay({ ...request, ...wrong }, ada)).rejects.toThrow('a stored event of type');
-    for (const wrong of [{ eventId: '' }, { subject: 'a' }])
+    }
+    for (const wrong of [{ eventId: '' }, { subject: 'a' }]) {
       await expect(scene.operations.replay({ ...request, ...wrong }, ada)).rejects.toMatchObject({ path: 'eventId' });
+    }
   });
 });

@@ -37,7 +37,10 @@ const idAt = (at: string): string =>
   `overlay(overlay(gen_random_uuid()::text PLACING '7' FROM 15) PLACING
      regexp_replace(lpad(to_hex((extract(epoch FROM ${at}) * 1000)::bigint), 12, '0'), '(.{8})', '\\1-') FROM 1 FOR 13)::uuid`;
 
-/** Fills a table large enough for PostgreSQL to use indexes: two channels, about 48,000 deliveries, and operators' events. */
+/**
+ * Fills a table large enough for PostgreSQL to use indexes: two channels, about 48,000 deliveries, and operators'
+ * events.
+ */
 export async function fillTable(database: TestDatabase): Promise<void> {
   await insertDeliveries(database, { count: 30_000 });
   await insertDeliveries(database, { count: 4_000, channel: 'rare' });

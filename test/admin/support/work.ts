@@ -15,8 +15,8 @@ interface Node {
 }
 
 /**
- * The work of a read: tables read by a sequential scan, the most rows in one sort, rows read from tables, rows read by index-only scans,
- * which take an eighth of the time per row, and pages read of all statements.
+ * The work of a read: tables read by a sequential scan, the most rows in one sort, rows read from tables, rows read by
+ * index-only scans, which take an eighth of the time per row, and pages read of all statements.
  */
 export interface Work {
   readonly scans: string[];

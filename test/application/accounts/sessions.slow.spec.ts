@@ -165,7 +165,9 @@ test('recorded deliveries go to the recorded URL, even if the client is changed 
 
 describe('a recovery, which ends all sessions,', () => {
   /**
-   * Sends POST requests one by one while an account's passkeys are locked. Each starts once the previous one is blocked or answered.
+   * Sends POST requests one by one while an account's passkeys are locked. Each starts once the previous one is blocked
+   * or answered.
+   *
    * @returns The responses
    */
   async function race({ accountId }: Person, requests: readonly [path: string, options: object][]) {

@@ -129,8 +129,9 @@ describe('three replicas and the command migrate start on an empty database [BL-
     const closed = pages.map(({ path }) => (path.startsWith('/admin') ? 401 : 200));
     expect(strangers.map(({ status }) => status)).toEqual(closed);
     const page = await answers[0]!.text();
-    for (const path of ['/api', '/accounts', '/partners', '/metrics', '/health/ready'])
+    for (const path of ['/api', '/accounts', '/partners', '/metrics', '/health/ready']) {
       expect(page).toContain(`href="${path}"`);
+    }
   });
 
   it('SIGTERM ends them with exit code 0 and no output; a second signal ends a hanging one immediately with 1', async () => {

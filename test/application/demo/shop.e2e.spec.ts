@@ -98,8 +98,9 @@ describeInBrowser('npm start', () => {
       40_000,
     );
     expect(story).toMatch(/checkout\.session\.completed.*stripe.*checkout.*order_placed.*order\.placed/);
-    for (const name of ['Email', 'loyalty', 'invoice', 'recommendations', 'acme: Warehouse'])
+    for (const name of ['Email', 'loyalty', 'invoice', 'recommendations', 'acme: Warehouse']) {
       expect(story).toContain(name);
+    }
 
     await other.getByRole('link', { name: 'invoice', exact: true }).click();
     await other.waitForURL('**/messages/*');
@@ -166,8 +167,9 @@ describeInBrowser('npm start', () => {
       ] as const) {
         await other.setViewportSize({ width, height: 700 });
         await other.emulateMedia({ colorScheme });
-        if (process.env.TEST_SCREENSHOTS)
+        if (process.env.TEST_SCREENSHOTS) {
           await other.screenshot({ path: `test/admin/browser/screenshots/${name}-${width}.png`, fullPage: true });
+        }
         expect(await other.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0);
       }
       expect(await seriousFindings(other)).toEqual([]);

@@ -16,8 +16,9 @@ export interface Expected {
 const logoutEvent = 'http://schemas.openid.net/event/backchannel-logout';
 
 /**
- * Everything wrong with a logout token according to OpenID Connect Back-Channel Logout 1.0, sections 2.4 and 2.6. Stricter than the
- * specification: every member must have exactly the expected value, and no others are allowed. Uses only node:crypto.
+ * Everything wrong with a logout token according to OpenID Connect Back-Channel Logout 1.0, sections 2.4 and 2.6.
+ * Stricter than the specification: every member must have exactly the expected value, and no others are allowed. Uses
+ * only node:crypto.
  */
 export function complaints(token: string, expected: Expected): string[] {
   const parts = token.split('.');

@@ -20,8 +20,9 @@ const kindSql = `CASE WHEN n % 1101 = 1100 THEN (ARRAY['running', 'due', 'retryi
   WHEN n % 1101 % 11 = 0 THEN 'scheduled' WHEN n % 1101 IN (1, 2) THEN 'failed' WHEN n % 1101 = 3 THEN 'cancelled' ELSE 'succeeded' END`;
 
 /**
- * A week of use with a million finished and 100,000 scheduled deliveries. They are stored in the order of their recording, so nearly
- * every page of the table has a scheduled one. Those of every fifth handler have `latestOnly` keys. Ten handlers have failures and late work.
+ * A week of use with a million finished and 100,000 scheduled deliveries. They are stored in the order of their
+ * recording, so nearly every page of the table has a scheduled one. Those of every fifth handler have `latestOnly`
+ * keys. Ten handlers have failures and late work.
  */
 export const fillHandlers = (url: string): Promise<void> =>
   withClient(url, async (client) => {
@@ -59,7 +60,10 @@ export const fillHandlers = (url: string): Promise<void> =>
     await client.query('CHECKPOINT');
   });
 
-/** Adds or removes the report of a worker that has all handlers. A real one would change the deliveries during the measurement. */
+/**
+ * Adds or removes the report of a worker that has all handlers. A real one would change the deliveries during the
+ * measurement.
+ */
 export const reportWorker = (url: string, isLive: boolean): Promise<unknown> =>
   withClient(url, (client) =>
     client.query(

@@ -30,8 +30,9 @@ const customerOf = (number: number): string =>
   number % 5 === 0 ? largeCustomer : `cust-${2 + (number % (customers - 1))}`;
 
 /**
- * Fills the tables like a week of a webhook business: 500 customers, and four messages for each order, with the subjects `ord_0` and
- * following. Every twelfth customer answers 404: its older messages have failed, and those of the last day wait.
+ * Fills the tables like a week of a webhook business: 500 customers, and four messages for each order, with the
+ * subjects `ord_0` and following. Every twelfth customer answers 404: its older messages have failed, and those of the
+ * last day wait.
  */
 export async function fillWebhooks(databaseUrl: string, business: Business, messages: number): Promise<void> {
   for (let nth = 1; nth <= customers; nth++) {

@@ -11,8 +11,9 @@ export interface Filling {
 const channels = ['bench', 'email', 'announcement', 'webhooks'];
 
 /**
- * Fills a table like a week of use: four channels, three kinds of errors, a thousand destinations, an ordering key on every tenth pending
- * or failed delivery, and pending ones due later. Adds an event for each failure and each operator action.
+ * Fills a table like a week of use: four channels, three kinds of errors, a thousand destinations, an ordering key on
+ * every tenth pending or failed delivery, and pending ones due later. Adds an event for each failure and each operator
+ * action.
  */
 export async function fill(url: string, { succeeded, pending, failed }: Filling): Promise<void> {
   await withClient(url, async (client) => {

@@ -31,7 +31,11 @@ export async function visit(url: string): Promise<number> {
   return performance.now() - began;
 }
 
-/** The id of a failed delivery. @param dashboard URL of the dashboard */
+/**
+ * The id of a failed delivery.
+ *
+ * @param dashboard URL of the dashboard
+ */
 export async function someFailed(dashboard: string): Promise<string> {
   const { body } = await request(`${dashboard}api/deliveries?status=failed&limit=1`);
   const { deliveries } = (await body.json()) as { deliveries: { id: string }[] };

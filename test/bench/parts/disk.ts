@@ -18,8 +18,9 @@ export const diskPart: Part = {
       // Sizes don't depend on the load, so the contenders don't take turns.
       const answers = await run.stage.measureSideBySide(Object.values(shops));
       for (const [index, contender] of Object.keys(shops).entries()) {
-        for (const [figure, bytes] of Object.entries(answers[index]!))
+        for (const [figure, bytes] of Object.entries(answers[index]!)) {
           if (figure !== OTHERS) measured.push({ what: onDisk(work), contender, figure, unit: 'bytes', each: [bytes] });
+        }
       }
     }
     return { measured, ratios: {} };

@@ -50,8 +50,9 @@ export const handlerPagesPart: Part = {
 async function measurePages(run: Run, { nest, url }: ServedBench, database: string): Promise<Report> {
   const rows = await nest.get(DeliveryOperations).handlers();
   const scheduled = rows.reduce((sum, row) => sum + row.scheduled, 0);
-  if (rows.length !== handlerCount || scheduled !== 100_000)
+  if (rows.length !== handlerCount || scheduled !== 100_000) {
     throw new Error(`The table has ${rows.length} handlers and ${scheduled} scheduled deliveries.`);
+  }
   const uncached = (path: string) => async (): Promise<Figures> => {
     nest.get(QueueState).forget();
     return { time: await visit(url + path) };

@@ -16,8 +16,9 @@ export const poolerPart: Part = {
   name: 'pooler',
   about: `Handlers behind PgBouncer, with ${networkDelay} ms of network delay`,
   async run(run) {
-    if (!findProgram('pgbouncer'))
+    if (!findProgram('pgbouncer')) {
       throw new Error('PgBouncer is not installed. Install it, or choose parts with --only.');
+    }
     const remote = (order: Order, isPooled: boolean): Order => ({
       ...order,
       network: { delay: networkDelay, isPooled },

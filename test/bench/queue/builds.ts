@@ -9,7 +9,11 @@ const root = join(ownBuild, '../..');
 
 export const lastRelease = Object.keys(releases).at(-1) as Release;
 
-/** Builds a release from git, once. @returns the folder of the build */
+/**
+ * Builds a release from git, once.
+ *
+ * @returns the folder of the build
+ */
 function buildOf(release: Release): string {
   const build = `${ownBuild}-of-${release}`;
   if (existsSync(build)) {
@@ -29,6 +33,7 @@ function buildOf(release: Release): string {
 
 /**
  * Combines the libraries of another build with this bench, so that both are measured by the same code.
+ *
  * @param against a release, or `.data/bench` of another checkout, or a copy of it
  * @returns the folder of the combined build
  */

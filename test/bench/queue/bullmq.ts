@@ -34,7 +34,10 @@ async function ready<Part extends Connected>(part: Part): Promise<Part> {
   return part;
 }
 
-/** BullMQ 6 on PostgreSQL, with `removeOnComplete` as its guide advises. `add` takes no transaction, so it follows the commit. */
+/**
+ * BullMQ 6 on PostgreSQL, with `removeOnComplete` as its guide advises. `add` takes no transaction, so it follows the
+ * commit.
+ */
 export function bullMq({ load }: Peers): Contender {
   const openQueue = async (connectionString: string, migrate = false): Promise<Queue> => {
     const lib = (await load('bullmq')) as BullMq;

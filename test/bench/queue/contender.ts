@@ -9,7 +9,11 @@ export interface Contender {
   setUp(url: string, options: { readonly ordered: boolean }): Promise<void>;
   /** Records whole lists, in one call each. */
   lists?(url: string): Promise<Lists>;
-  /** Starts a worker. @param handle Called with the number of each delivery */
+  /**
+   * Starts a worker.
+   *
+   * @param handle Called with the number of each delivery
+   */
   work?(url: string, options: WorkOptions, handle: Handle): Promise<Worker>;
   /** Whether the tables show that the recorded backlog is done. */
   isDrained(query: Query): Promise<boolean>;
@@ -19,6 +23,7 @@ export interface Contender {
   recorder?(url: string, clients: number): Promise<Recorder>;
   /**
    * Starts an application that records and sends.
+   *
    * @param emptyQueues the number of further channels or queues
    * @param listenUrl set if `url` leads to a pooler: the address for one direct connection
    */
@@ -68,7 +73,8 @@ export interface Database {
 
 /**
  * - `stuck`: `count` keys, each with a failed head and 100 deliveries waiting behind it
- * - `retries`, `ordered retries`: deliveries that have failed three times at one receiver. The ordered ones have a key each
+ * - `retries`, `ordered retries`: deliveries that have failed three times at one receiver. The ordered ones have a key
+ *   each
  * - `lanes`, `held lanes`: `count` lanes with a delivery each. All receivers of held lanes have asked for a pause
  * - `waiting lanes`: `count` lanes with a delivery each that is due in five hours
  * - `dead endpoints`: `count` endpoints of one tenant that never answer, with ten webhooks each
@@ -120,6 +126,7 @@ export interface Worker {
 export interface Recorder {
   /**
    * One transaction that inserts a business row and deliveries, numbered from `n`.
+   *
    * @returns The {@link monotonic} time just before the commit
    */
   record(n: number, deliveries: readonly Kind[]): Promise<number>;

@@ -51,8 +51,8 @@ export async function postmasterOf(query: Query): Promise<number | undefined> {
 }
 
 /**
- * Measures how many cores are busy with anything except this process, its ended children and the server. @returns A function that returns
- * the average since the start; NaN if unknown
+ * Measures how many cores are busy with anything except this process, its ended children and the server. @returns A
+ * function that returns the average since the start; NaN if unknown
  */
 export function watchOthers(postmaster: number | undefined): () => number {
   const own = (): number => {
@@ -66,7 +66,10 @@ export function watchOthers(postmaster: number | undefined): () => number {
   };
 }
 
-/** Busy time of all cores: the first eight numbers of /proc/stat without the fourth and fifth, which are idle time (proc(5)). */
+/**
+ * Busy time of all cores: the first eight numbers of /proc/stat without the fourth and fifth, which are idle time
+ * (proc(5)).
+ */
 function busyTicks(): number {
   try {
     const [user, nice, system, , , irq, softirq, steal] = readFileSync('/proc/stat', 'latin1')

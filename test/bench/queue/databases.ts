@@ -9,7 +9,11 @@ export class Databases {
 
   constructor(readonly adminUrl: string) {}
 
-  /** Prepares a database, unless one with this key exists. @returns its name */
+  /**
+   * Prepares a database, unless one with this key exists.
+   *
+   * @returns its name
+   */
   async template(key: string, prepare: (url: string) => Promise<void>): Promise<string> {
     let template = this.prepared.get(key);
     if (!template) {

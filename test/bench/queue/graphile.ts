@@ -24,10 +24,16 @@ const addListSql = `SELECT FROM graphile_worker.add_jobs(ARRAY(
 
 const addJobSql = `SELECT FROM graphile_worker.add_job('${task}', $1::text::json)`;
 
-/** Otherwise PostgreSQL plans the statements of `add_jobs` again for each call. A function's setting also works behind a pooler. */
+/**
+ * Otherwise PostgreSQL plans the statements of `add_jobs` again for each call. A function's setting also works behind a
+ * pooler.
+ */
 const genericPlans = 'ALTER FUNCTION graphile_worker.add_jobs SET plan_cache_mode = force_generic_plan';
 
-/** graphile-worker has no option for the connection that listens, and would only poll behind a pooler. This pool gives it a direct one. */
+/**
+ * graphile-worker has no option for the connection that listens, and would only poll behind a pooler. This pool gives
+ * it a direct one.
+ */
 function behindPooler(url: string, listenUrl: string, max: number): { pgPool: Pool; end: () => Promise<unknown> } {
   const [pgPool, direct] = [openPool(url, max), openPool(listenUrl, 1)];
   const connect = pgPool.connect.bind(pgPool);
@@ -53,13 +59,14 @@ function openPool(url: string, max: number): Pool {
 /** For a backlog: the configuration of its performance page, which was also the best of seven that were tried. */
 const forBacklog = { concurrentJobs: 24, maxPoolSize: 26, completeJobBatchDelay: 0 };
 /**
- * While orders arrive: as many slots as the other contenders make requests. Its documentation recommends 250 ms for batched completion,
- * which halves its statements at 200 per second.
+ * While orders arrive: as many slots as the other contenders make requests. Its documentation recommends 250 ms for
+ * batched completion, which halves its statements at 200 per second.
  */
 const forOrders = { concurrentJobs: 100, maxPoolSize: 8, completeJobBatchDelay: 250 };
 
 /**
  * graphile-worker 0.18, with a local queue of 500.
+ *
  * @param options.isCareful sends webhooks with {@link carefulSender}
  */
 export function graphile({ load }: Peers, { isCareful = false } = {}): Contender {

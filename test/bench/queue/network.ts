@@ -33,7 +33,10 @@ export async function routeTo(url: string, network: Network | undefined): Promis
   };
 }
 
-/** Puts the whole delay on the answers. A timer can be a millisecond late, so one in each direction would double the error. */
+/**
+ * Puts the whole delay on the answers. A timer can be a millisecond late, so one in each direction would double the
+ * error.
+ */
 async function delayed(url: string, delay: number): Promise<Route> {
   const { hostname, port } = new URL(url);
   const server = createServer({ noDelay: true }, (client) => {

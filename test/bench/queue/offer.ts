@@ -13,7 +13,8 @@ export interface Offer {
 }
 
 /**
- * Records at a steady rate until stopped, and catches up when it is late. @returns A function that stops it and waits for open transactions
+ * Records at a steady rate until stopped, and catches up when it is late. @returns A function that stops it and waits
+ * for open transactions
  */
 export function offer(
   recorder: Recorder,

@@ -28,8 +28,9 @@ export function installPeers(): Peers {
       cwd: folder,
       stdio: ['ignore', 'ignore', 'inherit'],
     });
-    if (status !== 0)
+    if (status !== 0) {
       throw new Error(`the packages that the bench compares with could not be installed into ${folder}`);
+    }
   }
   return peers();
 }

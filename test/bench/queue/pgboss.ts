@@ -60,8 +60,8 @@ async function inBatches(boss: PgBoss, handle: Handle): Promise<Worker> {
 }
 
 /**
- * Ordered work with `fetch`, as the documentation describes it. pg-boss hands out one job per key at a time, so batches are rarely full,
- * and after a partial batch `work` would wait half a second for its next poll.
+ * Ordered work with `fetch`, as the documentation describes it. pg-boss hands out one job per key at a time, so batches
+ * are rarely full, and after a partial batch `work` would wait half a second for its next poll.
  */
 function fetchLoops(boss: PgBoss, batchSize: number, handle: Handle): Worker {
   const stopped = new AbortController();
@@ -85,8 +85,8 @@ function fetchLoops(boss: PgBoss, batchSize: number, handle: Handle): Worker {
 }
 
 /**
- * One transaction per job, as ours has. With batches of one, `burstWhenBatchFull` is ignored, and `burstWhenReadyExceeds` follows a cached
- * count. So `notifyWorker` keeps a worker from waiting for its next poll.
+ * One transaction per job, as ours has. With batches of one, `burstWhenBatchFull` is ignored, and
+ * `burstWhenReadyExceeds` follows a cached count. So `notifyWorker` keeps a worker from waiting for its next poll.
  */
 async function transactionalWorkers(boss: PgBoss, handle: Handle): Promise<Worker> {
   const options = { transactional: true, pollingIntervalSeconds: 0.5 };
@@ -106,7 +106,9 @@ async function deleteCompleted(boss: PgBoss): Promise<void> {
 }
 
 /**
- * pg-boss 12: batches of 1,000 and two pollers were the best of eight settings tried; `key_strict_fifo` for ordered work.
+ * pg-boss 12: batches of 1,000 and two pollers were the best of eight settings tried; `key_strict_fifo` for ordered
+ * work.
+ *
  * @param options.notify `useListenNotify`, its quickest way to start a job. Polling is its cheapest
  */
 export function pgboss({ load }: Peers, { notify = false } = {}): Contender {

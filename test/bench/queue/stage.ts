@@ -115,7 +115,11 @@ export class Stage {
     });
   }
 
-  /** Drains several databases from one process. @returns the rate in each */
+  /**
+   * Drains several databases from one process.
+   *
+   * @returns the rate in each
+   */
   async measureInTurns(contender: string, preparations: Readonly<Record<string, Preparation>>): Promise<Figures> {
     const copies = Object.entries(preparations).map(async ([name, prepare], index) => {
       const template = await this.prepare({ contender, prepare });

@@ -10,7 +10,10 @@ export interface Statements {
 /** The `application_name` of the bench's own connection. */
 export const ownConnection = 'bench';
 
-/** Counts the round trips of this process to PostgreSQL, outside the transactions of orders. The other queues have their own copy of `pg`. */
+/**
+ * Counts the round trips of this process to PostgreSQL, outside the transactions of orders. The other queues have their
+ * own copy of `pg`.
+ */
 export async function countStatements(): Promise<Statements> {
   const ignored = new Set<unknown>([ownConnection, ordersConnection]);
   let count = 0;

@@ -56,7 +56,10 @@ const delayAndCpu = (rate: number): Row[] =>
     { label: `${name}: CPU time, µs`, what: atRate(work, rate), figure: total },
   ]);
 
-/** Renders docs/performance.md from the result alone. Only its tables hold measured figures, so the text fits every result. */
+/**
+ * Renders docs/performance.md from the result alone. Only its tables hold measured figures, so the text fits every
+ * result.
+ */
 export function page(result: Result): string {
   const median = mediansIn(result.measured);
   const compared = (title: string, rows: readonly Row[]): string => comparison(title, queues, rows, result.measured);

@@ -26,8 +26,10 @@ function winnerOf(contenders: readonly (readonly number[])[], isHigherBetter: bo
 }
 
 /**
- * A row per figure and a column per measured queue. Medians of two queues can come from different rounds, so the other queues
- * have their paired ratio to ours instead, unless there was only one round. A queue that won every round is bold.
+ * A row per figure and a column per measured queue. Medians of two queues can come from different rounds, so the other
+ * queues have their paired ratio to ours instead, unless there was only one round. A queue that won every round is
+ * bold.
+ *
  * @param queues the headings, by contender. Ours is the first
  */
 export function comparison(

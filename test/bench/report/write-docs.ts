@@ -6,7 +6,11 @@ import type { Result } from './result';
 
 const docs = join(__dirname, '../../../../../docs');
 
-/** Writes the page and the result that it is made from; a test renders it again. @returns The written files */
+/**
+ * Writes the page and the result that it is made from; a test renders it again.
+ *
+ * @returns The written files
+ */
 export function writeDocs(result: Result): string[] {
   const files = [join(docs, 'performance.md'), join(docs, 'performance/result.json')] as const;
   writeFileSync(files[0], page(result));

@@ -14,7 +14,10 @@ export interface Handled {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** Starts a service that receives from the sender `orders`. Its handler runs one message at a time, in the order of storing. */
+/**
+ * Starts a service that receives from the sender `orders`. Its handler runs one message at a time, in the order of
+ * storing.
+ */
 export async function startConsumer(scene: Scene, orders: WebhookVerifierOptions, providers?: Type[]) {
   const handled: Handled[] = [];
   const all = handlerOf(received('orders'), { name: 'all', orderingKey: () => 1 }, (payload, { message }) =>

@@ -147,8 +147,9 @@ export function testEveryBroker(bus: Bus, scene: Scene, server: () => Server): v
     await scene.ended();
 
     const firsts = new Map(keys.map((key) => [key, new Set<number>()]));
-    for (const { consumed, payload } of await bus.take(server(), 'ordered'))
+    for (const { consumed, payload } of await bus.take(server(), 'ordered')) {
       firsts.get(consumed.orderingKey!)!.add(payload.n);
+    }
     expect([...firsts.values()].map((numbers) => [...numbers])).toEqual(keys.map(() => turns));
     expect(children.map(({ published }) => published > 0)).toEqual([true, true]);
   });

@@ -8,7 +8,10 @@ import {
 } from 'nest-deliveries';
 import { type Broker, BrokerChannel } from 'nest-deliveries/brokers';
 
-/** A channel named `bus` that publishes the drafts in the payload of an event `published`. A draft's `recipient` has its headers. */
+/**
+ * A channel named `bus` that publishes the drafts in the payload of an event `published`. A draft's `recipient` has its
+ * headers.
+ */
 export function busChannel(broker: () => Broker): Type {
   @DeliveryChannel({ name: 'bus', maxAge: '1d' })
   class OrdersBus extends BrokerChannel {

@@ -66,7 +66,11 @@ export class Scene {
     return publish(this.app.recorder, drafts);
   }
 
-  /** Waits until no delivery is pending. @returns those of the channel `bus`, oldest first */
+  /**
+   * Waits until no delivery is pending.
+   *
+   * @returns those of the channel `bus`, oldest first
+   */
   async ended(within = 60_000): Promise<Row[]> {
     const pending = `SELECT FROM deliveries.deliveries WHERE status = 'pending' LIMIT 1`;
     await until('nothing is pending', async () => (await this.database.query(pending)).length === 0, within);

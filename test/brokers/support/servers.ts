@@ -17,7 +17,10 @@ export const natsProgram = findProgram('nats-server');
 /** A broker on 127.0.0.1, with its data in a temporary folder. */
 export interface Server {
   readonly port: number;
-  /** Of a user with all rights. The user `limited` has the same password, and may only publish to destinations with `allowed`. */
+  /**
+   * Of a user with all rights. The user `limited` has the same password, and may only publish to destinations with
+   * `allowed`.
+   */
   readonly url: string;
   /** SIGKILL. */
   kill(): Promise<void>;

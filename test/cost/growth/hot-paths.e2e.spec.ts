@@ -114,7 +114,10 @@ const [few, many] = [300, 3_000];
 /** A round has fewer rows than this, so a statement stays below it however the workers batch them. */
 const batch = { rows: 400, pages: 1_000 };
 
-/** A pass of clean-up looks once at each tenant, receiver and ordering key. There are half as many as the large tenant has messages. */
+/**
+ * A pass of clean-up looks once at each tenant, receiver and ordering key. There are half as many as the large tenant
+ * has messages.
+ */
 const eachOwner = { rows: many / 2 + 100, pages: 2 * many };
 const visitsOwners =
   /^WITH RECURSIVE [te] AS .* DELETE FROM |DELETE FROM \S+delivery_receivers|^SELECT o.channel, o.ordering_key/;
@@ -180,6 +183,7 @@ it.each([
   const besideMany = await readsOf(shop.round);
   expect(grown(besideFew, besideMany)).toEqual([]);
   const seen = [...besideMany.keys()].join('\n');
-  for (const table of ['messages', 'endpoints', 'attempts', 'inbox', 'receipts', 'places'])
+  for (const table of ['messages', 'endpoints', 'attempts', 'inbox', 'receipts', 'places']) {
     expect(seen).toContain(`webhook_${table}`);
+  }
 });

@@ -2,7 +2,10 @@ import { createTestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { Stage } from '../../webhooks/support/stage';
 
-/** The rows of `webhook_messages` that 20 webhooks of a tenant read, who has `stored` messages among 4,000 tenants with five. */
+/**
+ * The rows of `webhook_messages` that 20 webhooks of a tenant read, who has `stored` messages among 4,000 tenants with
+ * five.
+ */
 async function rowsRead(stored: number): Promise<number> {
   const database = await createTestDatabase();
   try {

@@ -15,8 +15,9 @@ export function describeCosts(size: number): void {
   jest.setTimeout(400_000);
 
   beforeAll(async () => {
-    for (const table of ['deliveries', 'events', 'delivery_subjects', 'delivery_attempts', 'delivery_orderings'])
+    for (const table of ['deliveries', 'events', 'delivery_subjects', 'delivery_attempts', 'delivery_orderings']) {
       await stage.database.query(`ALTER TABLE deliveries.${table} SET (autovacuum_enabled = false)`);
+    }
   });
   afterEach(() =>
     stage.database.truncate('deliveries.delivery_pauses, deliveries.events, deliveries.delivery_subjects'),
@@ -41,8 +42,9 @@ export function describeCosts(size: number): void {
   }
 
   async function recordAll(app: DeliveriesApp, events: DeliveryEvent[], atOnce = 1_000, then?: () => Promise<unknown>) {
-    for (let from = 0; from < events.length; from += atOnce)
+    for (let from = 0; from < events.length; from += atOnce) {
       await record(app, ...events.slice(from, from + atOnce)).then(then);
+    }
   }
 
   it.each(['after', 'between'])(

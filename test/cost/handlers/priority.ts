@@ -89,8 +89,9 @@ export function describeBacklog(size: number): void {
         await pagesOf(plainAsked, { name: 'plain' }),
         await pagesOf(asked, { name: 'quotes', priority }),
       ];
-      if (process.env.TEST_LONG)
+      if (process.env.TEST_LONG) {
         process.stderr.write(`Pages of a claim: ${without} without priority, ${ranked} with it\n`);
+      }
       expect(without).toBeGreaterThan(0);
       expect(ranked).toBeLessThanOrEqual(1.25 * without);
     });

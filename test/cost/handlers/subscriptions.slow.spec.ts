@@ -189,8 +189,9 @@ describe('roles without the rights on processes and handlers', () => {
       `unsubscribe_handler('crm')`,
       `note_purge('handlers', '{}')`,
       `noted_purges('handlers', now())`,
-    ])
+    ]) {
       await expect(api.dataSource.query(`SELECT deliveries.${call}`)).rejects.toMatchObject({ code: '42501' });
+    }
   });
 
   it('get them from the migration if they can read deliveries', async () => {

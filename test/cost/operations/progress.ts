@@ -17,8 +17,8 @@ class Announcements {
 }
 
 /**
- * Adds events of the same handler and channel, each with two deliveries and a cause. There is one in each millisecond, and their times
- * surround those of the measured events, so that their ids lie between those. $1 number of events
+ * Adds events of the same handler and channel, each with two deliveries and a cause. There is one in each millisecond,
+ * and their times surround those of the measured events, so that their ids lie between those. $1 number of events
  */
 const unrelatedSql = `
 WITH made AS MATERIALIZED (

@@ -31,7 +31,10 @@ const idAt = (at: string): string =>
   `overlay(overlay(gen_random_uuid()::text PLACING '7' FROM 15) PLACING
      regexp_replace(lpad(to_hex((extract(epoch FROM ${at}) * 1000)::bigint), 12, '0'), '(.{8})', '\\1-') FROM 1 FOR 13)::uuid`;
 
-/** 1,000,000 finished, 200,000 waiting and 50,000 failed deliveries in 5 channels with 2,000 receivers, 2 of which are down. Oldest first. */
+/**
+ * 1,000,000 finished, 200,000 waiting and 50,000 failed deliveries in 5 channels with 2,000 receivers, 2 of which are
+ * down. Oldest first.
+ */
 async function fill(): Promise<void> {
   const insert = (
     count: number,

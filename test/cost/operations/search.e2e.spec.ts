@@ -7,7 +7,10 @@ import { newKeyring, oneEventType, startWebhooksApp } from '../../webhooks/suppo
 let database: TestDatabase;
 let oldest: string;
 
-/** 100,000 messages of 500 customers, half of them of `cust-0`. The oldest one has a rare type. Every 49th has the subject `shared`. */
+/**
+ * 100,000 messages of 500 customers, half of them of `cust-0`. The oldest one has a rare type. Every 49th has the
+ * subject `shared`.
+ */
 beforeAll(async () => {
   database = await createTestDatabase();
   // As in a real database, the key is known before the data exists. An unknown one is tried on the data at the start.

@@ -4,7 +4,10 @@ import { createTestDatabase, type TestDatabase } from '../../support/test-databa
 import { until } from '../../support/until';
 import { type Shop, startShop } from '../../operations/story/shop';
 
-/** Adds orders with four deliveries each, all newer than the rest. Each has a subject, an account and a cause. $1 to $2: their numbers */
+/**
+ * Adds orders with four deliveries each, all newer than the rest. Each has a subject, an account and a cause. $1 to $2:
+ * their numbers
+ */
 const fillSql = `
 WITH made AS MATERIALIZED (
   SELECT n, at, ids[1] AS event, ids[2:] AS ids

@@ -14,7 +14,10 @@ let database: TestDatabase;
 let app: INestApplication;
 let watch: Awaited<ReturnType<typeof watchPages>>;
 
-/** Spreads deliveries over 100 handlers, half of which have `latestOnly`. The arguments are SQL, in which `n` counts the rows. */
+/**
+ * Spreads deliveries over 100 handlers, half of which have `latestOnly`. The arguments are SQL, in which `n` counts the
+ * rows.
+ */
 const insert = (count: number, status: string, due: string, error = 'NULL') =>
   database.query(`
     INSERT INTO deliveries.deliveries (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal, payload, status, last_error,

@@ -10,7 +10,10 @@ import { countRoundTrips } from '../../webhooks/support/round-trips';
 
 const stage = useNotes();
 
-/** The statements of the transaction that has one with this text. Reports and counts in the background have their own transactions. */
+/**
+ * The statements of the transaction that has one with this text. Reports and counts in the background have their own
+ * transactions.
+ */
 async function statementsBeside(text: string, work: () => Promise<unknown>): Promise<number> {
   const spy = jest.spyOn(Client.prototype, 'query');
   try {

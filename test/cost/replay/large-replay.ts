@@ -38,7 +38,9 @@ async function kill(child: ChildProcess): Promise<void> {
 }
 
 /**
- * Replays events in a process that is killed in the middle of a turn, and checks that its successor gives each event one delivery.
+ * Replays events in a process that is killed in the middle of a turn, and checks that its successor gives each event
+ * one delivery.
+ *
  * @returns the buffers per event, including those of the handler's workers, and the successor's heap in MB
  */
 export async function replayWithKill(count: number, autovacuum = 'on'): Promise<{ buffers: number; heaps: number[] }> {

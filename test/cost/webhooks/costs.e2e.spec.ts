@@ -5,7 +5,10 @@ import { createTestDatabase, type TestDatabase } from '../../support/test-databa
 import { until } from '../../support/until';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from '../../webhooks/support/webhooks-app';
 
-/** Messages of ten days ago, each with an attempt. Every second one failed, so that clean-up keeps its delivery and with it the message. */
+/**
+ * Messages of ten days ago, each with an attempt. Every second one failed, so that clean-up keeps its delivery and with
+ * it the message.
+ */
 async function fill(database: TestDatabase, prefix: string, tenants: number, messages: number): Promise<void> {
   await database.query(`
     CREATE TEMPORARY TABLE made AS

@@ -2,7 +2,10 @@ import { createTestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { Stage } from '../../webhooks/support/stage';
 
-/** The buffers of all tables and indexes that counting and resending read, from the first call to the end of the operation. */
+/**
+ * The buffers of all tables and indexes that counting and resending read, from the first call to the end of the
+ * operation.
+ */
 async function buffersOfResend(own: number, ofOthers: number): Promise<number> {
   const database = await createTestDatabase();
   // Connections report their statistics when they end.

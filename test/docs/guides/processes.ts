@@ -2,7 +2,10 @@ import { DeliveriesModule } from 'nest-deliveries';
 
 const { CHANNELS, DIRECT_DATABASE_URL } = process.env;
 
-/** `CHANNELS=warehouse,reminder` sends these channels only, and an empty `CHANNELS=` sends none. Unset, the process sends all. */
+/**
+ * `CHANNELS=warehouse,reminder` sends these channels only, and an empty `CHANNELS=` sends none. Unset, the process
+ * sends all.
+ */
 export const deliveries = DeliveriesModule.forRoot({
   migrate: false,
   ...(CHANNELS === undefined ? {} : { run: CHANNELS.split(',').filter((name) => name !== '') }),

@@ -37,8 +37,8 @@ async function freePort(): Promise<number> {
 }
 
 /**
- * Starts Postfix on loopback, with its own configuration and queue. It accepts recipients at example.com only. It has no queue
- * manager and no delivery agent, so accepted messages stay in the queue.
+ * Starts Postfix on loopback, with its own configuration and queue. It accepts recipients at example.com only. It has
+ * no queue manager and no delivery agent, so accepted messages stay in the queue.
  *
  * @param options.postscreen greets after six seconds, which is postscreen's default
  */

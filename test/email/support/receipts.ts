@@ -51,7 +51,11 @@ export class News extends Receipts {
   }
 }
 
-/** An application with both channels. @param relay Port of a loopback relay that requires a login; undefined for none */
+/**
+ * An application with both channels.
+ *
+ * @param relay Port of a loopback relay that requires a login; undefined for none
+ */
 export const startEmailApp = (
   databaseUrl: string,
   relay: number | undefined,

@@ -2,7 +2,11 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { SMTPServer, type SMTPServerOptions } from 'smtp-server';
 
-/** An error reply whose text must never be logged or stored. @param answer a code, or a whole reply */
+/**
+ * An error reply whose text must never be logged or stored.
+ *
+ * @param answer a code, or a whole reply
+ */
 export const reply = (answer: number | string): Error & { responseCode: number } =>
   Object.assign(new Error(typeof answer === 'number' ? replyText : answer.slice(4)), {
     responseCode: parseInt(`${answer}`),

@@ -7,7 +7,10 @@ const [ada, bob] = ['ada@example.com', 'bob@example.com'];
 const calendar = 'BEGIN:VCALENDAR\r\nVERSION:2.0\r\nEND:VCALENDAR\r\n';
 const attached = (attachment: object): object => ({ attachments: [{ filename: 'a.txt', ...attachment }] });
 
-/** Forms of `sendMail`'s options. Each is a function, because a stream can be read only once. It gets the URL of a file server. */
+/**
+ * Forms of `sendMail`'s options. Each is a function, because a stream can be read only once. It gets the URL of a file
+ * server.
+ */
 export const forms: Record<string, (href: string) => object> = {
   'a plain address': () => ({}),
   'a name': () => ({ to: `Ada Lovelace <${ada}>` }),

@@ -29,7 +29,10 @@ class Letters {
   }
 }
 
-/** Tests how many emails an SMTP server accepts while a password reset is due, behind a backlog of this many newsletters. */
+/**
+ * Tests how many emails an SMTP server accepts while a password reset is due, behind a backlog of this many
+ * newsletters.
+ */
 export function describeTurns(backlog: number): void {
   const stage = useStage();
 

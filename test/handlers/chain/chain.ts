@@ -245,11 +245,12 @@ async function play(seed: number, rounds: number, { pooled, isAlone }: Circumsta
       if (isAlone) expect([{ fault, took }].filter(() => took > 2 * lease)).toEqual([]);
       if (fault !== 'kill') cutOff.push({ from, to });
       if (fault === 'freeze') for (const { child } of [worker, subscriber]) child.kill('SIGCONT');
-      if (fault === 'kill')
+      if (fault === 'kill') {
         [workers[place], subscribers[index % 2]] = await Promise.all([
           worker.end('SIGKILL').then(start),
           subscriber.end('SIGKILL').then(subscribe),
         ]);
+      }
     }
   }
   paying.abort();

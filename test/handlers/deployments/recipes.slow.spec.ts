@@ -21,8 +21,9 @@ const prepared = () =>
   until('the backlog is prepared', async () => (await stage.rows(`channel = 'handlers.incoming'`)).length === 0);
 
 async function follow(heading: string): Promise<void> {
-  for (const args of commandsIn('several-applications.md', heading))
+  for (const args of commandsIn('several-applications.md', heading)) {
     expect(await command(stage.database.url, args)).toMatchObject({ code: 0 });
+  }
 }
 
 describe('replacing a handler', () => {
@@ -113,8 +114,9 @@ describe('replacing a handler', () => {
 
   it('is not suspected when handlers of one event are added, removed or moved', async () => {
     const [points, crm] = [handler('points'), handler('crm')];
-    for (const handlers of [[points], [points, crm], [crm]])
+    for (const handlers of [[points], [points, crm], [crm]]) {
       await (await stage.start('worker', handlers, subscribe)).close();
+    }
     await stage.start('billing', [points, crm], subscribe);
     await stage.start('worker', [handler('loyalty')], subscribe);
     expect(warnings()).toEqual([]);

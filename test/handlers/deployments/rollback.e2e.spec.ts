@@ -29,8 +29,9 @@ async function endSubscription(): Promise<void> {
   const [unsubscribe, ...counts] = commandsIn('upgrading.md', 'Roll back to 1.0.0');
   const unsubscribed = await stage.start('shop', [index]);
   expect(await command(stage.database.url, unsubscribe!)).toMatchObject({ code: 0 });
-  for (const args of counts)
+  for (const args of counts) {
     await until('the count is 0', async () => /^0\b/.test((await command(stage.database.url, args)).stdout));
+  }
   await unsubscribed.close();
 }
 

@@ -85,8 +85,9 @@ describe.each([
 
     expect(failures).toHaveLength(names.length);
     expect(heard).toHaveLength(names.length);
-    for (const { id, lane } of failures)
+    for (const { id, lane } of failures) {
       expect(heard).toContainEqual({ payload: { id: 'e1' }, error: ways[lane!]![0], deliveryId: id });
+    }
   });
 
   it('reacts when another application expires the delivery', async () => {

@@ -22,8 +22,9 @@ beforeEach(() => {
     const note = (result: any) =>
       given[0].name && statements.push({ name: given[0].name, at: performance.now(), free: result?.rows[0]?.free });
     const callback = given.findLast((each) => typeof each === 'function');
-    if (callback)
+    if (callback) {
       given[given.length - 1] = (error: unknown, result: unknown) => (note(result), callback(error, result));
+    }
     const answer: any = Reflect.apply(query, this, given);
     answer?.then?.(note, () => note(undefined));
     return answer;

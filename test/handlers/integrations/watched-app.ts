@@ -8,6 +8,7 @@ import { mailer, once } from './support';
 
 /**
  * Starts an application, lets it rest, and records two events. It closes when `isDone` says so.
+ *
  * @param takeRoots returns the names of the traces since its last call
  * @returns the traces that began while it rested
  */

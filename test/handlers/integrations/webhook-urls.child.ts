@@ -13,8 +13,9 @@ const { subscribe } = require('node:diagnostics_channel') as typeof import('node
 const { OutboundHttp } = require('nest-deliveries/outbound-http') as typeof import('nest-deliveries/outbound-http');
 
 const published: unknown[] = [];
-for (const name of ['request:create', 'client:sendHeaders', 'request:headers', 'request:trailers', 'request:error'])
+for (const name of ['request:create', 'client:sendHeaders', 'request:headers', 'request:trailers', 'request:error']) {
   subscribe(`undici:${name}`, ({ request, headers }: any) => published.push([request.origin, request.path, headers]));
+}
 
 async function main() {
   const http = new OutboundHttp({ testMode: true });

@@ -96,10 +96,11 @@ it('debounces received messages, and fails only the delivery of one that a funct
   );
   const app = stage.keep(await startInboxApp(stage.database.url, [index], byHand));
   const bodies = [{ id: 'lamp' }, { id: 'lamp', shop: 'acme' }, { id: {} }, { id: 'desk', shop: '' }];
-  for (const [version, body] of bodies.entries())
+  for (const [version, body] of bodies.entries()) {
     await app
       .get(WebhookInbox)
       .store({ source: 'orders', id: `m${version}`, body: Buffer.from(JSON.stringify({ ...body, version })) });
+  }
   expect(await app.get(DeliveriesTester).drain()).toEqual([]);
   const ended = await app.get(DeliveriesTester).settled();
   expect(ran).toEqual([[1, 'acme']]);

@@ -260,10 +260,11 @@ describe('the option', () => {
     runs.open();
     const handler = handlerOf(received<Quote>('orders'), { name: 'quotes', priority, concurrency: 1 }, runs.run);
     const app = stage.keep(await startInboxApp(stage.database.url, [handler], { imports: [DeliveriesTestingModule] }));
-    for (const [n, level] of [7, 11, 3].entries())
+    for (const [n, level] of [7, 11, 3].entries()) {
       await app
         .get(WebhookInbox)
         .store({ source: 'orders', id: `m${n}`, body: Buffer.from(JSON.stringify({ n, level })) });
+    }
     await app.get(DeliveriesTester).drain();
     expect(levels(runs.started)).toEqual([3, 7]);
     expect((await stage.deliveries()).map(({ error }) => error)).toEqual([null, 'invalid_priority', null]);

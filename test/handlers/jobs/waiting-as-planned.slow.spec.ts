@@ -43,8 +43,9 @@ describe('a level', () => {
 
     const page = await dashboard();
     expect(await page(`messages/${id}`)).toContain('Priority 1 ');
-    for (const path of ['', 'messages?status=succeeded', `messages/${id}`, 'search?q=quote_asked', 'api/deliveries'])
+    for (const path of ['', 'messages?status=succeeded', `messages/${id}`, 'search?q=quote_asked', 'api/deliveries']) {
       expect(await page(path)).not.toMatch(/priority:|Customer/);
+    }
   });
 
   it('has a column in the list of what is due', async () => {
@@ -98,10 +99,11 @@ describe('postponed deliveries', () => {
     async function work(events: DeliveryEvent[], ...times: Duration[]): Promise<void> {
       const app = await stage.start([handler], noWorkers);
       if (events.length > 0) await record(app, ...events);
-      for (const time of times)
+      for (const time of times) {
         await clockOf(app)
           .advance(time)
           .then(() => sendAll(app));
+      }
       await app.close();
     }
     const findings = async () => {

@@ -29,7 +29,7 @@ it('runs plain and transactional handlers of one event without a claim', async (
   ];
   let events = 0;
   // A process that stalls for 100 ms leaves the event to a claim.
-  for (const record of ways)
+  for (const record of ways) {
     await until('both start from memory', async () => {
       app.starts.count = 0;
       events += 1;
@@ -37,6 +37,7 @@ it('runs plain and transactional handlers of one event without a claim', async (
       await stage.ended();
       return app.starts.count === 2;
     });
+  }
   expect(await rows()).toEqual(Array(2 * events).fill(ranOnce));
   expect([ran.length, await stage.counter()]).toEqual([2 * events, events]);
   const names = await stage.database.query('SELECT DISTINCT name FROM deliveries.delivery_subjects ORDER BY 1');

@@ -9,7 +9,10 @@ export function skipWarmUp(app: Application): void {
   app.get(RecordedLeases).warmUp = 0;
 }
 
-/** Waits until no claim is due or on its way, and every lease has started or was given up. A test can then say that a handler did not run. */
+/**
+ * Waits until no claim is due or on its way, and every lease has started or was given up. A test can then say that a
+ * handler did not run.
+ */
 export async function leasesDecided(app: Application): Promise<void> {
   const leases = app.get(RecordedLeases);
   await until(
@@ -18,7 +21,11 @@ export async function leasesDecided(app: Application): Promise<void> {
   );
 }
 
-/** Counts the deliveries that start without a claim. @param onStart gets the name of the handler */
+/**
+ * Counts the deliveries that start without a claim.
+ *
+ * @param onStart gets the name of the handler
+ */
 export function countStarts(app: Application, onStart?: (handler: string) => void): { count: number } {
   const slots = app.get(RecordedLeases)['slots'];
   const start = slots.start.bind(slots);

@@ -34,8 +34,9 @@ it('shows the output as text on the detail page and in the API, only to those wh
 
   expect(await get('guest', `messages/${ids[0]}`)).not.toMatch(/orders\.csv|<progress/);
   expect(JSON.parse(await get('guest', `api/deliveries/${ids[0]}`)).data).toMatchObject({ output: null });
-  for (const list of ['', 'messages', 'api/deliveries', `search?q=${ids[0]}x`])
+  for (const list of ['', 'messages', 'api/deliveries', `search?q=${ids[0]}x`]) {
     expect(await get('grace', list)).not.toContain('orders.csv');
+  }
 });
 
 it('draws a bar only for a numeric percent, and keeps it between 0 and 100', async () => {

@@ -21,8 +21,12 @@ const afterwards: (() => unknown)[] = [];
 beforeAll(async () => {
   database = await createTestDatabase();
   for (const name of [role, webRole]) await database.query(`CREATE ROLE ${name} LOGIN PASSWORD 'test'`);
-  for (const grant of [...grantsOf('rights', 'application', role), ...grantsOf('rights-of-recording', 'web', webRole)])
+  for (const grant of [
+    ...grantsOf('rights', 'application', role),
+    ...grantsOf('rights-of-recording', 'web', webRole),
+  ]) {
     await database.query(grant);
+  }
 });
 
 afterEach(async () => {

@@ -175,8 +175,9 @@ describe('refuses', () => {
 
   it('anything but the delivery that the handler got', async () => {
     const { app, job, end } = await runningJob();
-    for (const given of [{ ...job.delivery }, job.delivery.id, job, undefined])
+    for (const given of [{ ...job.delivery }, job.delivery.id, job, undefined]) {
       await expect(app.operations.setOutput(given as never, 1)).rejects.toThrow('delivery must be the object that');
+    }
     end();
   });
 

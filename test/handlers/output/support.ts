@@ -55,8 +55,8 @@ export function useExports() {
 }
 
 /**
- * Collects the statements that match, and how many were under way at once, until the test ends. `waitFor` repeats a late read on a
- * connection for operations, which depends on the machine. So those repeats count only as `underWay`.
+ * Collects the statements that match, and how many were under way at once, until the test ends. `waitFor` repeats a
+ * late read on a connection for operations, which depends on the machine. So those repeats count only as `underWay`.
  */
 export function useStatements(pattern: RegExp) {
   const seen = {

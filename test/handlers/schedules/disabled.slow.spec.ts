@@ -88,7 +88,11 @@ describe('a schedule that is off', () => {
 });
 
 describe('switching a schedule off in a deployment', () => {
-  /** Checks that it is off for three days, and switches it on again. @returns the ticks that have run a day later */
+  /**
+   * Checks that it is off for three days, and switches it on again.
+   *
+   * @returns the ticks that have run a day later
+   */
   async function offAndOnAgain(successor: App): Promise<string[]> {
     await pass('3d', successor);
     expect(await successor.operations.schedules()).toMatchObject([{ off: true }]);

@@ -9,7 +9,10 @@ export const zones = ['Europe/Berlin', 'America/New_York', 'America/Santiago', '
 
 const halfHour = 1_800_000;
 
-/** A pattern for the local `DD HH24:MI` of each expression. Between them, they hit the skipped and the repeated times of all four zones. */
+/**
+ * A pattern for the local `DD HH24:MI` of each expression. Between them, they hit the skipped and the repeated times of
+ * all four zones.
+ */
 const fixedTimes = {
   '0 0 * * *': / 00:00/,
   '30 1 * * *': / 01:30/,
@@ -40,8 +43,9 @@ async function clocksOf(database: TestDatabase, zone: string) {
     once(pattern: RegExp): number[] {
       const ticks: number[] = [];
       let unseen = readings[0]!.wall;
-      for (const { time, wall } of readings)
+      for (const { time, wall } of readings) {
         for (; unseen <= wall; unseen += halfHour) if (shows(unseen, pattern)) ticks.push(time);
+      }
       return ticks;
     },
   };

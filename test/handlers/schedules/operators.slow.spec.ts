@@ -35,8 +35,9 @@ describe('a pause by name', () => {
   it('stops the ticks of handlers that have never run, without a warning', async () => {
     const { operations, tester } = await start([Emails, report()], { imports: mailer() });
     const warnings: unknown[] = [];
-    for (const target of [lane, { channel, lane: 'limited' }, { channel, lane: 'digest' }])
+    for (const target of [lane, { channel, lane: 'limited' }, { channel, lane: 'digest' }]) {
       warnings.push((await operations.pause(target, by)).warning);
+    }
     expect(await tester.drain({ until: '1d' })).toEqual([]);
     expect(warnings).toEqual([undefined, undefined, undefined]);
   });
@@ -114,8 +115,14 @@ describe('run now', () => {
     expect(await call('', 'api/schedules')).toMatchObject({ status: 403 });
     expect((await call('guest', 'api/schedules')).text).toContain(`"nextAt":"${tick(0)}"`);
     for (const user of ['', 'guest']) expect(await call(user, 'api/run-now', handler)).toMatchObject({ status: 403 });
-    for (const body of [{}, { handler: ['report'] }, { ...handler, actor: 'other' }, { ...handler, channel: 'email' }])
+    for (const body of [
+      {},
+      { handler: ['report'] },
+      { ...handler, actor: 'other' },
+      { ...handler, channel: 'email' },
+    ]) {
       expect(await call('ada', 'api/run-now', body)).toMatchObject({ status: 400 });
+    }
     expect(await call('ada', 'api/run-now', handler)).toMatchObject({ status: 200 });
     expect(await tester.drain()).toHaveLength(1);
     expect((await call('guest', 'log')).text).toMatch(/Ran report now.*ada/s);

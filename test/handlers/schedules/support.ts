@@ -13,7 +13,11 @@ export const [hour, day] = [3_600_000, 86_400_000];
 /** A full hour about half a day from now, so that only a moved clock reaches it. */
 const first = Math.floor(Date.now() / hour + 12) * hour;
 
-/** A daily expression. @param later in hours */
+/**
+ * A daily expression.
+ *
+ * @param later in hours
+ */
 export const daily = (later = 0): string => `0 ${new Date(first + later * hour).getUTCHours()} * * *`;
 
 /** The tick of `daily(later)` on its nth day, from 0. */

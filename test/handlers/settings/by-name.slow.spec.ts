@@ -241,10 +241,11 @@ describe('setConcurrency', () => {
   it('throws for a number out of range, and for a handler that does not run here', async () => {
     const handlers = ['video', 'export'].map((name) => handlerOf(orderPaid, { name }));
     const { workers } = await start(handlers, { export: { concurrency: 0 } });
-    for (const number of [0, 1.5, '', undefined])
+    for (const number of [0, 1.5, '', undefined]) {
       expect(() => workers.setConcurrency('video', number as never)).toThrow(
         'concurrency must be a whole number from 1',
       );
+    }
     expect(() => workers.setConcurrency('video', 21)).toThrow('must be at most 20');
     expect(() => workers.setConcurrency('vidoe', 1)).toThrow('did you mean "video"?');
     expect(() => workers.setConcurrency('export', 1)).toThrow('handlers.byName gives it concurrency: 0');

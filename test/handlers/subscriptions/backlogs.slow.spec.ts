@@ -43,7 +43,11 @@ const purge = (app: DeliveriesApp, person: string) =>
 const caughtUp = () =>
   until('nothing is due', async () => (await stage.rows(`status = 'pending' AND waiting_since <= now()`)).length === 0);
 
-/** Leaves two prepared reminders, and no worker. @returns the API */
+/**
+ * Leaves two prepared reminders, and no worker.
+ *
+ * @returns the API
+ */
 async function stopWithReminders(handler: Type = reminders(), options: TestOptions = {}): Promise<DeliveriesApp> {
   const [worker, api] = [await stage.start('worker', [handler], { ...byHand, ...options }), await stage.start('api')];
   await record(api, remind('kept'), remind('off'));
@@ -326,8 +330,9 @@ describe('events keep the order of their commits', () => {
     const tenant = jest.fn(() => '');
     const old = await rollBack({ ...newest, tenant });
     const api = await stage.start('api');
-    for (const event of [moved('outdated'), set('a'), set('b', 'other'), moved('newest', 'other')])
+    for (const event of [moved('outdated'), set('a'), set('b', 'other'), moved('newest', 'other')]) {
       await record(api, event);
+    }
     await prepare(old);
     tenant.mockReturnValue('acme');
     for (const { id } of await stage.rows(`status = 'failed'`)) await api.operations.retry(id, { actor: 'test' });

@@ -82,11 +82,12 @@ export function useApplications() {
   beforeEach(async () => {
     stage.database = await createTestDatabase();
     stage.log.length = 0;
-    for (const level of ['warn', 'error'] as const)
+    for (const level of ['warn', 'error'] as const) {
       jest.spyOn(Logger.prototype, level).mockImplementation((entry) => {
         // TypeORM warns of a second application in the same process.
         if (!String(entry).startsWith('A data source')) stage.log.push(String(entry));
       });
+    }
   });
   afterEach(async () => {
     for (const close of closing.splice(0).toReversed()) await close();

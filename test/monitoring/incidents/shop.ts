@@ -53,7 +53,11 @@ export interface Servers {
   readonly brokerPort: number;
 }
 
-/** What all processes of the shop have. @param consumes whether the warehouse's messages come from the broker */
+/**
+ * What all processes of the shop have.
+ *
+ * @param consumes whether the warehouse's messages come from the broker
+ */
 export function shopOf(
   { keys, relayPort, brokerPort }: Servers,
   consumes = false,

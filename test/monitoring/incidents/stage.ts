@@ -23,7 +23,10 @@ import { startTestReceiver, type TestReceiver } from '../../webhooks/support/rec
 import { Prometheus } from './prometheus';
 import { Archive, bugs, orderPaid, type Servers, shopOf, stripeSecret } from './shop';
 
-/** Keeps no connection open. A server that closes an idle one while the next request is on its way would fail that request. */
+/**
+ * Keeps no connection open. A server that closes an idle one while the next request is on its way would fail that
+ * request.
+ */
 export const fetchOnce = (url: string | URL, init: RequestInit = {}): Promise<Response> =>
   fetch(url, { ...init, headers: { ...(init.headers as Record<string, string>), connection: 'close' } });
 
@@ -99,7 +102,11 @@ export class Stage {
     this.endpoint = (await acme.create({ url: this.receiver.url, ordered: true })).endpoint.id;
   }
 
-  /** Replaces the worker. @param also further providers */
+  /**
+   * Replaces the worker.
+   *
+   * @param also further providers
+   */
   async deploy({ hasWorkers = true, consumes = false, also = [] as Type[] } = {}): Promise<void> {
     await this.worker?.close();
     const { providers, options } = shopOf(this.servers, consumes);
@@ -132,7 +139,10 @@ export class Stage {
     await (await fetchOnce(`${this.web}/hooks/stripe`, { method: 'POST', headers, body: text })).text();
   }
 
-  /** Three orders, numbered from 1. Each has a payment, two handlers, an email and a webhook. Even and odd ones have an order each. */
+  /**
+   * Three orders, numbered from 1. Each has a payment, two handlers, an email and a webhook. Even and odd ones have an
+   * order each.
+   */
   async sell(payment: object = { type: 'invoice.paid' }): Promise<void> {
     const { recorder, module } = this.worker;
     for (let nth = 0; nth < 3; nth += 1) {
@@ -162,8 +172,9 @@ export class Stage {
     const busy = `SELECT FROM deliveries.deliveries d
       WHERE d.status = 'pending' AND (d.claim_token IS NOT NULL
          OR d.due_at <= now() AND d.lane <> 'archive' AND NOT ${isBehind('deliveries')} AND NOT ${isPaused('deliveries', 'd')})`;
-    if (this.hasWorkers)
+    if (this.hasWorkers) {
       await until('the workers are idle', async () => (await this.database.query(busy)).length === 0);
+    }
     const { module } = this.worker;
     await module.get(ReceiverReports).flush();
     await module.get(ProcessReports).report();

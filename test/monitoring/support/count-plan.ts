@@ -13,8 +13,8 @@ export const countedIndexes = [
 ];
 
 /**
- * Inserts `rows` deliveries for channel `mail`, three quarters of them pending, half with a key and a third in lanes. Then vacuums the
- * table.
+ * Inserts `rows` deliveries for channel `mail`, three quarters of them pending, half with a key and a third in lanes.
+ * Then vacuums the table.
  */
 export async function fillPending(database: TestDatabase, rows: number): Promise<void> {
   // Otherwise the vacuum would have to wait until the commits are flushed to disk.

@@ -41,8 +41,8 @@ export interface SlowSpell {
 const poolSize = 10;
 
 /**
- * Runs the reference application with a proxy that delays every statement by 5 seconds, all connections of its pool in use, and a
- * partner that doesn't respond. Calls its health endpoints twice a second.
+ * Runs the reference application with a proxy that delays every statement by 5 seconds, all connections of its pool in
+ * use, and a partner that doesn't respond. Calls its health endpoints twice a second.
  */
 export async function slowSpell(seconds: number): Promise<SlowSpell> {
   const database = await createTestDatabase({ empty: true });
@@ -71,8 +71,9 @@ export async function slowSpell(seconds: number): Promise<SlowSpell> {
   };
   const record = (handle: string): Promise<unknown> => post(`${url}/accounts`, { handle });
   try {
-    for (const receiver of [well!, down!])
+    for (const receiver of [well!, down!]) {
       await post(`${url}/partners`, { name: receiver.name, endpoint: receiver.url });
+    }
     down!.close();
     await record('before');
     await until('one has arrived, and one waits for its retry', async () => {

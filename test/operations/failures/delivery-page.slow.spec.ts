@@ -59,16 +59,19 @@ describe('messages and stacks', () => {
         await api(`deliveries/${id}`, operator),
         await api('failures', operator),
       ];
-      for (const args of [['show', id!], ['show', id!, '--json'], ['failures'], ['failures', '--json']])
+      for (const args of [['show', id!], ['show', id!, '--json'], ['failures'], ['failures', '--json']]) {
         texts.push((await command(...args, ...(isShown ? ['--payload'] : []))).stdout);
+      }
       expect(texts.map((text) => [text.includes('crm.ts'), text.includes('sk_live_1')])).toEqual(
         times(9, [true, isShown]),
       );
     }
-    for (const path of ['now', 'messages', 'log', `search?q=${id}`, 'search?q=sk_live'])
+    for (const path of ['now', 'messages', 'log', `search?q=${id}`, 'search?q=sk_live']) {
       expect((await page(path, 'anna')).html).not.toContain('sk_live_1');
-    for (const path of ['situation', 'deliveries', `search?text=${id}`, 'failures?details=true', 'receivers'])
+    }
+    for (const path of ['situation', 'deliveries', `search?text=${id}`, 'failures?details=true', 'receivers']) {
       expect(await api(path, 'anna')).not.toContain('sk_live_1');
+    }
   });
 
   it('stay text in pages and terminals', async () => {

@@ -42,7 +42,10 @@ export const countsWith = (given: Partial<Counts> = {}): Counts => ({
   ...given,
 });
 
-/** A channel whose destinations say what happens to them: `fails`, `skips`, or `later` for a delivery that stays pending. */
+/**
+ * A channel whose destinations say what happens to them: `fails`, `skips`, or `later` for a delivery that stays
+ * pending.
+ */
 @DeliveryChannel({ name: 'notices', maxAge: '3d' })
 export class Notices {
   deliveries(event: DeliveryEvent): DeliveryDraft[] {
@@ -78,7 +81,10 @@ export function endedProgress<Name extends string>(
   });
 }
 
-/** A new database for each test, with the steps of an import. Handlers record through the application that was started last. */
+/**
+ * A new database for each test, with the steps of an import. Handlers record through the application that was started
+ * last.
+ */
 export function useImports() {
   const stage = useApplications();
   let newest: DeliveriesApp;

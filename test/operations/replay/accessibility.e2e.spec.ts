@@ -35,8 +35,9 @@ describeInBrowser('the pages of processes and replays', () => {
     const page = await browser.page(context);
     const look = async (name: string, text: string) => {
       await page.getByText(text).first().waitFor();
-      if (process.env.TEST_LONG || process.env.TEST_SCREENSHOTS)
+      if (process.env.TEST_LONG || process.env.TEST_SCREENSHOTS) {
         await page.screenshot({ path: join(folder, `${name}-${width}-${colorScheme}.png`), fullPage: true });
+      }
       expect(await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0);
       expect(await seriousFindings(page)).toEqual([]);
     };

@@ -52,10 +52,12 @@ it('replays through the API, for those who may act', async () => {
     'api/replays',
     'api/replays/preview',
     `api/replays/${id}`,
-  ])
+  ]) {
     expect(await call('', path)).toMatchObject({ status: 403 });
-  for (const [path, body] of Object.entries({ replays: handler, unsubscribe: handler, [`replays/${id}/stop`]: {} }))
+  }
+  for (const [path, body] of Object.entries({ replays: handler, unsubscribe: handler, [`replays/${id}/stop`]: {} })) {
     expect(await call('guest', `api/${path}`, body)).toMatchObject({ status: 403 });
+  }
   expect((await call('guest', 'api/replays')).data).toMatchObject([{ id, status: 'running', actor: 'ada' }]);
   await call('ada', `api/replays/${id}/stop`, {});
   expect((await call('guest', `api/replays/${id}`)).data.status).toBe('stopped');
@@ -168,8 +170,9 @@ it('shows and retries under its handler what could not be prepared', async () =>
   const api = await stage.start();
   await record(api, ...changes(2));
   await stage.settled();
-  for (const filter of [{}, { channel: 'handlers' }, lane])
+  for (const filter of [{}, { channel: 'handlers' }, lane]) {
     expect(await api.operations.failures(filter)).toMatchObject([{ receiver: lane, failed: 2 }]);
+  }
   expect(await api.operations.receiver(lane)).toMatchObject({ failed: 2 });
   key = 'all';
   await api.operations.begin('retry', (await api.operations.failures())[0]!.conditions, by);

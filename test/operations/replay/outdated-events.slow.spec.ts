@@ -61,8 +61,9 @@ it('advises only to skip overdue reminders, since a valid one may have been reco
     times[n]! < new Date(inHours(-24)) ? skipped('too_late') : void stage.got.push(n),
   );
   const worker = await stage.start([remind]);
-  for (const advice of [(await worker.operations.previewReplay(request)).warnings[0], await dryRun()])
+  for (const advice of [(await worker.operations.previewReplay(request)).warnings[0], await dryRun()]) {
     expect(advice).toContain('If that is too late, let the handler return skipped');
+  }
   await stage.command('replay', '--handler', 'index');
   await until('both are prepared', async () => (await stage.count(`deliveries WHERE channel = 'handlers'`)) === 2);
   await until('one is skipped', () => stage.count(`deliveries WHERE status = 'succeeded'`));

@@ -85,7 +85,10 @@ function stageOf(site: Site, plan: Plan, act: () => unknown, slow: Turnstile): S
   }
 }
 
-/** Lets a handler work for nearly an hour. Without a fault, nothing may warn. With one, a warning and an alert must, and go on. */
+/**
+ * Lets a handler work for nearly an hour. Without a fault, nothing may warn. With one, a warning and an alert must, and
+ * go on.
+ */
 export async function expectCalmUnlessFaulty(site: Site, plan: Plan): Promise<void> {
   const slow = new Turnstile();
   let calls = 0;
@@ -104,9 +107,9 @@ export async function expectCalmUnlessFaulty(site: Site, plan: Plan): Promise<vo
   }
   if (plan.fault === 'none') site.expectNoAlertSoFar();
   // Its retries are within its `lateAfter`.
-  else if (plan.kind === 'rate limit' && plan.fault === 'throws')
+  else if (plan.kind === 'rate limit' && plan.fault === 'throws') {
     site.expectAlert('alertname="DeliveriesReceiverDown"');
-  else site.expectAlert(`alertname=~"DeliveriesWork.*",handler="${name}"`);
+  } else site.expectAlert(`alertname=~"DeliveriesWork.*",handler="${name}"`);
   slow.allow(Infinity);
   await until('the handler has run', () => calls >= (plan.kind === 'long attempt' ? 1 : 7));
 }

@@ -254,8 +254,9 @@ it('finds endpoints by their host, and shows no URL', async () => {
   expect(await names('https://hooks.globex.example/other')).toEqual([['globex', true]]);
   expect(await names('globex.example')).toEqual([['globex', false]]);
   expect(await names(new URL(shop.endpointUrl).host)).toEqual([['acme: ERP', true]]);
-  for (const other of ['obex.example', 'hooks.globex.example:8443', 'ada@globex.example'])
+  for (const other of ['obex.example', 'hooks.globex.example:8443', 'ada@globex.example']) {
     expect(await names(other)).toEqual([]);
+  }
   expect((await search('hooks.globex.example')).html).not.toContain('token=secret');
   await shop.webhooks.forget('globex');
 });

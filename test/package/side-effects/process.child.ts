@@ -11,8 +11,9 @@ import { differences, loadLazyGlobals, takeSnapshot } from './snapshot';
 
 /** What Nest and the application's own packages change must not count. */
 async function runWithoutUs(url: string): Promise<void> {
-  for (const name of ['@nestjs-modules/mailer', '@nestjs/schedule', '@nestjs/swagger', '@nestjs/testing', 'jose'])
+  for (const name of ['@nestjs-modules/mailer', '@nestjs/schedule', '@nestjs/swagger', '@nestjs/testing', 'jose']) {
     require(name);
+  }
   @Module({ imports: [TypeOrmModule.forRoot({ type: 'postgres', url })] })
   class Plain {}
   const app = await NestFactory.create(Plain, { logger: false });

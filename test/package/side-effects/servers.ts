@@ -5,7 +5,10 @@ import { startRawRelay } from '../../email/support/raw-relay';
 
 export type Servers = Awaited<ReturnType<typeof startServers>>;
 
-/** A relay and a receiver. The shared test receiver would load undici's index, and so set the globals that this test looks for. */
+/**
+ * A relay and a receiver. The shared test receiver would load undici's index, and so set the globals that this test
+ * looks for.
+ */
 export async function startServers() {
   const relay = await startRawRelay();
   const receiver = createServer((request, response) => request.resume().on('end', () => response.writeHead(204).end()));

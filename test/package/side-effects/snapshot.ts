@@ -29,11 +29,15 @@ const listenersOf = (place: string, emitter: EventEmitter): [string, unknown][] 
     .flatMap((name) => emitter.rawListeners(name).map((each, at) => [`${place}.on(${String(name)})[${at}]`, each]))
     .concat([[`${place}.getMaxListeners()`, emitter.getMaxListeners()]]) as [string, unknown][];
 
-/** Node turns a global from a getter into a value on first use. Those of `fetch` stay untouched, since they install its dispatcher. */
+/**
+ * Node turns a global from a getter into a value on first use. Those of `fetch` stay untouched, since they install its
+ * dispatcher.
+ */
 export function loadLazyGlobals(): void {
   const ofFetch = /^(FormData|Headers|Request|Response|MessageEvent|WebSocket|CloseEvent|ErrorEvent|EventSource)$/;
-  for (const name of Object.getOwnPropertyNames(globalThis))
+  for (const name of Object.getOwnPropertyNames(globalThis)) {
     if (!ofFetch.test(name) && !name.endsWith('Storage')) Reflect.get(globalThis, name);
+  }
 }
 
 /** All that an application shares with a library. */

@@ -146,7 +146,11 @@ async function runTestingKit(connection: string) {
   return drained.map(({ outcome }) => outcome);
 }
 
-/** Uses each entry point, and closes it. `runCommands` is left out, because it ends the process. @returns proof of the work */
+/**
+ * Uses each entry point, and closes it. `runCommands` is left out, because it ends the process.
+ *
+ * @returns proof of the work
+ */
 export async function useEverything(url: string, servers: Servers) {
   return { ...(await runApplication(url, servers)), drained: await runTestingKit(url) };
 }

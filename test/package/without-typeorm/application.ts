@@ -32,8 +32,9 @@ import { startTestReceiver } from '../../webhooks/support/receiver';
 
 // An application that uses `pg`, and every entry point of this package. Prints what it saw as JSON.
 
-for (const door of Object.keys(packageJson.exports))
+for (const door of Object.keys(packageJson.exports)) {
   if (door !== './package.json') require(join('nest-deliveries', door));
+}
 
 const connection = process.env.DATABASE_URL!;
 const pool = new Pool({ connectionString: connection });

@@ -46,7 +46,11 @@ async function startWith(
   );
 }
 
-/** Updates a delivery with SQL. @param set The SET clause */
+/**
+ * Updates a delivery with SQL.
+ *
+ * @param set The SET clause
+ */
 const make = (id: string, set: string): Promise<unknown> =>
   database.query(`UPDATE deliveries.deliveries SET ${set} WHERE id = $1`, [id]);
 

@@ -53,8 +53,9 @@ test('drains that run two at a time and are killed at random deliver everything,
 
   try {
     const killed = [];
-    for (let round = 0; round < 2; round += 1)
+    for (let round = 0; round < 2; round += 1) {
       killed.push(...(await Promise.all([drain(1 + random(40)), drain(1 + random(40))])));
+    }
     expect(killed.map(({ signal }) => signal)).toEqual(['SIGKILL', 'SIGKILL', 'SIGKILL', 'SIGKILL']);
     // What the killed ones held is due again when its lease ends.
     for (let round = 0; round < 40 && (await count('pending')) > 0; round += 1) {

@@ -116,7 +116,11 @@ describe('pg_terminate_backend on every connection, of the workers and of the ap
     await Promise.all([killer.connect(), replica.ready]);
   }
 
-  /** Counts the replica's connections. @param and SQL that also terminates them */
+  /**
+   * Counts the replica's connections.
+   *
+   * @param and SQL that also terminates them
+   */
   async function connections(
     and: '' | ', pg_terminate_backend(pid)' = '',
     condition = 'true',
@@ -133,8 +137,8 @@ describe('pg_terminate_backend on every connection, of the workers and of the ap
     return { workers, host: host.map(({ state }) => state) };
   }
   /**
-   * SQL condition: the workers' last query ended a moment ago, and long before their next poll. It is part of the statement that terminates
-   * the connections, because a query could begin in the meantime.
+   * SQL condition: the workers' last query ended a moment ago, and long before their next poll. It is part of the
+   * statement that terminates the connections, because a query could begin in the meantime.
    */
   const workersRest = `(SELECT bool_and(state = 'idle') AND min(clock_timestamp() - state_change) BETWEEN interval '0.1 s' AND interval '0.4 s'
       FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'nest-deliveries')`;

@@ -53,7 +53,11 @@ function start(): void {
 const failedStarts = (): string[] =>
   told.flatMap((each) => (typeof each === 'object' && 'failedStart' in each ? [each.failedStart] : []));
 
-/** Terminates all connections to the database except the test's own two. @returns Their number */
+/**
+ * Terminates all connections to the database except the test's own two.
+ *
+ * @returns Their number
+ */
 async function endAll(): Promise<number> {
   const { rows } = await killer.query(
     `SELECT pg_terminate_backend(pid) FROM pg_stat_activity

@@ -100,6 +100,7 @@ afterAll(async () => {
 
 /**
  * Inserts a row with a few hostile values.
+ *
  * @param role `NONE` for the administrator
  * @returns `accepted`, or the SQLSTATE of the error
  */

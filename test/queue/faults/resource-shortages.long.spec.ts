@@ -33,7 +33,10 @@ async function connect(url: string) {
   return { query: async (sql: string, values?: unknown[]) => (await client.query(sql, values)).rows as never[] };
 }
 
-/** Works off a backlog. The shortage begins while the first deliveries run, and lasts longer than their leases. Checks that each runs once. */
+/**
+ * Works off a backlog. The shortage begins while the first deliveries run, and lasts longer than their leases. Checks
+ * that each runs once.
+ */
 async function linesOfShortage(url: string, shortage: { begin(): unknown; end(): unknown }) {
   const database = await connect(url);
   await applyMigrations(database.query, 'deliveries');

@@ -19,11 +19,19 @@ interface Application {
   readonly child: ChildProcess;
   readonly offset: number;
   readonly sends: NonNullable<Told['sending']>[];
-  /** Records a delivery for the other application. @returns The delivery's id */
+  /**
+   * Records a delivery for the other application.
+   *
+   * @returns The delivery's id
+   */
   record(order: Order): Promise<string>;
   /** The operators' view of a delivery, as JSON. */
   show(id: string): Promise<string>;
-  /** Sets the process's clock, if the clock file was preloaded. @returns The local hour */
+  /**
+   * Sets the process's clock, if the clock file was preloaded.
+   *
+   * @returns The local hour
+   */
   setClock(ms: number): Promise<number>;
 }
 
@@ -92,7 +100,10 @@ const statusOf = async (id: string): Promise<unknown> =>
   (await database.query('SELECT status FROM deliveries.deliveries WHERE id = $1', [id]))[0]?.status;
 const named = ({ sends }: Application, name: string): Application['sends'] =>
   sends.filter((each) => each.name === name);
-/** The sends that have started so far. The table can show the outcome of a send before the message about its start arrives. */
+/**
+ * The sends that have started so far. The table can show the outcome of a send before the message about its start
+ * arrives.
+ */
 async function begunByNow(application: Application, name: string, id: string): Promise<Application['sends']> {
   // Messages from a process arrive in order, so everything sent before this reply has arrived.
   await application.show(id);

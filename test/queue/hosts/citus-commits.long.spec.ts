@@ -11,8 +11,8 @@ import { gate, until } from '../../support/until';
 import { newKeyring, oneEventType } from '../../webhooks/support/webhooks-app';
 
 /**
- * The coordinator of a cluster with at least two workers, as a superuser. **The tests crash its nodes**, and drop the schema `deliveries`:
- * `TEST_LONG=1 CITUS_DATABASE_URL=postgres://… npx jest -i test/queue/hosts/citus`.
+ * The coordinator of a cluster with at least two workers, as a superuser. **The tests crash its nodes**, and drop the
+ * schema `deliveries`: `TEST_LONG=1 CITUS_DATABASE_URL=postgres://… npx jest -i test/queue/hosts/citus`.
  */
 const coordinator = process.env.CITUS_DATABASE_URL!;
 
@@ -174,7 +174,10 @@ async function migrate(url: string, before = '', after = ''): Promise<void> {
     const changes = async (where: string, value: string): Promise<number> =>
       (await ask(other, `SELECT FROM citus_changes WHERE tenant = $1 AND ${where} = $2`, [tenant, value])).length;
 
-    /** Crashes the queue's node while the other one works on its part of the commit: a rival holds the row's deferred unique key. */
+    /**
+     * Crashes the queue's node while the other one works on its part of the commit: a rival holds the row's deferred
+     * unique key.
+     */
     async function crashInCommit(id: string, work: () => Promise<unknown>): Promise<void> {
       const rival = await connect(other);
       await rival.query('BEGIN');

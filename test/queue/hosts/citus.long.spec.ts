@@ -9,8 +9,8 @@ import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries
 import { until } from '../../support/until';
 
 /**
- * A node of a cluster on which the tests may create and drop tables:
- * `TEST_LONG=1 CITUS_DATABASE_URL=postgres://… npx jest test/queue/hosts/citus`.
+ * A node of a cluster on which the tests may create and drop tables: `TEST_LONG=1 CITUS_DATABASE_URL=postgres://… npx
+ * jest test/queue/hosts/citus`.
  */
 const url = process.env.CITUS_DATABASE_URL;
 

@@ -49,8 +49,9 @@ async function asRole(...changes: string[]): Promise<string> {
   const role = `role_${database.name}`;
   await database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'secret'`);
   closing.push(() => database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
-  for (const grant of [...grantsOf('rights', 'application', role), ...changes.map((change) => `${change} ${role}`)])
+  for (const grant of [...grantsOf('rights', 'application', role), ...changes.map((change) => `${change} ${role}`)]) {
     await database.query(grant);
+  }
   return Object.assign(new URL(database.url), { username: role, password: 'secret' }).toString();
 }
 

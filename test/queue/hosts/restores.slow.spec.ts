@@ -40,7 +40,11 @@ async function start(url: string, options: TestOptions = {}): Promise<Deliveries
   return app;
 }
 
-/** Leaves a due delivery on each path of claims in a database that has had workers. @returns its URL */
+/**
+ * Leaves a due delivery on each path of claims in a database that has had workers.
+ *
+ * @returns its URL
+ */
 async function production(given?: string): Promise<string> {
   const database = given ? undefined : await createTestDatabase();
   if (database) closing.push(() => database.drop());
@@ -60,7 +64,11 @@ const problemsOf = (app: DeliveriesApp): string =>
     .current.map(({ problem }) => problem)
     .join(' ');
 
-/** Waits for a pause, resumes, and waits until all is sent. @returns the state before the resume */
+/**
+ * Waits for a pause, resumes, and waits until all is sent.
+ *
+ * @returns the state before the resume
+ */
 async function resume(app: DeliveriesApp): Promise<object> {
   await until('it is paused', async () => (await pausesOf(app)).length > 0);
   const before = { pauses: await pausesOf(app), sent: mail.calls.length };

@@ -76,7 +76,10 @@ export interface Route {
   readonly url: string;
   /** Sends new connections to another server, as a changed DNS record does. */
   pointAt(port: number): void;
-  /** Forgets all connections without telling the clients, as a firewall does. Their next packet gets a reset, or no answer. */
+  /**
+   * Forgets all connections without telling the clients, as a firewall does. Their next packet gets a reset, or no
+   * answer.
+   */
   forget(answer: 'reset' | 'silence'): void;
   close(): Promise<void>;
 }

@@ -60,8 +60,9 @@ async function expectWorking(url: string, options = {}): Promise<void> {
   const { operations } = app;
 
   const places = [{}, { lane: 'NULL', tenant: 'NULL' }, { orderingKey: text }, { dedupeKey: text }];
-  for (const place of places)
+  for (const place of places) {
     await enqueueOne(app, mail, { script: text }, { deadline, recipient: { text }, ...place });
+  }
   const later = await enqueueOne(app, mail, {}, { notBefore, deadline });
   const bad = await enqueueOne(app, mail, { script: 'bad' });
   const webhooks = app.module.get<Webhooks<typeof oneEventType>>(Webhooks);

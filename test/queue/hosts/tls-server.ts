@@ -42,8 +42,9 @@ export async function startTlsServer(): Promise<TlsServer> {
     `ALTER ROLE postgres PASSWORD '${password}'`,
     'ALTER SYSTEM SET ssl = on',
     'SELECT pg_reload_conf()',
-  ])
+  ]) {
     await admin.query(change);
+  }
   await until('it uses TLS', async () => (await admin.query('SHOW ssl')).rows[0].ssl === 'on');
   await admin.end();
   const folder = await mkdtemp(join(tmpdir(), 'authority-'));

@@ -46,7 +46,11 @@ const insert = (channel: string, path: ScanPath, places: readonly Place[], count
     [channel, path === 'ordered', JSON.stringify(places), count],
   );
 
-/** Claims everything, and gives it back. @returns what each scan visited and claimed */
+/**
+ * Claims everything, and gives it back.
+ *
+ * @returns what each scan visited and claimed
+ */
 async function scanAll(channel: string, path: ScanPath, floors?: Floors) {
   const [cursor, limits] = [new ScanCursor(), { ...noLimits, anyGroup: 3, anyMember: 2 }];
   const scans: { visits: unknown; nextGroup: string | null; ids: string[] }[] = [];
@@ -111,8 +115,9 @@ it.each([
   });
   const floors = await floorsOf(channel, [before, after], 'lane').forScan('lane');
   // Without a slot, so that the second scan finds the same.
-  for (const each of [undefined, floors])
+  for (const each of [undefined, floors]) {
     await claimer.claimLanes(channel, 1, 0, new ScanCursor(), { ...noLimits, anyGroup: 0 }, each);
+  }
   expect(pages[1]).toBeLessThan(pages[0]! / 2);
 });
 

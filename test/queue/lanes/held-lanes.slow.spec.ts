@@ -52,7 +52,10 @@ const start = async (channel: ScriptedChannel, pollInterval: '1h' | 50 = 50): Pr
   app = await startDeliveriesApp(database.url, [channel.type], { pollInterval });
 };
 
-/** Sends a delivery whose receiver asks for a pause, and waits for both writes: the lane's hold and the delivery's outcome. */
+/**
+ * Sends a delivery whose receiver asks for a pause, and waits for both writes: the lane's hold and the delivery's
+ * outcome.
+ */
 async function hold(channel: ScriptedChannel, lane = 'a'): Promise<void> {
   const id = await enqueueOne(app, channel, { script: 'busy' }, { lane });
   app.workers.wake();

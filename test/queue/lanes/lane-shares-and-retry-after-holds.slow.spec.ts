@@ -392,10 +392,12 @@ test('a suspect that is released frees its slot in the lane', async () => {
   );
   expect(givenBack).toHaveBeenCalledTimes(1);
   await app.recorder.transaction(async (tx) => {
-    for (const payload of times(5, 1, 'gated'))
+    for (const payload of times(5, 1, 'gated')) {
       await app.recorder.enqueue(tx, channel.type, { destination: 'test', payload, lane: 'a' });
-    for (const payload of times(5, 2, 'gated'))
+    }
+    for (const payload of times(5, 2, 'gated')) {
       await app.recorder.enqueue(tx, channel.type, { destination: 'test', payload, lane: 'b' });
+    }
   });
   await until('all slots are taken', () => channel.inFlight().length === 4);
   expect([channel.inFlightOf(1), channel.inFlightOf(2)]).toEqual([2, 2]);

@@ -17,7 +17,11 @@ function sharesOf(slots: number) {
     limits: () => shares.limits([]),
     forProbes: () => shares.forProbes(shares.limits([])),
     room: (lane: string) => shares.limits([]).members.get(lane)?.[0],
-    /** A scan takes deliveries of the lane `tenant/name`. @returns ends their sends */
+    /**
+     * A scan takes deliveries of the lane `tenant/name`.
+     *
+     * @returns ends their sends
+     */
     take: (lane: string, taken: number, hasMore = false) => {
       const tenant = lane.split('/')[0]!;
       const claims = Array.from({ length: taken }, () => ({ delivery: { tenant, lane } }) as Claim);

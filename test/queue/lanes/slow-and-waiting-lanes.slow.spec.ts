@@ -108,8 +108,9 @@ describe.each([
     await start();
     await until('the slow lanes have their slots', () => hanging() >= 70);
     passTime(5_000);
-    for (const tenant of ['tenant 0', 'tenant 1', 'third'])
+    for (const tenant of ['tenant 0', 'tenant 1', 'third']) {
       await areServed({ tenant, lane: `of ${tenant}`, ...keyed, ...(key !== 'NULL' && { orderingKey: tenant }) });
+    }
     expect(hanging()).toBeLessThanOrEqual(75);
   });
 

@@ -15,6 +15,7 @@ class HistoryFailed extends Error {
 
 /**
  * Runs random histories on `lanes` databases in parallel. Each history starts with empty tables.
+ *
  * @returns The number of histories
  * @throws Error with the shortest failing history in words, and how to run it again
  */

@@ -27,8 +27,8 @@ export const accidents = [
 export type Accident = (typeof accidents)[number];
 
 /**
- * One step of a history. `pick` selects one of the currently possible targets (modulo their number), so that a step stays meaningful when
- * shrinking removes earlier steps. Without a target, the step does nothing.
+ * One step of a history. `pick` selects one of the currently possible targets (modulo their number), so that a step
+ * stays meaningful when shrinking removes earlier steps. Without a target, the step does nothing.
  */
 export type Command =
   | { do: 'record'; session: number; how: 'plain' | 'recorder'; drafts: number[]; savepoint: 'none' | 'raw' | 'nested' }
@@ -110,8 +110,8 @@ const command = fc.oneof(
 ) as fc.Arbitrary<Command>;
 
 /**
- * Two arrays with a combined average length of 55, because the length of a single one would often be near zero. Shrinks to an empty
- * history.
+ * Two arrays with a combined average length of 55, because the length of a single one would often be near zero. Shrinks
+ * to an empty history.
  */
 export const historyArbitrary: fc.Arbitrary<Command[]> = fc.noBias(
   fc

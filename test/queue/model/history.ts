@@ -104,8 +104,8 @@ export class History {
   }
 
   /**
-   * Ends everything that is open and lets all further sends succeed. Then every committed delivery must be sent, except those behind a
-   * failed one, which must be sent after an operator has retried it.
+   * Ends everything that is open and lets all further sends succeed. Then every committed delivery must be sent, except
+   * those behind a failed one, which must be sent after an operator has retried it.
    */
   private async endAll(): Promise<void> {
     const { model } = this.stage;

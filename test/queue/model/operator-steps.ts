@@ -57,7 +57,10 @@ export class OperatorSteps {
     audit.push(`delivery_cancelled ${actor} ${id}`);
   }
 
-  /** Usually chooses a delivery that fits the action, and never one with a locked row, for which the history would wait forever. */
+  /**
+   * Usually chooses a delivery that fits the action, and never one with a locked row, for which the history would wait
+   * forever.
+   */
   private choose(pick: number, isFit: (delivery: ModelDelivery) => boolean): number | undefined {
     const { model } = this.stage;
     const free = model.all(({ n }) => n !== model.locked);
@@ -154,8 +157,9 @@ export class OperatorSteps {
         WHERE ${these}`,
       keys,
     );
-    for (const line of model.lines.values())
+    for (const line of model.lines.values()) {
       if (free.includes(lockOf(line))) this.checks.moveOrdinals(line.numbers, days31);
+    }
     for (const key of free) this.everIdle.add(key);
     return new Set(free);
   }

@@ -45,8 +45,8 @@ interface Line extends Place {
 const nameOf = ({ channel, key }: Place): string => `${channel}/${key}`;
 
 /**
- * The queue in plain TypeScript: committed deliveries, possible claims and effects of outcomes. The model has no SQL, indexes or clock:
- * histories make deliveries due and end leases, here and in the tables.
+ * The queue in plain TypeScript: committed deliveries, possible claims and effects of outcomes. The model has no SQL,
+ * indexes or clock: histories make deliveries due and end leases, here and in the tables.
  */
 export class QueueModel {
   readonly deliveries = new Map<number, ModelDelivery>();
@@ -101,7 +101,10 @@ export class QueueModel {
     return this.lines.get(nameOf(place))?.numbers ?? [];
   }
 
-  /** Deliveries that still block their key, in commit order. A cancelled one with an expired lease does so until a scan notices. */
+  /**
+   * Deliveries that still block their key, in commit order. A cancelled one with an expired lease does so until a scan
+   * notices.
+   */
   unfinished(place: Place): ModelDelivery[] {
     return this.lineOf(place)
       .filter((n) => !this.removed.has(n))
@@ -218,8 +221,8 @@ export class QueueModel {
   }
 
   /**
-   * A claim was given back, as if it had never been made. If another claim has taken the delivery over, the crash that it counted is
-   * subtracted.
+   * A claim was given back, as if it had never been made. If another claim has taken the delivery over, the crash that
+   * it counted is subtracted.
    */
   giveBack(n: number, token: string, attempt: number): void {
     const delivery = this.deliveries.get(n);
@@ -291,8 +294,8 @@ export class QueueModel {
   }
 
   /**
-   * Failed deliveries that have blocked their keys for 30 days, with those waiting behind them. @param isHeld Whether an open recorder
-   * holds the key
+   * Failed deliveries that have blocked their keys for 30 days, with those waiting behind them. @param isHeld Whether
+   * an open recorder holds the key
    */
   abandonable(isHeld: (place: Place) => boolean): { failure: ModelDelivery; waiting: ModelDelivery[] }[] {
     return [...this.lines.values()].flatMap((line) => {

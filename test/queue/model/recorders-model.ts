@@ -31,11 +31,12 @@ export type Progress = 'done' | 'waits';
 export const lockOf = ({ channel, key }: Pick<NewDelivery, 'channel' | 'key'>): string => `${channel}/${key}`;
 
 /**
- * The recorders' transactions and their ordering keys in plain TypeScript: who waits for whom, and what a commit makes visible.
+ * The recorders' transactions and their ordering keys in plain TypeScript: who waits for whom, and what a commit makes
+ * visible.
  *
- * Three rules keep the order of steps deterministic. Steps that would deadlock are skipped. Only one step at a time waits for the same key,
- * because PostgreSQL doesn't define which of several continues first. A savepoint isn't rolled back if PostgreSQL doesn't define when a
- * wait ends ({@link mayRollBackToSavepoint}).
+ * Three rules keep the order of steps deterministic. Steps that would deadlock are skipped. Only one step at a time
+ * waits for the same key, because PostgreSQL doesn't define which of several continues first. A savepoint isn't rolled
+ * back if PostgreSQL doesn't define when a wait ends ({@link mayRollBackToSavepoint}).
  */
 export class RecordersModel {
   private readonly open = new Map<number, Transaction>();
@@ -163,9 +164,9 @@ export class RecordersModel {
   }
 
   /**
-   * False if another transaction waits for a key that was locked in an inner savepoint that has been released. After the release, the
-   * waiting transaction either waits for the end of the whole transaction or sees that the outer savepoint was rolled back, depending on
-   * timing.
+   * False if another transaction waits for a key that was locked in an inner savepoint that has been released. After
+   * the release, the waiting transaction either waits for the end of the whole transaction or sees that the outer
+   * savepoint was rolled back, depending on timing.
    */
   mayRollBackToSavepoint(session: number): boolean {
     const { savepoints, holds } = this.open.get(session)!;
@@ -183,7 +184,8 @@ export class RecordersModel {
   }
 
   /**
-   * After locks were released: which sessions continue, and how far. A commit releases locks too, so this repeats until nothing changes.
+   * After locks were released: which sessions continue, and how far. A commit releases locks too, so this repeats until
+   * nothing changes.
    */
   wakeUp(): { session: number; step: 'record' | 'commit'; progress: Progress }[] {
     const woken: { session: number; step: 'record' | 'commit'; progress: Progress }[] = [];

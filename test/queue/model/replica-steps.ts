@@ -123,8 +123,9 @@ export class ReplicaSteps {
         () => [`#${n}`, this.stage.model.deliveries.get(n)],
       );
     }
-    if (claims.length > 0)
+    if (claims.length > 0) {
       this.stage.say(`replica ${replica} claims ${taken.map((n) => this.stage.name(n)).join(', ')}`);
+    }
     for (const claim of claims) this.hold(replica, claim);
     return taken;
   }

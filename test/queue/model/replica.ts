@@ -41,7 +41,11 @@ class Line {
     private readonly unlocked: () => Promise<void>,
   ) {}
 
-  /** Lets the next settle have an accident. @returns Resolves when it has happened */
+  /**
+   * Lets the next settle have an accident.
+   *
+   * @returns Resolves when it has happened
+   */
   letHappen(accident: Accident): Promise<void> {
     this.accident = accident;
     this.happened = gate();
@@ -67,8 +71,9 @@ class Line {
     } else if (accident !== 'the request is lost') {
       if (accident === 'killed after the commit') this.dead = true;
       const rows = await this.database.query<Row>(name, text, values);
-      for (const row of rows as unknown as SettleRow[])
+      for (const row of rows as unknown as SettleRow[]) {
         if (row.answer === 'locked') this.locked.add(claims[row.after - 1]!);
+      }
       if (accident === 'none') return rows;
     }
     this.happened.open();

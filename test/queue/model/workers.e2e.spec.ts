@@ -114,7 +114,11 @@ class Run {
   }
 }
 
-/** Runs the plan's transactions, several at a time. @returns The numbers of the committed deliveries */
+/**
+ * Runs the plan's transactions, several at a time.
+ *
+ * @returns The numbers of the committed deliveries
+ */
 async function record(
   app: DeliveriesApp,
   plan: Plan,

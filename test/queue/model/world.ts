@@ -7,7 +7,10 @@ import { type ChannelName, replicaCount } from './commands';
 
 const hour = 3_600_000;
 
-/** The channels' settings. Delays and leases are so long that none ends during a history; histories end them in the tables. */
+/**
+ * The channels' settings. Delays and leases are so long that none ends during a history; histories end them in the
+ * tables.
+ */
 export const limits = {
   mail: { maxAge: 24 * hour, maxAttempts: undefined, retry: { first: hour, max: 5 * hour } },
   hook: { maxAge: 24 * hour, maxAttempts: 2, retry: { first: hour, max: 5 * hour } },

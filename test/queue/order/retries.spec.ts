@@ -21,8 +21,8 @@ describe('a delivery that waits for its retry blocks its own key and no other [B
   });
 
   /**
-   * Sends the first delivery of K1, which is rejected, and then records K2 and one without a key. Resolves when the first attempt is
-   * settled.
+   * Sends the first delivery of K1, which is rejected, and then records K2 and one without a key. Resolves when the
+   * first attempt is settled.
    */
   async function refused(to: Receiver): Promise<string> {
     app = await startDeliveriesApp(database.url, [to.channel]);

@@ -31,7 +31,11 @@ function claimer(): Claimer {
   return new Claimer(workerDatabase, '"deliveries"');
 }
 
-/** Claims until nothing is left, as a worker does. @returns The claimed keys of each scan */
+/**
+ * Claims until nothing is left, as a worker does.
+ *
+ * @returns The claimed keys of each scan
+ */
 async function pass(heads: Claimer, cursor: ScanCursor, slots: number, most = 50): Promise<string[][]> {
   const looks: string[][] = [];
   cursor.changed();

@@ -25,7 +25,11 @@ import { bodySql as inboxBodySql } from '../../../libs/webhooks/src/inbox/inbox.
 import { insertSql } from '../../../libs/webhooks/src/message/attempt-log';
 import { bodySql } from '../../../libs/webhooks/src/message/large-bodies';
 
-/** The statements of the workers that have a function: those that run for deliveries or at each poll. @param schema quoted */
+/**
+ * The statements of the workers that have a function: those that run for deliveries or at each poll.
+ *
+ * @param schema quoted
+ */
 export function frequentStatements(schema: string): [name: string, text: string][] {
   const { plain, park, makeReady, lanes, heads, held, wake, wakeAll, floors, lanesFromFloors, headsFromFloors } =
     statements;

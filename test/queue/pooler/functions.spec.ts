@@ -55,7 +55,11 @@ async function behindPooler({ grants = grantsOf('rights', 'application', role), 
   await workers.query('first', 'SELECT', []);
   const claimer = new Claimer(workers, schema);
   const roundTrips = watchRoundTrips();
-  /** Claims a delivery and checks its values. @returns the round trips */
+  /**
+   * Claims a delivery and checks its values.
+   *
+   * @returns the round trips
+   */
   const claim = async (): Promise<string[]> => {
     roundTrips.length = 0;
     expect(await claimer.claim('parcels', 1, 60_000, 0)).toMatchObject([

@@ -42,8 +42,9 @@ export async function poolerLineTo(
         rest = rest.subarray(startUp.length);
         started = true;
         const settings = parametersOf(startUp);
-        if (settings.delete('options') && options !== 'ignores')
+        if (settings.delete('options') && options !== 'ignores') {
           return void client.end(refusal(options === 'refuses' ? '08P01' : 'XX000'));
+        }
         upstream.write(startUpOf(settings));
       }
       if (!started) return;

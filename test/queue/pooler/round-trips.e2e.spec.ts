@@ -60,8 +60,9 @@ for (const events of [5, 50]) {
       captureLog();
       try {
         const webhooks = app.module.get<Webhooks<typeof oneEventType>>(Webhooks);
-        for (const ordered of [false, true])
+        for (const ordered of [false, true]) {
           await webhooks.of('acme').create({ url: `${receiver.url}?${ordered}`, ordered });
+        }
         for (let n = 0; n < events; n += 1) {
           await record(app, edit(n, { id: `lamp-${n}`, shop: `shop-${n % 3}` }));
           for (const place of [{}, { lane: 'a' }, { orderingKey: 'a' }]) await enqueue(app, mail, [{}], place);

@@ -39,8 +39,9 @@ export async function describeStatement(
 }
 
 /**
- * Writes the migration of this version. It creates the functions that all others lack, and drops those that neither today's code nor the
- * last release calls. Their text is removed from the earlier migrations, so that a new database never creates them.
+ * Writes the migration of this version. It creates the functions that all others lack, and drops those that neither
+ * today's code nor the last release calls. Their text is removed from the earlier migrations, so that a new database
+ * never creates them.
  */
 export async function writeFunctions(client: Client, version: number): Promise<void> {
   const earlier = migrationSteps.slice(0, version - 1);
@@ -76,7 +77,11 @@ function droppedIn(file: string): string[] {
   return list?.match(/worker_\w+/g) ?? [];
 }
 
-/** Removes these entries from the lists `functions` of all migrations. @returns the files that have changed */
+/**
+ * Removes these entries from the lists `functions` of all migrations.
+ *
+ * @returns the files that have changed
+ */
 function removeFromMigrations(names: readonly string[]): string[] {
   const entries = new RegExp(String.raw`^  \{\n    name: '(?:${names.join('|')})',\n[^]*?^  \},\n`, 'gm');
   const changedFiles: string[] = [];

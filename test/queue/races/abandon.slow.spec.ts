@@ -44,7 +44,11 @@ async function session(...statements: string[]): Promise<Client> {
   return other;
 }
 
-/** Blocks every abandonment after it has taken its locks and before it commits. @returns A function that unblocks it */
+/**
+ * Blocks every abandonment after it has taken its locks and before it commits.
+ *
+ * @returns A function that unblocks it
+ */
 async function holdUpAbandonment(): Promise<() => Promise<unknown>> {
   await database.query(`
     CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_xact_lock(42); RETURN OLD; END $$;

@@ -248,7 +248,8 @@ describe('one key in two concurrent transactions', () => {
   );
 
   it.each(races)('$owner.transaction; $began began first; the holder ends with $end', async ({ owner, began, end }) => {
-    let holder: Party, waiter: Party;
+    let holder: Party;
+    let waiter: Party;
     if (began === 'the holder') {
       holder = await begin();
       waiter = await begin(owner);

@@ -40,6 +40,7 @@ async function session(): Promise<Client> {
 
 /**
  * A statement that stops between its snapshot and its locks.
+ *
  * @param text inserts the condition at which it waits
  * @returns `release` lets it continue
  */

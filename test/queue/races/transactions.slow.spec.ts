@@ -324,7 +324,10 @@ describe('a missing await', () => {
   });
 });
 
-/** A random step of a transaction. A record that isn't awaited at once is awaited with others at the end of its level, or never. */
+/**
+ * A random step of a transaction. A record that isn't awaited at once is awaited with others at the end of its level,
+ * or never.
+ */
 type Step =
   | { readonly record: 'awaited' | 'together' | 'forgotten'; readonly isKeyed: boolean; readonly takes: number }
   | { readonly nested: 'typeorm' | 'sql'; readonly steps: readonly Step[]; readonly fails: boolean };

@@ -287,7 +287,11 @@ async function isNeeded(name: string, { right, table }: Right): Promise<boolean>
   return false;
 }
 
-/** Whether a statement fails for lack of rights. @param change runs first, and is rolled back */
+/**
+ * Whether a statement fails for lack of rights.
+ *
+ * @param change runs first, and is rolled back
+ */
 async function isRefused(name: string, text: string, change = ''): Promise<boolean> {
   await database.query(`BEGIN; ${change}; SET LOCAL ROLE ${name}`);
   try {
@@ -430,8 +434,9 @@ describe('a role that only records', () => {
       const grants = [...grantsOf('rights-of-recording', 'web', webRole), ...grantsOf(block, 'web', webRole)];
       await giveAll(grants);
       expect(await publish(more)).toEqual({ id: expect.any(String), duplicate: false });
-      for (const isRepeat of [false, true])
+      for (const isRepeat of [false, true]) {
         expect(await publish(more, isRepeat)).toEqual({ id: expect.any(String), duplicate: 'key' in more });
+      }
       for (const { right, table } of rightsIn(grantsOf(block, 'web', webRole)).filter((each) => !isOfQueue(each))) {
         await database.query(`REVOKE ${right} ON deliveries.${table} FROM ${webRole}`);
         expect([right, await publish(more, true).catch(({ code }) => code)]).toEqual([right, '42501']);

@@ -49,8 +49,8 @@ let app: DeliveriesApp;
 let channel: ScriptedChannel;
 const RealDate = Date;
 /**
- * The real time in ms since 1970, even while a test fakes `Date`. PostgreSQL on this machine uses the same clock. A time based on the start
- * of the process (`performance.timeOrigin`) would be wrong after the machine's clock is set.
+ * The real time in ms since 1970, even while a test fakes `Date`. PostgreSQL on this machine uses the same clock. A
+ * time based on the start of the process (`performance.timeOrigin`) would be wrong after the machine's clock is set.
  */
 const now = (): number => RealDate.now();
 

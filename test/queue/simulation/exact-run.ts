@@ -7,7 +7,10 @@ import { useSimulator } from './simulator';
 export const stream = (count: number, gapMs: number, fromMs = 500): Burst[] =>
   Array.from({ length: count }, (_, index) => ({ atMs: fromMs + index * gapMs, count: 1 }));
 
-/** @returns a function that plays a plan, and checks that it breaks no rule and that its counts are the same in every run */
+/**
+ * @returns a function that plays a plan, and checks that it breaks no rule and that its counts are the same in every
+ *   run
+ */
 export function useExactRuns(): (plan: Plan) => Promise<Report> {
   const simulator = useSimulator();
   return async (plan) => {

@@ -40,8 +40,8 @@ function runsOf(argument: string): Run[] {
 let unfinished: string | undefined;
 
 /**
- * Makes every early end a failure that names the run. Without this, a signal and an empty event loop end the command without a word, and
- * so does `ts-hook.cjs` when the parent process has gone.
+ * Makes every early end a failure that names the run. Without this, a signal and an empty event loop end the command
+ * without a word, and so does `ts-hook.cjs` when the parent process has gone.
  */
 function reportEarlyEnd(): void {
   const parentPid = process.ppid;

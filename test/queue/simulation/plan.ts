@@ -95,8 +95,8 @@ export interface Behaviour {
   /** How long such a hold lasts. Default: 2,000. */
   readonly holdMs?: number;
   /**
-   * The jobs call an API that accepts `calls[i]` calls in its i-th window of time, and any number after the last window. It refuses
-   * the others with a `Retry-After` until the window's end.
+   * The jobs call an API that accepts `calls[i]` calls in its i-th window of time, and any number after the last
+   * window. It refuses the others with a `Retry-After` until the window's end.
    */
   readonly quota?: { readonly windowMs: number; readonly calls: readonly number[] };
 }

@@ -10,6 +10,7 @@ export function withRun({ seed, plan }: Run, problems: readonly object[]): objec
 
 /**
  * Lists the regressions that are not intended, and the intended ones that no longer occur.
+ *
  * @param name of the plan, or its seed
  */
 export function unexpectedDifferences(name: string | number, released: Report, today: Report): object[] {

@@ -1,6 +1,9 @@
 import { createHash } from 'node:crypto';
 
-/** A seeded stream of random numbers. Each purpose has its own stream, so that a change to the engine leaves the traffic as it was. */
+/**
+ * A seeded stream of random numbers. Each purpose has its own stream, so that a change to the engine leaves the traffic
+ * as it was.
+ */
 export class Random {
   private readonly state: Int32Array;
 

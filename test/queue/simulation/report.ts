@@ -36,7 +36,10 @@ export interface LaneReport {
   /** Jobs that succeeded, or that a newer one replaced. */
   readonly ended: number;
   readonly attempts: number;
-  /** The time from a job's commit to its first attempt, or to the end of the run. By account; jobs without one are under `all`. */
+  /**
+   * The time from a job's commit to its first attempt, or to the end of the run. By account; jobs without one are under
+   * `all`.
+   */
   readonly waits: Readonly<Record<string, { readonly medianMs: number; readonly maxMs: number }>>;
 }
 

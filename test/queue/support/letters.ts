@@ -28,7 +28,10 @@ type LetterDrafts = Drafts<Letter, Addressee>;
 export class Letters implements ChannelHandler<Letter, Addressee> {
   readonly arrived: Delivery<Letter, Addressee>[] = [];
 
-  /** Replace it to change the deliveries of events. By default an event `letters_written` causes one letter for each of its texts. */
+  /**
+   * Replace it to change the deliveries of events. By default an event `letters_written` causes one letter for each of
+   * its texts.
+   */
   fanOut: (event: DeliveryEvent, tx: EntityManager) => LetterDrafts | Promise<LetterDrafts> = lettersWritten;
 
   deliveries(event: DeliveryEvent, tx: EntityManager): LetterDrafts | Promise<LetterDrafts> {
@@ -57,8 +60,8 @@ export const letter = (text: string): DeliveryDraft<Letter, Addressee> => ({
 let probes = 0;
 
 /**
- * Commits a letter and waits until it has arrived. Claims take the delivery that has been due longest, so anything recorded earlier that
- * was visible and due would have been sent as well.
+ * Commits a letter and waits until it has arrived. Claims take the delivery that has been due longest, so anything
+ * recorded earlier that was visible and due would have been sent as well.
  */
 export async function claimHasRun(app: DeliveriesApp): Promise<void> {
   const letters = app.module.get(Letters);

@@ -29,8 +29,9 @@ describe.each(clientNames)('with %s', (name) => {
 
   it('rejects if a failing listener would undo an event or a write of its caller', async () => {
     const recorder = await stage.client(name);
-    for (const work of [(tx: any) => recorder.record(tx, paid), (tx: any) => run(tx, note('order'))])
+    for (const work of [(tx: any) => recorder.record(tx, paid), (tx: any) => run(tx, note('order'))]) {
       await expect(besideFailingListener(recorder, work)).rejects.toThrow(/undone alone.*recorder\.outside/);
+    }
     expect(await stage.stored()).toEqual([]);
   });
 
@@ -91,8 +92,9 @@ it("sees the operations of Prisma's models, and tx.query of its TransactionHost"
     'CREATE TABLE IF NOT EXISTS account (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), handle text)',
   );
   const { recorder } = await stage.application('Prisma and @nestjs-cls/transactional');
-  for (const work of [(tx: any) => tx.account.deleteMany(), (tx: any) => tx.query(note('order'))])
+  for (const work of [(tx: any) => tx.account.deleteMany(), (tx: any) => tx.query(note('order'))]) {
     await expect(besideFailingListener(recorder, work)).rejects.toThrow(/undone alone/);
+  }
   expect(await recorder.transaction((tx: any) => tx.account.findFirst())).toBeNull();
 });
 

@@ -115,7 +115,7 @@ describe.each(withPackage)('with %s', (client) => {
     expect(stored).toEqual([...moments, 'whole']);
   });
 
-  if (client !== 'nestjs-cls with Kysely')
+  if (client !== 'nestjs-cls with Kysely') {
     it('moves a late nested transaction of the client as a whole', async () => {
       const nested = (first: string, second: string) =>
         current()[client.endsWith('Prisma') ? '$transaction' : 'transaction']((tx: any) =>
@@ -128,6 +128,7 @@ describe.each(withPackage)('with %s', (client) => {
       expect((await run(start)).stored).toEqual(['a', 'b']);
       expect((await run(start, { ending: failure })).stored).toEqual([]);
     });
+  }
 
   it("hands out the callback's tx, which never reaches the pool", async () => {
     const { result, listeners, stored } = await run((at, tx) => {
@@ -151,7 +152,7 @@ describe.each(withPackage)('with %s', (client) => {
     expect(stored).toEqual(['a', 'b', 'c']);
   });
 
-  if (client === 'nestjs-cls with Prisma')
+  if (client === 'nestjs-cls with Prisma') {
     it('holds the methods of an extension, and lists of operations', async () => {
       const start = ({ closing }: Moments) => [
         closing.then(() => current().account.signUp('a')),
@@ -161,13 +162,15 @@ describe.each(withPackage)('with %s', (client) => {
       expect((await run(start)).stored).toEqual(['a', 'b', 'c']);
       expect((await run(start, { ending: failure })).stored).toEqual([]);
     });
+  }
 
-  if (client === 'nestjs-cls with Drizzle')
+  if (client === 'nestjs-cls with Drizzle') {
     it('holds relational queries', async () => {
       const start = ({ closing }: Moments) => [closing.then(() => current().query.account.findMany())];
       expect((await run(start)).listeners).toEqual(['resolved']);
       expect((await run(start, { ending: failure })).listeners).toEqual([refused]);
     });
+  }
 
   it('refuses a late record, but not a late emit', async () => {
     const record = (tx: any) =>
@@ -323,7 +326,7 @@ describe.each((Object.keys(clients) as ClientName[]).filter((name) => !withPacka
   (client) => {
     useApplication(client);
 
-    if (survivesFailedCommit(client))
+    if (survivesFailedCommit(client)) {
       it('stores nothing that is written on tx around a failed COMMIT, and frees the connection', async () => {
         // Sequelize prints a failed COMMIT.
         jest.spyOn(console, 'warn').mockImplementation();
@@ -343,8 +346,9 @@ describe.each((Object.keys(clients) as ClientName[]).filter((name) => !withPacka
           stored: ['outside'],
         });
       });
+    }
 
-    if (client === 'pg')
+    if (client === 'pg') {
       it("a handler's first statement can be a cursor or a stream that it closes unread", async () => {
         const [Cursor, QueryStream] = [require('pg-cursor'), require('pg-query-stream')];
         const uses: Record<string, (tx: any) => unknown> = {
@@ -353,12 +357,14 @@ describe.each((Object.keys(clients) as ClientName[]).filter((name) => !withPacka
           read: async (tx) => expect(await tx.query(new Cursor('SELECT 1 AS n')).read(2)).toEqual([{ n: 1 }]),
           stream: (tx) => tx.query(new QueryStream('SELECT 1')).destroy(),
         };
-        for (const [name, use] of Object.entries(uses))
+        for (const [name, use] of Object.entries(uses)) {
           await app.inHandler(async (tx) => (await use(tx), write(name, tx)));
+        }
         expect(await takeWritten(observer)).toEqual(Object.keys(uses));
       });
+    }
 
-    if (client === 'Knex' || client === 'Prisma')
+    if (client === 'Knex' || client === 'Prisma') {
       it('a SELECT beside a failing nested call rejects, but not one before it', async () => {
         const select = (tx: any) => runnerOf(client.toLowerCase() as never)(tx, 'SELECT 1');
         const failing = () => outcomeOf(app.recorder.transaction((tx) => write(taken, tx)));
@@ -367,5 +373,6 @@ describe.each((Object.keys(clients) as ClientName[]).filter((name) => !withPacka
         ).rejects.toThrow(/undone alone/);
         await app.recorder.transaction((tx) => select(tx).then(failing));
       });
+    }
   },
 );

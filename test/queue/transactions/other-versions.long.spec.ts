@@ -4,8 +4,9 @@ import { installOtherVersions } from './clients/install';
 // Postgres.js 3, MikroORM 7 and Kysely 0.29.
 
 const load = installOtherVersions('other-transactions');
-for (const name of ['pg', 'typeorm', 'postgres', 'kysely', '@mikro-orm/postgresql'])
+for (const name of ['pg', 'typeorm', 'postgres', 'kysely', '@mikro-orm/postgresql']) {
   jest.doMock(name, () => load(name));
+}
 jest.doMock('./clients/prisma', () => ({
   openPrisma: (url: string, _load: unknown, _compiler: unknown, max?: number) =>
     jest.requireActual('./clients/prisma').openPrisma(url, load, 'query_compiler_bg', max),

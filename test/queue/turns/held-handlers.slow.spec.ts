@@ -19,7 +19,11 @@ const tenant = ({ shop }: Order) => shop;
 
 afterEach(() => jest.spyOn(Claimer.prototype, 'claimLanes').mockRestore());
 
-/** Starts a handler, and has the order -1 hold it for an hour. @returns `ran`: the other orders */
+/**
+ * Starts a handler, and has the order -1 hold it for an hour.
+ *
+ * @returns `ran`: the other orders
+ */
 async function held(options: Partial<DeliveryHandlerOptions<Order>>, settings?: TestOptions, ...others: unknown[]) {
   const ran: number[] = [];
   // A success would end the hold.

@@ -37,8 +37,9 @@ beforeAll(() => {
 afterAll(() => jest.restoreAllMocks());
 
 /**
- * Gives each receiver a backlog, and ends the oldest attempts `together` at a time, each after more than a second. Timers would end them in
- * random bunches, and a turn takes all slots that are free.
+ * Gives each receiver a backlog, and ends the oldest attempts `together` at a time, each after more than a second.
+ * Timers would end them in random bunches, and a turn takes all slots that are free.
+ *
  * @returns who got the attempts after the first fill, which a new process gives to the first names
  */
 async function attemptsOf(names: string[], count: number, together: number): Promise<string[]> {

@@ -77,7 +77,11 @@ describe('many commits', () => {
   beforeEach(() => jest.useFakeTimers());
   afterEach(() => jest.useRealTimers());
 
-  /** Commits for a second. @returns the number of wake-ups, and the longest wait for one in ms */
+  /**
+   * Commits for a second.
+   *
+   * @returns the number of wake-ups, and the longest wait for one in ms
+   */
   async function commitEvery(ms: number, client: keyof typeof commit) {
     const waiting: number[] = [];
     let [wakeUps, longest] = [0, 0];

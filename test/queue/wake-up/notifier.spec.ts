@@ -3,7 +3,11 @@ import { WakeUps } from 'nest-deliveries';
 beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());
 
-/** The wake-ups of a process without workers. @param takes how long PostgreSQL needs for a notification, in ms */
+/**
+ * The wake-ups of a process without workers.
+ *
+ * @param takes how long PostgreSQL needs for a notification, in ms
+ */
 function recorder(takes = 0) {
   /** The number of deliveries in each notification that was sent. */
   const sent: number[] = [];

@@ -6,7 +6,11 @@ export interface Statement {
   isDone: boolean;
 }
 
-/** Records the statements of all workers in this process, until the mocks are restored. @param before runs before each one */
+/**
+ * Records the statements of all workers in this process, until the mocks are restored.
+ *
+ * @param before runs before each one
+ */
 export function watchStatements(
   before?: (on: WorkerDatabase, name: string, text: string, values: unknown[]) => Promise<void>,
 ) {
@@ -34,7 +38,10 @@ export function watchStatements(
   };
 }
 
-/** The buffers that a statement of the workers reads. When it resolves, its changes are rolled back and its locks released. */
+/**
+ * The buffers that a statement of the workers reads. When it resolves, its changes are rolled back and its locks
+ * released.
+ */
 export function buffersOf(database: WorkerDatabase, text: string, values: unknown[]): Promise<number> {
   const options = { deadline: 60_000, signal: new AbortController().signal };
   return database.transaction(async (run) => {

@@ -59,7 +59,10 @@ export function testBackOffice(release: Release, start: StartOld): void {
       return { shop, stop, submit: (note: Submission) => submit(shop, note) };
     }
 
-    /** The two take turns with notes of one key, and each repeats those of the other. Returns the processes that ran them. */
+    /**
+     * The two take turns with notes of one key, and each repeats those of the other. Returns the processes that ran
+     * them.
+     */
     async function exchange(key: string, count: number, older: Submit, newer: Submit): Promise<number[]> {
       const texts = Array.from({ length: count }, (_, nth) => `${key} ${nth}`);
       for (const [nth, text] of texts.entries()) {

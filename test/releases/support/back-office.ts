@@ -110,7 +110,10 @@ export function backOffice(instead: (text: string) => Outcome | Promise<Outcome>
 export const record = ({ recorder }: Shop, note: Note): Promise<unknown> =>
   recorder.transaction((tx) => recorder.record(tx, orderPaid(note)));
 
-/** Stores a note as a message of each sender but `except`, and returns their states. The same note makes the same messages. */
+/**
+ * Stores a note as a message of each sender but `except`, and returns their states. The same note makes the same
+ * messages.
+ */
 export async function store({ module }: Shop, note: Note, except?: string): Promise<string[]> {
   const id = `${note.key}/${note.text}`;
   const body = Buffer.from(JSON.stringify({ id, type: 'invoice.paid', action: 'opened', ...note }));
@@ -150,7 +153,10 @@ export async function publish({ module, recorder }: Shop, tenant: string, { key,
 
 export type Submission = Note & { readonly except?: string };
 
-/** Stores a note in the inbox. If it is new there, also records it, and publishes it to the tenant `ordered`. Returns the inbox's states. */
+/**
+ * Stores a note in the inbox. If it is new there, also records it, and publishes it to the tenant `ordered`. Returns
+ * the inbox's states.
+ */
 export async function submit(shop: Shop, { except, ...note }: Submission): Promise<string[]> {
   const states = await store(shop, note, except);
   if (states.includes('stored')) await Promise.all([record(shop, note), publish(shop, 'ordered', note)]);

@@ -37,7 +37,9 @@ const root = join(__dirname, '..', '..', '..');
 const cache = join(root, '.data', 'releases');
 
 /**
- * Extracts the files of a release from git, once, and returns their folder. Tests share it: don't change anything in it.
+ * Extracts the files of a release from git, once, and returns their folder. Tests share it: don't change anything in
+ * it.
+ *
  * @throws Error if the clone doesn't have the release's commit
  */
 export function checkout(release: Release): string {
@@ -73,7 +75,10 @@ export function spawnRelease(release: Release, entryFile: string, options: TsChi
   });
 }
 
-/** The release's own hook, which reads the path aliases from the release's tsconfig.json. Up to 1.3.0, it was in test/support. */
+/**
+ * The release's own hook, which reads the path aliases from the release's tsconfig.json. Up to 1.3.0, it was in
+ * test/support.
+ */
 function tsHookOf(release: Release): string {
   const folder = checkout(release);
   const hook = join(folder, 'scripts/ts-hook.cjs');

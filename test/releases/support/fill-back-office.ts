@@ -21,6 +21,7 @@ import type { Shop } from './shop';
 
 /**
  * Does the part that needs workers, and returns the part that must follow when no more workers will start.
+ *
  * @param start starts the shop with the storage keys `keys`
  */
 export async function fillBackOffice(

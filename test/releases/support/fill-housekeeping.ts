@@ -6,7 +6,10 @@ import type { Expected } from './fixture';
 import { drinkTaken, housekeeping, inventory, roomLeft, shirtHandedIn } from './housekeeping';
 import { startShop } from './shop';
 
-/** Leaves a schedule with a missed tick, a reaction that waits, a streak of failures, and a handler on hold with waiting deliveries. */
+/**
+ * Leaves a schedule with a missed tick, a reaction that waits, a streak of failures, and a handler on hold with waiting
+ * deliveries.
+ */
 export async function fillHousekeeping(
   url: string,
   query: (text: string) => Promise<unknown[]>,

@@ -6,8 +6,8 @@ import { startShop } from './shop';
 import { albumAsked, filmHandedIn, portraitAsked, printAsked, studio } from './studio';
 
 /**
- * Leaves a result, a postponed job, prints of several levels, and a schedule that is off and has missed a tick.
- * An album with progress has the only seat, and another waits for it. Its application runs until the process ends.
+ * Leaves a result, a postponed job, prints of several levels, and a schedule that is off and has missed a tick. An
+ * album with progress has the only seat, and another waits for it. Its application runs until the process ends.
  */
 export async function fillStudio(
   url: string,

@@ -31,7 +31,10 @@ export interface Expected {
   readonly failed: string[];
   /** By path. A request must verify with each of them. */
   readonly secrets: Record<string, Secrets[]>;
-  /** Of releases that run `back-office.ts`: what the inbox has stored, and lists of messages that must arrive in this order. */
+  /**
+   * Of releases that run `back-office.ts`: what the inbox has stored, and lists of messages that must arrive in this
+   * order.
+   */
   backOffice?: { readonly stored: Note[]; readonly sequences: Message[][] };
   /** Of releases that run `bookings.ts`: messages that wait for the subscriber, and must arrive in this order. */
   bookings?: { readonly inOrder: Message[] };

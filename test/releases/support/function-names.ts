@@ -13,7 +13,10 @@ export function functionsCreatedBy(steps: readonly MigrationStep[]): string[] {
   return statements.map((statement) => /worker_\w+/.exec(statement)![0]);
 }
 
-/** The worker functions that must exist after the migration `version`: those of today's code, and those of the last release before it. */
+/**
+ * The worker functions that must exist after the migration `version`: those of today's code, and those of the last
+ * release before it.
+ */
 export async function functionsToKeep(version: number): Promise<Set<string>> {
   const ofToday = frequentStatements(schema).map(([name, text]) => functionNameOf(schema, name, text));
   for (const release of (Object.keys(releases) as Release[]).toReversed()) {

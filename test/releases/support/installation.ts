@@ -38,6 +38,7 @@ export type Installation = Awaited<ReturnType<typeof installationOf>>;
 
 /**
  * The database that a release left behind, its receivers, and today's application.
+ *
  * @param template a restored database of the release to copy
  */
 export async function installationOf(release: Release, template?: TestDatabase) {
@@ -75,7 +76,10 @@ export async function installationOf(release: Release, template?: TestDatabase) 
 
   const stop = (): Promise<unknown> => Promise.all(running.splice(0).map(({ module }) => module.close()));
 
-  /** Everything that has arrived, after checking its signatures. The messages of each receiver are in the order of arrival. */
+  /**
+   * Everything that has arrived, after checking its signatures. The messages of each receiver are in the order of
+   * arrival.
+   */
   async function arrived(): Promise<Message[]> {
     const { publicKey } = logoutKeys[fixture.logoutAlg as keyof typeof logoutKeys];
     const requests = receiver.requests.map(async (request) =>
@@ -128,7 +132,10 @@ export async function installationOf(release: Release, template?: TestDatabase) 
       }
     },
 
-    /** All rows and sequences, without what differs between two equal upgrades: their time, their process and the database's oids. */
+    /**
+     * All rows and sequences, without what differs between two equal upgrades: their time, their process and the
+     * database's oids.
+     */
     async contents(): Promise<string> {
       const { database_identity: _, ...rows } = await readRows(database);
       const identity = await database.query(`SELECT table_oid = tableoid AND database_oid = d.oid AS own
@@ -146,7 +153,10 @@ export async function installationOf(release: Release, template?: TestDatabase) 
       );
     },
 
-    /** With applications running: what was due is sent, the rest when its time has come, each message once and in its order. */
+    /**
+     * With applications running: what was due is sent, the rest when its time has come, each message once and in its
+     * order.
+     */
     async expectDrained(): Promise<void> {
       await stopAfter(fixture.due);
       // Not a whole number of minutes, since times are part of some primary keys.

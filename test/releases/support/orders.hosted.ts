@@ -20,8 +20,9 @@ export async function start([, connection, name]: string[]): Promise<Hosted> {
   const app = await (await Test.createTestingModule({ imports, providers: [Orders] }).compile()).init();
   const recorder = app.get(DeliveryRecorder);
   async function answer(ids: string[]): Promise<unknown> {
-    for (const orderId of ids)
+    for (const orderId of ids) {
       await recorder.transaction((tx: PoolClient) => recorder.record(tx, orderPaid({ orderId })));
+    }
     return app.get(DeliveryDrainer).drain();
   }
   return { answer, stop: () => app.close() };

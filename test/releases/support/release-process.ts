@@ -4,7 +4,10 @@ import { endOf } from '../../support/ts-child';
 import { type Release, spawnRelease } from './checkout';
 import type { HostOrder } from './host.child';
 
-/** Runs a file of this folder on the code of a release. The child sends a message when it has started, and one for each that it gets. */
+/**
+ * Runs a file of this folder on the code of a release. The child sends a message when it has started, and one for each
+ * that it gets.
+ */
 export function releaseProcess(release: Release, file: string, args: string[]) {
   const child = spawnRelease(release, `test/releases/support/${file}`, { args: [release, ...args] });
   const ended = endOf(child);

@@ -7,7 +7,11 @@ import type { Message, Secrets } from './fixture';
 import type { Request } from './receiver';
 import { issuer } from './shop';
 
-/** The message in a webhook. @throws unless its signatures verify with all `secrets` */
+/**
+ * The message in a webhook.
+ *
+ * @throws unless its signatures verify with all `secrets`
+ */
 export function verifiedWebhook({ path, headers, rawHeaders, body }: Request, secrets: readonly Secrets[]): Message {
   const ids = new Set<unknown>();
   for (const { secret, publicKey, keyId, signingKey } of secrets) {
@@ -31,7 +35,11 @@ function verifyEd25519(publicKey: string, headers: Record<string, string>, body:
   assert(verify(null, signed, key, Buffer.from(headers['webhook-signature']!.replace('v1a,', ''), 'base64')));
 }
 
-/** The message in a logout token. @throws unless it is signed with `key` */
+/**
+ * The message in a logout token.
+ *
+ * @throws unless it is signed with `key`
+ */
 export async function verifiedLogout({ path, body }: Request, key: KeyObject): Promise<Message> {
   const token = new URLSearchParams(body.toString()).get('logout_token')!;
   const { payload } = await jwtVerify<{ sid: string }>(token, key, { issuer, audience: 'portal', typ: 'logout+jwt' });

@@ -44,14 +44,14 @@ export async function start([, connection, workers]: string[]): Promise<Hosted> 
 
   async function answer(order: Order | null): Promise<string[]> {
     if (order && 'endpoint' in order) await webhooks.of('shop').create({ url: order.endpoint });
-    else if (order)
+    else if (order) {
       await recorder.transaction(async (tx: PoolClient) => {
         const all = Array.from({ length: order.count });
         const message = { tenant: 'shop', type: 'order.paid', body: Buffer.from('{}') } as const;
         if (order.of === 'handler') await recorder.record(tx, all.map(orderPaid));
         else await webhooks.publish(tx, all.fill(message) as (typeof message)[]);
       });
-    else await until('it is idle', isIdle);
+    } else await until('it is idle', isIdle);
     return order ? [] : statements.splice(0).filter((name) => /^deliveries_(claim|heads|notify)/.test(name));
   }
   return { answer, stop: () => app.close() };

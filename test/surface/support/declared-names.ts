@@ -71,7 +71,10 @@ export function declaredNames(program: ts.Program, build: string, entryPoint: st
 const isTypeOnly = ({ declarations = [] }: ts.Symbol): boolean =>
   declarations.some((each) => ts.isTypeOnlyExportDeclaration(each));
 
-/** A tag may be on the declaration, on the name in the list of exports, or on the whole list. Of a method's overloads, the first counts. */
+/**
+ * A tag may be on the declaration, on the name in the list of exports, or on the whole list. Of a method's overloads,
+ * the first counts.
+ */
 function tagsOf(...symbols: ts.Symbol[]): string {
   const found = symbols
     .flatMap(({ declarations = [], flags }) =>

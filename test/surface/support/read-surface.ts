@@ -16,6 +16,7 @@ interface Manifest {
 
 /**
  * Builds the package whose source is in `source`, and reads what it offers.
+ *
  * @returns the files of the report, by name
  */
 export function readSurface(source: string): Map<string, string> {
@@ -31,8 +32,9 @@ export function readSurface(source: string): Map<string, string> {
 
 function build(source: string, folder: string): Manifest {
   const manifest = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as Manifest;
-  for (const file of ['package.json', ...Object.values(manifest.bin ?? {})])
+  for (const file of ['package.json', ...Object.values(manifest.bin ?? {})]) {
     cpSync(join(source, file), join(folder, file));
+  }
   const options = ['-p', 'tsconfig.package.json', '--noCheck', '--checkers', '1', '--outDir', join(folder, 'build')];
   execFileSync(join(root, 'node_modules', '.bin', 'tsc'), options, { cwd: source, stdio: 'inherit' });
   return manifest;

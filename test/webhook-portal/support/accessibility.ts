@@ -14,6 +14,7 @@ let tenants = 0;
 
 /**
  * Opens every page in every state and takes a screenshot to look at.
+ *
  * @returns serious findings of axe-core, and pages that are wider than the screen
  */
 export async function lookAround(stage: PortalStage, options: BrowserContextOptions, name: string): Promise<string[]> {

@@ -4,7 +4,10 @@ import { Webhook as SvixWebhook } from 'svix';
 import { until } from '../../support/until';
 import { addEndpoint, type Customer, publish, verified, visit } from './journeys';
 
-/** What an application does with the API, and what its customer then sees. `test/webhooks/types.ts` has what must not compile. */
+/**
+ * What an application does with the API, and what its customer then sees. `test/webhooks/types.ts` has what must not
+ * compile.
+ */
 export const developerJourneys = {
   async 'publishes the first webhook to an endpoint from the embedded portal'(customer: Customer): Promise<void> {
     const { portal, receiver } = customer;

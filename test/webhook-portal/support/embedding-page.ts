@@ -2,10 +2,17 @@ import { createServer, type Server } from 'node:http';
 import type { BrowserContext, Frame, Page } from 'playwright-core';
 import { listen } from '../../outbound-http/listen';
 
-/** A page of another site (`127.0.0.1` instead of `localhost`) that embeds the portal, like the settings of a SaaS application. */
+/**
+ * A page of another site (`127.0.0.1` instead of `localhost`) that embeds the portal, like the settings of a SaaS
+ * application.
+ */
 export interface EmbeddingPage {
   readonly origin: string;
-  /** Opens the page with third-party cookies blocked. @returns the frame with the portal */
+  /**
+   * Opens the page with third-party cookies blocked.
+   *
+   * @returns the frame with the portal
+   */
   open(context: BrowserContext, page: Page, url: string): Promise<Frame>;
   close(): void;
 }

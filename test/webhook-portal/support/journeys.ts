@@ -185,7 +185,11 @@ export async function probeNetwork(customer: Customer): Promise<void> {
   assert.deepEqual(await portal.getByText(/\d ms/).allTextContents(), []);
 }
 
-/** Adds an endpoint for these types, or for all. @returns its secret */
+/**
+ * Adds an endpoint for these types, or for all.
+ *
+ * @returns its secret
+ */
 export async function addEndpoint({ portal, receiver }: Customer, types: readonly string[] = []): Promise<string> {
   await visit(portal, 'Endpoints');
   await portal.getByRole('link', { name: 'Add endpoint' }).click();

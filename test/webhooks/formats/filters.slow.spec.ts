@@ -51,8 +51,9 @@ it('a filtered message does not fail at a disabled endpoint, or use up a rate li
   const [off, limited] = [await stage.customer(ofShopA), await stage.customer({ ...ofShopA, perSecond: 0.1 })];
   await off.own.disable(off.id);
 
-  for (const { tenant } of [off, limited])
+  for (const { tenant } of [off, limited]) {
     for (const shop of ['b', 'b', 'b', 'a']) await publishMessage(stage, tenant, { data: { shop } });
+  }
   await stage.tester.drain();
 
   expect(await countsAt(off)).toEqual({ filtered: 3, endpoint_disabled: 1 });
@@ -111,8 +112,9 @@ it('subjects keep their order around filtered messages, and none is blocked', as
     refused.size < 3 && !refused.has(String(body)) ? (refused.add(String(body)), 500) : 204,
   );
 
-  for (let at = 0; at < messages.length; at += 10)
+  for (let at = 0; at < messages.length; at += 10) {
     await publishAll(stage, customer.tenant, messages.slice(at, at + 10));
+  }
   await stage.tester.settled({ within: '2m' });
 
   const wanted = messages.filter(({ data }) => data.shop === 'a').map(({ data }) => data.n);
@@ -131,7 +133,10 @@ describe.each([
 ])('a held endpoint, %s', (_, ordered, subjectOf) => {
   const filteredCount = ordered ? 1_000 : 10_000;
 
-  /** An endpoint that has asked for a pause of an hour, and whose next probe is ten hours away. Behind it wait filtered messages and one other. */
+  /**
+   * An endpoint that has asked for a pause of an hour, and whose next probe is ten hours away. Behind it wait filtered
+   * messages and one other.
+   */
   async function held() {
     const stage = await start(
       { formats: { acme } },

@@ -34,8 +34,9 @@ describeInBrowser('the portal of an imported endpoint', () => {
       const findings: string[] = [];
       async function look(name: string, text: string) {
         await page.getByText(text).first().waitFor();
-        if (await page.evaluate('document.documentElement.scrollWidth > innerWidth'))
+        if (await page.evaluate('document.documentElement.scrollWidth > innerWidth')) {
           findings.push(`${name} is too wide`);
+        }
         findings.push(...(await seriousFindings(page)));
         await page.screenshot({ path: join(folder, `portal-format-${name}-${device}.png`), fullPage: true });
       }

@@ -18,7 +18,10 @@ export interface Known {
 
 type Headers = Readonly<Record<string, string>>;
 
-/** Returns the body and all headers that must have come, apart from those of HTTP itself. It may read times and nonces from the request. */
+/**
+ * Returns the body and all headers that must have come, apart from those of HTTP itself. It may read times and nonces
+ * from the request.
+ */
 type Receiver = (known: Known, got: Headers) => { body: string; headers: Headers };
 
 const sign = (key: string, text: string) =>

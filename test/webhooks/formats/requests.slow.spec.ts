@@ -263,8 +263,9 @@ describe('a secret of a format with headers', () => {
     const [own, limited] = [stage.webhooks.of('a'), stage.webhooks.of('a', { limited: true })];
     const refusal = { name: 'WebhookInputError', field: 'secret' };
 
-    for (const secret of ['x'.repeat(1_025), null, 42, Buffer.from('x'), 'half \ud83c'])
+    for (const secret of ['x'.repeat(1_025), null, 42, Buffer.from('x'), 'half \ud83c']) {
       await expect(own.create({ url, secret } as never)).rejects.toMatchObject(refusal);
+    }
     await expect(limited.create({ url, secret: 'x'.repeat(15) })).rejects.toMatchObject(refusal);
     const { endpoint } = await limited.create({ url, secret: 'x'.repeat(16) });
     await expect(limited.rotateSecret(endpoint.id, { secret: '' })).rejects.toMatchObject(refusal);

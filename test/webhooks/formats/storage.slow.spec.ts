@@ -46,8 +46,9 @@ it('forget deletes the endpoint with its sent and filtered messages', async () =
 
   await stage.webhooks.forget(tenant);
 
-  for (const table of ['webhook_endpoints', 'webhook_messages', 'deliveries'])
+  for (const table of ['webhook_endpoints', 'webhook_messages', 'deliveries']) {
     expect(await database().query(`SELECT * FROM deliveries.${table} WHERE tenant = $1`, [tenant])).toEqual([]);
+  }
 });
 
 it('the API of 0.1.0 still registers endpoints with Standard Webhooks', async () => {

@@ -28,7 +28,9 @@ const stage = useStage();
 const limit = 200_000;
 const paths = ['/hooks/github', '/own'];
 /** The bodies that handlers and middleware got, in base64, and what `@Body()` was. */
-let handled: string[], collected: string[], parsed: unknown[];
+let handled: string[];
+let collected: string[];
+let parsed: unknown[];
 beforeEach(() => void ([handled, collected, parsed] = [[], [], []]));
 const base64 = (body: Buffer) => body.toString('base64');
 
@@ -182,8 +184,9 @@ describe.each(platforms)('on %s', (platform) => {
 
   it('gives a controller its parsed body on other hosts', async () => {
     const app = await start(platform);
-    for (const host of [likeVercel, lambda(serverlessHttp, '2.0'), behindParser(express.json({ verify: keepRaw }))])
+    for (const host of [likeVercel, lambda(serverlessHttp, '2.0'), behindParser(express.json({ verify: keepRaw }))]) {
       expect(await answered(host(app)('/own/parsed', json, fromGitHub(json)))).toBe(201);
+    }
     expect(parsed).toEqual(Array(3).fill({ name: 'Zoë é', total: 1 }));
   });
 

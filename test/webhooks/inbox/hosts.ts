@@ -8,7 +8,11 @@ import { send } from './support';
 
 export const express = require('express');
 
-/** Posts to a path, and returns the status. @param staysOpen never ends the request, if the host streams it */
+/**
+ * Posts to a path, and returns the status.
+ *
+ * @param staysOpen never ends the request, if the host streams it
+ */
 export type Post = (path: string, body: Buffer, headers: OutgoingHttpHeaders, staysOpen?: boolean) => Promise<number>;
 export type Host = (app: INestApplication) => Post;
 
@@ -36,7 +40,10 @@ export const reading = (leave: (request: IncomingMessage, body: Buffer) => unkno
     void buffer(request).then((body) => (leave(request, body), inner(request, response)));
   });
 
-/** Models the helpers of `@vercel/node`: `body` is a getter that can throw, and only `read`, `data` and `end` reach a second stream. */
+/**
+ * Models the helpers of `@vercel/node`: `body` is a getter that can throw, and only `read`, `data` and `end` reach a
+ * second stream.
+ */
 export const likeVercel: Host = reading((request, body) => {
   const again = Readable.from([body], { objectMode: false });
   const on = (name: string, listener: () => void) =>

@@ -106,10 +106,11 @@ describe.each(platforms)('on %s', (platform) => {
       main(main) {
         main.setGlobalPrefix('api', { exclude: ['hooks/strict'] }).enableVersioning({ type: VersioningType.URI });
         if (platform === 'express') main.useBodyParser('json', { limit: '1kb', type: ['json', 'text/x-json'] });
-        else
+        else {
           main.useBodyParser(/^text\/x-json/, {}, (_: unknown, body: Buffer, done: any) =>
             done(null, JSON.parse(String(body))),
           );
+        }
         main.use((_request: unknown, _response: unknown, next: () => void) => ((afterParsers += 1), next()));
       },
     });
@@ -283,8 +284,9 @@ describe.each(platforms)('on %s', (platform) => {
 
     it('has its signed time checked', async () => {
       const now = Math.floor(Date.now() / 1_000);
-      for (const time of [now - 400, 'soon'])
+      for (const time of [now - 400, 'soon']) {
         expect(await post('a%20b', '5', { 'x-time': time })).toMatchObject({ status: 401 });
+      }
       expect(await post('a%20b', '5', { 'x-time': now })).toMatchObject(stored);
     });
 

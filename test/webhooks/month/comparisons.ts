@@ -4,7 +4,11 @@ import { must, mustEqual } from './model/difference';
 import { inWords, second } from './time';
 import type { World } from './environment/world';
 
-/** Compares what the product shows about a customer with the model. @throws Difference */
+/**
+ * Compares what the product shows about a customer with the model.
+ *
+ * @throws Difference
+ */
 type Comparison = (customer: Customer, own: TenantWebhooks, world: World) => Promise<void>;
 
 const endpoints: Comparison = async (customer, own) => {

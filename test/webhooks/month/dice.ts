@@ -1,6 +1,9 @@
 import { createHash } from 'node:crypto';
 
-/** Random choices that depend only on a name. Each customer has their own, so that what one does leaves the others' choices alone. */
+/**
+ * Random choices that depend only on a name. Each customer has their own, so that what one does leaves the others'
+ * choices alone.
+ */
 export class Dice {
   private rolls = 0;
 

@@ -101,8 +101,9 @@ class Month {
       const { customer, dice } = actor;
       if (customer.difference) continue;
       this.world.jitter = dice.fraction();
-      if (!actor.endpoint || actor.endpoint.removed || dice.chance(0.25))
+      if (!actor.endpoint || actor.endpoint.removed || dice.chance(0.25)) {
         actor.endpoint = dice.pick(customer.endpoints);
+      }
       await this.playOneOf(actor, actions);
       actor.nextTurnAt = clock.now + dice.pick(pauses) * (0.5 + dice.fraction());
       if (customer.forgotten) this.signUp();
@@ -162,8 +163,9 @@ class Month {
     if (model.followed().length < model.customers.length) return;
     for (const { kind, difference } of await checkFirstLine(model, dashboard, clock.now)) {
       this.count(`line: ${kind}`);
-      if (difference && !this.falseLines.has(kind))
+      if (difference && !this.falseLines.has(kind)) {
         this.falseLines.set(kind, `Seed ${this.seed}, ${inWords(clock.now - clock.start)}: ${difference}`);
+      }
     }
   }
 
@@ -192,6 +194,7 @@ class Month {
 
 /**
  * Lives through one month.
+ *
  * @returns how often each action was played, and each state was seen
  * @throws Error with the differences between product and model, and how to repeat the month
  */

@@ -43,8 +43,9 @@ it.each<[string, Parameters<typeof startPublisher>[0]]>([
         const [subject, number] = data;
         const done = accepted[subject]!;
         // The last one may come again, if its process was killed before it had stored the answer.
-        if (number !== done.length && number !== done.length - 1)
+        if (number !== done.length && number !== done.length - 1) {
           early.push(`${subject}: ${number} after ${done.length}`);
+        }
         requests += 1;
         if (requests % 10 < 3) return 500;
         if (number === done.length) done.push(number);

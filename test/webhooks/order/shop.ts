@@ -17,7 +17,11 @@ export const namesAt = ({ arrivals }: TestReceiver): string[] => arrivals.map(na
 export const inTransaction = <T>({ app }: Stage, work: (tx: EntityManager) => Promise<T>): Promise<T> =>
   app.get(DataSource).transaction(work);
 
-/** Publishes each message in its own transaction. @returns their ids */
+/**
+ * Publishes each message in its own transaction.
+ *
+ * @returns their ids
+ */
 export async function publish(stage: Stage, { tenant }: Customer, ...names: string[]): Promise<string[]> {
   const ids: string[] = [];
   for (const name of names) {

@@ -31,7 +31,11 @@ beforeEach(async () => (shop = await stage.customer({ ordered: true })));
 
 const publishIn = (client: Client, name: string) => stage.webhooks.publish(client, messageOf(shop.tenant, name));
 
-/** Sends everything. @returns what has arrived about a subject */
+/**
+ * Sends everything.
+ *
+ * @returns what has arrived about a subject
+ */
 async function arrived(subject = 'a'): Promise<string[]> {
   await stage.tester.drain();
   return namesAt(shop.receiver).filter((name) => name.startsWith(subject));

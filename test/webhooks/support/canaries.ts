@@ -4,9 +4,9 @@ export type Canaries = Readonly<Record<string, string | Uint8Array>>;
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
 /**
- * All encodings in which bytes may appear in a text: plain; in JSON, encoded once or twice; percent-encoded; in hex; in base64 and
- * base64url at each of the three possible offsets; and as lists of numbers, as `util.inspect` and JSON write buffers, separated by single
- * spaces.
+ * All encodings in which bytes may appear in a text: plain; in JSON, encoded once or twice; percent-encoded; in hex; in
+ * base64 and base64url at each of the three possible offsets; and as lists of numbers, as `util.inspect` and JSON write
+ * buffers, separated by single spaces.
  */
 export function formsOf(canary: string | Uint8Array): string[] {
   const bytes = Buffer.from(canary);

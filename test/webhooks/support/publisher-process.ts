@@ -24,7 +24,11 @@ export interface PublisherProcess {
   stop(): Promise<unknown>;
 }
 
-/** Starts `publisher.child.ts`. @param spawn `spawnTs`, or the same for a release */
+/**
+ * Starts `publisher.child.ts`.
+ *
+ * @param spawn `spawnTs`, or the same for a release
+ */
 export async function startPublisher(
   spawn: (file: string, options: TsChildOptions) => ChildProcess,
   task: Task,

@@ -17,7 +17,9 @@ const kindsOf = (given: Given, others: 'text' | 'any'): FieldKinds =>
   );
 
 /**
- * Converts a query string to arguments of `DeliveryOperations`. Empty values are ignored, because forms also send empty fields.
+ * Converts a query string to arguments of `DeliveryOperations`. Empty values are ignored, because forms also send empty
+ * fields.
+ *
  * @throws InvalidRequestError
  */
 export const readQuery = (query: unknown): Record<string, never> =>
@@ -25,6 +27,7 @@ export const readQuery = (query: unknown): Record<string, never> =>
 
 /**
  * Converts a JSON body to arguments of `DeliveryOperations`, with timestamps as dates.
+ *
  * @throws InvalidRequestError
  */
 export function readBody(body: unknown): Record<string, never> {
@@ -33,7 +36,11 @@ export function readBody(body: unknown): Record<string, never> {
   return read.fields(given, kindsOf(given, 'any'), { keepEmpty: true }) as Record<string, never>;
 }
 
-/** Like {@link readBody}, with `conditions` separate from the other fields. @throws InvalidRequestError */
+/**
+ * Like {@link readBody}, with `conditions` separate from the other fields.
+ *
+ * @throws InvalidRequestError
+ */
 export function readOperation(body: unknown): { conditions: Record<string, never>; options: Record<string, never> } {
   const { conditions = {}, ...options } = readBody(body);
   return { conditions: readBody(objectOf('conditions', conditions)), options };

@@ -65,8 +65,9 @@ export class DashboardActions {
         await this.operations.preview('send', conditions),
         await this.operations.preview('retry', conditions),
       ];
-      if (waiting.count + failed.count === 0)
+      if (waiting.count + failed.count === 0) {
         return { tone: 'plain', text: ['Nothing of this group is left to retry.'] };
+      }
       // Waiting ones first, since retried ones would match again.
       if (waiting.count > 0) await this.operations.begin('send', conditions, { actor });
       if (failed.count > 0) await this.operations.begin('retry', conditions, { actor, restartAgeBehind: true });
@@ -164,8 +165,9 @@ export class DashboardActions {
 
   private async sentNotice(name: string, { id, outcome, error, nextAttemptAt }: SentNow): Promise<Notice> {
     if (outcome === 'nothing') return { tone: 'plain', text: ['Nothing waits to be sent.'] };
-    if (outcome === 'waiting')
+    if (outcome === 'waiting') {
       return { tone: 'plain', text: ['No result within 3 seconds. The attempt is queued or still running.'] };
+    }
     const delivery = await this.operations.show(id!);
     const handler = handlerOf(delivery);
     if (outcome === 'failed') {

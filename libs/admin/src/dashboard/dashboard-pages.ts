@@ -206,8 +206,8 @@ export class DashboardPages {
   }
 
   /**
-   * Of an ordering key, the first page has what is unfinished, since a failed message blocks the others, however old it is. There is no
-   * index on what was delivered: finding the newest of a rare key could take thousands of pages.
+   * Of an ordering key, the first page has what is unfinished, since a failed message blocks the others, however old it
+   * is. There is no index on what was delivered: finding the newest of a rare key could take thousands of pages.
    */
   private async list(conditions: DeliveryConditions, after: string | undefined): Promise<DeliveryPage> {
     const { orderingKey, status, state } = conditions;

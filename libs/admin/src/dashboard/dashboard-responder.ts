@@ -82,7 +82,9 @@ export class DashboardResponder {
   }
 
   /**
-   * Performs an action and redirects to the page of its form. Rejects forms that were not sent by a page of the dashboard.
+   * Performs an action and redirects to the page of its form. Rejects forms that were not sent by a page of the
+   * dashboard.
+   *
    * @param work returns the notice to show, or a redirect to another page
    */
   async form(

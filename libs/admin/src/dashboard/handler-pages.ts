@@ -35,7 +35,10 @@ const replayFields = {
   again: 'flag',
 } as const;
 
-/** @param button the name of the form's button @throws InvalidRequestError */
+/**
+ * @param button the name of the form's button
+ * @throws InvalidRequestError
+ */
 export function replayRequestOf(form: URLSearchParams, { clock }: View, button: string): ReplayRequest {
   const fields = new URLSearchParams([...form].filter(([name]) => name !== button));
   return { handler: '', ...read.fields(fields, replayFields, { zone: clock.zone ?? 'UTC' }) };
@@ -140,7 +143,10 @@ export class HandlerPages {
     return this.descriptions.rows([...running, ...others].slice(0, mostRows), canSeePayload);
   }
 
-  /** A list searches only the newest successes of all handlers. So for one that runs rarely, it looks again at the time of its last run. */
+  /**
+   * A list searches only the newest successes of all handlers. So for one that runs rarely, it looks again at the time
+   * of its last run.
+   */
   private async newestOf(handler: HandlerView): Promise<readonly DeliverySummary[]> {
     const filter = { ...deliveriesOf(handler), limit: mostRows };
     const { deliveries, next } = await this.finder.list(filter);

@@ -27,11 +27,16 @@ export class SlowParts {
     });
   }
 
-  /** Names them at the top of the page. @param situation if the page relies on it without showing it */
+  /**
+   * Names them at the top of the page.
+   *
+   * @param situation if the page relies on it without showing it
+   */
   notedOn(page: PageContent, situation?: Situation): PageContent {
     const findings = situation ? [situation, ...situation.further] : [];
-    if (findings.some(({ kind, error }) => kind === 'database_down' || error === checksOmitted))
+    if (findings.some(({ kind, error }) => kind === 'database_down' || error === checksOmitted)) {
       this.names.add('some checks for problems');
+    }
     const list = new Intl.ListFormat('en').format([...this.names].toSorted());
     const note =
       list !== '' && html`<p class="notice warn">The database took too long, so this page lacks ${list}.</p>`;

@@ -3,8 +3,8 @@ import { requireOwnRights } from '../operators';
 import type { View } from './view/view';
 
 /**
- * Reads conditions from a query or a form. Unknown keys are rejected: if a misspelled condition were ignored, an operation would
- * change too many deliveries.
+ * Reads conditions from a query or a form. Unknown keys are rejected: if a misspelled condition were ignored, an
+ * operation would change too many deliveries.
  *
  * @param others other keys that are allowed
  * @throws InvalidRequestError; ForbiddenException for a customer, unless the user may see recipients
@@ -25,7 +25,11 @@ export function conditionsOf(
   return withoutLane ? { lane: '', ...conditions } : conditions;
 }
 
-/** Returns the value of a key that can't be repeated, or an empty string if it is missing. @throws InvalidRequestError */
+/**
+ * Returns the value of a key that can't be repeated, or an empty string if it is missing.
+ *
+ * @throws InvalidRequestError
+ */
 export function onlyOne(query: URLSearchParams, key: string): string {
   const values = query.getAll(key);
   if (values.length > 1) read.refuse(key, 'must be given once');

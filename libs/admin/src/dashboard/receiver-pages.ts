@@ -34,8 +34,9 @@ export class ReceiverPages {
     const given = read.fields(query, { channel: 'text', failing: 'flag', limit: 'number' });
     const { channel, failing = false } = given;
     const limit = read.whole(given.limit ?? 100, 'limit', 1, mostReceivers);
-    if (channel === undefined ? view.hasOnlyHandlers : handlerChannels.includes(channel))
+    if (channel === undefined ? view.hasOnlyHandlers : handlerChannels.includes(channel)) {
       return this.handlerPages.all(view, new URLSearchParams());
+    }
     const [receivers, situation] = await Promise.all([
       this.operations.receivers({ channel, failing, limit }),
       this.operations.situation(),
@@ -63,8 +64,9 @@ export class ReceiverPages {
         ? await this.channel(channel)
         : { receiver: await this.operations.receiver({ channel, lane }), others: [] };
     const isOfHandlers = handlerChannels.includes(receiver.channel);
-    if (isOfHandlers && receiver.lane !== null)
+    if (isOfHandlers && receiver.lane !== null) {
       return this.handlerPages.pageOf(view, { channel: receiver.channel, name: receiver.lane }, given.window);
+    }
     const own = conditionsOf(receiver);
     const slow = new SlowParts();
     const [chart, situation, page, recent, failures, all] = await Promise.all([

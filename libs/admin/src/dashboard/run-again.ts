@@ -2,7 +2,11 @@ import { type DeliveryOperations, handlerOf, previewText, type ReplayRequest } f
 import { hasHandlers, InvalidRequestError } from '../../../queue/src';
 import type { RunAgainFacts } from './pages/run-again-page';
 
-/** Previews the replay that repeats one delivery. @throws DeliveryNotFoundError */
+/**
+ * Previews the replay that repeats one delivery.
+ *
+ * @throws DeliveryNotFoundError
+ */
 export async function planRunAgain(
   operations: DeliveryOperations,
   id: string,

@@ -4,8 +4,8 @@ import type { Answer } from './answer';
 const keptFor = 10_000;
 
 /**
- * Makes a double click act once, also without scripts: the second request gets the answer of the first. If it reaches another process,
- * the state of each message still keeps it from being retried or cancelled twice.
+ * Makes a double click act once, also without scripts: the second request gets the answer of the first. If it reaches
+ * another process, the state of each message still keeps it from being retried or cancelled twice.
  */
 export class SentForms {
   private readonly answers = new Map<string, Promise<Answer>>();

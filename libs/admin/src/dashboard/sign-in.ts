@@ -30,9 +30,9 @@ import { Clock } from './view/clock';
 import { assetOf, documentWith } from './view/frame';
 import { isPage } from './view/links';
 
-// Guards that accept only `Authorization: Bearer` refuse browsers, which don't send it by themselves. The sign-in page keeps the user's
-// token in a cookie, and each request to the dashboard gets the header from it. So the application's guards still decide about every
-// request, and access ends when the token expires or is revoked.
+// Guards that accept only `Authorization: Bearer` refuse browsers, which don't send it by themselves. The sign-in page
+// keeps the user's token in a cookie, and each request to the dashboard gets the header from it. So the application's
+// guards still decide about every request, and access ends when the token expires or is revoked.
 
 /** Whether the sign-in page has set the token of this request. */
 export const hasSignedIn = (request: IncomingRequest): boolean => Boolean(cookieOf(request, cookieName));
@@ -74,8 +74,9 @@ function sendAsset(response: Answer, name: string): void {
   const asset = assetOf(name);
   response.statusCode = asset ? 200 : 404;
   response.setHeader('X-Content-Type-Options', 'nosniff');
-  if (asset)
+  if (asset) {
     response.setHeader('Content-Type', asset.type).setHeader('Cache-Control', 'public, max-age=31536000, immutable');
+  }
   response.end(asset?.content);
 }
 

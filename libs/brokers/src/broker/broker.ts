@@ -9,7 +9,10 @@ export interface BrokerMessage {
   /** The payload as JSON. */
   readonly body: string;
   readonly orderingKey: string | null;
-  /** Those of `messageHeaders`, `ordering-key` if the delivery has one, and `traceparent` if the application uses OpenTelemetry. */
+  /**
+   * Those of `messageHeaders`, `ordering-key` if the delivery has one, and `traceparent` if the application uses
+   * OpenTelemetry.
+   */
   readonly headers: Readonly<Record<string, string>>;
   readonly createdAt: Date;
 }
@@ -22,11 +25,12 @@ export interface Broker {
   readonly address: string;
 
   /**
-   * Publishes one message, and connects first if necessary. Returns `succeeded()` only after the broker has confirmed that it
-   * stored the message.
+   * Publishes one message, and connects first if necessary. Returns `succeeded()` only after the broker has confirmed
+   * that it stored the message.
    *
    * @param timeLeft the time until the attempt ends, in ms
-   * @throws BrokerUnavailableError if the failure is not specific to this message. Any other error counts as a failed attempt
+   * @throws BrokerUnavailableError if the failure is not specific to this message. Any other error counts as a failed
+   *   attempt
    */
   publish(message: BrokerMessage, timeLeft: number): Promise<Outcome>;
 

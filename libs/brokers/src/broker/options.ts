@@ -5,7 +5,8 @@ import { BrokerOptionsError } from '../errors';
 export function urls(protocols: readonly string[], example: string): Rule<string | readonly string[], readonly URL[]> {
   const isUrl = (value: unknown): boolean => {
     const url = typeof value === 'string' && URL.canParse(value) ? new URL(value) : undefined;
-    // With an unencoded `/`, `?` or `#` in the password, a part of the credentials would be taken for the host, and logged.
+    // With an unencoded `/`, `?` or `#` in the password, a part of the credentials would be taken for the host, and
+    // logged.
     if (!url || `${url.pathname}${url.search}${url.hash}`.includes('@')) return false;
     return protocols.includes(url.protocol) && /^[^,]+$/.test(url.hostname);
   };
@@ -19,7 +20,10 @@ export function urls(protocols: readonly string[], example: string): Rule<string
 
 export const addressOf = (servers: readonly URL[]): string => servers.map(({ host }) => host).join(', ');
 
-/** @param subject the function that was called @throws BrokerOptionsError */
+/**
+ * @param subject the function that was called
+ * @throws BrokerOptionsError
+ */
 export function readOptions<S extends Shape>(subject: string, shape: S, given: unknown): Resolved<S> {
   if (isClient(given)) throw notConfirming(`${subject}() takes options, such as { url }`, given);
   return new OptionPath(`${subject}()`, BrokerOptionsError).read(shape, given);
@@ -38,6 +42,7 @@ export const notConfirming = (rule: string, client: object): BrokerOptionsError 
 
 /**
  * The error for a broker's client that didn't load. An application only needs the packages of the broker that it uses.
+ *
  * @throws the cause, unless it says that a package is missing
  */
 export const missingClient = (subject: string, packages: string, cause: unknown): BrokerOptionsError =>

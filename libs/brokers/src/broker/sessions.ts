@@ -11,7 +11,11 @@ export interface Session {
   close(): Promise<void>;
 }
 
-/** Waits for a server's answer. @throws Error with the code `ETIMEDOUT` */
+/**
+ * Waits for a server's answer.
+ *
+ * @throws Error with the code `ETIMEDOUT`
+ */
 export async function answerOf<T>(asked: Promise<T>, ms = patience): Promise<T> {
   const answer = await within(ms, Promise.all([asked]));
   if (answer) return answer[0];
@@ -19,8 +23,8 @@ export async function answerOf<T>(asked: Promise<T>, ms = patience): Promise<T> 
 }
 
 /**
- * Keeps one connection, and opens it when it is needed. Nothing is buffered while there is none: the queue is the buffer.
- * After a failure, the next server is tried first.
+ * Keeps one connection, and opens it when it is needed. Nothing is buffered while there is none: the queue is the
+ * buffer. After a failure, the next server is tried first.
  */
 export class Sessions<S extends Session> {
   private session: S | undefined;

@@ -15,6 +15,7 @@ export class NotConsumable extends Error {
 
 /**
  * Lets the inbox consume from a broker, on a separate connection.
+ *
  * @param consume runs until the sink's signal aborts, or throws. It may return earlier, to be called again
  */
 export function withSource<S extends Session>(

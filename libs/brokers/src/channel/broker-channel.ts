@@ -23,8 +23,8 @@ import { addToMetric } from './broker-metric';
 import { Publisher } from './publisher';
 
 /**
- * Base class for channels that publish to a message broker. Extend it, decorate the class with `@DeliveryChannel`, pass a broker
- * to `super`, and implement `deliveries`. If you override a lifecycle hook, call the one of `super`.
+ * Base class for channels that publish to a message broker. Extend it, decorate the class with `@DeliveryChannel`, pass
+ * a broker to `super`, and implement `deliveries`. If you override a lifecycle hook, call the one of `super`.
  *
  * ```ts
  * constructor() {
@@ -52,15 +52,18 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
     this.#broker = checked(broker, new.target.name);
   }
 
-  /** As in `ChannelHandler`. The `destination` of a draft is the routing key or subject, and its `payload` is the JSON body. */
+  /**
+   * As in `ChannelHandler`. The `destination` of a draft is the routing key or subject, and its `payload` is the JSON
+   * body.
+   */
   abstract deliveries(
     event: Event,
     tx: TransactionHandle,
   ): Drafts<Payload, Recipient> | Promise<Drafts<Payload, Recipient>>;
 
   /**
-   * Implement it to add headers to a message: at most 8 KiB, without line breaks. It runs at each attempt. What isn't in the payload can
-   * travel in the draft's `recipient`.
+   * Implement it to add headers to a message: at most 8 KiB, without line breaks. It runs at each attempt. What isn't
+   * in the payload can travel in the draft's `recipient`.
    */
   messageHeaders?(
     delivery: Delivery<Payload, Recipient>,
@@ -72,7 +75,10 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
     return this.#started().send(delivery, attempt, headers ?? {});
   }
 
-  /** Doesn't connect: the application must start while the broker is down, and a process that only records needs no connection. */
+  /**
+   * Doesn't connect: the application must start while the broker is down, and a process that only records needs no
+   * connection.
+   */
   onModuleInit(): void {
     this.#started();
   }

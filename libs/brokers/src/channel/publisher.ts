@@ -40,8 +40,8 @@ export class Publisher {
   }
 
   /**
-   * If no confirmation has arrived after half the time, the broker is checked. That tells a broker that hangs, which must not use
-   * up attempts, from a single queue that hangs, which must not pause the channel.
+   * If no confirmation has arrived after half the time, the broker is checked. That tells a broker that hangs, which
+   * must not use up attempts, from a single queue that hangs, which must not pause the channel.
    */
   send(delivery: Delivery, attempt: Attempt, ownHeaders: object): Promise<Outcome> {
     const headers = checkedHeaders(ownHeaders);

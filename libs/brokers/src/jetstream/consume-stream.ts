@@ -80,8 +80,9 @@ export class StreamConsumer {
   /** Most streams keep a message after it is acknowledged. For the others, it is copied to a separate stream. */
   private async setAside(session: JetStreamSession, { streams }: JetStreamManager, message: JsMsg): Promise<string> {
     const { stream } = this;
-    if ((await streams.info(stream)).config.retention === 'limits')
+    if ((await streams.info(stream)).config.retention === 'limits') {
       return `in the stream "${stream}", at ${message.seq}`;
+    }
     const name = `${stream}-${this.name}-invalid`;
     await streams.info(name).catch(() => streams.add({ name, subjects: [name] }));
     const headers = session.client.nats.headers();

@@ -25,7 +25,11 @@ export class JetStreamSession implements Session {
   /** Since when the storage is full, and the bytes that the account used then. */
   private full: { readonly since: number; readonly used: number } | undefined;
   private isClosing = false;
-  /** In bytes. @throws BrokerUnavailableError */
+  /**
+   * In bytes.
+   *
+   * @throws BrokerUnavailableError
+   */
   private readonly usedStorage = shared(() => this.askForAccount());
 
   private constructor(
@@ -72,8 +76,9 @@ export class JetStreamSession implements Session {
   async check(): Promise<void> {
     const used = await this.usedStorage();
     const { full } = this;
-    if (full && used >= full.used && performance.now() - full.since < fullFor)
+    if (full && used >= full.used && performance.now() - full.since < fullFor) {
       throw new BrokerUnavailableError('blocked');
+    }
   }
 
   manager(): Promise<Streams.JetStreamManager> {
@@ -98,7 +103,8 @@ export class JetStreamSession implements Session {
         throw new BrokerUnavailableError('blocked');
       }
     }
-    // The answer is the same if no stream has the subject and if JetStream is down, for example while the server shuts down.
+    // The answer is the same if no stream has the subject and if JetStream is down, for example while the server shuts
+    // down.
     await this.usedStorage();
     if (error instanceof streams.JetStreamApiError) return retry(error.code);
     return retry(error instanceof nats.TimeoutError ? 'timeout' : 'no_stream');

@@ -17,7 +17,10 @@ const name = text(
 );
 
 export const jetStreamOptions = {
-  /** `nats://user:password@host:4222` or `nats://token@host`; `tls://` requires TLS. The URLs of a list are tried in turn. */
+  /**
+   * `nats://user:password@host:4222` or `nats://token@host`; `tls://` requires TLS. The URLs of a list are tried in
+   * turn.
+   */
   url: required(urls(['nats:', 'tls:'], 'nats://localhost:4222')),
   /** The stream that the inbox consumes. A channel doesn't need it. */
   stream: name,
@@ -34,8 +37,9 @@ const isSubject = (subject: string): boolean =>
   !/[\s\p{Cc}]|^\$(JS|SYS)\./u.test(subject) && subject.split('.').every((token) => !['', '*', '>'].includes(token));
 
 /**
- * NATS JetStream, for a `BrokerChannel` or a sender's option `from`. A delivery succeeds when a stream acknowledges it. Requires the packages
- * `@nats-io/transport-node` and `@nats-io/jetstream`.
+ * NATS JetStream, for a `BrokerChannel` or a sender's option `from`. A delivery succeeds when a stream acknowledges it.
+ * Requires the packages `@nats-io/transport-node` and `@nats-io/jetstream`.
+ *
  * @throws BrokerOptionsError
  */
 export function jetStream(options: JetStreamOptions): Broker {

@@ -19,7 +19,10 @@ interface ConsumerEvents {
   ended(reason: Error): void;
 }
 
-/** Passes on the messages of a queue, one at a time. Only one process does, since two would store a key's messages in any order. */
+/**
+ * Passes on the messages of a queue, one at a time. Only one process does, since two would store a key's messages in
+ * any order.
+ */
 export async function consumeQueue(session: RabbitMqSession, queue: string, sink: MessageSink): Promise<void> {
   const ended = new AbortController();
   const lost = AbortSignal.any([sink.signal, ended.signal]);
@@ -43,11 +46,12 @@ export async function consumeQueue(session: RabbitMqSession, queue: string, sink
     throw lost.aborted ? lost.reason : error;
   } finally {
     // Closing only the connection could overtake the last acknowledgement.
-    if (channel)
+    if (channel) {
       await within(
         1_000,
         channel.close().catch(() => undefined),
       );
+    }
   }
 }
 
@@ -76,8 +80,9 @@ async function subscribe(
     return (await consumers()) > 1 ? undefined : channel;
   } catch (error) {
     const code = replyCodeOf(error);
-    if (code === notFound)
+    if (code === notFound) {
       throw new NotConsumable(`has no queue "${queue}"`, 'Declare it, or correct the option queue.');
+    }
     if (code !== accessRefused) throw error;
     // A queue with a single active consumer refuses `exclusive`, and so does one that another process has just taken.
     if (/exclusive/.test(String(error))) return exclusive ? subscribe(session, queue, events, sink, false) : undefined;

@@ -55,7 +55,8 @@ export class RabbitMqSession implements Session {
       return new RabbitMqSession(await answerOf(amqplib.connect(withDefaults(url, frameMax).href, options)), socket);
     } catch (cause) {
       socket.abort();
-      // amqplib's errors of the handshake have no code. The second is the answer to a virtual host that the user can't open.
+      // amqplib's errors of the handshake have no code. The second is the answer to a virtual host that the user can't
+      // open.
       const isRefused = /ACCESS.REFUSED|Expected ConnectionOpenOk/.test(String(cause));
       throw new BrokerUnavailableError(isRefused ? 'login_rejected' : 'unreachable', { cause });
     }

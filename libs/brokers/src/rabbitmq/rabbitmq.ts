@@ -42,8 +42,9 @@ export const rabbitMqOptions = {
 export interface RabbitMqOptions extends Given<typeof rabbitMqOptions> {}
 
 /**
- * RabbitMQ, for a `BrokerChannel` or a sender's option `from`. Messages are persistent and mandatory, and a delivery succeeds when the broker confirms it.
- * Requires the package `amqplib`.
+ * RabbitMQ, for a `BrokerChannel` or a sender's option `from`. Messages are persistent and mandatory, and a delivery
+ * succeeds when the broker confirms it. Requires the package `amqplib`.
+ *
  * @throws BrokerOptionsError
  */
 export function rabbitMq(options: RabbitMqOptions): Broker {

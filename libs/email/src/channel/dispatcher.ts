@@ -8,7 +8,10 @@ import type { LateAnswers } from './late-answers';
 import { SendSlots } from './send-slots';
 import { WaitingLine } from './waiting-line';
 
-/** How far ahead the pacer reserves turns, in seconds. Only as many emails of a queue ask for one, so that later ones can't take theirs. */
+/**
+ * How far ahead the pacer reserves turns, in seconds. Only as many emails of a queue ask for one, so that later ones
+ * can't take theirs.
+ */
 const reservedAhead = 0.5;
 /** How often the others look whether they have moved up, in ms. */
 const looksEvery = 50;
@@ -130,8 +133,8 @@ export class Dispatcher {
   }
 
   /**
-   * Waits for the rate limit in the worker's slot. Emails have no lane to hold, so postponing them at once would make the workers
-   * claim the whole backlog again and again.
+   * Waits for the rate limit in the worker's slot. Emails have no lane to hold, so postponing them at once would make
+   * the workers claim the whole backlog again and again.
    *
    * @param needed time of the attempt to keep for sending, in ms
    * @returns undefined when the turn has come

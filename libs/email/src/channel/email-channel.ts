@@ -13,12 +13,15 @@ import {
 import { nameDeliveries } from '../../../queue/src';
 import { type EmailResult, EmailSender, sendLoaded } from './email-sender';
 
-/** Options for `@DeliveryChannel` on a channel of transactional emails. `maxAge` tolerates a relay that is down for a day. */
+/**
+ * Options for `@DeliveryChannel` on a channel of transactional emails. `maxAge` tolerates a relay that is down for a
+ * day.
+ */
 export const emailChannel = { name: 'email', maxAge: '24h' } as const satisfies DeliveryChannelOptions;
 
 /**
- * Base class for email channels. Extend it, decorate the class with `@DeliveryChannel(emailChannel)`, and implement `deliveries`
- * and `message`.
+ * Base class for email channels. Extend it, decorate the class with `@DeliveryChannel(emailChannel)`, and implement
+ * `deliveries` and `message`.
  */
 @Injectable()
 export abstract class EmailChannel<
@@ -26,7 +29,10 @@ export abstract class EmailChannel<
   Recipient = unknown,
   Event extends DeliveryEvent = DeliveryEvent,
 > implements ChannelHandler<Payload, Recipient, Event> {
-  /** The destination, such as `account 42`, is the customer. Emails are not rendered for operators, since their links can be secret. */
+  /**
+   * The destination, such as `account 42`, is the customer. Emails are not rendered for operators, since their links
+   * can be secret.
+   */
   readonly forOperators?: ChannelDescriber<Payload, Recipient> = {
     isIndexed: true,
     describe: (deliveries) => deliveries.map(({ destination }) => ({ customer: destination })),
@@ -36,7 +42,10 @@ export abstract class EmailChannel<
     nameDeliveries(this, { hasAccounts: true });
   }
 
-  /** As in `ChannelHandler`. It runs in the caller's transaction, so check addresses in `message`, where a typo fails only the email. */
+  /**
+   * As in `ChannelHandler`. It runs in the caller's transaction, so check addresses in `message`, where a typo fails
+   * only the email.
+   */
   abstract deliveries(
     event: Event,
     tx: TransactionHandle,
@@ -44,13 +53,14 @@ export abstract class EmailChannel<
 
   /**
    * Returns the message of a delivery, made with `email(kind, to, content)`, or options for `MailerService.sendMail`.
-   * It must be the same on every attempt. Return an outcome instead, such as `skipped('address_removed')`, if there is nothing to send.
+   * It must be the same on every attempt. Return an outcome instead, such as `skipped('address_removed')`, if there is
+   * nothing to send.
    */
   abstract message(delivery: Delivery<Payload, Recipient>, attempt: Attempt): Promise<EmailResult> | EmailResult;
 
   /**
-   * Called when a provider has accepted the message, with the id that its webhooks will name. Store it to match bounces with
-   * deliveries. If it throws, the error's class is logged and the delivery still succeeds.
+   * Called when a provider has accepted the message, with the id that its webhooks will name. Store it to match bounces
+   * with deliveries. If it throws, the error's class is logged and the delivery still succeeds.
    */
   onProviderId?(delivery: Delivery<Payload, Recipient>, providerId: string): Promise<void> | void;
 

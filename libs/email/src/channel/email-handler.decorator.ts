@@ -32,14 +32,16 @@ type Decorator<Payload> = <Method extends (payload: Payload, handling: Handling)
 
 /**
  * Sends an email after each commit that recorded the event. The method runs at each attempt, and returns options for
- * `MailerService.sendMail`, the result of `email(kind, …)`, or an outcome such as `skipped('account_removed')`. Throwing retries.
+ * `MailerService.sendMail`, the result of `email(kind, …)`, or an outcome such as `skipped('account_removed')`.
+ * Throwing retries.
  */
 export function EmailHandler<Payload>(event: Handled<Payload>, options: Options<NoInfer<Payload>>): Decorator<Payload>;
 export function EmailHandler<const Events extends readonly Handled[]>(
   events: Events,
   options: Options<NoInfer<PayloadOf<Events[number]>>>,
 ): Decorator<PayloadOf<Events[number]>>;
-// If no signature fits, the compiler explains the last one. This one takes any events, so that the error names the option.
+// If no signature fits, the compiler explains the last one. This one takes any events, so that the error names the
+// option.
 export function EmailHandler<const Events extends Handled | readonly Handled[]>(
   events: EventOrList<Events>,
   options: Options<NoInfer<PayloadOfAny<Events>>>,

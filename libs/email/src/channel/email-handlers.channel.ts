@@ -110,12 +110,14 @@ function check({ place, sources, transactional, globalConcurrency, priority, lan
   };
   if (sources[0]!.messages) refuse('it takes recorded events only. Let a @DeliveryHandler record one for received(…)');
   if (transactional) refuse('it cannot be transactional, because an email cannot be rolled back. Remove the option');
-  if (globalConcurrency)
+  if (globalConcurrency) {
     refuse(
       'globalConcurrency is only for a @DeliveryHandler. To spare the relay, set perSecond here or in EmailModule',
     );
+  }
   if (priority) refuse('priority is only for a @DeliveryHandler. Remove it, and give urgent emails their own handler');
   const [setting] = Object.entries(lane.settings).find(([, value]) => value !== undefined) ?? [];
-  if (setting)
+  if (setting) {
     refuse(`${setting} is shared by all of them. Set it in channels['${emailHandlersChannel}'] of DeliveriesModule`);
+  }
 }

@@ -13,7 +13,11 @@ const logger = new Logger('Email');
 /** Without a relay, deliveries are cancelled. Operators can retry them once a relay is configured. */
 const droppedWithoutRelay = (): Outcome => cancelled('no_relay');
 
-/** Fails a delivery whose message can't be composed. @throws any other error */
+/**
+ * Fails a delivery whose message can't be composed.
+ *
+ * @throws any other error
+ */
 function outcomeOfInvalid({ id, channel }: Delivery, attempt: Attempt, error: unknown): Outcome {
   if (!(error instanceof InvalidEmailError)) throw error;
   noteThrown(attempt, error, 'EmailSender.send');
@@ -45,31 +49,40 @@ export class EmailSender {
 
   /**
    * Whether the application has a `MailerService`.
+   *
    * @internal
    */
   get hasMailer(): boolean {
     return this.routes.mailer !== undefined;
   }
 
-  /** Returns the message as it would be sent. @throws InvalidEmailError, also for a kind that renders asynchronously */
+  /**
+   * Returns the message as it would be sent.
+   *
+   * @throws InvalidEmailError, also for a kind that renders asynchronously
+   */
   compose(delivery: Pick<Delivery, 'id'> & Partial<Pick<Delivery, 'createdAt'>>, message: Email): Message {
     return { ...this.composer.compose(message, delivery), ...(delivery.createdAt && { date: delivery.createdAt }) };
   }
 
-  /** Like {@link compose}, for every kind. @throws InvalidEmailError */
+  /**
+   * Like {@link compose}, for every kind.
+   *
+   * @throws InvalidEmailError
+   */
   render(delivery: Pick<Delivery, 'id'>, message: Email): Promise<Message> {
     return this.composer.render(message, delivery);
   }
 
   /**
-   * Sends one message and returns the outcome. For the same message, every attempt of a delivery sends the same bytes except for
-   * the `Date`.
+   * Sends one message and returns the outcome. For the same message, every attempt of a delivery sends the same bytes
+   * except for the `Date`.
    *
    * - `succeeded`: the relay accepted the message
-   * - `failed`: it rejected the message, with the code; or `invalid_email` if it can't be composed, with the reason in the log;
-   *   or `no_answer` after `answerTimeout`
-   * - `retry`: any other reply, with its code; time-outs, connection and TLS errors; also a refusal of the login or the account,
-   *   which pauses the transport as well
+   * - `failed`: it rejected the message, with the code; or `invalid_email` if it can't be composed, with the reason in
+   *   the log; or `no_answer` after `answerTimeout`
+   * - `retry`: any other reply, with its code; time-outs, connection and TLS errors; also a refusal of the login or the
+   *   account, which pauses the transport as well
    * - `postponed`: it has to wait for a connection, the rate limit or the end of a pause
    * - `cancelled`: no relay is configured
    *

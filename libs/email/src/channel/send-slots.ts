@@ -1,7 +1,10 @@
 import type { PlaceInQueue } from '../../../queue/src';
 import { WaitingLine } from './waiting-line';
 
-/** Further attachments wait while this many bytes are being sent. Sharing CPU and bandwidth could make all of them time out. */
+/**
+ * Further attachments wait while this many bytes are being sent. Sharing CPU and bandwidth could make all of them time
+ * out.
+ */
 const mostBytes = 8 * 1_024 * 1_024;
 
 /** In bytes. */
@@ -56,7 +59,9 @@ export class SendSlots {
   }
 
   /**
-   * How long to postpone a message that got no slot, in ms. Attachments are loaded again each time, so large ones return one by one.
+   * How long to postpone a message that got no slot, in ms. Attachments are loaded again each time, so large ones
+   * return one by one.
+   *
    * @returns undefined if it can come back at once
    */
   delayFor(bytes: number): number | undefined {

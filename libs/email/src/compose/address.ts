@@ -15,8 +15,9 @@ const longest = 254;
 const localPart = /^(?:[^\s\p{C}<>()[\]\\"@:,;]+|"[^\p{C}<>\\"@,;]+")$/u;
 
 /**
- * Returns the address in a text, as `local@domain`. Removes what people paste with it: spaces, invisible characters, a name,
- * `mailto:` and final punctuation. Call it when the email is sent, so that a typo can't roll back the transaction that records it.
+ * Returns the address in a text, as `local@domain`. Removes what people paste with it: spaces, invisible characters, a
+ * name, `mailto:` and final punctuation. Call it when the email is sent, so that a typo can't roll back the transaction
+ * that records it.
  *
  * @throws InvalidEmailError for a list of addresses, and for text that can't be an address
  */
@@ -27,7 +28,11 @@ export function emailAddress(text: string): EmailAddress {
 /** @param path the part of the message, for errors */
 export const readAddress = (text: unknown, path: string): EmailAddress => readMailbox(text, path).address;
 
-/** Reads `ada@example.com` or `Ada <ada@example.com>`. The name may be empty. @param path the part of the message, for errors */
+/**
+ * Reads `ada@example.com` or `Ada <ada@example.com>`. The name may be empty.
+ *
+ * @param path the part of the message, for errors
+ */
 export function readMailbox(text: unknown, path: string): Sender & { readonly address: EmailAddress } {
   const refuse = (rule: string): never => {
     throw new InvalidEmailError(path, rule);

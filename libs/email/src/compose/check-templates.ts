@@ -19,8 +19,9 @@ export type { TemplateProblem } from './template-walk';
 const halves = ['text', 'html'] as const;
 
 /**
- * Checks templates against message kinds. Reports missing halves, templates without a kind, unknown fields, fields that only one
- * half uses, values in places where escaping doesn't protect them, and text halves that don't begin with a one-line subject.
+ * Checks templates against message kinds. Reports missing halves, templates without a kind, unknown fields, fields that
+ * only one half uses, values in places where escaping doesn't protect them, and text halves that don't begin with a
+ * one-line subject.
  *
  * @param folder where missing halves belong, for the error message
  * @returns the problems, sorted by file and line
@@ -92,8 +93,9 @@ function headProblems({ path, half, source }: TemplateFile): TemplateProblem[] {
   if (!subjectMark.test(first) || first.replace(subjectMark, '').trim() === '') {
     return [{ path, line: 1, rule: 'must begin with "Subject: …"' }];
   }
-  if (/\p{Cc}/u.test(first.replace(subjectMark, '').trim()))
+  if (/\p{Cc}/u.test(first.replace(subjectMark, '').trim())) {
     return [{ path, line: 1, rule: 'the subject is a header and must have no control characters' }];
+  }
   if (second.trim() === '') return [];
   return [{ path, line: 2, rule: 'must be empty: templates can set no header except the subject' }];
 }
@@ -152,8 +154,8 @@ export function loadTemplates(
 }
 
 /**
- * Checks the templates of a folder and returns one line per problem, such as `templates/email/welcome.html.hbs:12: …`. Use it to
- * fail a build for the same mistakes that would prevent the start.
+ * Checks the templates of a folder and returns one line per problem, such as `templates/email/welcome.html.hbs:12: …`.
+ * Use it to fail a build for the same mistakes that would prevent the start.
  *
  * @throws EmailTemplateError when the folder does not exist
  */

@@ -74,8 +74,9 @@ export class Composer {
     if (typeof subject !== 'string' || typeof text !== 'string' || typeof html !== 'string') {
       throw new InvalidEmailError('render', 'must return { subject, html, text } with text in each');
     }
-    if (body.text === undefined && body.html === undefined)
+    if (body.text === undefined && body.html === undefined) {
       throw new InvalidEmailError('render', 'must return html or text');
+    }
     return {
       from,
       ...readRecipients(message),
@@ -117,7 +118,9 @@ export interface Message {
   /** Includes the angle brackets. */
   readonly messageId: string;
   /**
-   * The `createdAt` of the delivery, a `Date`, if it was passed to `compose`. Optional and `any`, so that code of every release compiles.
+   * The `createdAt` of the delivery, a `Date`, if it was passed to `compose`. Optional and `any`, so that code of every
+   * release compiles.
+   *
    * @deprecated The `Date` header is the time of the attempt. Use `delivery.createdAt`.
    */
   readonly date?: any;

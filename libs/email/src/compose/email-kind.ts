@@ -2,8 +2,8 @@ import { EmailKindError, InvalidEmailError } from '../errors';
 import { oneLine, visibleText } from './clean';
 
 /**
- * A kind of message. Its name is that of its templates (`<name>.text.hbs` and `<name>.html.hbs`). The type of its content is
- * derived from its fields.
+ * A kind of message. Its name is that of its templates (`<name>.text.hbs` and `<name>.html.hbs`). The type of its
+ * content is derived from its fields.
  */
 export interface EmailKind<F extends Fields = Fields> {
   readonly name: string;
@@ -29,7 +29,10 @@ export interface EmailReader {
 
 /** Optional parts of a message kind. */
 export interface EmailKindOptions<F extends Fields> {
-  /** Renders the message instead of templates, for example with React Email or MJML. The content was checked against the fields. */
+  /**
+   * Renders the message instead of templates, for example with React Email or MJML. The content was checked against the
+   * fields.
+   */
   readonly render?: (content: ValuesOf<F>, reader: EmailReader) => RenderedEmail | Promise<RenderedEmail>;
   /** The content that the preview shows. Default: a placeholder for each field. */
   readonly example?: ValuesOf<F>;
@@ -215,7 +218,8 @@ function encodedLink(value: unknown): unknown {
 
 /** @throws InvalidEmailError unless it is an absolute URL with one of the protocols */
 export function readLink(value: unknown, path: string, protocols: readonly string[] = ['https:', 'http:']): string {
-  // Reject whitespace first: the URL parser drops tabs and line breaks, so the text sent would differ from the URL checked.
+  // Reject whitespace first: the URL parser drops tabs and line breaks, so the text sent would differ from the URL
+  // checked.
   if (typeof value === 'string' && !/[\s\p{Cc}<>"]/u.test(value)) {
     try {
       if (protocols.includes(new URL(value).protocol)) return value;

@@ -13,11 +13,14 @@ export interface Email extends EmailExtras {
 /** Optional parts of a message besides its content. */
 export interface EmailExtras {
   /**
-   * An `https:` URL for one-click unsubscribing (RFC 8058). A POST must unsubscribe the recipient, a GET must not. Sent in
-   * `List-Unsubscribe` and `List-Unsubscribe-Post`. For a link in the body, add a field to the kind.
+   * An `https:` URL for one-click unsubscribing (RFC 8058). A POST must unsubscribe the recipient, a GET must not. Sent
+   * in `List-Unsubscribe` and `List-Unsubscribe-Post`. For a link in the body, add a field to the kind.
    */
   readonly unsubscribe?: string;
-  /** The reader's language, such as `de` or `pt-BR`. Without a template in it, or if it is no language tag, the default is used. */
+  /**
+   * The reader's language, such as `de` or `pt-BR`. Without a template in it, or if it is no language tag, the default
+   * is used.
+   */
   readonly language?: string | null;
   /** The sender of this message. Default: `from` of the module. */
   readonly from?: Sender;
@@ -28,7 +31,10 @@ export interface EmailExtras {
   readonly cc?: EmailAddress | Sender | readonly (EmailAddress | Sender)[];
   /** Like `cc`, but not named in the message. */
   readonly bcc?: EmailAddress | Sender | readonly (EmailAddress | Sender)[];
-  /** Further headers, such as `In-Reply-To`. Those for addresses, the subject and the structure of the message are refused. */
+  /**
+   * Further headers, such as `In-Reply-To`. Those for addresses, the subject and the structure of the message are
+   * refused.
+   */
   readonly headers?: Readonly<Record<string, string>>;
   /** Load them in `message`. Together they must fit into `attachmentLimit`. */
   readonly attachments?: readonly Attachment[];

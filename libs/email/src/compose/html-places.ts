@@ -15,8 +15,8 @@ export type HtmlPlace =
   | { readonly is: 'nowhere' };
 
 /**
- * Matches whole comments, styles and scripts, and tags. Everything between matches is text. A conditional comment is markup for
- * Outlook, so its content is read like the rest.
+ * Matches whole comments, styles and scripts, and tags. Everything between matches is text. A conditional comment is
+ * markup for Outlook, so its content is read like the rest.
  */
 const notText =
   /<!-->|<!--(?!\[if [^\]\uE000-\uF8FF]*\]>).*?(?:-->|$)|<(style|script)\b.*?(?:<\/\1\s*>|$)|<\/?[a-z](?:"[^"]*"|'[^']*'|[^"'>])*>?/gis;

@@ -7,8 +7,8 @@ import type { TemplateFile } from './templates';
 const named = /^([a-z][a-z0-9-]*)(?:\.([\w-]+))?\.(text|html)\.hbs$/;
 
 /**
- * Reads the templates of a folder: kinds from the folder itself, partials from `parts/`. Missing partials are taken from this
- * package.
+ * Reads the templates of a folder: kinds from the folder itself, partials from `parts/`. Missing partials are taken
+ * from this package.
  *
  * @throws EmailTemplateError when the folder does not exist
  */

@@ -204,7 +204,10 @@ export class TemplateWalk {
     this.line = caller;
   }
 
-  /** The scope of a partial: only the arguments that it is passed. An argument counts as used only if the partial uses it. */
+  /**
+   * The scope of a partial: only the arguments that it is passed. An argument counts as used only if the partial uses
+   * it.
+   */
   private passed({ params, hash }: PartCall, scope: Scope): Scope {
     const [param] = params;
     const self = (param && this.find(param, scope)) ?? { shape: { is: 'fields', of: {} } };

@@ -19,8 +19,8 @@ export interface EmailPreviewOptions extends EmailOptions {
 }
 
 /**
- * Writes one page that shows every kind with its example, in each of its languages, as HTML and text. Needs no database, and sends
- * nothing.
+ * Writes one page that shows every kind with its example, in each of its languages, as HTML and text. Needs no
+ * database, and sends nothing.
  *
  * @returns the path of the page
  * @throws EmailOptionsError, EmailTemplateError, InvalidEmailError

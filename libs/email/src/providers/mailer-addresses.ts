@@ -7,7 +7,10 @@ import { EmailOptionsError, InvalidEmailError } from '../errors';
 
 /** A checked option of `sendMail` that holds addresses. */
 interface Checked {
-  /** For the mailer. It is what was given unless that needed cleaning, because API transports pass text on as it is written. */
+  /**
+   * For the mailer. It is what was given unless that needed cleaning, because API transports pass text on as it is
+   * written.
+   */
   readonly value: unknown;
   readonly addresses: readonly string[];
 }
@@ -40,7 +43,11 @@ export const addressesIn = (value: unknown): string[] =>
     .flatMap((each) => (typeof each === 'string' ? members(parse(each)) : (Object(each) as Parsed)))
     .flatMap(({ address }) => (typeof address === 'string' && address !== '' ? address : []));
 
-/** Checks `from`, `to`, `cc`, `bcc` or `replyTo`. @throws InvalidEmailError */
+/**
+ * Checks `from`, `to`, `cc`, `bcc` or `replyTo`.
+ *
+ * @throws InvalidEmailError
+ */
 export function checkAddresses(value: unknown, path: string): Checked {
   if (Array.isArray(value)) {
     const all = value.map((each, index) => checkAddresses(each, `${path}[${index}]`));
@@ -50,8 +57,9 @@ export function checkAddresses(value: unknown, path: string): Checked {
   if (typeof value === 'object' && Object.keys(value ?? {}).join() === 'name') return { value: '', addresses: [] };
   const isObject = typeof value === 'object' && value !== null && 'address' in value;
   const text = (isObject ? value.address : value) || '';
-  if (typeof text !== 'string')
+  if (typeof text !== 'string') {
     throw new InvalidEmailError(path, 'must be an address, { name, address } or a list of them');
+  }
   if (text.trim() === '') return { value: value && '', addresses: [] };
   try {
     return isObject ? checkObject(value as Sender, path) : (asWritten(text, path) ?? cleaned(text, path));
@@ -68,7 +76,10 @@ function checkObject(given: Sender, path: string): Checked {
   return { value: isClean ? given : read, addresses: [read.address] };
 }
 
-/** Undefined unless nodemailer reads the text as one valid address, or as an empty group such as `undisclosed-recipients:;`. */
+/**
+ * Undefined unless nodemailer reads the text as one valid address, or as an empty group such as
+ * `undisclosed-recipients:;`.
+ */
 function asWritten(text: string, path: string): Checked | undefined {
   if (text.length > longest || text !== oneLine(text) || /mailto:/i.test(text)) return undefined;
   if (/^[\w -]+: ?;$/.test(text)) return { value: text, addresses: [] };

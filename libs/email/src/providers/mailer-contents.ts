@@ -4,7 +4,10 @@ import { restoredBuffer } from '../compose/read-extras';
 import { InvalidEmailError } from '../errors';
 import type { MailerOptions } from '../relay/transport';
 
-/** The options of `sendMail` that hold content: directly, as `{ content }`, `{ raw }` or `{ path }`, or in a list of those. */
+/**
+ * The options of `sendMail` that hold content: directly, as `{ content }`, `{ raw }` or `{ path }`, or in a list of
+ * those.
+ */
 const withContent = ['text', 'html', 'watchHtml', 'amp', 'raw', 'icalEvent', 'alternatives', 'attachments'];
 
 const isStream = (value: unknown): value is Readable => typeof (value as Readable | null)?.pipe === 'function';

@@ -12,8 +12,8 @@ export interface NestMailer {
 }
 
 /**
- * Sends through the `Mailer` of `@nestjs/mail`: Resend, Postmark, SendGrid or Amazon SES. Turns its retries off for these
- * messages, and passes the delivery's id as the idempotency key.
+ * Sends through the `Mailer` of `@nestjs/mail`: Resend, Postmark, SendGrid or Amazon SES. Turns its retries off for
+ * these messages, and passes the delivery's id as the idempotency key.
  */
 export function nestMail(mailer: NestMailer): EmailTransport {
   if (typeof mailer?.send !== 'function') {

@@ -53,7 +53,11 @@ export class OwnMailer {
     return Math.max(1, (transporter ? 1 : 0) + (transporters?.size ?? 0));
   }
 
-  /** Checks addresses and contents. nodemailer keeps other text from adding headers. @throws InvalidEmailError */
+  /**
+   * Checks addresses and contents. nodemailer keeps other text from adding headers.
+   *
+   * @throws InvalidEmailError
+   */
   parcelOf(given: MailerOptions, id: string): Parcel {
     const contents = new MailerContents(given);
     try {
@@ -74,7 +78,8 @@ export class OwnMailer {
       mail[name] = value;
       return addresses;
     });
-    // With only copies, as for a list in `bcc`, the first one decides. But a copy must not hide that an account has no address.
+    // With only copies, as for a list in `bcc`, the first one decides. But a copy must not hide that an account has no
+    // address.
     const isBlank = mail['to'] !== undefined && to.length === 0 && [mail['to']].flat().some((each) => !each);
     const [first] = [
       ...addressesIn({ ...defaults, ...mail }['envelope']?.to),
@@ -127,21 +132,29 @@ export class OwnMailer {
     }
   }
 
-  /** Logs only the code, since the text of an error may quote a response. A refusal of the account is logged with its pause. */
+  /**
+   * Logs only the code, since the text of an error may quote a response. A refusal of the account is logged with its
+   * pause.
+   */
   private logged(id: string, what: string, result: TransportResult): TransportResult {
     const { outcome, refused = 'sender' } = result;
-    if ('kind' in outcome && refused === 'sender')
+    if ('kind' in outcome && refused === 'sender') {
       this.logger.warn(`Delivery ${id}: the mailer ${what} (${outcome.kind}).`);
+    }
     return result;
   }
 
   private resultOf(failure: RelayFailure, from: string | undefined): TransportResult {
-    if (!mayConcernRecipient(failure, this.accountReplies))
+    if (!mayConcernRecipient(failure, this.accountReplies)) {
       return resultOfSmtpError(failure, from, this.accountReplies);
+    }
     return resultForRecipient(failure, !deniesRelaying(replyOf(failure)));
   }
 
-  /** An invalid default concerns every email, and a deployment can correct it. An email's own sender concerns only that one. */
+  /**
+   * An invalid default concerns every email, and a deployment can correct it. An email's own sender concerns only that
+   * one.
+   */
   private resultOfInvalidSender(failure: RelayFailure, mail: MailerOptions, id: string): TransportResult {
     const { defaults } = this.settings;
     const usual: unknown = defaults?.['envelope']?.from ?? defaults?.from;

@@ -43,7 +43,10 @@ const unknownMailbox =
 const unknownDomain =
   /^\d+ \d\.4\.4 |unroute?able|\bno (?:valid )?mx\b|\binvalid (?:dns )?mx\b|\bnull ?mx\b|nxdomain|(?:host|domain)(?: name)? (?:not found|unknown)|unresolvable|non-?existent (?:domain|host)/;
 
-/** Microsoft 365 can't save the message in the sender's mailbox. The rest of that reply reads like a full mailbox of the recipient. */
+/**
+ * Microsoft 365 can't save the message in the sender's mailbox. The rest of that reply reads like a full mailbox of the
+ * recipient.
+ */
 const fullOutbox = /storedrv\.submission\.exception: ?\S*quotaexceeded/;
 
 /** A reply as one line in lowercase. Addresses come from users, so their words must not count. */

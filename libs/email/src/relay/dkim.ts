@@ -20,7 +20,10 @@ const name = required(text(/^[\w-]+(?:\.[\w-]+)*$/, 'must be a DNS name', 'Use t
 /** The option `dkim`, with the names of nodemailer. */
 export const dkim = nested({ domainName: name, keySelector: name, privateKey: required(rsaKey) });
 
-/** The headers to sign, if present: those of RFC 4871, section 5.5, and of RFC 8058, which older versions of nodemailer leave out. */
+/**
+ * The headers to sign, if present: those of RFC 4871, section 5.5, and of RFC 8058, which older versions of nodemailer
+ * leave out.
+ */
 export const signedHeaders = [
   ['From', 'Sender', 'Reply-To', 'To', 'Cc', 'Subject', 'Date', 'Message-ID', 'In-Reply-To', 'References'],
   ['MIME-Version', 'Content-Type', 'Content-Transfer-Encoding', 'Content-ID', 'Content-Description'],

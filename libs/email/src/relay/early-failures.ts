@@ -13,8 +13,8 @@ const hour = 3_600_000;
 const mostKept = 1_000;
 
 /**
- * Retries the emails that failed before their refusal had repeated. They are read from the table, since other processes have failed
- * some of them.
+ * Retries the emails that failed before their refusal had repeated. They are read from the table, since other processes
+ * have failed some of them.
  */
 export class EarlyFailures {
   /** By delivery id, for the failures of this process. The table doesn't have the transport. */
@@ -27,8 +27,9 @@ export class EarlyFailures {
   ) {}
 
   note(id: string, transport: TransportName): void {
-    if (this.transports.set(id, transport).size > mostKept)
+    if (this.transports.set(id, transport).size > mostKept) {
       this.transports.delete(this.transports.keys().next().value!);
+    }
   }
 
   /**

@@ -22,8 +22,8 @@ function stateOf(answer: RelayAnswer | undefined): string {
 }
 
 /**
- * Health of the relay for terminus: `() => email.check()`. Use it for readiness only: a restart doesn't fix an unreachable relay,
- * and messages wait in the queue.
+ * Health of the relay for terminus: `() => email.check()`. Use it for readiness only: a restart doesn't fix an
+ * unreachable relay, and messages wait in the queue.
  */
 export class EmailHealthIndicator {
   private readonly verify = shared(async (relay: Relay) => {
@@ -39,10 +39,10 @@ export class EmailHealthIndicator {
   ) {}
 
   /**
-   * Returns `up`, or `degraded` if the relay is unreachable, refuses the login or the account, or isn't configured. Never `down`.
-   * Results are cached for 30 s, and concurrent checks share one session. A `transport` is judged by its last message.
-   * With several transports, `transports` has the state of each one that this process has used.
-   * Terminus 11 has no `degraded`, so its response says `up`, with the same details.
+   * Returns `up`, or `degraded` if the relay is unreachable, refuses the login or the account, or isn't configured.
+   * Never `down`. Results are cached for 30 s, and concurrent checks share one session. A `transport` is judged by its
+   * last message. With several transports, `transports` has the state of each one that this process has used. Terminus
+   * 11 has no `degraded`, so its response says `up`, with the same details.
    */
   check<Key extends string = 'email', Degraded extends 'up' | 'degraded' | 'down' = 'degraded'>(
     key?: Key,

@@ -40,8 +40,8 @@ interface Streak {
 /**
  * Tells refusals of the account from those of a recipient by what happens to other messages, in this process.
  *
- * A message whose refusal has repeated is held: it doesn't fail. After another message has succeeded, it gets one more attempt,
- * since the account may have been repaired. If that is refused too, it fails.
+ * A message whose refusal has repeated is held: it doesn't fail. After another message has succeeded, it gets one more
+ * attempt, since the account may have been repaired. If that is refused too, it fails.
  */
 export class Evidence {
   /** When the last successful send began, by `performance.now()`. */
@@ -132,7 +132,8 @@ export class Evidence {
   private noteSuccess(id: string, began: number): void {
     this.successes += 1;
     this.lastSuccess = began;
-    // If a refused message succeeds, the account was the cause, and the other refusals say nothing about their recipients.
+    // If a refused message succeeds, the account was the cause, and the other refusals say nothing about their
+    // recipients.
     if (this.released.delete(id) || this.held.has(id) || this.onLastAttempt.has(id)) {
       this.repairs += 1;
       for (const each of [...this.held, ...this.onLastAttempt]) remember(this.released, each);

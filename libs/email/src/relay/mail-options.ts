@@ -22,7 +22,11 @@ function withCharset(attachment: LoadedAttachment): LoadedAttachment {
   return isMissing ? { ...attachment, type: `${type}; charset=utf-8` } : attachment;
 }
 
-/** A message as nodemailer's `sendMail` takes it. @param contentOf how to pass the bytes of an attachment */
+/**
+ * A message as nodemailer's `sendMail` takes it.
+ *
+ * @param contentOf how to pass the bytes of an attachment
+ */
 export function mailOptionsOf<Content>(message: Message, contentOf: (bytes: Buffer) => Content) {
   const { from, to, cc, bcc, replyTo, subject, text, html, messageId, headers, boundary, attachments = [] } = message;
   // Objects, because nodemailer would parse text, and could find several recipients in it.

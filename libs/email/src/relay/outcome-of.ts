@@ -72,8 +72,8 @@ export function resultOfSmtpError(error: unknown, sender?: string, accountReplie
 }
 
 /**
- * Whether a reply sounds like a refusal of the account, but is a permanent one to `RCPT TO`. One address can cause that, for example
- * at a domain to which the relay doesn't relay.
+ * Whether a reply sounds like a refusal of the account, but is a permanent one to `RCPT TO`. One address can cause
+ * that, for example at a domain to which the relay doesn't relay.
  */
 export const mayConcernRecipient = (failure: RelayFailure, accountReplies?: RegExp): boolean =>
   failure.command === 'RCPT TO' &&
@@ -81,7 +81,11 @@ export const mayConcernRecipient = (failure: RelayFailure, accountReplies?: RegE
   !matches(failure, accountReplies) &&
   resultOfSmtpError(failure).refused === 'account';
 
-/** The result for such a reply: the evidence decides. @param isCorroborated as in {@link RefusalMark} */
+/**
+ * The result for such a reply: the evidence decides.
+ *
+ * @param isCorroborated as in {@link RefusalMark}
+ */
 export const resultForRecipient = (failure: RelayFailure, isCorroborated: boolean): TransportResult => ({
   outcome: marked(failed(Number(failure.responseCode)), { signature: signatureOf(failure), isCorroborated }),
 });
@@ -109,10 +113,12 @@ const markFor = (failure: RelayFailure): RefusalMark | undefined =>
   isUnknownMailbox(replyOf(failure)) ? undefined : { signature: signatureOf(failure) };
 
 /**
- * Maps an error of nodemailer's `sendMail` to an outcome. Works with every version of nodemailer, and with `MailerService`.
+ * Maps an error of nodemailer's `sendMail` to an outcome. Works with every version of nodemailer, and with
+ * `MailerService`.
  *
  * - reply to the message or its recipient: 5xx fails, everything else is retried, with the reply code
- * - throttling, or a refusal of the connection, the login, the account, its quota or the sender: retried, even after a 5xx
+ * - throttling, or a refusal of the connection, the login, the account, its quota or the sender: retried, even after a
+ *   5xx
  * - no TLS, even if the relay refused STARTTLS: retried
  * - no reply: retried, with the name of the time limit, or the code of the platform or nodemailer
  * - another error, such as one of a template: retried, with its class or as `mailer_error`

@@ -7,6 +7,7 @@ import { EmailOptionsError } from '../errors';
 
 /**
  * Loads the packages that only `EmailModule` needs, so that `outcomeOfSmtpError` works without them.
+ *
  * @throws EmailOptionsError if one is missing
  */
 export function loadMailer(): Pick<typeof Mailer, 'MailerService'> &

@@ -8,7 +8,10 @@ export interface RefusalMark {
   readonly isCorroborated?: boolean;
 }
 
-/** Kept beside the outcomes, which are public values. A mark also passes through a transport that uses `outcomeOfSmtpError`. */
+/**
+ * Kept beside the outcomes, which are public values. A mark also passes through a transport that uses
+ * `outcomeOfSmtpError`.
+ */
 const marks = new WeakMap<Outcome, RefusalMark>();
 
 export function marked(outcome: Outcome, mark: RefusalMark | undefined): Outcome {

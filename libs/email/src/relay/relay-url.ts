@@ -14,8 +14,8 @@ export interface RelayAddress {
 }
 
 /**
- * Parses `smtp://user:password@host:587` (STARTTLS) or `smtps://user:password@host:465` (implicit TLS). Rejects query parameters,
- * which other programs use to turn off settings such as certificate checks.
+ * Parses `smtp://user:password@host:587` (STARTTLS) or `smtps://user:password@host:465` (implicit TLS). Rejects query
+ * parameters, which other programs use to turn off settings such as certificate checks.
  *
  * @throws EmailOptionsError that never quotes the URL, which may contain a password
  */
@@ -32,8 +32,9 @@ export function readRelayUrl(given: string): RelayAddress {
   if (url.search !== '' || url.hash !== '' || !['', '/'].includes(url.pathname)) {
     return refuse('must have nothing after the port: settings are options of the module');
   }
-  if ((url.username === '') !== (url.password === ''))
+  if ((url.username === '') !== (url.password === '')) {
     return refuse('must have both a user and a password, or neither');
+  }
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
   return {
     host,

@@ -35,10 +35,12 @@ interface WatchSettings {
 }
 
 /**
- * Pauses one transport in all replicas while its relay or provider refuses the login or the account, and resumes it afterwards.
+ * Pauses one transport in all replicas while its relay or provider refuses the login or the account, and resumes it
+ * afterwards.
  *
- * Some refusals only show with a real message. Until one is accepted, messages are therefore sent one at a time, as trials. If
- * only repetition speaks against the account, the recipients may be at fault, so all messages that haven't been refused are sent.
+ * Some refusals only show with a real message. Until one is accepted, messages are therefore sent one at a time, as
+ * trials. If only repetition speaks against the account, the recipients may be at fault, so all messages that haven't
+ * been refused are sent.
  */
 export class RelayWatch {
   private readonly pause: ProbedPause<RelayTrouble>;
@@ -95,7 +97,11 @@ export class RelayWatch {
     return this.postpone(Math.min(Math.abs(untilProbe) + spacing, interval, 5_000));
   }
 
-  /** Spreads the emails that wait, so that a large backlog leaves the workers to other transports. @param delay at least, in ms */
+  /**
+   * Spreads the emails that wait, so that a large backlog leaves the workers to other transports.
+   *
+   * @param delay at least, in ms
+   */
   postpone(delay: number): Outcome {
     const now = performance.now();
     const due = Math.min(Math.max(this.spreadUntil + spacing, now + delay), now + longestSpread);

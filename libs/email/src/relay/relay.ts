@@ -64,7 +64,10 @@ const connectionOptions = ({ relay, ehloName, requireTls, ca, timeout }: RelaySe
   debug: false,
 });
 
-/** A transport that returns the message as a stream. nodemailer's own one converts line ends in a second pass, and keeps `Bcc`. */
+/**
+ * A transport that returns the message as a stream. nodemailer's own one converts line ends in a second pass, and keeps
+ * `Bcc`.
+ */
 const builder = {
   name: 'nest-deliveries',
   version: '1',
@@ -120,7 +123,11 @@ export class Relay implements EmailTransport {
     }
   }
 
-  /** Takes the steps of a message, as far as the last refusal came, but sends none. @param patience time limit in ms */
+  /**
+   * Takes the steps of a message, as far as the last refusal came, but sends none.
+   *
+   * @param patience time limit in ms
+   */
   async verify(patience: number): Promise<RelayAnswer> {
     const signal = AbortSignal.timeout(patience);
     const { sender } = this.settings;
@@ -278,7 +285,10 @@ export const hasOwnSender = (message: Message, sender: string, returnPath: strin
 /** A multiple of 57 bytes, which fill a line of base64. */
 const pieceSize = 57 * 1_024;
 
-/** nodemailer encodes a Buffer at once, which takes several times its size. It must see an attached email to choose its encoding. */
+/**
+ * nodemailer encodes a Buffer at once, which takes several times its size. It must see an attached email to choose its
+ * encoding.
+ */
 const inPieces = (bytes: Buffer): Buffer | Readable =>
   bytes.length <= 16 * pieceSize
     ? bytes

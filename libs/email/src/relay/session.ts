@@ -4,7 +4,10 @@ import type SMTPConnection from 'nodemailer/lib/smtp-connection';
 import type { RelayFailure } from './outcome-of';
 import { loadMailer } from './packages';
 
-/** The OAuth2 options of nodemailer. Give a `refreshToken`, a service account, an `accessToken` or a `provisionCallback`. */
+/**
+ * The OAuth2 options of nodemailer. Give a `refreshToken`, a service account, an `accessToken` or a
+ * `provisionCallback`.
+ */
 export interface OAuth2Login {
   /** The address of the mailbox. */
   readonly user: string;
@@ -34,8 +37,8 @@ export interface Envelope {
 }
 
 /**
- * One connection to the relay. nodemailer's own pool isn't used: before version 10.5 it can't abort a message, and it sends a
- * message again if its connection breaks.
+ * One connection to the relay. nodemailer's own pool isn't used: before version 10.5 it can't abort a message, and it
+ * sends a message again if its connection breaks.
  */
 export class Session {
   /** Whether the relay allows non-ASCII characters before the `@` in addresses (RFC 6531). */
@@ -91,7 +94,8 @@ export class Session {
   }
 
   /**
-   * @param content called when the relay is ready for the message. If it throws, the session ends and no recipient gets the message
+   * @param content called when the relay is ready for the message. If it throws, the session ends and no recipient gets
+   *   the message
    * @param onWritten called when the relay may have the whole message. From then on, the reply has no time limit
    */
   async send(envelope: Envelope, content: () => AsyncIterable<Buffer>, onWritten: () => void): Promise<void> {

@@ -8,8 +8,8 @@ SELECT reason, coalesce(extract(epoch FROM until - now())::float8 * 1000, 'Infin
   FROM ${schema}.delivery_pauses WHERE channel = $1 AND lane = $2`;
 
 /**
- * Stores the pause of a transport. An application's only transport pauses its channels. One of several gets a row that stops no claims,
- * since an email's transport is known only after its method has run. Each email then reads that row.
+ * Stores the pause of a transport. An application's only transport pauses its channels. One of several gets a row that
+ * stops no claims, since an email's transport is known only after its method has run. Each email then reads that row.
  */
 export class TransportPause {
   private readonly lane: string;

@@ -25,7 +25,10 @@ export interface Parcel {
   readonly transport: TransportName;
   /** The size of its attachments. */
   readonly bytes: number;
-  /** Whether its sender is not the usual one. It may belong to one customer, who must not pause the emails of all others. */
+  /**
+   * Whether its sender is not the usual one. It may belong to one customer, who must not pause the emails of all
+   * others.
+   */
   readonly hasOwnSender: boolean;
   send(context: TransportContext): Promise<TransportResult>;
   /** Called instead of `send` if the message has to wait. */
@@ -52,8 +55,8 @@ export interface TransportResult {
   /** Its kind must be a code, never text from the provider. */
   readonly outcome: Outcome;
   /**
-   * Set if other messages would be refused too. The channels are then paused, and the message waits instead of failing. `sender`
-   * has this effect only for the module's `from`: with another sender, `outcome` applies.
+   * Set if other messages would be refused too. The channels are then paused, and the message waits instead of failing.
+   * `sender` has this effect only for the module's `from`: with another sender, `outcome` applies.
    */
   readonly refused?: 'login' | 'account' | 'sender';
   /** The provider's id of an accepted message. */

@@ -37,8 +37,8 @@ export interface Statement {
 }
 
 /**
- * SQL condition: an operation can still change the delivery `d`. Written so that no index but the primary key matches. The process that
- * began the operation has checked `revivesCancelled`; this one may not know the channel.
+ * SQL condition: an operation can still change the delivery `d`. Written so that no index but the primary key matches.
+ * The process that began the operation has checked `revivesCancelled`; this one may not know the channel.
  */
 export const changeable = (kind: OperationKind, asOf: string): string =>
   ({
@@ -53,8 +53,8 @@ export const byChannel = (channels: readonly Channel[], setting: 'lease' | 'maxA
   JSON.stringify(Object.fromEntries(channels.map((channel) => [channel.name, channel[setting]])));
 
 /**
- * Skips locked rows, so that this statement can't deadlock with workers, clean-up or other operators. It returns them, to be tried again
- * with a new snapshot.
+ * Skips locked rows, so that this statement can't deadlock with workers, clean-up or other operators. It returns them,
+ * to be tried again with a new snapshot.
  */
 export function changeSql(schema: string, change: Change, channels: readonly Channel[]): Statement {
   const { kind, spread, actor } = change;

@@ -10,8 +10,9 @@ export interface Candidate {
 }
 
 /**
- * After how many failed probes in a row an operation gives a receiver up. Errors of the connection, of a gateway or of a rate limit concern
- * all deliveries. A 404, a 500, and what a handler throws or names itself may belong to a single one.
+ * After how many failed probes in a row an operation gives a receiver up. Errors of the connection, of a gateway or of
+ * a rate limit concern all deliveries. A 404, a 500, and what a handler throws or names itself may belong to a single
+ * one.
  *
  * @param error of the last probe
  */
@@ -23,8 +24,9 @@ export function mostFailures(error: string | null): number {
 }
 
 /**
- * Chooses the probe that follows a failed one. Deliveries that can never succeed tend to be neighbours, to share an error, and to have had
- * many attempts, so it is unlike the earlier probes in these three ways. Counting attempts also makes a repeated operation try other ones.
+ * Chooses the probe that follows a failed one. Deliveries that can never succeed tend to be neighbours, to share an
+ * error, and to have had many attempts, so it is unlike the earlier probes in these three ways. Counting attempts also
+ * makes a repeated operation try other ones.
  *
  * @param candidates oldest first
  * @param failures number of probes that have failed in a row, from 1
@@ -53,7 +55,10 @@ function withCommonestError(candidates: readonly Candidate[]): Candidate[] {
   return candidates.filter(({ error }) => counts.get(error) === most);
 }
 
-/** From 0 for the oldest, which was the first probe, to 1 for the newest. Further ones halve the gaps: 1/2, 1/4, 3/4, 1/8 and so on. */
+/**
+ * From 0 for the oldest, which was the first probe, to 1 for the newest. Further ones halve the gaps: 1/2, 1/4, 3/4,
+ * 1/8 and so on.
+ */
 function positionAfter(failures: number): number {
   if (failures === 1) return 1;
   const gaps = 2 ** Math.floor(Math.log2(failures - 1));

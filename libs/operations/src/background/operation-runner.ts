@@ -38,8 +38,9 @@ const failedPace = 5_000;
 const stopPatience = 1_000;
 
 /**
- * Does the work of operations, turn by turn. Each turn is a transaction that changes up to 500 deliveries and notes them, so a process
- * that is killed loses nothing, and any other one continues. The lock on the operation's row keeps two from working on it at once.
+ * Does the work of operations, turn by turn. Each turn is a transaction that changes up to 500 deliveries and notes
+ * them, so a process that is killed loses nothing, and any other one continues. The lock on the operation's row keeps
+ * two from working on it at once.
  */
 @Injectable()
 export class OperationRunner implements OnApplicationBootstrap, BeforeApplicationShutdown {
@@ -74,6 +75,7 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
 
   /**
    * Works until no operation has its next turn within a second.
+   *
    * @returns the number of changed deliveries, and false if it ended early
    */
   async drain(signal: AbortSignal): Promise<{ changed: number; isComplete: boolean }> {
@@ -133,10 +135,12 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     }, turnTimeout);
     const done = await turn.catch(async (error: unknown) => {
       const isLost = isOutage(error) && !(error instanceof RequestTimeoutError);
-      // Otherwise, it would be the first again and block all others. They get two thirds of the time, even if each of its turns times out.
+      // Otherwise, it would be the first again and block all others. They get two thirds of the time, even if each of
+      // its turns times out.
       const wait = Math.max(failedPace, 2 * (performance.now() - began));
-      if (taken && !isLost)
+      if (taken && !isLost) {
         await this.database.transaction((run) => run(postponeSql(this.queue.schema), [taken!.id, wait]));
+      }
       throw error;
     });
     for (const channel of done?.channels ?? []) this.wakeUps.changed(channel);

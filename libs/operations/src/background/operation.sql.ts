@@ -23,8 +23,8 @@ export interface NewOperation {
 }
 
 /**
- * Stores an operation with the ids of all deliveries that match now, so that its number is exact, it changes nothing else, and *Stop*
- * leaves the rest as it is. The event in the audit trail has the same id.
+ * Stores an operation with the ids of all deliveries that match now, so that its number is exact, it changes nothing
+ * else, and _Stop_ leaves the rest as it is. The event in the audit trail has the same id.
  */
 export function beginSql(selection: Selection, operation: NewOperation): Statement {
   const found = `found AS MATERIALIZED (
@@ -35,6 +35,7 @@ export function beginSql(selection: Selection, operation: NewOperation): Stateme
 
 /**
  * The same for the deliveries that a cancel changed and that are still cancelled.
+ *
  * @param of a new, empty selection
  * @param revivable channels whose cancelled deliveries can be retried
  */
@@ -105,11 +106,12 @@ SELECT (extract(epoch FROM least(min(o.next_at), ${schema}.next_replay_at()) - c
   FROM ${schema}.delivery_operations o WHERE o.ended_at IS NULL`;
 
 /**
- * The next deliveries of each receiver. Where the first has not arrived yet: one, and those before it that are scheduled or no
- * longer match. Otherwise a share of the rest that spreads them evenly over the remaining time.
- * The share is rounded at random, so that small numbers are spread as well.
+ * The next deliveries of each receiver. Where the first has not arrived yet: one, and those before it that are
+ * scheduled or no longer match. Otherwise a share of the rest that spreads them evenly over the remaining time. The
+ * share is rounded at random, so that small numbers are spread as well.
  *
- * $1 operation · $2 the part of the remaining time that this turn covers, 1 for all · $3 most deliveries of all receivers · $4 `asOf`
+ * $1 operation · $2 the part of the remaining time that this turn covers, 1 for all · $3 most deliveries of all
+ * receivers · $4 `asOf`
  */
 export const nextIdsSql = (schema: string, kind: OperationKind): string => `
 WITH wanted AS (
@@ -138,8 +140,8 @@ SELECT w.channel, w.lane, w.state = 'trying' AS tries, w.total::float8 AS total,
 /**
  * Notes which deliveries were changed. Those that were locked are added as a new part.
  *
- * $1 operation · $2 channels · $3 lanes · $4 parts · $5 number taken from each · $6 skipped ids and $7 busy ids of each as text · $8 the ids of
- * first messages whose outcome decides
+ * $1 operation · $2 channels · $3 lanes · $4 parts · $5 number taken from each · $6 skipped ids and $7 busy ids of each
+ * as text · $8 the ids of first messages whose outcome decides
  */
 export const noteSql = (schema: string): string => `
 WITH noted AS (
@@ -164,7 +166,8 @@ UPDATE ${schema}.delivery_operation_receivers r
  WHERE r.operation = $1 AND r.channel = n.channel AND r.lane = n.lane`;
 
 /**
- * Ends the operation if nothing is left, or plans the next turn. The time until the first message arrives doesn't count.
+ * Ends the operation if nothing is left, or plans the next turn. The time until the first message arrives doesn't
+ * count.
  *
  * $1 operation · $2 changed · $3 skipped · $4 ms until the next turn
  */
@@ -183,8 +186,9 @@ UPDATE ${schema}.delivery_operations o
  WHERE o.id = $1`;
 
 /**
- * Stops an operation. If it is a cancel that has not started, others are stopped that have not started either and contain its oldest
- * deliveries, for example after a second click. Otherwise, they would cancel what the operator has just saved.
+ * Stops an operation. If it is a cancel that has not started, others are stopped that have not started either and
+ * contain its oldest deliveries, for example after a second click. Otherwise, they would cancel what the operator has
+ * just saved.
  *
  * $1 operation · $2 actor
  */
@@ -216,7 +220,10 @@ UPDATE ${schema}.delivery_operations o
    SET next_at = clock_timestamp() + $2::float8 * interval '1 ms'
  WHERE o.id = $1 AND o.ended_at IS NULL`;
 
-/** Operations, newest first. $1 id · $2 only active ones · $3 only those that changed this delivery · $4 maximum number; $1 and $3 may be null */
+/**
+ * Operations, newest first. $1 id · $2 only active ones · $3 only those that changed this delivery · $4 maximum number;
+ * $1 and $3 may be null
+ */
 export const operationsSql = (schema: string): string => `
 SELECT o.id, o.kind, o.conditions, o.actor, o.status, o.expected, o.ordered, o.done, o.skipped, o.started_at AS "startedAt",
        CASE o.status WHEN 'starting' THEN o.next_at ELSE o.ends_at END AS "endsAt", o.ended_at AS "endedAt", o.stopped_by AS "stoppedBy",
@@ -229,7 +236,11 @@ SELECT o.id, o.kind, o.conditions, o.actor, o.status, o.expected, o.ordered, o.d
  ORDER BY o.started_at DESC, o.id DESC
  LIMIT $4`;
 
-/** The operations that changed a delivery. @param id SQL expression */
+/**
+ * The operations that changed a delivery.
+ *
+ * @param id SQL expression
+ */
 export function ofDeliverySql(schema: string, id: string): string {
   return `
     SELECT p.operation FROM ${schema}.delivery_operation_parts p

@@ -82,7 +82,10 @@ export interface BeginOptions {
   readonly actor: string;
   /** Spreads a `retry` or `send` evenly over this time, up to 24 hours. Default: as fast as possible. */
   readonly over?: Duration;
-  /** When it starts to change deliveries: until then, `stop` undoes it completely. Default: `'10s'` for a `cancel`, otherwise now. */
+  /**
+   * When it starts to change deliveries: until then, `stop` undoes it completely. Default: `'10s'` for a `cancel`,
+   * otherwise now.
+   */
   readonly startIn?: Duration;
   /** The `asOf` of a preview. Default: now. */
   readonly asOf?: Date;

@@ -21,8 +21,8 @@ interface CandidatesRow {
 }
 
 /**
- * A `retry` or `send` gives each receiver one delivery at a time, its probe, until one arrives. This reads the outcomes of the probes. For
- * each receiver, it then lets the rest follow, gives up, or puts the next probe in front.
+ * A `retry` or `send` gives each receiver one delivery at a time, its probe, until one arrives. This reads the outcomes
+ * of the probes. For each receiver, it then lets the rest follow, gives up, or puts the next probe in front.
  *
  * @param run in the transaction that has locked the operation
  */

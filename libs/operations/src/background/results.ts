@@ -4,7 +4,8 @@ import type { Operation, OperationResults } from './operation';
 const mostRead = 2_000;
 
 /**
- * An operation only queues deliveries, so the results are read from their rows. Those that succeeded before their turn in a `send` count too.
+ * An operation only queues deliveries, so the results are read from their rows. Those that succeeded before their turn
+ * in a `send` count too.
  *
  * $1 operations that have ended · $2 only those that ended in the last ten minutes
  */

@@ -8,7 +8,10 @@ const entries = {
   ],
 } as const;
 
-/** Defines `remembered`: an audit entry for each delivery in `changed`. The other arguments are SQL; `more` continues the pairs of its payload. */
+/**
+ * Defines `remembered`: an audit entry for each delivery in `changed`. The other arguments are SQL; `more` continues
+ * the pairs of its payload.
+ */
 export const rememberSql = (
   schema: string,
   kind: keyof typeof entries,

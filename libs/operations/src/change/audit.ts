@@ -6,11 +6,11 @@ import { pasted } from '../../../options/src';
 import { eventColumns, type EventView } from '../find/views';
 
 /**
- * A page of audit events, newest first. At most $6 events are checked. If the search stops there, that last event is returned as
- * well, with `fits` false if it doesn't match.
+ * A page of audit events, newest first. At most $6 events are checked. If the search stops there, that last event is
+ * returned as well, with `fits` false if it doesn't match.
  *
- * $1 delivery · $2 actor · $3 type · $4 µs since 1970 and $5 id of the last event of the previous page · $6 events to check · $7
- * maximum number of rows. $1 to $5 may be null.
+ * $1 delivery · $2 actor · $3 type · $4 µs since 1970 and $5 id of the last event of the previous page · $6 events to
+ * check · $7 maximum number of rows. $1 to $5 may be null.
  */
 const auditSql = (schema: string, of: 'everything' | 'a delivery'): string => `
 SELECT ${eventColumns}, e.delivery_id AS "deliveryId", e.fits, e.nth = $6::bigint AS last,
@@ -81,8 +81,9 @@ export interface AuditFilter {
   readonly deliveryId?: string;
   readonly actor?: string;
   /**
-   * `delivery_retried`, `delivery_cancelled`, `delivery_sent_now`, `deliveries_abandoned`, `channel_paused`, `channel_resumed`,
-   * `channel_deleted`, `events_replayed`, `replay_stopped`, `handler_run_now` or `handler_unsubscribed`.
+   * `delivery_retried`, `delivery_cancelled`, `delivery_sent_now`, `deliveries_abandoned`, `channel_paused`,
+   * `channel_resumed`, `channel_deleted`, `events_replayed`, `replay_stopped`, `handler_run_now` or
+   * `handler_unsubscribed`.
    */
   readonly type?: string;
   /** Page size, 1 to 1,000. Default: 100. */

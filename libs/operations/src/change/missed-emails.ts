@@ -41,6 +41,7 @@ SELECT EXISTS (
 
 /**
  * A pause by a handler's name holds its lane, and releases up to 1.3.0 store most emails without one.
+ *
  * @returns the warning for such a pause, if emails without a lane are pending or can still be recorded
  */
 export async function describeMissedEmails(

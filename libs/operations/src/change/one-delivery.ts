@@ -28,8 +28,8 @@ import { RevivableChannels } from './revivable-channels';
 import { type DeliveryDetail, detailOf, eventColumns, runColumns, summaryColumns } from '../find/views';
 
 /**
- * Changes one delivery. It waits for the row's lock and checks the locked version, so that only one of several concurrent changes
- * succeeds. Returns no row if the delivery doesn't exist, and a `refusal` if nothing was changed.
+ * Changes one delivery. It waits for the row's lock and checks the locked version, so that only one of several
+ * concurrent changes succeeds. Returns no row if the delivery doesn't exist, and a `refusal` if nothing was changed.
  *
  * $1 id · $2 actor · $3 id for the event
  */
@@ -69,8 +69,8 @@ const skips = Symbol('skips');
 export const asSkipped = { [skips]: true };
 
 /**
- * A delivery with its attempts, event and operations, in one snapshot. `blockedBy` is the first unfinished delivery of its key,
- * unless that is the delivery itself. $1 id
+ * A delivery with its attempts, event and operations, in one snapshot. `blockedBy` is the first unfinished delivery of
+ * its key, unless that is the delivery itself. $1 id
  */
 export const showSql = (schema: string): string => `
 SELECT ${summaryColumns}, ${runColumns}, d.payload, d.output, d.recipient, d.crashes, d.lease_expires_at AS "leaseExpiresAt",
@@ -101,8 +101,8 @@ SELECT EXISTS (
 /** Result of a retry. */
 export interface RetriedDelivery {
   /**
-   * When it will be sent: now, or, if an earlier attempt was cancelled in flight, when that attempt can no longer reach the
-   * receiver.
+   * When it will be sent: now, or, if an earlier attempt was cancelled in flight, when that attempt can no longer reach
+   * the receiver.
    */
   readonly dueAt: Date;
   /** Number of deliveries behind it in its ordering key whose age was restarted. */
@@ -216,11 +216,11 @@ interface ChangedRow {
 }
 
 /**
- * Deletes a person's deliveries of a channel in the caller's transaction. Deletes nothing if one of them has an ordering key,
- * because that would change the sequence of the key.
+ * Deletes a person's deliveries of a channel in the caller's transaction. Deletes nothing if one of them has an
+ * ordering key, because that would change the sequence of the key.
  *
- * Rows are locked in order of id, so that two purges of the same person can't deadlock. Claims, settles and clean-up skip the
- * locked rows. The outcome of an attempt in flight is dropped, because its token is gone.
+ * Rows are locked in order of id, so that two purges of the same person can't deadlock. Claims, settles and clean-up
+ * skip the locked rows. The outcome of an attempt in flight is dropped, because its token is gone.
  *
  * $2 channel · $3 JSON that the recipient must contain
  */

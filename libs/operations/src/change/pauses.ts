@@ -37,11 +37,11 @@ export const readPauses = async (run: WorkerStatement, schema: string): Promise<
   (await run<PauseRow>(pausesSql(schema))).map(viewOf);
 
 /**
- * Pauses a channel or a lane for an operator, replacing an earlier pause by an operator. Inserts and returns nothing if the end
- * is in the past.
+ * Pauses a channel or a lane for an operator, replacing an earlier pause by an operator. Inserts and returns nothing if
+ * the end is in the past.
  *
- * $1 channel · $2 lane, empty for the whole channel · $3 actor · $4 until · $5 duration in ms; without an end, both are null · $6
- * id for the event
+ * $1 channel · $2 lane, empty for the whole channel · $3 actor · $4 until · $5 duration in ms; without an end, both are
+ * null · $6 id for the event
  */
 const pauseSql = (schema: string): string => `
 WITH clock AS MATERIALIZED (
@@ -62,8 +62,8 @@ WITH clock AS MATERIALIZED (
 SELECT channel, lane, reason, actor, since, until FROM paused`;
 
 /**
- * Removes all pauses of a channel or a lane, regardless of their reason. Records an event if one of them was in force. A channel's
- * pauses include those that it has set for a part of itself.
+ * Removes all pauses of a channel or a lane, regardless of their reason. Records an event if one of them was in force.
+ * A channel's pauses include those that it has set for a part of itself.
  *
  * $1 channel · $2 lane, empty for the whole channel · $3 actor · $4 id for the event
  */
@@ -192,8 +192,8 @@ export interface PauseView {
   /** Null for the whole channel. */
   readonly lane: string | null;
   /**
-   * `operator`, `retry_after` (the receiver asked to wait), `timeouts` (it doesn't answer), `copied_database`, `paused_at_start` (the option `paused`), or a
-   * reason defined by the channel.
+   * `operator`, `retry_after` (the receiver asked to wait), `timeouts` (it doesn't answer), `copied_database`,
+   * `paused_at_start` (the option `paused`), or a reason defined by the channel.
    */
   readonly reason: string;
   /** Who paused it; null if a worker did. */

@@ -16,7 +16,10 @@ ON CONFLICT (channel) DO UPDATE SET revives_cancelled = excluded.revives_cancell
 const storedSql = (schema: string): string => `
 SELECT c.channel FROM ${schema}.delivery_channels c WHERE c.revives_cancelled AND c.channel <> ALL ($1::text[])`;
 
-/** Knows whose cancelled deliveries may be retried, also in a process without the classes of the channels, such as `npx nest-deliveries`. */
+/**
+ * Knows whose cancelled deliveries may be retried, also in a process without the classes of the channels, such as `npx
+ * nest-deliveries`.
+ */
 @Injectable()
 export class RevivableChannels implements OnApplicationBootstrap {
   private readonly logger = new DeliveriesLogger();

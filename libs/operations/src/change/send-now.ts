@@ -34,6 +34,7 @@ const pace = 50;
  * The next delivery of a receiver: the one that is due first, unless it is scheduled or behind another one of its key.
  *
  * $1 channel · $2 lane, empty for what has none
+ *
  * @param inAnyLane ignores the lane
  */
 const nextOfSql = (schema: string, inAnyLane: boolean): string => {
@@ -55,7 +56,8 @@ SELECT id FROM (${first(waits.plain.where)}
 };
 
 /**
- * Asks for an extra attempt, which leaves the delivery's schedule as it is. Does nothing if it can't be sent; `refusal` says why.
+ * Asks for an extra attempt, which leaves the delivery's schedule as it is. Does nothing if it can't be sent; `refusal`
+ * says why.
  *
  * $1 id · $2 actor · $3 id for the event
  */

@@ -22,6 +22,7 @@ export abstract class DeprecatedOperations {
 
   /**
    * Counts what `retryMatching` or `cancelMatching` would change.
+   *
    * @deprecated Use `preview`.
    */
   countMatching(operation: BulkOperation, conditions: DeliveryConditions): Promise<BulkCount> {
@@ -29,8 +30,9 @@ export abstract class DeprecatedOperations {
   }
 
   /**
-   * Retries matching deliveries, oldest first, with an audit entry for each. A call ends after about 10 seconds; pass its `next` as
-   * `after` to continue.
+   * Retries matching deliveries, oldest first, with an audit entry for each. A call ends after about 10 seconds; pass
+   * its `next` as `after` to continue.
+   *
    * @deprecated Use `begin('retry', …)`.
    */
   retryMatching(conditions: DeliveryConditions, options: BulkRetryOptions): Promise<BulkReport> {
@@ -39,6 +41,7 @@ export abstract class DeprecatedOperations {
 
   /**
    * Cancels matching deliveries, in the same way as `retryMatching`.
+   *
    * @deprecated Use `begin('cancel', …)`.
    */
   cancelMatching(conditions: DeliveryConditions, options: BulkOptions): Promise<BulkReport> {
@@ -47,6 +50,7 @@ export abstract class DeprecatedOperations {
 
   /**
    * Counts the pending and failed deliveries of each channel.
+   *
    * @deprecated Use `channelStates`.
    */
   stats(): Promise<QueueStats> {
@@ -55,6 +59,7 @@ export abstract class DeprecatedOperations {
 
   /**
    * Counts ended deliveries over time.
+   *
    * @deprecated Use `chart`.
    */
   throughput(options: ThroughputOptions = {}): Promise<Throughput> {

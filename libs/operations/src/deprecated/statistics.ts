@@ -37,8 +37,8 @@ SELECT ${shownChannelSql('channel.name')} AS channel, sum(pending.pending)::inte
  GROUP BY 1 ORDER BY 1`;
 
 /**
- * Ended deliveries by channel, status and bucket. If a part has more than its sample, the rate of the sample is projected onto it.
- * $1 start of the first bucket · $2 length of a part in ms · $3 number of parts
+ * Ended deliveries by channel, status and bucket. If a part has more than its sample, the rate of the sample is
+ * projected onto it. $1 start of the first bucket · $2 length of a part in ms · $3 number of parts
  */
 function throughputSql(schema: string): string {
   const ofPair = `FROM ${schema}.deliveries d WHERE d.status <> 'pending' AND d.channel = pair.channel AND d.status = pair.status`;
@@ -83,7 +83,10 @@ interface BucketRow {
   readonly estimated: boolean;
 }
 
-/** Counts the rows of deliveries. The reports behind `channelStates` and `chart` lack those in flight and cancelled ones. */
+/**
+ * Counts the rows of deliveries. The reports behind `channelStates` and `chart` lack those in flight and cancelled
+ * ones.
+ */
 @Injectable()
 export class Statistics {
   constructor(

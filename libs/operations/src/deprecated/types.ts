@@ -26,8 +26,8 @@ export interface BulkOptions {
 /** @deprecated Use `BeginOptions`. */
 export interface BulkRetryOptions extends BulkOptions {
   /**
-   * Makes each delivery due at a random time within this duration, up to 24 hours. None waits for more than half of its channel's
-   * `maxAge`, or past its deadline. Default: all are due now.
+   * Makes each delivery due at a random time within this duration, up to 24 hours. None waits for more than half of its
+   * channel's `maxAge`, or past its deadline. Default: all are due now.
    */
   readonly spreadOver?: Duration;
   /** Also restart the `maxAge` of deliveries behind a retried one in its ordering key. Default: false. */

@@ -48,7 +48,10 @@ interface Extras {
   readonly withPayloads?: boolean;
 }
 
-/** The type of the event says nothing if the delivery was enqueued directly. $1 ids · $2 channels that describe their deliveries */
+/**
+ * The type of the event says nothing if the delivery was enqueued directly. $1 ids · $2 channels that describe their
+ * deliveries
+ */
 const sourcesSql = (schema: string, { withSubjects = true, withStatusCodes, withPayloads }: Extras): string => `
 SELECT d.id,
        d.channel,
@@ -121,7 +124,11 @@ export class Descriptions {
     private readonly queue: Queue,
   ) {}
 
-  /** The description of each delivery, by its id. @param options.withSubjects false: only the subjects that channels describe */
+  /**
+   * The description of each delivery, by its id.
+   *
+   * @param options.withSubjects false: only the subjects that channels describe
+   */
   async of(
     deliveries: readonly DeliverySummary[],
     { inDetail = false, withSubjects = true } = {},

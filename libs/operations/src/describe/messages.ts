@@ -35,6 +35,9 @@ export interface MessageDelivery {
   readonly isLatest: boolean;
   /** Only while its `delay` or `notBefore` has not passed. */
   readonly scheduledFor?: Date;
-  /** With `latestOnly`: the id of the newer delivery that runs instead. The status changes only once one of the two is due. */
+  /**
+   * With `latestOnly`: the id of the newer delivery that runs instead. The status changes only once one of the two is
+   * due.
+   */
   readonly replacedBy?: string;
 }

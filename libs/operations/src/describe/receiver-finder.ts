@@ -56,7 +56,9 @@ export class ReceiverFinder {
   }
 
   /**
-   * Reads what an operator gave as a lane: the lane, its id in another spelling, or the name or customer of its receiver.
+   * Reads what an operator gave as a lane: the lane, its id in another spelling, or the name or customer of its
+   * receiver.
+   *
    * @returns undefined if no such receiver is known
    * @throws InvalidRequestError if the name is that of several receivers
    */
@@ -79,7 +81,11 @@ export class ReceiverFinder {
     return (await this.names.of([{ channel, lane }])).named({ channel, lane }).name;
   }
 
-  /** The same target or conditions with the lane that is meant. An unknown one stays as it is. @throws InvalidRequestError */
+  /**
+   * The same target or conditions with the lane that is meant. An unknown one stays as it is.
+   *
+   * @throws InvalidRequestError
+   */
   async resolved<T extends { readonly channel?: string; readonly lane?: string }>(target: T): Promise<T> {
     const { channel, lane } = target;
     return lane ? { ...target, lane: (await this.laneOf(channel, lane)) ?? lane } : target;

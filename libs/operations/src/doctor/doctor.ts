@@ -155,8 +155,9 @@ export class Doctor {
               EXISTS (SELECT FROM ${schema}.database_identity i WHERE i.only_row AND ${isCopy('$1::text')}) AS moved`,
       [await readSystemIdentifier((text) => this.database.rows(text))],
     );
-    if (copy!.restoring || copy!.subscribed)
+    if (copy!.restoring || copy!.subscribed) {
       return [problem(copyObstacles[copy!.restoring ? 'restoring' : 'subscribed'])];
+    }
     const pauses = await this.pausesOf([...this.channels.names(), ...(await this.waitingChannels())]);
     const found = pauses.map((pause) => (pause.reason === 'operator' ? note : problem)(pausedObstacle(pause)[1]));
     if (copy!.moved && !pauses.some(({ reason }) => reason === pausedAsCopy)) found.push(problem(unseenCopy));

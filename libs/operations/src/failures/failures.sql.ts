@@ -56,7 +56,10 @@ function ofChannels(schema: string): string {
 )`;
 }
 
-/** No index has the pending errors of a lane. A short lane is read whole; in a long one, errors may be far behind what is due. */
+/**
+ * No index has the pending errors of a lane. A short lane is read whole; in a long one, errors may be far behind what
+ * is due.
+ */
 function ofLane(schema: string, isHandler: boolean): string {
   const own = `d.channel = $1 AND d.lane = $2`;
   const waiting = pendingRanges(schema, {
@@ -99,11 +102,12 @@ function ofLane(schema: string, isHandler: boolean): string {
 }
 
 /**
- * Failed deliveries and those being retried, by channel, error and place, the largest group first. Details are read only for the newest
- * attempt of each. A delivery that a shutdown has only interrupted hasn't failed.
+ * Failed deliveries and those being retried, by channel, error and place, the largest group first. Details are read
+ * only for the newest attempt of each. A delivery that a shutdown has only interrupted hasn't failed.
  *
- * $1 channel, null for all · $2 lane, or null · $3 maximum number of groups · $4 whether to read message and stack · $5 whether the
- * application's own failures come first: those of handlers, of channels without lanes, and all that its code has thrown
+ * $1 channel, null for all · $2 lane, or null · $3 maximum number of groups · $4 whether to read message and stack · $5
+ * whether the application's own failures come first: those of handlers, of channels without lanes, and all that its
+ * code has thrown
  */
 export const failuresSql = (schema: string, hasLane: boolean, isHandler = false): string => `
 WITH RECURSIVE ${hasLane ? ofLane(schema, isHandler) : ofChannels(schema)}, grouped AS (

@@ -70,8 +70,9 @@ export class Failures {
   async groups(filter: FailureFilter, isOwnFirst = false): Promise<FailureGroup[]> {
     refuseUnknownKeys(filter, ['channel', 'lane', 'limit', 'details']);
     const of = optionalText(filter.channel, 'channel');
-    if (optionalText(filter.lane, 'lane') !== null && of === null)
+    if (optionalText(filter.lane, 'lane') !== null && of === null) {
       throw new InvalidRequestError('channel', 'must be given with a lane');
+    }
     const { lane: only } = await this.receivers.resolved(filter);
     const values = [
       of,

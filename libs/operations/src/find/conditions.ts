@@ -49,8 +49,9 @@ export function readCursor(after: unknown): Cursor | undefined {
   const [us, id, ...rest] = typeof after === 'string' ? after.split('_') : [];
   const walked = rest.length === 1 && rest[0] === 'walked';
   // PostgreSQL's times begin 2 * 10^17 µs before 1970.
-  if (us !== undefined && /^(\d{1,18}|-\d{1,17})$/.test(us) && isUuid(id) && (walked || rest.length === 0))
+  if (us !== undefined && /^(\d{1,18}|-\d{1,17})$/.test(us) && isUuid(id) && (walked || rest.length === 0)) {
     return { us, id, walked };
+  }
   throw new InvalidRequestError('after', 'must be the `next` of another page');
 }
 
@@ -69,8 +70,9 @@ export function actorOf(options: { readonly actor: string }): string {
 }
 
 /**
- * The recipient to purge, as JSON. Empty objects and lists are rejected, because the containment operator `@>` would match
- * everything. So are undefined properties, because `JSON.stringify` drops them and could leave an empty object.
+ * The recipient to purge, as JSON. Empty objects and lists are rejected, because the containment operator `@>` would
+ * match everything. So are undefined properties, because `JSON.stringify` drops them and could leave an empty object.
+ *
  * @throws InvalidRequestError
  */
 export function recipientJson(recipient: unknown): string {
@@ -96,22 +98,37 @@ function requireConcrete(value: unknown, path: string, depth = 1): void {
   }
 }
 
-/** Returns null for `undefined`. @throws InvalidRequestError */
+/**
+ * Returns null for `undefined`.
+ *
+ * @throws InvalidRequestError
+ */
 export function optionalText(value: unknown, path: string): string | null {
   return value === undefined ? null : read.text(value, path);
 }
 
-/** Returns false for `undefined`. @throws InvalidRequestError */
+/**
+ * Returns false for `undefined`.
+ *
+ * @throws InvalidRequestError
+ */
 export function optionalFlag(value: unknown, path: string): boolean {
   return value !== undefined && read.flag(value, path);
 }
 
-/** Returns the duration in ms, or null for `undefined`. @throws InvalidRequestError */
+/**
+ * Returns the duration in ms, or null for `undefined`.
+ *
+ * @throws InvalidRequestError
+ */
 export function optionalDuration(value: unknown, path: string): number | null {
   return value === undefined ? null : read.duration(value, path);
 }
 
-/** A further condition for the package's libraries: the tenant of a lane. It is not stored with an operation, where it would outlive the tenant. */
+/**
+ * A further condition for the package's libraries: the tenant of a lane. It is not stored with an operation, where it
+ * would outlive the tenant.
+ */
 export const ofTenant = Symbol('tenant');
 
 /** The `place` of errors that were not thrown. */
@@ -147,7 +164,10 @@ export interface DeliveryConditions {
   readonly olderThan?: Duration;
   /** Created at most this long ago. */
   readonly newerThan?: Duration;
-  /** Id of an event. Selects its deliveries, and those of all events that handlers have recorded as a result, to any depth. */
+  /**
+   * Id of an event. Selects its deliveries, and those of all events that handlers have recorded as a result, to any
+   * depth.
+   */
   readonly eventId?: string;
   /** Ids of deliveries, at most 1,000. */
   readonly ids?: readonly string[];
@@ -211,7 +231,11 @@ export const conditionKinds: FieldKinds = Object.fromEntries(
 /** Whether the name is that of a condition with a `Date`. */
 export const isInstant = (name: string): boolean => conditionKinds[name] === 'time';
 
-/** Reads conditions from a query, a form, a body or flags. @throws InvalidRequestError */
+/**
+ * Reads conditions from a query, a form, a body or flags.
+ *
+ * @throws InvalidRequestError
+ */
 export const readConditions = (given: unknown, options?: FieldOptions): DeliveryConditions =>
   read.fields(given, conditionKinds, options) as DeliveryConditions;
 
@@ -219,10 +243,17 @@ export const readConditions = (given: unknown, options?: FieldOptions): Delivery
 export const selectsHandlers = ({ handler, channel = '' }: DeliveryConditions): boolean =>
   handler !== undefined || hasHandlers(channel);
 
-/** The states in a situation's `messages`. Programs copy those with another status, which then decides, or retry them without one. */
+/**
+ * The states in a situation's `messages`. Programs copy those with another status, which then decides, or retry them
+ * without one.
+ */
 const ofSituations = ['running,due,retrying', 'running,due'];
 
-/** The condition `state` as a list. @throws InvalidRequestError */
+/**
+ * The condition `state` as a list.
+ *
+ * @throws InvalidRequestError
+ */
 export function statesOf(conditions: DeliveryConditions, kind?: keyof typeof possible): PendingState[] | undefined {
   const { state, channel, status = kind === 'retry' && channel !== undefined ? 'failed' : 'pending' } = conditions;
   if (state === undefined) return undefined;
@@ -258,8 +289,9 @@ export function checkConditions(conditions: DeliveryConditions): void {
   ] as const) {
     optionalText(conditions[name], name);
   }
-  for (const name of ['from', 'until', 'createdAfter', 'createdBefore'] as const)
+  for (const name of ['from', 'until', 'createdAfter', 'createdBefore'] as const) {
     optionalInstant(conditions[name], name);
+  }
   read.span(conditions.from, conditions.until);
   read.span(conditions.createdAfter, conditions.createdBefore, ['createdAfter', 'createdBefore']);
   for (const name of ['newerThan', 'olderThan'] as const) optionalDuration(conditions[name], name);
@@ -269,7 +301,9 @@ export function checkConditions(conditions: DeliveryConditions): void {
 const possible = { retry: ['failed', 'cancelled'], send: ['pending'], cancel: ['pending', 'failed'] } as const;
 
 /**
- * Checks the conditions of an operation on many. At least one is required, to avoid changing all deliveries by accident.
+ * Checks the conditions of an operation on many. At least one is required, to avoid changing all deliveries by
+ * accident.
+ *
  * @throws InvalidRequestError
  */
 export function requireConditions(conditions: DeliveryConditions, kind: keyof typeof possible): void {

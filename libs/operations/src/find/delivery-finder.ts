@@ -31,7 +31,10 @@ export interface DeliveryFilter extends DeliveryConditions {
 
 /** Maximum number of rows to check for a page if no index covers the conditions, which takes about 8 ms. */
 const look = 5_000;
-/** Maximum number of pending deliveries that are sorted for a page, which takes about 8 ms. With more, the search is by id. */
+/**
+ * Maximum number of pending deliveries that are sorted for a page, which takes about 8 ms. With more, the search is by
+ * id.
+ */
 const gathered = 5_000;
 /** How long `list` continues a search by id that has found nothing yet, in ms. */
 const emptyPatience = 500;
@@ -108,6 +111,7 @@ export class DeliveryFinder {
 
   /**
    * Counts matching deliveries, for up to about a second.
+   *
    * @param purpose counts only what an operation can change
    */
   async count(conditions: DeliveryConditions, purpose?: Omit<Purpose, 'revivable'>): Promise<Counted> {

@@ -1,6 +1,7 @@
 /**
- * A query for the ids of an event's deliveries, and of the deliveries of all events that followed from it. Some may have been deleted.
- * OFFSET keeps the planner from joining whole tables, so the cost depends only on the number of these events.
+ * A query for the ids of an event's deliveries, and of the deliveries of all events that followed from it. Some may
+ * have been deleted. OFFSET keeps the planner from joining whole tables, so the cost depends only on the number of
+ * these events.
  *
  * @param eventId an SQL expression
  */

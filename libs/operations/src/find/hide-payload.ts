@@ -1,6 +1,9 @@
 import type { DeliveryDetail } from './views';
 
-/** Removes payload, output, content, body, recipient, event payload, and the messages and stacks of errors, for users who may not see them. */
+/**
+ * Removes payload, output, content, body, recipient, event payload, and the messages and stacks of errors, for users
+ * who may not see them.
+ */
 export const withoutPayload = (delivery: DeliveryDetail): DeliveryDetail => ({
   ...delivery,
   payload: null,

@@ -2,8 +2,8 @@ const hour = 3_600_000;
 const lastMs = 2 ** 47;
 
 /**
- * The lowest and the highest id of what was recorded in a period, since ids start with that time. The clocks of recording processes and
- * of PostgreSQL may differ by up to an hour. The arguments are ms since 1970.
+ * The lowest and the highest id of what was recorded in a period, since ids start with that time. The clocks of
+ * recording processes and of PostgreSQL may differ by up to an hour. The arguments are ms since 1970.
  */
 export const idsBetween = (from: number, until: number): { readonly from: string; readonly until: string } => ({
   from: idAt(from - hour),

@@ -27,12 +27,13 @@ SELECT count(*) > $2::bigint AS crowd
      LIMIT $2::bigint + 1) seen`;
 
 /**
- * A page of deliveries, newest first: by the time they ended, and pending ones by when they were recorded. It is merged from one page of
- * each pair. A list of only scheduled deliveries is ordered soonest first.
+ * A page of deliveries, newest first: by the time they ended, and pending ones by when they were recorded. It is merged
+ * from one page of each pair. A list of only scheduled deliveries is ordered soonest first.
  *
- * Conditions that no index covers are checked row by row, for at most `look` rows of a pair. If the search of a pair stops there, the
- * row is returned as well, with `last` set, and rows beyond that point are left out for all pairs, so that no page has gaps. `edge` is
- * then the start of the next page. At least one row is returned; its `id` is null if the page is empty.
+ * Conditions that no index covers are checked row by row, for at most `look` rows of a pair. If the search of a pair
+ * stops there, the row is returned as well, with `last` set, and rows beyond that point are left out for all pairs, so
+ * that no page has gaps. `edge` is then the start of the next page. At least one row is returned; its `id` is null if
+ * the page is empty.
  */
 export function listSql(selection: Selection, after: ListPosition | undefined, limit: number, look: number): string {
   const [direction, beyond, first] = selection.looksAhead ? ['ASC', '>', '-infinity'] : ['DESC', '<', 'infinity'];
@@ -74,8 +75,8 @@ export function listSql(selection: Selection, after: ListPosition | undefined, l
 }
 
 /**
- * A page in the order of ids, for lists with many pending deliveries. Ids are UUIDv7 (RFC 9562, section 5.7), which start with the time
- * of recording in ms, so the primary key can be used. Checks at most `look` rows.
+ * A page in the order of ids, for lists with many pending deliveries. Ids are UUIDv7 (RFC 9562, section 5.7), which
+ * start with the time of recording in ms, so the primary key can be used. Checks at most `look` rows.
  */
 export function walkSql(selection: Selection, after: ListPosition | undefined, limit: number, look: number): string {
   const { from, until } = selection.ids;
@@ -120,11 +121,11 @@ SELECT ${summaryColumns}, ${runColumns},
 }
 
 /**
- * Finds where a search by id for pending deliveries can continue after it found none, so that it skips the ended ones in between.
- * An index-only scan, about 0.2 µs per pending delivery. Returns no row if there are no more.
+ * Finds where a search by id for pending deliveries can continue after it found none, so that it skips the ended ones
+ * in between. An index-only scan, about 0.2 µs per pending delivery. Returns no row if there are no more.
  *
- * The time in an id comes from the clock of the recording process, `created_at` from PostgreSQL. Differences of up to an hour are
- * tolerated.
+ * The time in an id comes from the clock of the recording process, `created_at` from PostgreSQL. Differences of up to
+ * an hour are tolerated.
  *
  * $1 channel, null for all · $2 µs since 1970 and $3 id at which the search stopped
  */
@@ -144,7 +145,11 @@ SELECT count(*)::integer AS count, ${asOf}
   FROM (SELECT FROM chosen CROSS JOIN LATERAL (${matchingSql(selection, '1')}) m LIMIT ${selection.add(most, 'bigint')}) found`;
 }
 
-/** All matching rows of a pair, in no order. @param columns of `d` */
+/**
+ * All matching rows of a pair, in no order.
+ *
+ * @param columns of `d`
+ */
 export function matchingSql(selection: Selection, columns: string): string {
   const ended = selection.ended(columns);
   const parts = [...(ended ? [`${ended} AND ${selection.filter}`] : []), ...selection.pending(columns)];

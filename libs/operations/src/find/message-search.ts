@@ -60,7 +60,11 @@ export class MessageSearch {
     private readonly queue: Queue,
   ) {}
 
-  /** A page of messages, newest first, and the `before` of the next one. @param stored channels that have deliveries */
+  /**
+   * A page of messages, newest first, and the `before` of the next one.
+   *
+   * @param stored channels that have deliveries
+   */
   async find(
     query: Omit<MessageQuery, 'limit'>,
     stored: readonly string[],
@@ -103,14 +107,18 @@ export class MessageSearch {
     return messages.filter((message) => customer === undefined || message.customer === customer);
   }
 
-  /** For what no index has: event types, what only `describe` knows, and deliveries that were recorded before there were names. */
+  /**
+   * For what no index has: event types, what only `describe` knows, and deliveries that were recorded before there were
+   * names.
+   */
   private async compared(
     { text, customer, before }: MessageQuery,
     stored: readonly string[],
     isName: boolean,
   ): Promise<ChannelMessage[]> {
     const finding = this.finding();
-    // Without `describe`, a delivery can only match by the type of its event. Most texts are no type, and need no comparison.
+    // Without `describe`, a delivery can only match by the type of its event. Most texts are no type, and need no
+    // comparison.
     const types = await this.database.rows(isRecentTypeSql(this.queue.schema), [text]);
     const isIndexEnough = isName && (await this.database.rows(unnamedSql(this.queue.schema))).length === 0;
     const describesMore = (describer: ChannelDescriber | undefined): boolean =>

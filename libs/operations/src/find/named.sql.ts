@@ -2,7 +2,8 @@ import { storedTenantSql, wholeEvent } from '../../../queue/src';
 import { summaryColumns } from './views';
 
 /**
- * The newest deliveries with a name, or whose event has it as its subject. An event's id is lower than those of its deliveries.
+ * The newest deliveries with a name, or whose event has it as its subject. An event's id is lower than those of its
+ * deliveries.
  *
  * $1 name · $2 its digest, as which the ordering key of a received message is stored · $3 before this delivery
  */
@@ -18,7 +19,11 @@ export function namedDeliveriesSql(schema: string, limit: number): string {
   return `${newest('s.name = $1')} UNION ALL ${newest(`s.name = $2 AND s.kind = 'ordering_key'`)}`;
 }
 
-/** A query for the ids of the deliveries to which a handler has given this tenant. @param tenant an SQL expression */
+/**
+ * A query for the ids of the deliveries to which a handler has given this tenant.
+ *
+ * @param tenant an SQL expression
+ */
 export const ofHandlerTenantSql = (schema: string, tenant: string): string => `
   SELECT d.id FROM ${schema}.delivery_subjects s CROSS JOIN LATERAL (
     SELECT d.id FROM ${schema}.deliveries d WHERE d.id = s.delivery_id AND d.tenant = ${storedTenantSql('d.lane', tenant)} LIMIT 1) d

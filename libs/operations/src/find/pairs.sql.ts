@@ -1,12 +1,17 @@
 import { inEachIndex, unfinished, waits } from '../../../queue/src';
 
-/** Pending deliveries of a channel, including those in flight. @param columns of `d` @param channel SQL expression */
+/**
+ * Pending deliveries of a channel, including those in flight.
+ *
+ * @param columns of `d`
+ * @param channel SQL expression
+ */
 export const waitingSql = (schema: string, columns: string, channel: string): string =>
   inEachIndex(({ where }) => `SELECT ${columns} FROM ${schema}.deliveries d WHERE ${where} AND d.channel = ${channel}`);
 
 /**
- * Defines `waiting`: the channels with pending deliveries, or with failed ones that block their key. Takes one probe of each
- * index per channel. For use in WITH RECURSIVE. The last row is null.
+ * Defines `waiting`: the channels with pending deliveries, or with failed ones that block their key. Takes one probe of
+ * each index per channel. For use in WITH RECURSIVE. The last row is null.
  */
 export const waitingChannelsSql = (schema: string): string => {
   const after = (channel: string): string =>
@@ -24,8 +29,8 @@ export const waitingChannelsSql = (schema: string): string => {
 };
 
 /**
- * Defines `ended`: the existing pairs of status and channel, except pending ones. Takes one probe of `deliveries_ended_idx` per pair. For
- * use in WITH RECURSIVE.
+ * Defines `ended`: the existing pairs of status and channel, except pending ones. Takes one probe of
+ * `deliveries_ended_idx` per pair. For use in WITH RECURSIVE.
  */
 export const endedPairsSql = (schema: string): string => `ended AS (
   (SELECT d.status, d.channel FROM ${schema}.deliveries d WHERE d.status <> 'pending' ORDER BY d.channel, d.status LIMIT 1)
@@ -47,8 +52,9 @@ export const allChannelsSql = (
 )`;
 
 /**
- * The tenant of a lane, with which the index of its pending deliveries begins. Workers report a receiver a moment after its first attempt.
- * Until then, this reads that index. For a handler with tenants it is any of them; see `inTenantsOf`. The arguments are SQL expressions.
+ * The tenant of a lane, with which the index of its pending deliveries begins. Workers report a receiver a moment after
+ * its first attempt. Until then, this reads that index. For a handler with tenants it is any of them; see
+ * `inTenantsOf`. The arguments are SQL expressions.
  */
 export const tenantOfLaneSql = (schema: string, channel: string, lane: string): string => `coalesce(
   (SELECT nullif(known.tenant, '') FROM ${schema}.delivery_receivers known WHERE known.channel = ${channel} AND known.lane = ${lane}),

@@ -72,8 +72,8 @@ function rangesOfHandler(handler: string): Index[] {
 }
 
 /**
- * Skips scheduled deliveries without reading their rows. The indexes have `waiting_since`, but only an index-only scan can filter by it.
- * So such a scan first finds the last other delivery of each lane or key.
+ * Skips scheduled deliveries without reading their rows. The indexes have `waiting_since`, but only an index-only scan
+ * can filter by it. So such a scan first finds the last other delivery of each lane or key.
  */
 function withoutScheduled(schema: string, { channel, most }: Wanted, { where, order }: Index): PendingRange {
   const groups = order.split(', ');

@@ -6,8 +6,8 @@ const sampleSql = (schema: string, where: string, order: string): string =>
   `(SELECT d.recipient FROM ${schema}.deliveries d WHERE ${where} ORDER BY ${order} LIMIT 10)`;
 
 /**
- * The keys of recipients in the newest deliveries, and in a sample of each channel and status, so that a busy channel doesn't hide
- * the others. A null key stands for recipients that are plain values.
+ * The keys of recipients in the newest deliveries, and in a sample of each channel and status, so that a busy channel
+ * doesn't hide the others. A null key stands for recipients that are plain values.
  */
 const keysSql = (schema: string): string => `
 WITH RECURSIVE ${endedPairsSql(schema)}, ${waitingChannelsSql(schema)}, sample AS (
@@ -28,8 +28,8 @@ SELECT DISTINCT keys.key
  LIMIT 50`;
 
 /**
- * Finds out in which form recipients contain a value, such as `{"accountId":42}`. The index on recipients finds only a value together
- * with its key.
+ * Finds out in which form recipients contain a value, such as `{"accountId":42}`. The index on recipients finds only a
+ * value together with its key.
  */
 @Injectable()
 export class RecipientShapes {

@@ -53,8 +53,9 @@ type Narrowing = 'none' | 'error' | 'destination' | 'handler' | 'lane' | 'orderi
 /**
  * SQL that selects deliveries, built from the conditions that are given. All parts share the parameters in `values`.
  *
- * Ended deliveries are found through an index by the time they ended, pair by pair of status and channel. There is no index on the age
- * of pending ones, because each claim would have to write to it: they are read through the indexes used by claims.
+ * Ended deliveries are found through an index by the time they ended, pair by pair of status and channel. There is no
+ * index on the age of pending ones, because each claim would have to write to it: they are read through the indexes
+ * used by claims.
  */
 export class Selection extends Parameters {
   readonly statuses: readonly DeliveryStatus[];
@@ -101,7 +102,8 @@ export class Selection extends Parameters {
       ...this.ages(),
       ...(purpose ? this.changeable(purpose) : []),
     ];
-    // All deliveries of an event are read anyway, so a page checks them all. IS TRUE keeps the planner on the primary key.
+    // All deliveries of an event are read anyway, so a page checks them all. IS TRUE keeps the planner on the primary
+    // key.
     const checksAll = this.narrowing === 'eventId' && others.length > 0;
     this.covered = checksAll ? `${indexed} AND (${others.join(' AND ')}) IS TRUE` : indexed;
     this.others = checksAll ? [] : others;
@@ -112,7 +114,10 @@ export class Selection extends Parameters {
     return this.states?.join() === 'scheduled';
   }
 
-  /** The time by which lists are ordered: when a delivery ended, was recorded, or is planned. Written as in the index that is used. */
+  /**
+   * The time by which lists are ordered: when a delivery ended, was recorded, or is planned. Written as in the index
+   * that is used.
+   */
   timeOf(status: 'ended' | 'pending'): string {
     if (this.looksAhead) return 'd.due_at';
     if (this.narrowing === 'error') return 'coalesce(d.settled_at, d.created_at)';
@@ -175,15 +180,19 @@ export class Selection extends Parameters {
   get chosen(): string {
     const list = this.statuses.map((status) => `'${status}'`).join();
     if (this.isPicked) return 'chosen AS (SELECT NULL AS status, NULL AS channel)';
-    if (this.ofChannel)
+    if (this.ofChannel) {
       return `chosen AS MATERIALIZED (SELECT * FROM unnest(ARRAY[${list}]) AS status, unnest(ARRAY[${this.ofChannel}]) AS channel)`;
+    }
     return `${endedPairsSql(this.schema)}, ${waitingChannelsSql(this.schema)}, chosen AS MATERIALIZED (
   SELECT * FROM (SELECT status, channel FROM ended UNION ALL SELECT 'pending', channel FROM waiting WHERE channel IS NOT NULL) pair
    WHERE status IN (${list})
 )`;
   }
 
-  /** Ended rows of a pair, without the conditions in `filter`. The index has them by `settled_at`. Undefined if none can match. */
+  /**
+   * Ended rows of a pair, without the conditions in `filter`. The index has them by `settled_at`. Undefined if none can
+   * match.
+   */
   ended(columns: string): string | undefined {
     if (this.statuses.every((status) => status === 'pending')) return undefined;
     const index = {
@@ -209,6 +218,7 @@ export class Selection extends Parameters {
 
   /**
    * The rows of a pair that have to be checked, for a selection of states or of one status that has ended.
+   *
    * @param value SQL for their only column, which is null for rows that don't match
    * @param most how many the caller reads
    */
@@ -304,7 +314,8 @@ export class Selection extends Parameters {
     if (ids !== undefined) fits.set('ids', `d.id = ANY (${this.add(ids, 'uuid[]')})`);
     if (eventId !== undefined) {
       const tree = eventTreeSql(this.schema, this.add(eventId, 'uuid'));
-      // An array is for the primary key. As a filter it would be searched once for each row, whereas IN builds a hash table.
+      // An array is for the primary key. As a filter it would be searched once for each row, whereas IN builds a hash
+      // table.
       fits.set(
         'eventId',
         this.narrowing === 'eventId' ? `d.id = ANY (ARRAY (${tree}))` : `(d.id IN (${tree})) IS TRUE`,
@@ -353,7 +364,11 @@ function wasInStates(schema: string, states: readonly PendingState[], asOf: stri
     .map((state) => `(${leftAt[state]} > ${asOf}) IS NOT TRUE`);
 }
 
-/** Deliveries that an operator can retry, and that already matched at `asOf`. @param revivable as for `retryRefusal` */
+/**
+ * Deliveries that an operator can retry, and that already matched at `asOf`.
+ *
+ * @param revivable as for `retryRefusal`
+ */
 export const retryable = (asOf: string, revivable?: string): string =>
   `(d.settled_at <= ${asOf} AND ${retryRefusal(revivable)} IS NULL)`;
 

@@ -38,8 +38,9 @@ export async function countStates(run: WorkerStatement, select: (part: Part) => 
   for (const selection of parts.map((part) => select(part))) {
     const rows = await run<{ name: string | null; count: number }>(countsSql(selection), selection.values);
     const capped = rows.reduce((sum, { count }) => sum + count, 0) === mostChecked;
-    for (const name of selection.states ?? selection.statuses)
+    for (const name of selection.states ?? selection.statuses) {
       counts[name] = { count: rows.find((row) => row.name === name)?.count ?? 0, capped };
+    }
   }
   return counts as StateCounts;
 }

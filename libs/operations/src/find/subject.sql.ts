@@ -11,8 +11,9 @@ export interface StoredSubject {
 }
 
 /**
- * SQL for what the delivery `d` is about, as JSON: its subject, that of its event, or that of the nearest cause. Without any, it is the id
- * of the received message with which it began. The limits keep the planner from joining whole tables.
+ * SQL for what the delivery `d` is about, as JSON: its subject, that of its event, or that of the nearest cause.
+ * Without any, it is the id of the received message with which it began. The limits keep the planner from joining whole
+ * tables.
  */
 export const subjectSql = (schema: string): string => `(
   WITH RECURSIVE up (event_id, delivery_id, depth) AS (

@@ -32,7 +32,10 @@ export interface DeliverySummary {
   readonly retriedAt: Date | null;
   readonly settledAt: Date | null;
   readonly deadline: Date | null;
-  /** When the running attempt began, or the last run of a handler. Null, like the next three, if a process of 1.1.0 or older ran it. */
+  /**
+   * When the running attempt began, or the last run of a handler. Null, like the next three, if a process of 1.1.0 or
+   * older ran it.
+   */
   readonly startedAt?: Date | null;
   /** How long it had been due by then. Null once a retry is planned. */
   readonly waitedMs?: number | null;
@@ -42,7 +45,10 @@ export interface DeliverySummary {
   readonly process?: string | null;
   /** What kind of message it is: from its channel, or else the type of its event. */
   readonly title?: string | null;
-  /** What it is about, such as the id of an order: as recorded, as its channel describes it, or the subject of its cause. */
+  /**
+   * What it is about, such as the id of an order: as recorded, as its channel describes it, or the subject of its
+   * cause.
+   */
   readonly subject?: string | null;
   readonly customer?: string | null;
   /** As in `Receiver`. */
@@ -50,22 +56,23 @@ export interface DeliverySummary {
 }
 
 /**
- * A page of deliveries, newest first: by the time they ended, and pending ones by their creation. If the list includes more
- * than 5,000 pending deliveries, it is ordered by id only, which starts with the creation time in ms. With `state: 'scheduled'`, the
- * soonest come first.
+ * A page of deliveries, newest first: by the time they ended, and pending ones by their creation. If the list includes
+ * more than 5,000 pending deliveries, it is ordered by id only, which starts with the creation time in ms. With `state:
+ * 'scheduled'`, the soonest come first.
  */
 export interface DeliveryPage {
   readonly deliveries: readonly DeliverySummary[];
   /** Pass it as `after` to get the next page; `undefined` on the last page. */
   readonly next: string | undefined;
   /**
-   * Set if the search stopped early, which can happen with conditions that no index covers or with many pending deliveries.
-   * Everything created since this instant was searched; older deliveries are on the next page. Null if the search was complete.
+   * Set if the search stopped early, which can happen with conditions that no index covers or with many pending
+   * deliveries. Everything created since this instant was searched; older deliveries are on the next page. Null if the
+   * search was complete.
    */
   readonly searchedTo: Date | null;
   /**
-   * When the page was read, by PostgreSQL's clock. Pass it to `begin` to leave out later deliveries.
-   * Always a `Date`. Optional and `any`, so that objects built without it compile.
+   * When the page was read, by PostgreSQL's clock. Pass it to `begin` to leave out later deliveries. Always a `Date`.
+   * Optional and `any`, so that objects built without it compile.
    */
   readonly asOf?: any;
 }
@@ -79,7 +86,10 @@ export interface DeliveryDetail extends DeliverySummary {
   /** What its handler's `priority` returned, from 1 to 10. Missing without that option. */
   readonly priority?: number;
   readonly crashes: number;
-  /** Until when the last attempt may still reach the receiver. Set for deliveries that are in flight or were cancelled in flight. */
+  /**
+   * Until when the last attempt may still reach the receiver. Set for deliveries that are in flight or were cancelled
+   * in flight.
+   */
   readonly leaseExpiresAt: Date | null;
   /** All attempts except successful sends, oldest first. */
   readonly attemptRows: readonly AttemptView[];
@@ -91,7 +101,10 @@ export interface DeliveryDetail extends DeliverySummary {
   readonly blockedBy: BlockerView | null;
   /** What is sent, if the channel shows that instead of the payload, such as the body of a webhook. */
   readonly content?: unknown;
-  /** The exact body of a webhook or a received message: in base64 unless it is valid UTF-8. Null if it can't be read here. */
+  /**
+   * The exact body of a webhook or a received message: in base64 unless it is valid UTF-8. Null if it can't be read
+   * here.
+   */
   readonly body?: { readonly text: string; readonly encoding: 'utf8' | 'base64' } | null;
   /** The message with all of its deliveries, including this one. */
   readonly message?: MessageView | null;

@@ -15,7 +15,10 @@ export const problemsOfHandler = ({ channel, name }: HandlerFacts, situation: Si
       (each.handler ? each.handler === name : each.severity === 'critical' && each.kind !== 'sender_fails'),
   );
 
-/** Follows the first line, so that the two can't disagree. What that doesn't report yet, such as a first retry, is a note. */
+/**
+ * Follows the first line, so that the two can't disagree. What that doesn't report yet, such as a first retry, is a
+ * note.
+ */
 export function withHealth(handler: HandlerFacts, situation: Situation): HandlerView {
   const problems = problemsOfHandler(handler, situation);
   const { failed, retrying, due, pauses } = handler;
@@ -45,7 +48,10 @@ function labelOf(handler: HandlerFacts, problems: readonly Situation[]): string 
   return lastHour.some(({ succeeded }) => succeeded > 0) ? 'Healthy' : 'Idle';
 }
 
-/** The rest goes by name, which programs may rely on. Handlers are remembered after their code is removed, so those come last. */
+/**
+ * The rest goes by name, which programs may rely on. Handlers are remembered after their code is removed, so those come
+ * last.
+ */
 export const troubleFirst = (a: HandlerView, b: HandlerView): number =>
   rankOf(a) - rankOf(b) || a.name.localeCompare(b.name, 'en') || b.channel.localeCompare(a.channel, 'en');
 

@@ -107,8 +107,9 @@ const keyOf = ({ channel, name }: Key): string => `${channel} ${name}`;
 const byKey = <T extends Key>(all: readonly T[]): Map<string, T> => new Map(all.map((each) => [keyOf(each), each]));
 
 function declarationOf(handler: ListedHandler | undefined): Declaration {
-  if (!handler)
+  if (!handler) {
     return { application: null, events: [], senders: [], subscribed: false, hasWorker: false, settings: {} };
+  }
   const { application, destinations, otherDestinations, subscriptions, isRun } = handler;
   return {
     application,

@@ -21,8 +21,9 @@ export function eitherDayText(expression: string): string | undefined {
 /** Such as `daily at 06:00 UTC`. Only the simplest expressions are put into words. */
 export function scheduleText({ expression, timeZone }: ScheduleView): string {
   const [, minute, hour] = /^(?:0+ )?(\d\d?) (\d\d?) \* \* \*$/.exec(expression) ?? [];
-  if (minute === undefined)
+  if (minute === undefined) {
     return [`cron ${expression} (${timeZone})`, eitherDayText(expression) ?? []].flat().join(', ');
+  }
   return `daily at ${hour!.padStart(2, '0')}:${minute.padStart(2, '0')} ${timeZone}`;
 }
 

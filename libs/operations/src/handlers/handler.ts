@@ -53,7 +53,10 @@ export interface HandlerView {
   readonly lastRunAt: Date | null;
 }
 
-/** The options in force, with durations in ms. Options that take a function are true if they are set. Older releases report only some. */
+/**
+ * The options in force, with durations in ms. Options that take a function are true if they are set. Older releases
+ * report only some.
+ */
 export interface HandlerSettings {
   /** Class and method, such as `CrmService.sync`. */
   readonly method?: string;

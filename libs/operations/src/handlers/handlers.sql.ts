@@ -42,7 +42,10 @@ function pendingSql(schema: string): string {
     FROM (${parts.join(' UNION ALL ')}) part GROUP BY channel, name`;
 }
 
-/** What only the rows tell about deliveries that are not scheduled. An operator has started the `early` ones before their time. */
+/**
+ * What only the rows tell about deliveries that are not scheduled. An operator has started the `early` ones before
+ * their time.
+ */
 function waitingSql(schema: string): string {
   const ranges = pendingRanges(schema, { states: ['running', 'due'], channel: 'c.channel', handler: undefined });
   const parts = ranges.map(
@@ -58,8 +61,8 @@ function waitingSql(schema: string): string {
 }
 
 /**
- * The deliveries of each handler by state. No index has the state, and the rows of 100,000 reminders take too long to read. So scheduled
- * and due deliveries are what remains of the counts from the indexes.
+ * The deliveries of each handler by state. No index has the state, and the rows of 100,000 reminders take too long to
+ * read. So scheduled and due deliveries are what remains of the counts from the indexes.
  */
 export const handlerCountsSql = (schema: string): string => `
 WITH pending AS (${pendingSql(schema)}), waiting AS (${waitingSql(schema)}), retrying AS (
@@ -86,8 +89,9 @@ SELECT channel, name, n.*, (coalesce(p.total, 0) - n.running - n.retrying - n.sc
            (coalesce(p.later, 0) - coalesce(w.early, 0))::integer AS scheduled) n`;
 
 /**
- * The recent runs of some handlers, in their order. Counts are kept for two days. After that, as for a weekly schedule, the duration
- * comes from the delivery that succeeded last. `BETWEEN` on the lane keeps the planner from searching all counts by time.
+ * The recent runs of some handlers, in their order. Counts are kept for two days. After that, as for a weekly schedule,
+ * the duration comes from the delivery that succeeded last. `BETWEEN` on the lane keeps the planner from searching all
+ * counts by time.
  *
  * $1 channels · $2 names
  */

@@ -60,7 +60,10 @@ export class ChannelList {
     return [...new Set([...this.registry.names(), ...found])].toSorted();
   }
 
-  /** Whether no application has a channel besides those of handlers. If the database doesn't tell, this application decides. */
+  /**
+   * Whether no application has a channel besides those of handlers. If the database doesn't tell, this application
+   * decides.
+   */
   async hasOnlyHandlers(): Promise<boolean> {
     if (!this.registry.names().every(hasHandlers)) return false;
     const names = await within(namesPatience, this.names()).catch(() => undefined);
@@ -68,8 +71,8 @@ export class ChannelList {
   }
 
   /**
-   * Corrects the case of `channel`, and removes what was pasted with it, `handler` or `error`. An unknown channel stays: another
-   * application may have it.
+   * Corrects the case of `channel`, and removes what was pasted with it, `handler` or `error`. An unknown channel
+   * stays: another application may have it.
    */
   async spelled<T>(typed: T): Promise<T> {
     const given = withoutPasted(typed);

@@ -36,7 +36,10 @@ export interface ChartBucket {
   readonly retried: number;
   /** Deliveries that failed and are not retried. */
   readonly failed: number;
-  /** The average duration of its attempts, in ms. Only in the chart of a channel or a receiver, and only if there were attempts. */
+  /**
+   * The average duration of its attempts, in ms. Only in the chart of a channel or a receiver, and only if there were
+   * attempts.
+   */
   readonly averageMs?: number;
 }
 

@@ -22,7 +22,8 @@ function incomingSql(schema: string): string {
 }
 
 /**
- * Receivers with what waits for them and what failed, those that fail longest first, then those with the latest attempt.
+ * Receivers with what waits for them and what failed, those that fail longest first, then those with the latest
+ * attempt.
  *
  * A receiver requested by name is returned even if nothing has been sent to it.
  *

@@ -68,7 +68,9 @@ export class HandlerList {
   ) {}
 
   /**
-   * A process stores its handlers and schedules as the last step of its start. This does so now, for a startup hook that needs them.
+   * A process stores its handlers and schedules as the last step of its start. This does so now, for a startup hook
+   * that needs them.
+   *
    * @param isNeeded for at least one handler of this process
    */
   async introduce(isNeeded: (handler: LocalHandler) => boolean): Promise<void> {
@@ -87,7 +89,11 @@ export class HandlerList {
     return (await this.all()).find((each) => each.channel === channel && each.name === name);
   }
 
-  /** One for each channel that has this name. @throws InvalidRequestError that lists the known handlers */
+  /**
+   * One for each channel that has this name.
+   *
+   * @throws InvalidRequestError that lists the known handlers
+   */
   async named(given: unknown): Promise<ListedHandler[]> {
     await this.introduce(({ name }) => choiceIn(given, [name]) !== undefined);
     const all = await this.all();

@@ -13,7 +13,10 @@ export interface ProcessView {
   readonly libraryVersion: string | null;
   /** The schema of the application's own tables, if it is known. */
   readonly applicationSchema: string | null;
-  /** `stopped`: it has shut down. `silent`: it no longer reports, because it has crashed, or is frozen or idle without workers. */
+  /**
+   * `stopped`: it has shut down. `silent`: it no longer reports, because it has crashed, or is frozen or idle without
+   * workers.
+   */
   readonly status: 'live' | 'stopped' | 'silent';
   readonly startedAt: Date;
   /** Its last report. */

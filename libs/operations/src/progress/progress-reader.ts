@@ -16,7 +16,10 @@ import { type Catalog, type CountedOutcome, type OutcomeGroup, type ProgressRow,
 const statementTimeoutMs = 30_000;
 const maxNamesInError = 30;
 
-/** Implements `eventProgress`. A wrong id or name has no deliveries and would read as "ended", so this class refuses them. */
+/**
+ * Implements `eventProgress`. A wrong id or name has no deliveries and would read as "ended", so this class refuses
+ * them.
+ */
 @Injectable()
 export class ProgressReader {
   private readonly statement: string;

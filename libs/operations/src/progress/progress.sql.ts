@@ -29,7 +29,10 @@ export interface ProgressRow extends Catalog {
   readonly groups: readonly OutcomeGroup[];
 }
 
-/** The handler of the delivery `d`, or else its channel. The lane can't tell, because older releases store emails without one. */
+/**
+ * The handler of the delivery `d`, or else its channel. The lane can't tell, because older releases store emails
+ * without one.
+ */
 const nameSql = `CASE WHEN ${ofHandlers(shownChannelSql('d.channel'))} THEN ${handlerNameSql('d.destination')} ELSE d.channel END`;
 
 /** A success clears `last_error`, and a skip stores its reason there. */
@@ -39,8 +42,8 @@ const outcomeSql = `CASE WHEN d.status = 'succeeded' AND d.last_error IS NOT NUL
 const isActiveSql = `(d.status = 'pending' OR d.lease_expires_at > now())`;
 
 /**
- * The rows for the deliveries of the event in `walk`, or for the successor of the replaced delivery in `walk`. A deleted delivery has a
- * row without a name. LIMIT makes the planner look up each id in the primary key.
+ * The rows for the deliveries of the event in `walk`, or for the successor of the replaced delivery in `walk`. A
+ * deleted delivery has a row without a name. LIMIT makes the planner look up each id in the primary key.
  */
 const deliveriesSql = (schema: string): string => `
     SELECT d.event_id, wanted.id, coalesce(walk.counts_for, wanted.id), d.name, d.outcome, d.is_active, d.successor_id
@@ -53,8 +56,9 @@ const deliveriesSql = (schema: string): string => `
      WHERE d.name IS NULL OR d.name = ANY ($2::text[])`;
 
 /**
- * The rows for the events that named handlers have recorded for the event in `walk`, or that the successor in `walk` has recorded. A
- * deleted delivery has no name to check. Its events are followed, because that can delay the end but never report it early.
+ * The rows for the events that named handlers have recorded for the event in `walk`, or that the successor in `walk`
+ * has recorded. A deleted delivery has no name to check. Its events are followed, because that can delay the end but
+ * never report it early.
  */
 const recordedEventsSql = (schema: string): string => `
     SELECT c.event_id, NULL, NULL, NULL, NULL, NULL, NULL
@@ -64,13 +68,15 @@ const recordedEventsSql = (schema: string): string => `
                 ELSE coalesce((SELECT ${nameSql} = ANY ($2::text[]) FROM ${schema}.deliveries d WHERE d.id = c.cause_delivery_id), true) END`;
 
 /**
- * Counts the deliveries of an event and of the events that the named handlers have recorded, and reads what is needed to check the names.
+ * Counts the deliveries of an event and of the events that the named handlers have recorded, and reads what is needed
+ * to check the names.
  *
- * It must stay one statement. A handler's events commit before its end or with it, so one snapshot shows either the unfinished handler or
- * all of its events. Two snapshots could show neither.
+ * It must stay one statement. A handler's events commit before its end or with it, so one snapshot shows either the
+ * unfinished handler or all of its events. Two snapshots could show neither.
  *
- * A row of `walk` is an event if it has no `delivery_id`, and otherwise a delivery. A delivery that `latestOnly` has replaced leads to its
- * successor, whose row `counts_for` it. Successors can lead to an event twice, so the walk uses UNION.
+ * A row of `walk` is an event if it has no `delivery_id`, and otherwise a delivery. A delivery that `latestOnly` has
+ * replaced leads to its successor, whose row `counts_for` it. Successors can lead to an event twice, so the walk uses
+ * UNION.
  *
  * $1 event · $2 names
  */

@@ -64,8 +64,8 @@ export async function nextEvents(
 export const isEmptied = `(e.empty_payload IS NULL AND e.payload = '{}')`;
 
 /**
- * A handler provably never got an event if each id in `delivery_ids` is accounted for, by a delivery or by the note of its removal, and
- * none was the handler's. What `unsubscribe` cancelled never reached the handler.
+ * A handler provably never got an event if each id in `delivery_ids` is accounted for, by a delivery or by the note of
+ * its removal, and none was the handler's. What `unsubscribe` cancelled never reached the handler.
  *
  * $1 events · $2 channel · $3 destinations by type · $4 again
  */

@@ -79,8 +79,9 @@ export class ReplayPlanner {
     { channel, destinations }: ListedHandler,
     request: ReplayRequest,
   ): Promise<Walk> {
-    if ((request.from ?? request.until ?? request.subject) !== undefined)
+    if ((request.from ?? request.until ?? request.subject) !== undefined) {
       read.refuse('eventId', 'cannot be combined with from, until or subject');
+    }
     const types = Object.keys(destinations);
     const [event] = await this.database.rows<{ at: Date }>(timeOfEventSql(this.queue.schema), [eventId, types]);
     const from = event?.at ?? read.refuse('eventId', `must be that of a stored event of type ${types.join(' or ')}`);

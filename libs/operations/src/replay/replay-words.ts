@@ -26,8 +26,9 @@ export function reachText(types: readonly string[], reach: Reach | undefined): s
 
 /** Undefined if the handler can be replayed. */
 export function whyNoReplay({ name, destinations, otherDestinations, latestOnly }: ListedHandler): string | undefined {
-  if (otherDestinations.includes(scheduleDestination(name)))
+  if (otherDestinations.includes(scheduleDestination(name))) {
     return `it runs on a schedule. Use "npx nest-deliveries run-now ${name}" instead`;
+  }
   if (Object.keys(destinations).length === 0) return 'it handles messages of the inbox, which are not kept as events';
   return latestOnly ? 'it has latestOnly, so an old event could replace a newer one' : undefined;
 }
@@ -59,10 +60,11 @@ export function staleWarnings(
     if (!stale || stale.count === 0) return [];
     const events = eventsText(stale.count);
     if (stale.lacks === 'time') return [`Events may be ${problem} There were too many events to count these.`];
-    if (stale.lacks === 'code')
+    if (stale.lacks === 'code') {
       return [
         `Up to ${events} may be ${problem} The exact number needs the handler's code, so preview the replay in "${application}".`,
       ];
+    }
     return [`${events} ${stale.count === 1 ? 'is' : 'are'} ${problem}`];
   };
   // A replay leaves out unfinished deliveries even with `again`, and new events can overtake it.

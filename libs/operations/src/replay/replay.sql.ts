@@ -56,7 +56,10 @@ SELECT r.id, r.channel, r.handler, r.destinations, r.since AS "from", r.until, r
  LIMIT 1
    FOR UPDATE OF r SKIP LOCKED`;
 
-/** Plans another look: the longer nothing has moved, the later. $1 replay · $2 waiting deliveries · $3 ms to wait at least */
+/**
+ * Plans another look: the longer nothing has moved, the later. $1 replay · $2 waiting deliveries · $3 ms to wait at
+ * least
+ */
 export const waitSql = (schema: string): string => `
 UPDATE ${schema}.delivery_replays r
    SET waiting = $2, moved_at = CASE r.waiting WHEN $2 THEN r.moved_at ELSE clock_timestamp() END,

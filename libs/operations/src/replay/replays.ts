@@ -34,8 +34,9 @@ export class Replays {
     const over = optionalDelay(options.over, 'over') ?? 0;
     const { handler, eventId, walk, preview } = await this.planner.plan(request);
     const { count, capped, warnings } = preview;
-    if (capped && over > 0)
+    if (capped && over > 0) {
       read.refuse('over', 'needs the number of events, and there are too many to count. Choose a shorter period');
+    }
     const target = [uuidv7(), walk.channel, handler, JSON.stringify(walk.destinations)];
     const events = [walk.from, walk.until, walk.subject, walk.again, walk.afterId, walk.beforeId];
     const values = [...target, ...events, actor, count, capped, over / Math.max(1, count), JSON.stringify(noSkips)];
@@ -43,7 +44,8 @@ export class Replays {
       (run) => run<Replay>(beginSql(this.queue.schema), [...values, eventId]),
       changeTimeout,
     );
-    // So that a drain right after this call finds the first events. If the turn fails, the runner repeats and reports it.
+    // So that a drain right after this call finds the first events. If the turn fails, the runner repeats and reports
+    // it.
     await this.turns.turn().catch(() => undefined);
     this.runner.wake();
     return { ...replay!, warnings };

@@ -10,7 +10,10 @@ export interface StaleCount {
 }
 
 export interface Staleness {
-  /** Their `delay` or `notBefore` has passed. `areOldest`: a later period leaves out only these, which doesn't hold for `notBefore`. */
+  /**
+   * Their `delay` or `notBefore` has passed. `areOldest`: a later period leaves out only these, which doesn't hold for
+   * `notBefore`.
+   */
   readonly overdue?: StaleCount & { readonly areOldest: boolean };
   /** The handler already got a newer event of their ordering key, which the replay doesn't repeat. */
   readonly overtaken?: StaleCount;
@@ -54,7 +57,11 @@ export class StaleEvents {
     this.sources = Object.keys(walk.destinations).every((type) => sources.has(type)) ? sources : undefined;
   }
 
-  /** A handler can't have both an order and a time. @param total the number of events that it would get, or Infinity */
+  /**
+   * A handler can't have both an order and a time.
+   *
+   * @param total the number of events that it would get, or Infinity
+   */
   async count({ isOrdered, delay }: HandlerTiming, total: number, now: Date): Promise<Staleness> {
     const result = (count: number, isExact: boolean): StaleCount =>
       this.isCut || count === Infinity

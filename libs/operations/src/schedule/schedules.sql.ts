@@ -11,9 +11,9 @@ import {
 import type { ScheduleView } from './schedule';
 
 /**
- * SQL condition: the handler of the schedule `s` was removed, because newer processes of its application lack it. Those of other
- * applications never had it, so they only count once its own has been gone for a week. A process that was killed still looks live for a
- * while, but records no tick.
+ * SQL condition: the handler of the schedule `s` was removed, because newer processes of its application lack it. Those
+ * of other applications never had it, so they only count once its own has been gone for a week. A process that was
+ * killed still looks live for a while, but records no tick.
  */
 const isRemoved = (schema: string): string => `(
   SELECT (had.is_live IS NOT TRUE OR s.next_at < now() - interval '1 minute' AND s.off_at IS NULL AND NOT ${isSchedulePaused(schema)}) AND EXISTS (
@@ -31,7 +31,10 @@ const noneHasItOn = (schema: string): string => `CASE WHEN ${anyLive(schema, run
   THEN NOT ${anyLive(schema, `${runsSchedule} AND NOT ${hasScheduleOff}`)}
   ELSE NOT ${anyLive(schema, `${hasSchedule()} AND NOT ${hasScheduleOff}`)} END`;
 
-/** SQL condition on the schedule `s`. If the processes can't tell that it is off on purpose, an operator confirms that with a pause. */
+/**
+ * SQL condition on the schedule `s`. If the processes can't tell that it is off on purpose, an operator confirms that
+ * with a pause.
+ */
 const isOff = (schema: string): string =>
   `((s.off_at IS NOT NULL OR ${anyLive(schema, hasScheduleOff)} AND ${isSchedulePaused(schema)}) AND ${noneHasItOn(schema)})`;
 
@@ -80,7 +83,10 @@ SELECT s.channel, s.name AS handler, s.application, s.next_at AS since, ${isSche
  WHERE (s.next_at < now() OR s.skipped_at IS NOT NULL) AND NOT ${isRemoved(schema)} AND NOT ${isOff(schema)}
  ORDER BY s.next_at, s.name`;
 
-/** Returns whether a live process runs the handler, and whether its channel is paused. $1 channel · $2 handler · $3 actor · ids for $4 the event, $5 its delivery and $6 the audit entry */
+/**
+ * Returns whether a live process runs the handler, and whether its channel is paused. $1 channel · $2 handler · $3
+ * actor · ids for $4 the event, $5 its delivery and $6 the audit entry
+ */
 export const runNowSql = (schema: string): string => `
 WITH tick AS (
   SELECT s.channel, s.name, now() + s.clock_ahead AS at, $3::text AS actor, $4::uuid AS event, $5::uuid AS delivery

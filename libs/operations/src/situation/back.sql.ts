@@ -1,7 +1,10 @@
 import { hasKeyOf, inOrderSql, mostCounted, pendingOfReceiver } from '../../../monitoring/src';
 import { isLatestOnly, isOutdated, isWaiting, waits } from '../../../queue/src';
 
-/** It has failed, and its retry is not due yet. `|| ''` rules out the index of errors, which also holds those of other receivers. */
+/**
+ * It has failed, and its retry is not due yet. `|| ''` rules out the index of errors, which also holds those of other
+ * receivers.
+ */
 const awaitsRetry = `${isWaiting} AND d.due_at > now() AND (d.last_error || '') IS NOT NULL`;
 
 const plainRetries = (schema: string): string =>
@@ -9,7 +12,10 @@ const plainRetries = (schema: string): string =>
     .map((where) => `SELECT d.due_at, d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND ${awaitsRetry}`)
     .join(' UNION ALL ');
 
-/** The index of keys has no due time, so these are read from the index of errors, and only if one of the receivers uses keys. */
+/**
+ * The index of keys has no due time, so these are read from the index of errors, and only if one of the receivers uses
+ * keys.
+ */
 const retriesInKeys = (schema: string): string => `
   SELECT d.*
     FROM (SELECT channel, array_agg(lane) AS lanes FROM back GROUP BY channel) c
@@ -26,8 +32,9 @@ const retriesInKeys = (schema: string): string => `
 const keysWithRetry = 'SELECT ordering_key FROM in_keys WHERE NOT is_alone AND channel = c.channel';
 
 /**
- * Receivers whose outage has ended in the last day, and for which a message of that time still waits for its retry. It counts only what
- * "Send all" would bring forward: retries that are not due yet, and the deliveries `behind` them in their ordering keys.
+ * Receivers whose outage has ended in the last day, and for which a message of that time still waits for its retry. It
+ * counts only what "Send all" would bring forward: retries that are not due yet, and the deliveries `behind` them in
+ * their ordering keys.
  */
 export const backSql = (schema: string): string => `
 WITH back AS MATERIALIZED (

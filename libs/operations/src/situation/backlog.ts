@@ -12,8 +12,8 @@ interface Sample {
 }
 
 /**
- * Estimates when a backlog is gone from how much it fell in the last minutes. The sending rate alone would be too optimistic, since new
- * deliveries keep coming: in simulated backlogs it was 60 % off, this 15 %.
+ * Estimates when a backlog is gone from how much it fell in the last minutes. The sending rate alone would be too
+ * optimistic, since new deliveries keep coming: in simulated backlogs it was 60 % off, this 15 %.
  */
 export function backlogOf(minutes: readonly MinuteFacts[], due: number, now: Date): Backlog {
   const trend = trendOf(samplesOf(minutes, due, now), due);
@@ -31,8 +31,8 @@ export function fallOf(minutes: readonly MinuteFacts[], due: number, now: Date):
 }
 
 /**
- * Workers take a sample at the start of each minute. Work often arrives just then, so the present count would look like a fall beside
- * them. It only stands in if they have stopped sampling.
+ * Workers take a sample at the start of each minute. Work often arrives just then, so the present count would look like
+ * a fall beside them. It only stands in if they have stopped sampling.
  */
 function samplesOf(minutes: readonly MinuteFacts[], due: number, now: Date): Sample[] {
   const samples = minutes.flatMap((each) => {

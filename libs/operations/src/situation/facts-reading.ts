@@ -69,8 +69,8 @@ export interface StoredFacts extends Writable<Omit<Facts, 'channels' | 'stuck' |
 }
 
 /**
- * One reading of the tables. The counts and pauses come first, and decide which checks are needed, so an idle queue takes few statements.
- * A check that takes too long is listed in `omitted`.
+ * One reading of the tables. The counts and pauses come first, and decide which checks are needed, so an idle queue
+ * takes few statements. A check that takes too long is listed in `omitted`.
  */
 export class FactsReading {
   private overview!: Overview;
@@ -138,8 +138,9 @@ export class FactsReading {
         if (this.overview.mayReadProcesses) facts.mismatches = await findMismatches(run, schema);
       }),
       this.check('refused senders', async (run) => {
-        if (this.overview.mayReadSenders && !this.counted?.troubles?.areSendersFine)
+        if (this.overview.mayReadSenders && !this.counted?.troubles?.areSendersFine) {
           facts.senders = await run(senderTroubleSql(schema));
+        }
       }),
       this.check('paused deliveries', (run) => this.readPaused(run)),
       this.check('slow receivers', (run) => this.readLagging(run)),
@@ -160,8 +161,9 @@ export class FactsReading {
       }),
       this.explanation('replays', async (run) => {
         const queues = facts.waiting.filter(({ handler, queuedSince }) => handler && this.ageOf(queuedSince) > 0);
-        if (queues.length > 0)
+        if (queues.length > 0) {
           facts.replays = await run(replaysSql(schema), [earliest(queues.map(({ since }) => since))]);
+        }
       }),
       this.check('blocked keys', (run) => this.readBlocked(run)),
       this.explanation(stuckCheck, (run) => this.readStuck(run)),
@@ -267,8 +269,9 @@ export class FactsReading {
       const withoutLane = facts.waiting.find((each) => each.channel === channel && each.key === '');
       return this.ageOf(oldest) > minute && withoutLane?.waiting !== waiting;
     };
-    for (const { channel } of facts.channels.filter(mayLag))
+    for (const { channel } of facts.channels.filter(mayLag)) {
       facts.lagging = [...facts.lagging, ...(await this.counting(run)<LaggingFacts>(laggingSql(schema), [channel]))];
+    }
   }
 
   /** Until now, `due` has included what waits in blocked keys. */
@@ -289,8 +292,9 @@ export class FactsReading {
         (hasStreaks || waiting + failedLately > 0 || (pending > 0 && failed > 0)) &&
         !counted?.channels.includes(channel),
     );
-    if (others.length > 0)
+    if (others.length > 0) {
       facts.stuck = facts.stuck.concat(await readInBulk<StuckRow>(run, stuckSql(schema), [namesOf(others)]));
+    }
   }
 
   private async readPlaces(run: WorkerStatement): Promise<void> {
@@ -298,8 +302,9 @@ export class FactsReading {
     const erring = [...facts.lost, ...facts.failing, ...facts.stuck].filter(({ channel }) =>
       handlerChannels.includes(channel),
     );
-    if (erring.length > 0 && !this.counted)
+    if (erring.length > 0 && !this.counted) {
       facts.places = await run(placesSql(schema), [namesOf(erring), erring.map(({ error }) => error)]);
+    }
   }
 
   private ageOf(time: Date | null): number {

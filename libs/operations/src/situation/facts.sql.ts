@@ -49,8 +49,8 @@ const plansSql = (schema: string): string => `
      AND channel.name = ANY (${withHandlers})`;
 
 /**
- * The pending and failed deliveries of the given channels and of all channels that have some. `waiting` leaves out what is scheduled for
- * later. `due` counts all whose time has come, also the running and the blocked ones.
+ * The pending and failed deliveries of the given channels and of all channels that have some. `waiting` leaves out what
+ * is scheduled for later. `due` counts all whose time has come, also the running and the blocked ones.
  *
  * $1 channels of this process
  */
@@ -89,9 +89,11 @@ function hasPending(schema: string, count: number): string {
 }
 
 /**
- * The channels, each with the same columns that say what else there is to read. Without channels, it returns those alone.
+ * The channels, each with the same columns that say what else there is to read. Without channels, it returns those
+ * alone.
  *
  * $1 channels of this process · $2 the table of senders
+ *
  * @param large with this many pending deliveries, it says `isLarge` and leaves out the channels
  */
 export const overviewSql = (schema: string, large?: number): string => `
@@ -115,7 +117,8 @@ SELECT (${blockedSql(schema, 'c.name')})
  ORDER BY c.nth`;
 
 /**
- * Whether a channel is sending: a delivery is in flight or has ended lately. In each index, the first rows are those that are claimed first.
+ * Whether a channel is sending: a delivery is in flight or has ended lately. In each index, the first rows are those
+ * that are claimed first.
  *
  * $1 channel · $2 how long ago is lately, in ms
  */
@@ -144,8 +147,8 @@ SELECT ${ended('succeeded')}
 const slack = `interval '1 s'`;
 
 /**
- * Receivers that are down, or have begun to fail in a way that won't end by itself, with what waits for them. Reads only the rows of these
- * receivers, and of ordered deliveries those of their channels.
+ * Receivers that are down, or have begun to fail in a way that won't end by itself, with what waits for them. Reads
+ * only the rows of these receivers, and of ordered deliveries those of their channels.
  */
 export const failingSql = (schema: string): string => `
 WITH failing AS MATERIALIZED (
@@ -181,7 +184,10 @@ SELECT ${isDown('r')} AS "isDown",
       AND d.settled_at >= r.failing_since - ${slack}) f
  ORDER BY waiting DESC, r.failing_since`;
 
-/** Receivers whose last attempt failed, although they aren't down yet. Two, since the first line may be about one of them. */
+/**
+ * Receivers whose last attempt failed, although they aren't down yet. Two, since the first line may be about one of
+ * them.
+ */
 export const stumblingSql = (schema: string): string => `
 SELECT r.channel,
        nullif(r.lane, '') AS lane
@@ -198,7 +204,10 @@ const isReplaced = `EXISTS (
      AND n.started_at > r.started_at
      AND NOT n.handlers @> jsonb_build_array(jsonb_build_object('name', r.name)))`;
 
-/** Rows of `RunnerFacts`. Serverless applications start many processes a day, so only the last one of each build is read. */
+/**
+ * Rows of `RunnerFacts`. Serverless applications start many processes a day, so only the last one of each build is
+ * read.
+ */
 export const runnersSql = (schema: string): string => `
 WITH process AS MATERIALIZED (
   SELECT DISTINCT ON (p.application, md5(p.handlers::text)) p.*
@@ -272,7 +281,10 @@ SELECT r.channel, r.lane, r.waiting FROM ${withWaiting(schema, 'paused')} r`;
 const lastSuccesses = `array_agg(date_part('epoch', r.last_success_at) * 1000 ORDER BY r.last_success_at DESC)
   FILTER (WHERE r.failing_since IS NULL AND r.last_success_at IS NOT NULL)`;
 
-/** The number of receivers, and the newest last successes of those that don't fail, by channel. $1 channels · $2 number of successes */
+/**
+ * The number of receivers, and the newest last successes of those that don't fail, by channel. $1 channels · $2 number
+ * of successes
+ */
 export const activeSql = (schema: string): string => `
 SELECT r.channel,
        count(*)::integer AS known,
@@ -284,8 +296,8 @@ SELECT r.channel,
 const earlierOutages = 'PARTITION BY o.channel ORDER BY o.since ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING';
 
 /**
- * Outages that ended in the last day. Those of a channel that overlap are one: its receivers were down together. `failed` counts what
- * failed in the channel in that time and was not retried or cancelled since.
+ * Outages that ended in the last day. Those of a channel that overlap are one: its receivers were down together.
+ * `failed` counts what failed in the channel in that time and was not retried or cancelled since.
  */
 export const recoveredSql = (schema: string): string => `
 WITH outage AS (

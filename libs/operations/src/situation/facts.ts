@@ -171,7 +171,10 @@ export interface LostWork extends Work {
   readonly areAddressesRefused: boolean;
 }
 
-/** Pending deliveries that are not scheduled for later. The error and the next attempt are those of the oldest that was examined. */
+/**
+ * Pending deliveries that are not scheduled for later. The error and the next attempt are those of the oldest that was
+ * examined.
+ */
 export interface WaitingWork extends Work {
   readonly waiting: number;
   readonly next: Date | null;
@@ -185,7 +188,10 @@ export interface WaitingWork extends Work {
   readonly runningDueSince: Date | null;
   /** Since when one has been due that is not running. */
   readonly queuedSince: Date | null;
-  /** Whether all that are older than the default of `lateAfter` are running, and earlier attempts had not yet made them late. */
+  /**
+   * Whether all that are older than the default of `lateAfter` are running, and earlier attempts had not yet made them
+   * late.
+   */
   readonly areOldOnesRunning: boolean;
   /** The mean duration of its recent attempts. */
   readonly averageMs: number | null;

@@ -111,8 +111,9 @@ const sentence: Record<Situation['kind'], Say> = {
   ],
   stuck: (situation) => {
     const { receiver, receivers, channel } = situation;
-    if (receiver)
+    if (receiver) {
       return [[`${nameOf(situation)} keeps failing${withError(situation)}`], [...fate(situation), ...rest(situation)]];
+    }
     const some = count(receivers!.count, 'receiver', 'receivers');
     return [[`Some deliveries keep failing at ${some} of ${channel}`], [...fate(situation), '.']];
   },

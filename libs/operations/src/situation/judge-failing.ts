@@ -28,8 +28,8 @@ export const keyErrors: readonly (string | null)[] = [
 ];
 
 /**
- * Sorts the failing receivers of a channel into those with a common cause, those that deserve a line each, and the rest, which
- * every product with many receivers has.
+ * Sorts the failing receivers of a channel into those with a common cause, those that deserve a line each, and the
+ * rest, which every product with many receivers has.
  *
  * @returns the findings, and how many of the last day's failed messages they mention
  */
@@ -75,8 +75,9 @@ export function failingFindings(
 const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]!;
 
 /**
- * The receivers that fail in the same way, if they are most of those that were tried since they began to. Idle receivers prove nothing
- * either way. Receivers that have never worked point to a common cause only if they are most of all receivers.
+ * The receivers that fail in the same way, if they are most of those that were tried since they began to. Idle
+ * receivers prove nothing either way. Receivers that have never worked point to a common cause only if they are most of
+ * all receivers.
  */
 function commonCause(
   { successes, knownReceivers }: ChannelFacts,

@@ -11,6 +11,7 @@ const hasBrokenFormat = ({ channel, error }: { readonly channel: string; readonl
 
 /**
  * Blames the application for its broken webhook formats.
+ *
  * @returns one finding for all affected endpoints, and the facts without them, so that no other rule blames a customer
  */
 export function judgeFormats(facts: Facts): { readonly findings: Finding[]; readonly otherFacts: Facts } {

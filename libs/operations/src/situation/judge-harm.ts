@@ -12,8 +12,8 @@ import { earliest, type Finding, sumOf } from './finding';
 import { aboutWork, isLate, selectedWith, usesAllSeats } from './own-work';
 
 /**
- * The application's own work is at least a warning if it was given up or is late, regardless of the cause. It reuses the text of a finding
- * that names the cause. Without one, the harm gets a separate line.
+ * The application's own work is at least a warning if it was given up or is late, regardless of the cause. It reuses
+ * the text of a finding that names the cause. Without one, the harm gets a separate line.
  */
 export function withHarm(explanations: readonly Finding[], facts: Facts): Finding[] {
   let found = explanations.map((each) => ({ handler: handlerOf(each, facts), ...each })) as Finding[];
@@ -66,7 +66,10 @@ const isAbout = ({ kind, channel, handler, receiver, receivers }: Finding, work:
   handler === work.handler &&
   (handler !== null || (receiver ? receiver.lane === null : !receivers && kind !== 'failed'));
 
-/** The emails that older releases record without a lane share one receiver. An error in code is about one handler if no other has it. */
+/**
+ * The emails that older releases record without a lane share one receiver. An error in code is about one handler if no
+ * other has it.
+ */
 function handlerOf({ receiver, error, cause, messages }: Finding, { lost, waiting }: Facts): string | null {
   if (!receiver || !hasHandlers(receiver.channel)) return null;
   if (receiver.lane !== null || cause !== 'other') return receiver.lane;
@@ -145,14 +148,16 @@ function adviceFor(finding: Finding, facts: Facts): string | null {
 }
 
 function nextStep({ kind, harm, error, blocked, channel, handler }: Finding, { waiting }: Facts): string | undefined {
-  if (harm === 'lost' && !blocked && isRefusedAddress(channel ?? '', error))
+  if (harm === 'lost' && !blocked && isRefusedAddress(channel ?? '', error)) {
     return 'The address may be mistyped. Correct it and retry, or cancel what is no longer needed.';
+  }
   if (harm === 'lost') return blocked ? undefined : 'Fix the cause and retry, or cancel what is no longer needed.';
   if (harm !== 'late') return undefined;
   if (kind === 'paused') return 'Resume it, or cancel what waits.';
   if (kind !== 'behind') return undefined;
   if (error) return `Fix the cause, then ${handler ? 'run' : 'send'} all.`;
-  if (waiting.some((each) => each.handler === handler && usesAllSeats(each)))
+  if (waiting.some((each) => each.handler === handler && usesAllSeats(each))) {
     return 'Raise its globalConcurrency, make it faster, or raise lateAfter if that is planned.';
+  }
   return `Raise its concurrency or its rate limit, ${handler ? 'make it faster, ' : ''}or add workers.`;
 }

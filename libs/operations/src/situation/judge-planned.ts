@@ -67,7 +67,10 @@ function queueOf(load: Load, facts: Facts): Account {
 /** The mean duration of its attempts, in ms; 0 if it is unknown. */
 const tookOf = ({ works }: Load): number => Math.max(...works.map(({ averageMs }) => averageMs ?? 0));
 
-/** Attempts have their seats while they wait for the rate limit. So the seats are only the cause if they allow less than that. */
+/**
+ * Attempts have their seats while they wait for the rate limit. So the seats are only the cause if they allow less than
+ * that.
+ */
 function waitsForSeats(load: Load): boolean {
   const { globalConcurrency, perSecond } = load.plan;
   if (!load.works.some(usesAllSeats)) return false;
@@ -88,7 +91,10 @@ function seatsOf(load: Load, backlog: Backlog | null, now: Date): Account {
   };
 }
 
-/** A high rate postpones nothing, because attempts wait in their slots. It is not the limit if those slots can't do half as much. */
+/**
+ * A high rate postpones nothing, because attempts wait in their slots. It is not the limit if those slots can't do half
+ * as much.
+ */
 function isAtItsLimit(load: Load): boolean {
   const { plan, running } = load;
   if (plan.perSecond === null) return false;
@@ -113,7 +119,11 @@ function limitOf(load: Load, gap: number, backlog: Backlog | null, now: Date): A
   };
 }
 
-/** A replay refills its queue, so the size of that says nothing about its end. @param limit the time between two runs at the rate limit */
+/**
+ * A replay refills its queue, so the size of that says nothing about its end.
+ *
+ * @param limit the time between two runs at the rate limit
+ */
 function replayOf(load: Load, replay: ReplayFacts, limit: number | undefined, now: Date): Account {
   const { plan, waiting } = load;
   const { queued, left, capped, startedAt } = replay;

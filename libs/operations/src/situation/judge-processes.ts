@@ -64,7 +64,8 @@ function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
   }
   if (missing.length === 0 && !works.some((each) => isLeft(each, facts))) return [];
   const lane = facts.channels.find((each) => each.channel === channel)?.limits?.lanes?.get(handler);
-  // With `concurrency: 0`, the attempts of this process's other handlers silence the alert for a channel without workers.
+  // With `concurrency: 0`, the attempts of this process's other handlers silence the alert for a channel without
+  // workers.
   const runsHere = lane !== undefined && !lane.declared?.isOff;
   const rename = facts.mismatches.find((each) => each.kind === 'renamed_handler' && isIts(each));
   const cause = rename ? `${headlineOf(rename.kind, 'It', rename.successors)}. ` : '';
@@ -91,10 +92,12 @@ function adviceFor(runner: RunnerFacts | undefined, missing: Mismatch | undefine
   if (!runner) return missing?.action ?? stoppedAdvice(true);
   const { application, host, state } = runner;
   const worker = `Its last worker, ${application} on ${host},`;
-  if (state === 'stopped')
+  if (state === 'stopped') {
     return `${worker} was shut down. Start it again.${missing?.isIncoming ? ` ${tooOldToPrepare}` : ''}`;
-  if (state === 'silent')
+  }
+  if (state === 'silent') {
     return `${worker} was killed, hangs or has lost the database. Look at its log, and start it again.`;
+  }
   if (state === 'drained') return `${worker} has not drained for an hour. Check its schedule.`;
   return `Newer processes of ${application} lack it. ${missing?.action ?? missingHandlerAdvice}`;
 }

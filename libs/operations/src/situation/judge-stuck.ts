@@ -7,7 +7,11 @@ import { about, conditionsOf, day, earliest, type Finding, isOwn, isSame, largeB
 /** Fewer rejected deliveries are no pattern. */
 const leastRejected = 3;
 
-/** The receivers that are better described by their stuck deliveries than by an outage. @param failing of the same channel */
+/**
+ * The receivers that are better described by their stuck deliveries than by an outage.
+ *
+ * @param failing of the same channel
+ */
 export function withoutOutages(
   stuck: readonly StuckFacts[],
   failing: readonly FailingFacts[],
@@ -19,12 +23,17 @@ export function withoutOutages(
     const outage = failing.find((down) => isSame(down, each));
     // An outage has no line if its only deliveries are scheduled.
     if (acceptsOthers || !outage || (waiting > 0 && outage.waiting === 0)) return true;
-    // Behind failed deliveries, nothing is tried, so only an operator can help. A customer's dead endpoint needs no help.
+    // Behind failed deliveries, nothing is tried, so only an operator can help. A customer's dead endpoint needs no
+    // help.
     return waiting === 0 && (isOwn(each) || now.getTime() - outage.since.getTime() < day);
   });
 }
 
-/** As with outages, customers' receivers share a note if they are many or if it is old news. @param stuck of one channel */
+/**
+ * As with outages, customers' receivers share a note if they are many or if it is old news.
+ *
+ * @param stuck of one channel
+ */
 export function stuckFindings(stuck: readonly StuckFacts[], now: Date): Finding[] {
   const isNews = (each: StuckFacts): boolean =>
     each.waiting === 0 || now.getTime() - each.since.getTime() < day || each.blocked > 0;
@@ -46,7 +55,10 @@ export const countsOf = ({ waiting, blocking, blocked }: StuckFacts): Pick<Findi
 /** As many ids as fit well into a link. */
 const mostIds = 40;
 
-/** No condition means "stuck". So a handler's are listed if they are few; otherwise their error also selects some that aren't stuck yet. */
+/**
+ * No condition means "stuck". So a handler's are listed if they are few; otherwise their error also selects some that
+ * aren't stuck yet.
+ */
 function selectionOf(facts: StuckFacts): DeliveryConditions {
   const { channel, error, errorsDiffer, inherits, sample, waiting, failed, blocked } = facts;
   const areListed =

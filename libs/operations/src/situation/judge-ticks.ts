@@ -9,7 +9,10 @@ export const tickOverdue = 'tick_overdue';
 /** The `error` of the finding about a tick that was missed by more than `maxAge`. */
 export const tickSkipped = 'tick_skipped';
 
-/** An overdue tick is late work, although it has no delivery yet. A handler that is already reported as late gets no second line. */
+/**
+ * An overdue tick is late work, although it has no delivery yet. A handler that is already reported as late gets no
+ * second line.
+ */
 export function withOverdueTicks(found: readonly Finding[], { overdueTicks, now }: Facts): Finding[] {
   const isLate = ({ since, lateAfter }: OverdueTick): boolean =>
     now.getTime() - since.getTime() >= (lateAfter ?? usuallyLateAfter);

@@ -100,7 +100,10 @@ export const nothing = {
 
 const severities: readonly Severity[] = ['critical', 'warning', 'note', 'ok'];
 const harms: readonly Situation['harm'][] = ['lost', 'at_risk', 'late', null];
-/** The application's own work comes before other receivers, since only its team can repair it. Crashes come before what they cause. */
+/**
+ * The application's own work comes before other receivers, since only its team can repair it. Crashes come before what
+ * they cause.
+ */
 const ranksOf = ({
   severity,
   kind,
@@ -133,7 +136,8 @@ function problemsOf(allFacts: Facts): Finding[] {
   const crashes = crashFindings(facts);
   const unattended = crashes.length > 0 ? [] : unattendedFindings(facts);
   const planned = plannedFindings(facts);
-  // Workers that crash look stopped or slow, and so does a channel with a handler that no process runs. The advice for that would be wrong.
+  // Workers that crash look stopped or slow, and so does a channel with a handler that no process runs. The advice for
+  // that would be wrong.
   const isSymptom = ({ kind, channel, receiver }: Finding): boolean =>
     (kind === 'not_sending' || kind === 'behind') &&
     (crashes.length > 0 ||
@@ -156,7 +160,10 @@ function problemsOf(allFacts: Facts): Finding[] {
   ];
 }
 
-/** Each receiver gets one explanation for what waits: a pause, stuck deliveries, an outage, its end, its owner's plan, or slowness. */
+/**
+ * Each receiver gets one explanation for what waits: a pause, stuck deliveries, an outage, its end, its owner's plan,
+ * or slowness.
+ */
 function channelFindings(
   channel: ChannelFacts,
   facts: Facts,

@@ -82,7 +82,10 @@ export const paused = ({ since, until, pausedBy, problem, waiting }: Situation, 
   [`${problem ? `${problem} ` : ''}${waits(waiting)}.`],
 ];
 
-/** The file and line of a place. Without a frame of the application, the place is only the handler's method, which says nothing new. */
+/**
+ * The file and line of a place. Without a frame of the application, the place is only the handler's method, which says
+ * nothing new.
+ */
 export function atPlace({ place }: Situation): string {
   const line = /([^\\/(]+:\d+)\)?$/.exec(place ?? '')?.[1];
   return line ? `, at ${line}` : '';

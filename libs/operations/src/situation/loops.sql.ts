@@ -6,8 +6,8 @@ const mostStarts = 300;
 const glance = 20;
 
 /**
- * Rows of `LoopFacts`: chains that still go on. A chain in which a delivery was scheduled for later is a timer, and is meant to go on.
- * Ids of events begin with their time.
+ * Rows of `LoopFacts`: chains that still go on. A chain in which a delivery was scheduled for later is a timer, and is
+ * meant to go on. Ids of events begin with their time.
  */
 export function loopsSql(schema: string): string {
   const chain = (length: number): string => `

@@ -67,7 +67,10 @@ SELECT c.channel, w.*, e.*
 const isOwnIndex = (by: Grouping, index: object): boolean =>
   by !== 'none' || index === waits.plain || index === waits.ordered;
 
-/** What waits for each handler, as the JSON text `counts`. A failing `latestOnly` key has waited since its first failure. $1 channels */
+/**
+ * What waits for each handler, as the JSON text `counts`. A failing `latestOnly` key has waited since its first
+ * failure. $1 channels
+ */
 export function waitingCountsSql(schema: string, by: Grouping): string {
   const most = by === 'destination' ? mostByDestination : mostCounted;
   const counted = inEachIndex((index) => {
@@ -162,8 +165,8 @@ const lastAttemptIfCrashed = (schema: string): string => `
    LIMIT 1`;
 
 /**
- * Rows of `WaitingWork`. A crash is stored by the next claim, so an expired lease counts as one more. Crashes no longer count once a later
- * attempt has ended normally.
+ * Rows of `WaitingWork`. A crash is stored by the next claim, so an expired lease counts as one more. Crashes no longer
+ * count once a later attempt has ended normally.
  *
  * $1 the result of {@link waitingCountsSql}
  */
@@ -198,7 +201,10 @@ SELECT w.channel,
      LEFT JOIN LATERAL (${lastAttemptIfCrashed(schema)}) last ON true
     WHERE d.key = w.key) f`;
 
-/** Rows of `ReplayFacts`: the largest one of each handler. Its last deliveries are prepared a moment after its end. $1 since when work waits */
+/**
+ * Rows of `ReplayFacts`: the largest one of each handler. Its last deliveries are prepared a moment after its end. $1
+ * since when work waits
+ */
 export const replaysSql = (schema: string): string => `
 SELECT DISTINCT ON (r.channel, r.handler)
        r.channel,

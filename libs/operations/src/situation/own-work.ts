@@ -19,6 +19,7 @@ export function readLostWork(
 
 /**
  * Reads the pending deliveries of each handler, and of each channel without lanes.
+ *
  * @param count runs the statement that reads all of them, while `run` follows an index and stops early
  */
 export async function readWaitingWork(

@@ -1,6 +1,9 @@
 import { handlerNameSql, placeOf } from '../../../queue/src';
 
-/** Limits for the kinds of errors, the deliveries that are read of each, and those of a handler whose place is looked up. */
+/**
+ * Limits for the kinds of errors, the deliveries that are read of each, and those of a handler whose place is looked
+ * up.
+ */
 const [mostErrors, mostRead, sampleSize] = [20, 200, 10];
 
 /** Rows of `PlaceFacts`. $1 channels · $2 an error for each */

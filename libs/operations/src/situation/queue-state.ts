@@ -42,7 +42,11 @@ export class QueueState {
     return this.facts.get('', () => this.load());
   }
 
-  /** Reads without the cache. @param counted see {@link FactsReading} */
+  /**
+   * Reads without the cache.
+   *
+   * @param counted see {@link FactsReading}
+   */
   async load(counted?: Counted): Promise<Facts> {
     const facts = await new FactsReading(this.queue.schema, this.channels, counted).from(this.database);
     const { failing, refusing, stumbling, back, recovered, lagging } = facts;

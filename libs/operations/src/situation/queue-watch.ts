@@ -20,11 +20,17 @@ import { overdueSql } from '../../../monitoring/src';
 import { outboxPrefix } from '../change/delete-channel.sql';
 import { waitingChannelsSql } from '../find/pairs.sql';
 
-/** How often the tables are checked, in ms. With a longer `pollInterval`, only after polls, so that an idle database can sleep. */
+/**
+ * How often the tables are checked, in ms. With a longer `pollInterval`, only after polls, so that an idle database can
+ * sleep.
+ */
 const interval = 2_000;
 /** How often unknown channels are checked at most, in ms. */
 const unknownEvery = 30_000;
-/** How long a delivery of an unknown channel must be overdue before it is reported, in seconds. Longer than a deployment. */
+/**
+ * How long a delivery of an unknown channel must be overdue before it is reported, in seconds. Longer than a
+ * deployment.
+ */
 export const unknownAfter = 60;
 /** How long shutdown waits for a check in progress, in ms. */
 const stopPatience = 1_000;

@@ -48,8 +48,9 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
   ) {}
 
   onModuleInit(): void {
-    if ([this, this.unhandled, this.omissions].every((each) => this.metrics.add(each)))
+    if ([this, this.unhandled, this.omissions].every((each) => this.metrics.add(each))) {
       this.counter.follower = this.loop;
+    }
   }
 
   async beforeApplicationShutdown(): Promise<void> {

@@ -5,7 +5,10 @@ import type { ErrorCause } from '../../../monitoring/src';
 export const situationKinds = [
   /** PostgreSQL doesn't respond, or a query took too long; `problem` is set then. */
   'database_down',
-  /** Deliveries are due, and no worker claims them: of a channel, or of a `handler`. With the error `crashed`, the workers crash. */
+  /**
+   * Deliveries are due, and no worker claims them: of a channel, or of a `handler`. With the error `crashed`, the
+   * workers crash.
+   */
   'not_sending',
   /** A channel has paused itself and says why, or there is a problem such as a missing setting or an endless loop. */
   'obstacle',
@@ -27,7 +30,10 @@ export const situationKinds = [
   'answers_again',
   /** A receiver is back, but messages failed while it was down. */
   'recovered',
-  /** Deliveries are recorded faster than they are sent: of a channel, or of one `receiver`. Or they are late for another reason. As a note, a handler's work takes long as planned. */
+  /**
+   * Deliveries are recorded faster than they are sent: of a channel, or of one `receiver`. Or they are late for another
+   * reason. As a note, a handler's work takes long as planned.
+   */
   'behind',
   /** An operator or a channel paused a channel or a receiver. */
   'paused',
@@ -83,7 +89,8 @@ export interface Situation {
   readonly kind: SituationKind;
   readonly severity: Severity;
   /**
-   * What happens to the application's own work: that of a handler, of a sender, or of a channel without lanes, such as email.
+   * What happens to the application's own work: that of a handler, of a sender, or of a channel without lanes, such as
+   * email.
    *
    * - `lost`: it was given up, and no operator has retried or cancelled it
    * - `late`: it has waited for half an hour, or for its handler's `lateAfter`
@@ -97,13 +104,19 @@ export interface Situation {
   /** Set if it affects a single receiver. */
   readonly receiver: Receiver | null;
   readonly since: Date | null;
-  /** End of an outage or of a pause. `receiver_rejects`: the last success. `behind`: when a rate limit or a replay will have worked off what waits, or the `running` attempt times out. */
+  /**
+   * End of an outage or of a pause. `receiver_rejects`: the last success. `behind`: when a rate limit or a replay will
+   * have worked off what waits, or the `running` attempt times out.
+   */
   readonly until: Date | null;
   /** The last error, such as `503` or `timeout`. Null if there was none. */
   readonly error: string | null;
   /** What the error says about the receiver. */
   readonly cause?: ErrorCause | null;
-  /** `receiver_rejects`: the kind of the rejected messages, such as their event type, or null. `sender_fails`: the sender. `not_sending`: the handler. */
+  /**
+   * `receiver_rejects`: the kind of the rejected messages, such as their event type, or null. `sender_fails`: the
+   * sender. `not_sending`: the handler.
+   */
   readonly title?: string | null;
   /** `behind` with a `receiver`: the mean duration of its recent attempts. */
   readonly averageMs?: number | null;
@@ -126,7 +139,10 @@ export interface Situation {
   readonly nextAttemptAt: Date | null;
   /** When the first waiting message expires, if that happens within an hour. */
   readonly firstExpiryAt: Date | null;
-  /** Whether no waiting message expires within an hour. False if this process doesn't have the channel, and so not its `maxAge`. */
+  /**
+   * Whether no waiting message expires within an hour. False if this process doesn't have the channel, and so not its
+   * `maxAge`.
+   */
   readonly isSafe: boolean;
   /** The number of receivers. For `most_fail`, `of` is the number of those that were tried since. */
   readonly receivers: { readonly count: number; readonly of: number } | null;
@@ -139,7 +155,10 @@ export interface Situation {
   /** The problem and what to do, as sentences, where the other fields don't tell. */
   readonly problem: string | null;
   readonly advice: string | null;
-  /** Selects the messages that `waiting` or `failed` counts, for the list and for `begin`. For stuck deliveries, several receivers and a channel's backlog, it is approximate. */
+  /**
+   * Selects the messages that `waiting` or `failed` counts, for the list and for `begin`. For stuck deliveries, several
+   * receivers and a channel's backlog, it is approximate.
+   */
   readonly messages: DeliveryConditions | null;
   readonly actions: readonly SituationAction[];
   /** Whether there is no other problem, and no other receiver has begun to fail. */

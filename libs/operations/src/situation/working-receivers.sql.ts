@@ -47,7 +47,10 @@ const parkedForRate = (schema: string): string => `
 /** For this long after a failure in a lane, its new ordered deliveries may be waiting behind a retry. */
 const afterFailure = `interval '1 hour'`;
 
-/** Handlers that have just failed are left out in the end. Skipping them here spares the search for postponed keys during an outage. */
+/**
+ * Handlers that have just failed are left out in the end. Skipping them here spares the search for postponed keys
+ * during an outage.
+ */
 const mayLag = (schema: string): string => `${isWaiting} AND d.lane <> ALL (ARRAY (
   SELECT f.lane
     FROM ${schema}.delivery_receivers f
@@ -97,8 +100,9 @@ const orderedWithoutFailure = (schema: string): string => `
           AND f.last_failure_at >= o.oldest - ${afterFailure})`;
 
 /**
- * The lanes of a channel in which at least ten deliveries could be sent, the first one for over a minute, and whose receiver is not down.
- * That includes lanes that wait for a rate limit. Ordered deliveries count only if nothing has failed that they could be waiting for, and their key is not postponed.
+ * The lanes of a channel in which at least ten deliveries could be sent, the first one for over a minute, and whose
+ * receiver is not down. That includes lanes that wait for a rate limit. Ordered deliveries count only if nothing has
+ * failed that they could be waiting for, and their key is not postponed.
  *
  * $1 channel
  */

@@ -80,9 +80,9 @@ export class Stories {
       }
       const rest = own.filter((id) => !published.has(id));
       // Only their deliveries describe what was received or enqueued.
-      if (event.type !== null || rest.some((id) => stored.has(id)))
+      if (event.type !== null || rest.some((id) => stored.has(id))) {
         drafts.set(event.id, eventDraft(event, rest, omitted));
-      else if (omitted > 0) drafts.set(event.id, eventDraft(event, [], omitted));
+      } else if (omitted > 0) drafts.set(event.id, eventDraft(event, [], omitted));
     }
 
     const all = [...drafts.values()];
@@ -137,8 +137,8 @@ export class Stories {
 }
 
 /**
- * The deliveries of an event that belong to the story. Of a cause, that includes the other deliveries of the same event or received
- * message, but not others that were only enqueued in the same call.
+ * The deliveries of an event that belong to the story. Of a cause, that includes the other deliveries of the same event
+ * or received message, but not others that were only enqueued in the same call.
  */
 function deliveriesOf(event: EventRow, { found, causes }: StoryNodes): { ids: string[]; omitted: number } {
   const idsIn = (places: StoryNodes['found']): string[] =>

@@ -39,7 +39,11 @@ export class StoryPlaces {
     private readonly queue: Queue,
   ) {}
 
-  /** Undefined if nothing has this name or id. @param before a UUID of version 7 */
+  /**
+   * Undefined if nothing has this name or id.
+   *
+   * @param before a UUID of version 7
+   */
   async of(text: string, before: string = MAX): Promise<StoryNodes | undefined> {
     const [named, published] = await Promise.all([this.named(text, before), this.published(text, before)]);
     const ids = [...named.map(({ event_id }) => event_id), ...published.map(firstOf)];

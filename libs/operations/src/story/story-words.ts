@@ -40,7 +40,10 @@ const verbs: Readonly<Record<StoryEntry['kind'], string>> = {
   enqueued: 'Enqueued',
 };
 
-/** What happened, such as `Recorded`, `order_paid`, `by payments`. `note` is its key or subject, unless the story is named after it. */
+/**
+ * What happened, such as `Recorded`, `order_paid`, `by payments`. `note` is its key or subject, unless the story is
+ * named after it.
+ */
 export function entryWords(
   { kind, title, sender, causedBy, key, subject }: StoryEntry,
   story: Story,
@@ -56,7 +59,10 @@ export function entryWords(
   };
 }
 
-/** The statuses that the deliveries of a large event have, each with words such as `1,900 pending`. Empty if they weren't counted. */
+/**
+ * The statuses that the deliveries of a large event have, each with words such as `1,900 pending`. Empty if they
+ * weren't counted.
+ */
 export function countWords({ counts }: StoryEntry): { status: DeliveryStatus; words: string }[] {
   if (counts === undefined) {
     return [];
@@ -83,7 +89,10 @@ export const cutWords = 'This story is too large to show all of it.';
 
 export const deliveriesIn = ({ entries }: Story): MessageDelivery[] => entries.flatMap(({ deliveries }) => deliveries);
 
-/** Whether a story says more than the messages of a search, which show webhooks that no handler has published just as well. */
+/**
+ * Whether a story says more than the messages of a search, which show webhooks that no handler has published just as
+ * well.
+ */
 export const isWorthTelling = ({ entries }: Story): boolean =>
   entries.some(({ kind, causedBy }) => kind !== 'published' || causedBy !== null);
 

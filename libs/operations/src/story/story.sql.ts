@@ -7,7 +7,10 @@ import { mostCauses } from '../find/subject.sql';
  * the size of the tables. All but `statusCountsSql` have limits, so it doesn't depend on the size of the story either.
  */
 
-/** The places with a name, newest first. The ordering key of a received message is stored as a digest. $1 name · $2 digest · $3 before */
+/**
+ * The places with a name, newest first. The ordering key of a received message is stored as a digest. $1 name · $2
+ * digest · $3 before
+ */
 export const namedSql = (schema: string, limit: number): string => {
   const newest = (where: string): string => `(
   SELECT s.event_id, s.delivery_id FROM ${schema}.delivery_subjects s

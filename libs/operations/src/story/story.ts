@@ -34,8 +34,8 @@ export interface StoryEntry {
   /** Number of further deliveries that are not listed, because there are too many. */
   readonly omitted: number;
   /**
-   * The deliveries that the condition `eventId` selects for this event, by status. Only set if deliveries are omitted, and left out if
-   * counting takes too long.
+   * The deliveries that the condition `eventId` selects for this event, by status. Only set if deliveries are omitted,
+   * and left out if counting takes too long.
    */
   readonly counts?: Readonly<Record<DeliveryStatus, number>>;
   /** Number of deliveries that clean-up or a purge has deleted without keeping their outcome. */

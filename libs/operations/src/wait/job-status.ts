@@ -17,7 +17,10 @@ export interface JobStatus<Output = unknown, Payload = unknown> {
   readonly state: PendingState | null;
   /** The number of started attempts. */
   readonly attempts: number;
-  /** The code of the last error, also while a retry is pending, or the reason of a skip. Null while it is pending after a shutdown. */
+  /**
+   * The code of the last error, also while a retry is pending, or the reason of a skip. Null while it is pending after
+   * a shutdown.
+   */
   readonly error: string | null;
   /** The last value that the handler passed to `setOutput`; null if there is none. */
   readonly output: Output | null;

@@ -9,6 +9,7 @@ export class PollTicks {
 
   /**
    * Resolves at the next tick, which is at most `pause` ms away.
+   *
    * @param limit resolves after this many ms at the latest
    */
   next(pause: number, limit: number, signal: AbortSignal | undefined): Promise<void> {

@@ -17,8 +17,9 @@ type StatusRow = JobStatus & { readonly n: number };
 /**
  * Reads the status of jobs, with one statement for all questions that are due.
  *
- * It is a prepared statement on a connection of the workers, because planning it costs over ten times as much as running it. If that fails
- * or is late, a connection for operations repeats the read. That pool has shorter timeouts, and its errors say what to do.
+ * It is a prepared statement on a connection of the workers, because planning it costs over ten times as much as
+ * running it. If that fails or is late, a connection for operations repeats the read. That pool has shorter timeouts,
+ * and its errors say what to do.
  */
 export class StatusReader {
   private readonly text: string;

@@ -11,8 +11,9 @@ import {
 /**
  * Reads a `JobStatus` for each question `n` that has one. Every row is found by its primary key.
  *
- * A replay appends its delivery to the event's list, so the last one is the newest. A `@DeliveryHandler` counts before an `@EmailHandler`
- * with the same name. `chain` follows replacements, which always lead to a later delivery, until one is not replaced or not stored.
+ * A replay appends its delivery to the event's list, so the last one is the newest. A `@DeliveryHandler` counts before
+ * an `@EmailHandler` with the same name. `chain` follows replacements, which always lead to a later delivery, until one
+ * is not replaced or not stored.
  *
  * $1 events · $2 handlers · $3 whether to read the output and the payload of a pending delivery, which may be large
  */

@@ -4,8 +4,8 @@ import type { JobStatus } from './job-status';
 /**
  * The result of a wait that has ended before any read succeeded.
  *
- * Callers check the owner in `payload`, and pass `id` to `cancel`, so neither may be made up. Reading one of them throws instead. They
- * aren't enumerable, so the status can still be logged or sent as JSON.
+ * Callers check the owner in `payload`, and pass `id` to `cancel`, so neither may be made up. Reading one of them
+ * throws instead. They aren't enumerable, so the status can still be logged or sent as JSON.
  *
  * @param failure the error of the last read; undefined if the first one has not ended
  */

@@ -103,7 +103,10 @@ export class Waits implements OnModuleDestroy {
   }
 
   private async poll(wait: Wait): Promise<JobStatus> {
-    /** The result of the first read that succeeded. Later ones leave out the output and the payload, until the wait is over. */
+    /**
+     * The result of the first read that succeeded. Later ones leave out the output and the payload, until the wait is
+     * over.
+     */
     let known: JobStatus | undefined;
     let failure: unknown;
     for (let polls = 0; ; polls += 1) {
@@ -134,7 +137,10 @@ export class Waits implements OnModuleDestroy {
     return known ?? unreadStatus(failure);
   }
 
-  /** @returns undefined if the wait is over, and the read has used up its grace. The statement then ends by its own timeout */
+  /**
+   * @returns undefined if the wait is over, and the read has used up its grace. The statement then ends by its own
+   *   timeout
+   */
   private async readInTime(wait: Wait, isWhole: boolean, graceMs: number): Promise<JobStatus | undefined> {
     const reading = this.statusOf({ eventId: wait.eventId, handler: wait.handler, isWhole });
     let status: JobStatus | undefined;

@@ -5,8 +5,9 @@ import { IPv4, IPv6, parseCIDR } from 'ipaddr.js';
 export type Address = IPv4 | IPv6;
 
 /**
- * Parses an address literal: IPv4 only in canonical dotted decimal, IPv6 in any form of RFC 4291 section 2.2, without brackets.
- * Returns undefined for everything else, including zone ids: a spelling that two parsers read differently could bypass a check.
+ * Parses an address literal: IPv4 only in canonical dotted decimal, IPv6 in any form of RFC 4291 section 2.2, without
+ * brackets. Returns undefined for everything else, including zone ids: a spelling that two parsers read differently
+ * could bypass a check.
  */
 export function readAddress(text: string): Address | undefined {
   // ipaddr.js also accepts octal, hexadecimal and short IPv4 forms, so Node's strict parser decides first.
@@ -25,8 +26,8 @@ function asGroups(_tail: string, a: string, b: string, c: string, d: string): st
 }
 
 /**
- * A unique text for each destination. IPv4-mapped addresses are converted to IPv4, since sockets connect to the IPv4 address and
- * may report either form.
+ * A unique text for each destination. IPv4-mapped addresses are converted to IPv4, since sockets connect to the IPv4
+ * address and may report either form.
  */
 export function canonicalText(address: Address): string {
   const reached = address instanceof IPv6 && address.isIPv4MappedAddress() ? address.toIPv4Address() : address;
@@ -115,8 +116,8 @@ export interface Range {
 }
 
 /**
- * Parses a configured range: a single address, or CIDR notation with a canonical address whose host bits are zero. Returns
- * undefined for anything else, since `10.1.2.3/8` is probably a mistake.
+ * Parses a configured range: a single address, or CIDR notation with a canonical address whose host bits are zero.
+ * Returns undefined for anything else, since `10.1.2.3/8` is probably a mistake.
  */
 export function readRange(text: string): Range | undefined {
   const [address, prefix, ...rest] = text.split('/') as [string, ...string[]];
@@ -168,8 +169,8 @@ const places = [
 ] as const;
 
 /**
- * Ranges that `allow` must not overlap: cloud metadata services, which give credentials to any process on the machine, and ranges
- * that don't address a single host.
+ * Ranges that `allow` must not overlap: cloud metadata services, which give credentials to any process on the machine,
+ * and ranges that don't address a single host.
  */
 export const neverAllowed: readonly { range: Range; what: string }[] = places.map(([block, what]) => {
   const [network, bits] = parseCIDR(block);

@@ -4,8 +4,8 @@ import { ipv4Table, ipv6Table, type Verdict } from './address-tables';
 import { type AddressReason } from './address';
 
 /**
- * `registry` allows what the IANA registries call globally reachable. `strict` also refuses all translation and transition
- * ranges, anycast services, AS112, AMT, ORCHIDv2, drone identifiers and everything outside 2000::/3.
+ * `registry` allows what the IANA registries call globally reachable. `strict` also refuses all translation and
+ * transition ranges, anycast services, AS112, AMT, ORCHIDv2, drone identifiers and everything outside 2000::/3.
  */
 export type Profile = 'registry' | 'strict';
 

@@ -30,7 +30,10 @@ function readHost(written: string, parsed: string): Host {
   return readName(parsed);
 }
 
-/** Lengths from RFC 1035 section 2.3.4. Underscores are not allowed in host names, but such names resolve and are in use. */
+/**
+ * Lengths from RFC 1035 section 2.3.4. Underscores are not allowed in host names, but such names resolve and are in
+ * use.
+ */
 const LABEL = /^[a-z0-9_-]{1,63}$/;
 const MAX_NAME = 253;
 
@@ -86,7 +89,8 @@ function readText(text: unknown): { host: string } | { reason: UrlReason } {
 }
 
 /**
- * A destination with a valid URL. If the host is a literal, its address is allowed; the addresses of a name are still unchecked.
+ * A destination with a valid URL. If the host is a literal, its address is allowed; the addresses of a name are still
+ * unchecked.
  */
 export interface Destination {
   protocol: 'https:' | 'http:';
@@ -112,8 +116,8 @@ export type DestinationVerdict =
   | { allowed: false; reason: AddressReason | UrlReason; address?: string };
 
 /**
- * Checks a destination without DNS, by a profile only. Use it when a URL is registered. Each request checks the URL again,
- * together with the resolved addresses.
+ * Checks a destination without DNS, by a profile only. Use it when a URL is registered. Each request checks the URL
+ * again, together with the resolved addresses.
  */
 export function checkDestination(url: string, options: { profile: Profile }): Verdict {
   const verdict = readDestination(url, { profile: options.profile, deny: [], allow: [], testMode: false });
@@ -121,8 +125,9 @@ export function checkDestination(url: string, options: { profile: Profile }): Ve
 }
 
 /**
- * Parses a destination. The text must match a strict grammar before the WHATWG parser reads it, and the parsed host must equal
- * the written host. Otherwise a URL that the parser repairs could be checked as one host and requested as another.
+ * Parses a destination. The text must match a strict grammar before the WHATWG parser reads it, and the parsed host
+ * must equal the written host. Otherwise a URL that the parser repairs could be checked as one host and requested as
+ * another.
  */
 export function readDestination(text: string, rules: DestinationRules): DestinationVerdict {
   const raw = readText(text);

@@ -18,7 +18,10 @@ interface Entry {
 export class DnsCache {
   /** Oldest first. */
   readonly #entries = new Map<string, Entry>();
-  /** Attempts share a running lookup. Errors are not kept, and neither are the answers of a resolver that reports no TTL. */
+  /**
+   * Attempts share a running lookup. Errors are not kept, and neither are the answers of a resolver that reports no
+   * TTL.
+   */
   readonly resolve: Resolver;
 
   constructor(resolver: Resolver) {

@@ -18,16 +18,16 @@ const GRACE = 500;
 /**
  * Queries the system's name servers for A and AAAA records, over TCP if a response is too long for UDP.
  *
- * It doesn't use `getaddrinfo`, for two reasons. Third parties choose the name servers of their domains, and a server that never
- * answers would block one of the process's four worker threads. And `getaddrinfo` also uses search domains and local files, so an
- * external name could resolve to an internal host.
+ * It doesn't use `getaddrinfo`, for two reasons. Third parties choose the name servers of their domains, and a server
+ * that never answers would block one of the process's four worker threads. And `getaddrinfo` also uses search domains
+ * and local files, so an external name could resolve to an internal host.
  *
  * @param servers `host:port` of name servers. Default: those of the system
  */
 export function dnsResolver(servers?: readonly string[]): Resolver {
   const lookUp: LookUp = async (hostname, signal) => {
-    // One client per attempt, which takes about 30 µs. Its queries can be cancelled separately, and use their own port, which a
-    // forged response would have to guess. Two tries of 1.5 s fit into the connect timeout.
+    // One client per attempt, which takes about 30 µs. Its queries can be cancelled separately, and use their own port,
+    // which a forged response would have to guess. Two tries of 1.5 s fit into the connect timeout.
     const client = new DnsClient({ timeout: 1500, tries: 2 });
     if (servers) {
       client.setServers(servers);
@@ -50,8 +50,8 @@ export function dnsResolver(servers?: readonly string[]): Resolver {
 export const lookUpOf = (resolver: Resolver): LookUp | undefined => lookUps.get(resolver);
 
 /**
- * Sends both queries in parallel. Some name servers drop AAAA queries. To avoid waiting for the full timeout in every attempt,
- * the second query gets only a short time after the first has returned addresses.
+ * Sends both queries in parallel. Some name servers drop AAAA queries. To avoid waiting for the full timeout in every
+ * attempt, the second query gets only a short time after the first has returned addresses.
  */
 async function ask(client: DnsClient, hostname: string): Promise<DnsAnswer> {
   const found = { ipv4: new Array<string>(), ipv6: new Array<string>(), errors: new Array<unknown>() };
@@ -89,8 +89,8 @@ async function atMost(milliseconds: number, work: Promise<unknown>): Promise<voi
 }
 
 /**
- * Alternates between IPv4 and IPv6, starting with IPv4. If one family doesn't work, every second address still does (RFC 8305
- * section 4).
+ * Alternates between IPv4 and IPv6, starting with IPv4. If one family doesn't work, every second address still does
+ * (RFC 8305 section 4).
  */
 function alternate(ipv4: readonly string[], ipv6: readonly string[]): string[] {
   const longer = Math.max(ipv4.length, ipv6.length);

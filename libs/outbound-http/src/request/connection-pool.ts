@@ -4,7 +4,8 @@ import { Connection, type ConnectorContext, type Route } from './connection';
 /**
  * Idle connections by origin. Connections in use are not included; the callers' concurrency limits them.
  *
- * undici's `Agent` would reuse a connection without comparing its address with those that were checked for this attempt.
+ * undici's `Agent` would reuse a connection without comparing its address with those that were checked for this
+ * attempt.
  */
 export class ConnectionPool {
   readonly #byOrigin = new Map<string, Connection[]>();

@@ -11,16 +11,16 @@ import { ResponseHeads } from './response-head';
 import type { TlsSessions } from './tls-sessions';
 
 /**
- * Milliseconds before trying the next address in parallel: the connection attempt delay of RFC 8305 section 5. The earlier
- * attempt continues, so distant receivers with two addresses are still reached.
+ * Milliseconds before trying the next address in parallel: the connection attempt delay of RFC 8305 section 5. The
+ * earlier attempt continues, so distant receivers with two addresses are still reached.
  */
 const STAGGER = 250;
 
 type Dialled = (error: NodeJS.ErrnoException | undefined, socket?: Socket) => void;
 
 /**
- * Opens a TCP connection to the first address that accepts one. Tries them in order: the next one after a failure, or in parallel
- * after 250 ms without an answer. Addresses are literals, so there is no further DNS lookup.
+ * Opens a TCP connection to the first address that accepts one. Tries them in order: the next one after a failure, or
+ * in parallel after 250 ms without an answer. Addresses are literals, so there is no further DNS lookup.
  *
  * @returns a function that cancels: it destroys all open and opening sockets, and `done` is no longer called
  */
@@ -106,8 +106,8 @@ export interface ConnectorContext {
 type ConnectDone = (error: Error | undefined, connected?: Connected) => void;
 
 /**
- * Connects to one of a route's addresses. Checks the socket's remote address before sending any data, then starts TLS with the
- * host's name for SNI and certificate checks.
+ * Connects to one of a route's addresses. Checks the socket's remote address before sending any data, then starts TLS
+ * with the host's name for SNI and certificate checks.
  *
  * @returns a function that cancels: it destroys the sockets, and `done` is no longer called
  */
@@ -176,15 +176,15 @@ function remoteOf(socket: Socket): string {
 }
 
 /**
- * Maximum number of bytes parsed per response: 64 KiB of body, and 32 KiB for headers and framing. Without it, an endless status
- * line, early hints, chunk extensions or trailers could fill the memory or block the event loop.
+ * Maximum number of bytes parsed per response: 64 KiB of body, and 32 KiB for headers and framing. Without it, an
+ * endless status line, early hints, chunk extensions or trailers could fill the memory or block the event loop.
  */
 const MAX_RESPONSE = 96 * 1024;
 
 /**
- * A connection to one origin: an undici client with a single socket that serves one attempt at a time. When undici opens a
- * socket, initially or because an idle one was closed, it uses the route of the current attempt. So a socket only ever connects
- * to addresses that this attempt has checked.
+ * A connection to one origin: an undici client with a single socket that serves one attempt at a time. When undici
+ * opens a socket, initially or because an idle one was closed, it uses the route of the current attempt. So a socket
+ * only ever connects to addresses that this attempt has checked.
  */
 export class Connection {
   readonly client: Client;
@@ -219,7 +219,8 @@ export class Connection {
       // The attempt's deadline covers headers and body, so undici's coarse timers would only add overhead.
       headersTimeout: 0,
       bodyTimeout: 0,
-      // Higher than the read limit. undici creates an error for each header beyond its own limit, which can block for seconds.
+      // Higher than the read limit. undici creates an error for each header beyond its own limit, which can block for
+      // seconds.
       maxHeaderSize: 10 * MAX_RESPONSE,
       connect: (_options, callback) => {
         const route = this.#route;

@@ -14,8 +14,8 @@ export interface DeadlineOptions {
 }
 
 /**
- * Stops an attempt at the first of two time limits and the caller's signal. Uses plain timers instead of an AbortController,
- * whose cost reduces the throughput on fast connections.
+ * Stops an attempt at the first of two time limits and the caller's signal. Uses plain timers instead of an
+ * AbortController, whose cost reduces the throughput on fast connections.
  */
 export class Deadline {
   stopped: Stopped | undefined;
@@ -63,8 +63,8 @@ export class Deadline {
   }
 
   /**
-   * Sets the action to run when the attempt is stopped, and replaces the previous one. Runs it immediately if the attempt has
-   * already been stopped.
+   * Sets the action to run when the attempt is stopped, and replaces the previous one. Runs it immediately if the
+   * attempt has already been stopped.
    */
   onStop(action: (stopped: Stopped) => void): void {
     this.#onStop = action;
@@ -74,8 +74,8 @@ export class Deadline {
   }
 
   /**
-   * Resolves with the result of the work, or with the reason if the attempt is stopped first. The work is not cancelled, but its
-   * result is ignored.
+   * Resolves with the result of the work, or with the reason if the attempt is stopped first. The work is not
+   * cancelled, but its result is ignored.
    */
   race<T>(work: Promise<T>): Promise<T | Stopped> {
     return new Promise((resolve, reject) => {

@@ -20,8 +20,8 @@ interface Exchanged {
 }
 
 /**
- * Reads a response until it ends, breaks off, or exceeds the limit. As a handler for `client.dispatch`, it avoids the stream that
- * `client.request` creates for each response.
+ * Reads a response until it ends, breaks off, or exceeds the limit. As a handler for `client.dispatch`, it avoids the
+ * stream that `client.request` creates for each response.
  */
 class ResponseReader implements Dispatcher.DispatchHandler {
   #head: { status: number; headers: ResponseHeaders } | undefined;

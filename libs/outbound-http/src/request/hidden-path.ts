@@ -1,17 +1,19 @@
 import type { Socket } from 'node:net';
 
 /**
- * The path that undici gets. It publishes each request on diagnostics channels, from where Sentry and OpenTelemetry copy the URL into
- * breadcrumbs and spans, and the path or query of a webhook's URL often holds a token.
+ * The path that undici gets. It publishes each request on diagnostics channels, from where Sentry and OpenTelemetry
+ * copy the URL into breadcrumbs and spans, and the path or query of a webhook's URL often holds a token.
  */
 export const hiddenPath = '/redacted';
 
 const inRequestLine = new RegExp(`(?<=^[A-Z]+ )${hiddenPath}(?= HTTP/)`);
 
 /**
- * Puts the real path into the requests that undici writes to the socket. undici doesn't promise how it writes them. If a request doesn't
- * begin with its whole first line, the connection fails, so that nothing arrives at the wrong path.
- * @returns a function to call before each request, with the path of a parsed URL, which has no spaces or control characters
+ * Puts the real path into the requests that undici writes to the socket. undici doesn't promise how it writes them. If
+ * a request doesn't begin with its whole first line, the connection fails, so that nothing arrives at the wrong path.
+ *
+ * @returns a function to call before each request, with the path of a parsed URL, which has no spaces or control
+ *   characters
  */
 export function revealPaths(socket: Socket): (path: string) => void {
   const write = socket.write.bind(socket) as (...given: unknown[]) => boolean;

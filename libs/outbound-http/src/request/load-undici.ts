@@ -5,8 +5,9 @@ import { InvalidOptionsError } from '../errors';
 let client: typeof Undici.Client | undefined;
 
 /**
- * Loads undici's `Client` on first use, because a process that only records never needs it. The package's index would install its own
- * global dispatcher, which Node's `fetch` would then use, and can't always work with.
+ * Loads undici's `Client` on first use, because a process that only records never needs it. The package's index would
+ * install its own global dispatcher, which Node's `fetch` would then use, and can't always work with.
+ *
  * @throws InvalidOptionsError if undici is too old
  */
 export function loadUndiciClient(): typeof Undici.Client {

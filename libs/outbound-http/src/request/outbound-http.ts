@@ -64,7 +64,10 @@ const quietly = (beforeSend: RequestOptions['beforeSend']): Route['beforeSend'] 
 
 const CLOSED = new Set(['connection-closed', 'ECONNRESET', 'EPIPE']);
 
-/** Whether the receiver closed an idle connection while the request was on its way. Some servers send a 408 before they close. */
+/**
+ * Whether the receiver closed an idle connection while the request was on its way. Some servers send a 408 before they
+ * close.
+ */
 function wasStale({ isReused, hasReceived }: Connection, result: OutboundResult): boolean {
   if (!isReused) return false;
   if (result.type === 'responded') return result.status === 408;
@@ -72,8 +75,8 @@ function wasStale({ isReused, hasReceived }: Connection, result: OutboundResult)
 }
 
 /**
- * An HTTP client for URLs from third parties. Each attempt parses the URL, resolves the host once, checks every address, connects
- * only to those addresses, and reads a limited response.
+ * An HTTP client for URLs from third parties. Each attempt parses the URL, resolves the host once, checks every
+ * address, connects only to those addresses, and reads a limited response.
  */
 export class OutboundHttp {
   readonly #settings: Settings;

@@ -9,8 +9,8 @@ export type OutboundOutcome =
   | { type: 'failed'; kind: string };
 
 /**
- * Maps a result to an outcome. 2xx succeeds. 408, 429, 5xx, time-outs and missing responses are retried. Everything else fails:
- * other statuses including redirects, refused destinations and invalid requests.
+ * Maps a result to an outcome. 2xx succeeds. 408, 429, 5xx, time-outs and missing responses are retried. Everything
+ * else fails: other statuses including redirects, refused destinations and invalid requests.
  *
  * `kind` is the status code (`503`), `refused:<reason>`, `timeout:<phase>`, the code of an invalid request such as
  * `INVALID_HEADER`, or the kind of an unreachable result.
@@ -66,8 +66,8 @@ export type OutboundResult =
   | { type: 'timedOut'; phase: Phase }
   /**
    * No response. `kind` is the platform's code (`ECONNREFUSED`, `CERT_HAS_EXPIRED` …), `dns:` and the resolver's code,
-   * `connection-closed` if the connection ended before a response, `response-too-large` if too much data arrived before the
-   * status, `aborted` by the caller's signal, or `withdrawn` by `beforeConnect`.
+   * `connection-closed` if the connection ended before a response, `response-too-large` if too much data arrived before
+   * the status, `aborted` by the caller's signal, or `withdrawn` by `beforeConnect`.
    */
   | { type: 'unreachable'; kind: string };
 

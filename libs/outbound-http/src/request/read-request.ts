@@ -5,8 +5,8 @@ import type { Settings } from '../options';
 import type { DeadlineOptions } from './deadline';
 
 /**
- * Headers that callers can't set, since they determine the receiver or the framing. Another Host could select another virtual
- * host behind a checked address, and conflicting framing enables request smuggling.
+ * Headers that callers can't set, since they determine the receiver or the framing. Another Host could select another
+ * virtual host behind a checked address, and conflicting framing enables request smuggling.
  */
 const OURS = new Set([
   'host',
@@ -29,8 +29,8 @@ const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 const VALUE = /^[\t\x20-\x7e]*$/;
 
 /**
- * Checks custom headers. Call it when headers are configured, to find mistakes before the first delivery. Errors name the header,
- * but never contain its value.
+ * Checks custom headers. Call it when headers are configured, to find mistakes before the first delivery. Errors name
+ * the header, but never contain its value.
  *
  * @throws InvalidRequestError `FORBIDDEN_HEADER` or `INVALID_HEADER`
  */
@@ -113,22 +113,26 @@ export interface AttemptOptions {
   /** Time limit for DNS. `connectTimeout` then only covers TCP and TLS. Default: they share `connectTimeout`. */
   resolveTimeout?: Duration | undefined;
   /**
-   * Called after the addresses have been checked and before connecting. Return false to end the attempt as `unreachable` with
-   * kind `withdrawn`. If it throws, `request` throws the same error.
+   * Called after the addresses have been checked and before connecting. Return false to end the attempt as
+   * `unreachable` with kind `withdrawn`. If it throws, `request` throws the same error.
    */
   beforeConnect?: (() => Promise<boolean>) | undefined;
   /**
-   * Awaited when the connection is open, just before the request is written, and again if it needs another connection. Use it to keep to a
-   * rate limit however long connecting takes. The wait counts towards `timeout`. An error is ignored.
+   * Awaited when the connection is open, just before the request is written, and again if it needs another connection.
+   * Use it to keep to a rate limit however long connecting takes. The wait counts towards `timeout`. An error is
+   * ignored.
    */
   beforeSend?: (() => Promise<void>) | undefined;
   /** Discard the response's body; `body` is then empty. Default false. */
   ignoreBody?: boolean | undefined;
-  /** With `ignoreBody`: keep up to this many bytes of a response that is no 2xx, as far as they arrive within a second. Default 0. */
+  /**
+   * With `ignoreBody`: keep up to this many bytes of a response that is no 2xx, as far as they arrive within a second.
+   * Default 0.
+   */
   keepOfFailure?: number | undefined;
   /**
-   * The receiver may get the request twice. If it closes a reused connection without a response, or with a 408, the request is
-   * sent once more on a new connection. Default false.
+   * The receiver may get the request twice. If it closes a reused connection without a response, or with a 408, the
+   * request is sent once more on a new connection. Default false.
    */
   idempotent?: boolean | undefined;
   /** Reuse a DNS answer for its TTL, at most 30 seconds. Its addresses are still checked. Default false. */

@@ -20,8 +20,9 @@ function isFlawless(text: string): boolean {
 }
 
 /**
- * Removes what a strict parser refuses: white space before a colon, control characters, lines that are no headers, bare line feeds, and
- * a repeated `Content-Length`. Lengths that contradict each other remain an error.
+ * Removes what a strict parser refuses: white space before a colon, control characters, lines that are no headers, bare
+ * line feeds, and a repeated `Content-Length`. Lengths that contradict each other remain an error.
+ *
  * @param head Latin-1, including the empty line
  */
 function repaired(head: string): string {
@@ -45,12 +46,18 @@ function repaired(head: string): string {
   return `${text}\r\n`;
 }
 
-/** Holds back the head of a socket's response until it is complete, and repairs it. The connection limits how much is read. */
+/**
+ * Holds back the head of a socket's response until it is complete, and repairs it. The connection limits how much is
+ * read.
+ */
 export class ResponseHeads {
   /** Whether a head was changed. The end of such a response is uncertain, so the socket must not be reused. */
   wasRepaired = false;
   #inHead = true;
-  /** The incomplete head, and its first and last characters. Reading them from the whole would copy it for each byte that trickles in. */
+  /**
+   * The incomplete head, and its first and last characters. Reading them from the whole would copy it for each byte
+   * that trickles in.
+   */
   #held = '';
   #first = '';
   #last = '';

@@ -2,7 +2,10 @@
 const MAX_BYTES = 16 * 1024 * 1024;
 /** Bytes that count for the origin and the entry itself. */
 const OVERHEAD = 512;
-/** In ms. Resumed sessions skip the check of the certificate's dates and names, so they are only trusted for a short time. */
+/**
+ * In ms. Resumed sessions skip the check of the certificate's dates and names, so they are only trusted for a short
+ * time.
+ */
 const MAX_AGE = 10 * 60_000;
 
 /** TLS sessions by origin. Resuming one saves the cryptographic work of a full handshake. */

@@ -23,8 +23,9 @@ function isJson(text: string): boolean {
 export const readableText = (text: string): string => (isJson(text) ? indented(text) : text);
 
 /**
- * A signed body: indented, raw, and with its exact bytes to copy or download. HTML changes line breaks and can't hold every character, so
- * those are in the link.
+ * A signed body: indented, raw, and with its exact bytes to copy or download. HTML changes line breaks and can't hold
+ * every character, so those are in the link.
+ *
  * @param most characters that are shown
  */
 export function bodyView(body: Buffer, texts: BodyTexts, most = Infinity): Html {
@@ -51,7 +52,10 @@ export const bodyStyle = `
 .signed .buttons { margin-top: .5rem }
 `;
 
-/** Without HTTPS, or in a frame without permission, only the copy event can write. Unlike a selected field, it keeps line breaks. */
+/**
+ * Without HTTPS, or in a frame without permission, only the copy event can write. Unlike a selected field, it keeps
+ * line breaks.
+ */
 export const bodyScript = `
 for (const button of document.querySelectorAll('[data-copy-body]')) {
   button.hidden = false;

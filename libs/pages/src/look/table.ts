@@ -3,8 +3,9 @@ import { type Html, html, type HtmlValue } from '../html';
 export interface Column {
   readonly label: string;
   /**
-   * On phones, each row becomes a block. `main` is its first line, with `status` beside it; the other cells follow below. `number` is
-   * aligned to the end and keeps its label on phones. `fit` doesn't wrap. `control` is for a checkbox or a button, and hides its label.
+   * On phones, each row becomes a block. `main` is its first line, with `status` beside it; the other cells follow
+   * below. `number` is aligned to the end and keeps its label on phones. `fit` doesn't wrap. `control` is for a
+   * checkbox or a button, and hides its label.
    */
   readonly kind?: 'main' | 'status' | 'number' | 'fit' | 'control';
   /** Whether phones show the label before the value. */
@@ -18,7 +19,11 @@ export interface Row {
   readonly attributes?: Html;
 }
 
-/** A table that fits phones. Put it in a flush card. @param label names it for screen readers */
+/**
+ * A table that fits phones. Put it in a flush card.
+ *
+ * @param label names it for screen readers
+ */
 export const table = (label: string, columns: readonly Column[], rows: readonly Row[]): Html =>
   html`<table class="table" aria-label="${label}">
     <thead>

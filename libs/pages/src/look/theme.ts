@@ -3,7 +3,10 @@ import { chartStyle } from './chart.style';
 import { partsStyle } from './parts.style';
 import { tableStyle } from './table.style';
 
-/** The colors of all pages, for light and dark mode. Text on `background` and `surface` has a contrast of at least 4.5:1. */
+/**
+ * The colors of all pages, for light and dark mode. Text on `background` and `surface` has a contrast of at least
+ * 4.5:1.
+ */
 export const palette = {
   background: ['#fff', '#181b21'],
   surface: ['#f5f6f9', '#101217'],
@@ -111,7 +114,7 @@ progress::-moz-progress-bar { background: var(--accent) }
 `;
 
 /**
- * The style sheet that all pages share. Every color can be overridden as a variable; tints are mixed from them. It uses logical
- * properties, so that pages work from right to left.
+ * The style sheet that all pages share. Every color can be overridden as a variable; tints are mixed from them. It uses
+ * logical properties, so that pages work from right to left.
  */
 export const theme: string = variables + elements + partsStyle + tableStyle + chartStyle + bodyStyle;

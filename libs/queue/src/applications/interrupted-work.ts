@@ -64,8 +64,8 @@ const inWords = ({ channel, handler, count }: Leased): string =>
   `${handler === null ? 'channel' : 'handler'} ${JSON.stringify(handler ?? channel)} (${count} ${count === 1 ? 'delivery' : 'deliveries'})`;
 
 /**
- * A warning for the start of a process, if its predecessor on this host has ended in the middle of attempts. Their deliveries wait for their
- * leases, which would otherwise look as if no worker ran.
+ * A warning for the start of a process, if its predecessor on this host has ended in the middle of attempts. Their
+ * deliveries wait for their leases, which would otherwise look as if no worker ran.
  *
  * @param id of this process, which has reported itself
  * @param channels those that it sends

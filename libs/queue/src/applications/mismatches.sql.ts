@@ -21,8 +21,8 @@ const channels = `ARRAY['${[...handlerChannels, ...handlerChannels.map(incomingO
 const seconds = (time: string): string => `date_part('epoch', ${time})`;
 
 /**
- * Pending deliveries of handlers: the first ones of each index, and those of the handlers that no live process runs, which a backlog of
- * others could hide.
+ * Pending deliveries of handlers: the first ones of each index, and those of the handlers that no live process runs,
+ * which a backlog of others could hide.
  */
 function pendingSql(schema: string): string {
   const first = (channel: string, { where, order }: { where: string; order: string }, and = 'true'): string => `
@@ -43,8 +43,9 @@ function pendingSql(schema: string): string {
 }
 
 /**
- * Processes without an email's handler postpone it by up to 30 s, so its `due_at` is never old, and its lease proves nothing. If it has an
- * error and no process has reported its handler, that time is rather a retry by an older release.
+ * Processes without an email's handler postpone it by up to 30 s, so its `due_at` is never old, and its lease proves
+ * nothing. If it has an error and no process has reported its handler, that time is rather a retry by an older
+ * release.
  */
 const isOverdue = (schema: string, row: string): string => `
   ${row}.due_at < now() + CASE
@@ -59,8 +60,8 @@ const isLeftWaiting = (schema: string): string => `
 /**
  * One row with `Facts`.
  *
- * Processes of 1.0.0 and earlier don't report. So a handler is only unattended if it leaves deliveries waiting that it could run, and has
- * neither an attempt under way nor a recent success.
+ * Processes of 1.0.0 and earlier don't report. So a handler is only unattended if it leaves deliveries waiting that it
+ * could run, and has neither an attempt under way nor a recent success.
  */
 export const factsSql = (schema: string): string => `
 WITH process AS MATERIALIZED (

@@ -13,7 +13,8 @@ import { findRenames, type Rename } from './renames';
 /** A way in which the applications on one database don't fit together. */
 export interface Mismatch {
   /**
-   * - `missed_events`: an application records events without a handler that another one runs, or did so until it subscribed
+   * - `missed_events`: an application records events without a handler that another one runs, or did so until it
+   *   subscribed
    * - `shared_tables`: two environments take each other's deliveries
    * - `missing_handler`: deliveries wait for a handler that no live process has
    * - `renamed_handler`: another name has taken the place of a handler that still has a subscription or deliveries
@@ -48,7 +49,11 @@ export const mayReadProcesses = (schema: string): string =>
     .map((table) => `has_table_privilege('${schema}.${table}', 'SELECT')`)
     .join(' AND ');
 
-/** Returns none if the role lacks the rights, and leaves the transaction usable. @param schema quoted */
+/**
+ * Returns none if the role lacks the rights, and leaves the transaction usable.
+ *
+ * @param schema quoted
+ */
 export async function readMismatches(run: WorkerStatement, schema: string): Promise<Mismatch[]> {
   const [row] = await run<{ may: boolean }>(`SELECT ${mayReadProcesses(schema)} AS may`);
   return row!.may ? findMismatches(run, schema) : [];
@@ -62,13 +67,17 @@ export async function findMismatches(run: WorkerStatement, schema: string): Prom
     (await run(coveringReplaySql(schema), [channel, name, type, dateOf(first), dateOf(last)])).length > 0;
   const gaps = (facts!.mayReadReplays ? gapsOf(facts!) : []).map((gap): Miss => [gap, notReplayed(gap, facts!)]);
   const misses: Mismatch[] = [];
-  for (const [period, mismatch] of [...missedEvents(facts!), ...gaps])
+  for (const [period, mismatch] of [...missedEvents(facts!), ...gaps]) {
     if (!(await isReplayed(period))) misses.push(mismatch);
+  }
   const renames = findRenames(facts!, deployment).map(renamed);
   return [...sharedTables(facts!, schema), ...misses, ...renames, ...missingHandlers(facts!)];
 }
 
-/** When the events were recorded that a handler didn't get. `last` is infinite while a process that records them is live. */
+/**
+ * When the events were recorded that a handler didn't get. `last` is infinite while a process that records them is
+ * live.
+ */
 interface Period {
   readonly handler: ReportedHandler;
   readonly first: number;
@@ -114,6 +123,7 @@ function missedEvents({ now, processes, builds, subscribed, latestOnly, timed }:
 
 /**
  * When an application has recorded events that a handler didn't get; undefined if it hasn't, or has been repaired.
+ *
  * @param lacking its processes without the handler
  * @param having the processes of all applications with the handler, of which at least one is live
  */
@@ -159,12 +169,18 @@ const missed = (
   destination,
 });
 
-/** A period in which processes without a handler recorded its events, after it first ran and before its present subscription. */
+/**
+ * A period in which processes without a handler recorded its events, after it first ran and before its present
+ * subscription.
+ */
 interface Gap extends Period {
   readonly handledSince: number;
 }
 
-/** They are known for as long as the rows of those processes. Handlers with `latestOnly` are left out, since no replay can close theirs. */
+/**
+ * They are known for as long as the rows of those processes. Handlers with `latestOnly` are left out, since no replay
+ * can close theirs.
+ */
 function gapsOf({ processes, builds, subscribed, latestOnly }: Facts): Gap[] {
   const replayable = new Set(subscribed.map(keyOf));
   for (const each of latestOnly) replayable.delete(keyOf(each));
@@ -180,7 +196,8 @@ function gapsOf({ processes, builds, subscribed, latestOnly }: Facts): Gap[] {
       runners.find(({ application }) => application === subscriber.application) ??
       runners.findLast(({ isLive }) => !isLive);
     if (!earlier) return [];
-    // If it has moved, only the processes that dropped it count. For others, its subscription may be older than the rows show.
+    // If it has moved, only the processes that dropped it count. For others, its subscription may be older than the
+    // rows show.
     const hasMoved = earlier.application !== subscriber.application;
     const handler = handlerIn(subscriber)!;
     const periods = processes

@@ -28,7 +28,10 @@ const retryAfter = 5_000;
 const timeout = 3_000;
 /** How long shutdown waits for the last report, in ms. */
 const stopPatience = 1_000;
-/** How long after its start a process checks again for shutdown hooks, in ms. An application context can only enable them then. */
+/**
+ * How long after its start a process checks again for shutdown hooks, in ms. An application context can only enable
+ * them then.
+ */
 const hooksAfter = 250;
 /** Time until a changed setting is reported, in ms. Changes in quick succession share a report. */
 const afterChange = 1_000;
@@ -44,11 +47,17 @@ interface Occasion {
   readonly also?: (run: WorkerStatement) => Promise<unknown>;
 }
 
-/** Tells the database what this process runs and records, and logs where it doesn't fit the others. A failed report stops nothing. */
+/**
+ * Tells the database what this process runs and records, and logs where it doesn't fit the others. A failed report
+ * stops nothing.
+ */
 @Injectable()
 export class ProcessReports implements OnApplicationBootstrap, BeforeApplicationShutdown {
   private readonly logger = new DeliveriesLogger();
-  /** For the reports that no poll takes along: after recording, during a long operation, and with a role that can't poll. */
+  /**
+   * For the reports that no poll takes along: after recording, during a long operation, and with a role that can't
+   * poll.
+   */
   private readonly loop = new Loop(() => this.catchUp());
   readonly application = thisApplication();
   readonly id = randomUUID();
@@ -115,13 +124,17 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     await this.send({ drains: true });
   }
 
-  /** Runs a read of a regular poll. A report that is due shares its transaction, and so doesn't wake an idle database by itself. */
+  /**
+   * Runs a read of a regular poll. A report that is due shares its transaction, and so doesn't wake an idle database by
+   * itself.
+   */
   async alongWith<T>(read: (run: WorkerStatement) => Promise<T>): Promise<T> {
     let result: [T] | undefined;
     const age = performance.now() - this.reportedAt;
     const isDue = age >= reportEvery || age + this.queue.options.pollInterval >= overdueFactor * this.interval;
-    if (isDue)
+    if (isDue) {
       await this.send({ compares: (this.polled += 1) % 2 === 0, also: async (run) => (result = [await read(run)]) });
+    }
     return result ? result[0] : this.database.read(read);
   }
 
@@ -189,8 +202,9 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
       ],
     );
     const off = this.handlers.local.flatMap(({ channel, name, offBy }) => (offBy ? { channel, name, offBy } : []));
-    if (off.length > 0)
+    if (off.length > 0) {
       await run(`SELECT ${schema}.report_off_schedules($1, $2::text::jsonb)`, [this.id, JSON.stringify(off)]);
+    }
     this.hadHooks = row!.has_hooks;
     this.handlers.learn(row!.stored);
     // After a failure, the report goes alone, in case this read was the cause.
@@ -217,7 +231,11 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
       .map(({ name }) => name);
   }
 
-  /** The argument of `report_process`. @param since the time up to which recorded events were reported */
+  /**
+   * The argument of `report_process`.
+   *
+   * @param since the time up to which recorded events were reported
+   */
   private contents(since: number, drains: boolean): object {
     const { application } = this;
     const { options } = this.queue;
@@ -274,15 +292,17 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   }
 
   private warnOf(mismatches: readonly Mismatch[]): void {
-    for (const { key, problem, action } of mismatches)
+    for (const { key, problem, action } of mismatches) {
       if (!this.warned.has(key)) this.logger.warn(`${problem} ${action}`);
+    }
     this.warned = new Set(mismatches.map(({ key }) => key));
   }
 
   private warnOfFailure(error: unknown): void {
     // Without subscriptions, no delivery depends on it.
-    if (!this.queue.options.handlers?.subscribe)
+    if (!this.queue.options.handlers?.subscribe) {
       return this.logger.debug(`This process could not report itself (${codeOf(error)}).`);
+    }
     this.logger.warn(
       `This process could not report its handlers (${codeOf(error)}), and keeps trying. New subscriptions begin only when it succeeds.`,
     );

@@ -26,6 +26,7 @@ interface Tenure extends Destination {
 
 /**
  * Finds names that follow each other for the same event within an application, and that no process had together.
+ *
  * @param deployment how long old and new processes may run side by side, in seconds
  */
 export function findRenames(facts: Facts, deployment: number): Rename[] {
@@ -61,7 +62,10 @@ const follows = (next: Tenure, old: Tenure): boolean =>
   (next.until === old.until ? next.from > old.from : next.until > old.until) &&
   ![...next.builds].some((build) => old.builds.has(build));
 
-/** One entry script can start different modules. Those run side by side for long, and either still do or were deployed together. */
+/**
+ * One entry script can start different modules. Those run side by side for long, and either still do or were deployed
+ * together.
+ */
 const areRoles = (a: Tenure, b: Tenure, deployment: number): boolean =>
   Math.min(a.until, b.until) - Math.max(a.from, b.from) >= deployment &&
   (a.until === b.until || Math.abs(a.from - b.from) < deployment);

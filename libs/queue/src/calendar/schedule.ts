@@ -10,13 +10,18 @@ const calendarCycle = 146_097 * day;
 const wholeSecond = (time: number): number => Math.floor(time / second) * second;
 
 /**
- * The ticks of a cron expression in a time zone. Times are in ms since 1970, and a wall time is what the zone's clocks show, read as UTC.
+ * The ticks of a cron expression in a time zone. Times are in ms since 1970, and a wall time is what the zone's clocks
+ * show, read as UTC.
  *
- * `cron` only matches wall times here. Around a change of the clocks, its own results depend on the time of the call, and on its version.
+ * `cron` only matches wall times here. Around a change of the clocks, its own results depend on the time of the call,
+ * and on its version.
  */
 export class Schedule {
   private readonly cron: Cron.CronTime;
-  /** Such an expression keeps its rhythm when the clocks change. Any other names fixed times, each of which runs once a day. */
+  /**
+   * Such an expression keeps its rhythm when the clocks change. Any other names fixed times, each of which runs once a
+   * day.
+   */
   private readonly matchesEveryHour: boolean;
 
   /** @throws the error of `cron` if the expression is invalid or never matches */
@@ -68,7 +73,10 @@ export class Schedule {
     return Math.max(this.wallTimeAt(time), this.wallTimeAt(change - second));
   }
 
-  /** Asks about an earlier cycle, because `cron` refuses dates that are eight years ahead of the host's clock, which tests may fake. */
+  /**
+   * Asks about an earlier cycle, because `cron` refuses dates that are eight years ahead of the host's clock, which
+   * tests may fake.
+   */
   private wallTimeAfter(wall: number): number {
     return this.cron.getNextDateFrom(new Date(wall - calendarCycle), 'UTC').toMillis() + calendarCycle;
   }

@@ -24,9 +24,10 @@ const newestChanged = `
   SELECT DISTINCT ON (channel, ordering_key) * FROM changed WHERE ${isLatestOnly('changed')} ORDER BY channel, ordering_key, ordinal DESC`;
 
 /**
- * Cancels deliveries. An attempt in flight can't be stopped. Its token is removed, so that its outcome is dropped, and an ordered
- * delivery blocks its key until the lease ends. The attempt's row is inserted here, because its worker won't do it: `cancelled`, or
- * `crashed` if the lease had already expired. In a `latestOnly` key, it replaces the older deliveries, of which one would otherwise run.
+ * Cancels deliveries. An attempt in flight can't be stopped. Its token is removed, so that its outcome is dropped, and
+ * an ordered delivery blocks its key until the lease ends. The attempt's row is inserted here, because its worker won't
+ * do it: `cancelled`, or `crashed` if the lease had already expired. In a `latestOnly` key, it replaces the older
+ * deliveries, of which one would otherwise run.
  *
  * @param leases SQL for a JSON object with the lease of each channel in ms, to compute when the attempt started
  * @param error SQL for a new `last_error`, or null
@@ -45,7 +46,11 @@ export const cancelLocked = (schema: string, leases: string, error = 'NULL'): st
    WHERE claim_token IS NOT NULL
 ), ${replaceOlderSql(schema, newestChanged, 'ALL', 'o.id NOT IN (SELECT id FROM locked)')}`;
 
-/** Cancels unclaimed deliveries that clean-up has locked behind an old failure. @param ids a query */
+/**
+ * Cancels unclaimed deliveries that clean-up has locked behind an old failure.
+ *
+ * @param ids a query
+ */
 export const abandonedSql = (schema: string, ids: string): string => `
   UPDATE ${schema}.deliveries d SET status = 'cancelled', settled_at = clock_timestamp(), last_error = 'abandoned'
    WHERE d.id = ANY (ARRAY (${ids}))
@@ -53,6 +58,7 @@ export const abandonedSql = (schema: string, ids: string): string => `
 
 /**
  * SQL for the reason why `d` can't be retried, or null.
+ *
  * @param revivable SQL for the channels whose cancelled deliveries can be retried; all if they were checked before
  */
 export const retryRefusal = (revivable = 'ARRAY[d.channel]'): string => `
@@ -62,7 +68,10 @@ export const retryRefusal = (revivable = 'ARRAY[d.channel]'): string => `
        WHEN d.deadline <= clock_timestamp() THEN 'past_deadline' END`;
 
 interface RetryRules {
-  /** A person has named this one delivery. It is sent even before its `notBefore`, and the statement waits for locks behind it. */
+  /**
+   * A person has named this one delivery. It is sent even before its `notBefore`, and the statement waits for locks
+   * behind it.
+   */
   readonly isNamed: boolean;
   /** SQL condition: also restart the age of the deliveries that they blocked. `behind` returns those. */
   readonly behind: string;
@@ -71,8 +80,9 @@ interface RetryRules {
 }
 
 /**
- * Makes ended deliveries pending again, with their ids, history and deadlines. Restarts `maxAge` (`waiting_since`) and the attempts that
- * count for backoff and `maxAttempts`, and ends the holds of their lanes. None is due before the lease of its last attempt ends.
+ * Makes ended deliveries pending again, with their ids, history and deadlines. Restarts `maxAge` (`waiting_since`) and
+ * the attempts that count for backoff and `maxAttempts`, and ends the holds of their lanes. None is due before the
+ * lease of its last attempt ends.
  */
 export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: RetryRules): string {
   const start = isNamed ? 'clock_timestamp()' : 'greatest(clock_timestamp(), d.waiting_since)';
@@ -96,7 +106,10 @@ export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: Re
 )`;
 }
 
-/** Gives waiting deliveries an extra attempt, and ends the holds of their lanes. `hurrySql` sends one as a probe instead. */
+/**
+ * Gives waiting deliveries an extra attempt, and ends the holds of their lanes. `hurrySql` sends one as a probe
+ * instead.
+ */
 export const sendLocked = (schema: string): string => `changed AS (
   UPDATE ${schema}.deliveries d SET due_at = least(d.due_at, clock_timestamp()), planned_at = ${plannedAt()}
     ${ofLocked}
@@ -113,8 +126,9 @@ const freeLanes = (schema: string): string => `lane AS MATERIALIZED (
 )`;
 
 /**
- * Defines `locked`. Rows are locked in the order of their ids, and looked up one by one: with poor statistics, a join of 500 ids compares
- * each with the whole table, which takes 4 s.
+ * Defines `locked`. Rows are locked in the order of their ids, and looked up one by one: with poor statistics, a join
+ * of 500 ids compares each with the whole table, which takes 4 s.
+ *
  * @param where a condition on `d` that no index but the primary key matches
  */
 export const lockByIds = (

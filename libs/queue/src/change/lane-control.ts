@@ -31,8 +31,8 @@ SELECT d.id FROM ${schema}.deliveries d
     .join(' UNION ALL ');
 
 /**
- * Makes deliveries due, and restarts the count of their attempts. An attempt in flight becomes an extra one, so that its failure brings
- * no backoff. $1 ids
+ * Makes deliveries due, and restarts the count of their attempts. An attempt in flight becomes an extra one, so that
+ * its failure brings no backoff. $1 ids
  */
 const restartSql = (schema: string): string => `
 WITH ${lockByIds(schema, '$1::uuid[]', stillPending('d'))}
@@ -79,14 +79,20 @@ UPDATE ${schema}.delivery_lanes
    SET turn_at = clock_timestamp(), look_at = clock_timestamp(), probes = greatest(-1, probes - 1)
  WHERE channel = $1 AND lane = $2 AND held_until > clock_timestamp() AND reason <> 'postponed'`;
 
-/** For libraries that know more about a receiver than its answers tell. Of ordering keys, it only covers those of `subject-keys.ts`. */
+/**
+ * For libraries that know more about a receiver than its answers tell. Of ordering keys, it only covers those of
+ * `subject-keys.ts`.
+ */
 export class LaneControl {
   constructor(
     private readonly tables: { readonly schema: string; readonly database: OwnDatabase },
     private readonly wakeUps: WakeUps,
   ) {}
 
-  /** Sends a new delivery before the others of its lane, even if the lane is held. Does nothing if a worker has already attempted it. */
+  /**
+   * Sends a new delivery before the others of its lane, even if the lane is held. Does nothing if a worker has already
+   * attempted it.
+   */
   async sendFirst(id: string): Promise<void> {
     const { schema, database } = this.tables;
     const [row] = await database.transaction((run) => run<{ channel: string }>(sendFirstSql(schema), [id]), timeout);
@@ -120,6 +126,7 @@ export class LaneControl {
 
   /**
    * Cancels waiting deliveries without an attempt. It skips those that a worker has claimed or locked.
+   *
    * @param kind their new `last_error`
    * @returns how many it has cancelled
    */
@@ -138,7 +145,11 @@ export class LaneControl {
     this.wakeUps.changed(channel);
   }
 
-  /** Runs `change` for batches of the ids that `find` returns. @returns their number */
+  /**
+   * Runs `change` for batches of the ids that `find` returns.
+   *
+   * @returns their number
+   */
   private async changeAll(find: string, values: unknown[], change: string): Promise<number> {
     const { database } = this.tables;
     const rows = await database.rows<{ id: string }>(find, values, timeout);

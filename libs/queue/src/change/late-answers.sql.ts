@@ -3,8 +3,8 @@ export const markUnansweredSql = (schema: string): string => `
 UPDATE ${schema}.deliveries SET last_error = $3 WHERE id = $1 AND attempts = $2 AND claim_token IS NOT NULL`;
 
 /**
- * Replaces the failure of a prolonged attempt with an answer that came afterwards. `corrected` is false while that failure is not
- * written yet. There is no row once an operator has changed the delivery.
+ * Replaces the failure of a prolonged attempt with an answer that came afterwards. `corrected` is false while that
+ * failure is not written yet. There is no row once an operator has changed the delivery.
  *
  * $1 id · $2 number of the attempt · $3 status · $4 error
  */

@@ -12,10 +12,12 @@ export const plannedAt = (otherwise = 'd.planned_at'): string =>
 const { unparked, parked } = laneConditions('o');
 
 /**
- * Common table expressions that make a pending delivery due before all others of its lane. If the lane is held, it is parked
- * and becomes an extra probe, which doesn't lengthen the time between probes. It waits only for a short hold that keeps a rate limit.
+ * Common table expressions that make a pending delivery due before all others of its lane. If the lane is held, it is
+ * parked and becomes an extra probe, which doesn't lengthen the time between probes. It waits only for a short hold
+ * that keeps a rate limit.
  *
- * @param chosen name of an expression with the `id`, `channel` and `lane` of at most one locked delivery that is not being sent
+ * @param chosen name of an expression with the `id`, `channel` and `lane` of at most one locked delivery that is not
+ *   being sent
  */
 export const hurrySql = (schema: string, chosen: string): string => `probe AS (
   UPDATE ${schema}.delivery_lanes l

@@ -42,10 +42,14 @@ export interface MessageQuery {
   readonly limit: number;
 }
 
-/** Describes and finds the messages of a channel, for the dashboard, the admin API and the commands. Sending never calls it. */
+/**
+ * Describes and finds the messages of a channel, for the dashboard, the admin API and the commands. Sending never calls
+ * it.
+ */
 export interface ChannelDescriber<Payload = unknown, Recipient = unknown> {
   /**
    * Returns a description for each delivery, in the same order.
+   *
    * @param options.inDetail false for lists and searches, which don't use `content`
    */
   describe?(
@@ -53,12 +57,15 @@ export interface ChannelDescriber<Payload = unknown, Recipient = unknown> {
     options: { readonly inDetail: boolean },
   ): readonly (MessageDescription | undefined)[] | Promise<readonly (MessageDescription | undefined)[]>;
 
-  /** Returns the newest matching messages. Without it, a search finds recorded subjects, and compares the descriptions of the newest 500 deliveries. */
+  /**
+   * Returns the newest matching messages. Without it, a search finds recorded subjects, and compares the descriptions
+   * of the newest 500 deliveries.
+   */
   find?(query: MessageQuery): readonly FoundMessage[] | Promise<readonly FoundMessage[]>;
 
   /**
-   * Returns the lanes whose name or customer is the text, and then those whose customer begins with it. Without it, a search compares
-   * the names of the 1,000 receivers with the latest attempts.
+   * Returns the lanes whose name or customer is the text, and then those whose customer begins with it. Without it, a
+   * search compares the names of the 1,000 receivers with the latest attempts.
    */
   findReceivers?(text: string, limit: number): Promise<readonly { readonly lane: string; readonly isExact: boolean }[]>;
 
@@ -73,6 +80,7 @@ export interface ChannelDescriber<Payload = unknown, Recipient = unknown> {
 
   /**
    * Returns those of the lanes whose receivers no longer exist. Their earlier failures are not reported.
+   *
    * @internal
    */
   removedReceivers?(lanes: readonly string[]): Promise<readonly string[]>;

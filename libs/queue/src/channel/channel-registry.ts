@@ -26,7 +26,10 @@ export interface Channel extends ResolvedSettings {
   readonly opened: boolean;
   /** If it declares its lanes: for each one, this channel with the lane's settings. */
   readonly lanes?: ReadonlyMap<string, Channel & { readonly declared: DeclaredLane }>;
-  /** With `lanes`: how many attempts this process runs at once, for those that have a limit. `setConcurrency` changes it. */
+  /**
+   * With `lanes`: how many attempts this process runs at once, for those that have a limit. `setConcurrency` changes
+   * it.
+   */
   readonly caps?: Map<string, number>;
   /** With `lanes`: what its claims take. */
   readonly knownWork?: string;
@@ -56,8 +59,8 @@ type DeclareChannel = () => Declaration | undefined;
 export type OperatorHooks = Pick<ChannelHandler, 'forOperators' | 'receiverNames'>;
 
 /**
- * All channels of the application, found among its providers. A factory may use the queue while Nest is still creating them, so what
- * is found stays provisional until {@link complete}.
+ * All channels of the application, found among its providers. A factory may use the queue while Nest is still creating
+ * them, so what is found stays provisional until {@link complete}.
  */
 @Injectable()
 export class ChannelRegistry {
@@ -85,7 +88,9 @@ export class ChannelRegistry {
   }
 
   /**
-   * Adds a channel without a decorated class. A provider that calls this sets `static readonly declaresChannels = true`.
+   * Adds a channel without a decorated class. A provider that calls this sets `static readonly declaresChannels =
+   * true`.
+   *
    * @param channel may be called again while Nest creates providers; the last result counts
    * @param findMissing see {@link EarlyEvents.require}
    */
@@ -96,6 +101,7 @@ export class ChannelRegistry {
 
   /**
    * Fixes the list of channels. Call it when all providers exist.
+   *
    * @throws DeliveriesOptionsError for a configured channel that doesn't exist, and the errors of {@link discover}
    */
   complete(): void {
@@ -122,6 +128,7 @@ export class ChannelRegistry {
 
   /**
    * Finds and checks the channels, unless no provider was created since the last call.
+   *
    * @throws ChannelDefinitionError that names the class
    * @throws DeliveriesOptionsError for invalid settings, and for two modules with the same name or conflicting routes
    */
@@ -223,7 +230,11 @@ export class ChannelRegistry {
       .map(({ name }) => name);
   }
 
-  /** A channel that is declared at startup. Those that are opened later have their own rules for deleting. @throws UnknownChannelError */
+  /**
+   * A channel that is declared at startup. Those that are opened later have their own rules for deleting.
+   *
+   * @throws UnknownChannelError
+   */
   named(name: string): Channel {
     const declared = this.all().filter(({ opened }) => !opened);
     const channel = declared.find((each) => each.name === name);
@@ -232,7 +243,11 @@ export class ChannelRegistry {
     throw new UnknownChannelError(`${shown(name)} is not a channel of this application. Known channels: ${known}.`);
   }
 
-  /** The channel that a class declares. @throws UnknownChannelError */
+  /**
+   * The channel that a class declares.
+   *
+   * @throws UnknownChannelError
+   */
   of(channelClass: Type): Channel {
     this.discover();
     const channel = this.byClass.get(channelClass);
@@ -251,8 +266,8 @@ export class ChannelRegistry {
   }
 
   /**
-   * Names of channel classes that Nest created after startup, for example with `LazyModuleLoader`. Nothing is recorded or
-   * sent for them.
+   * Names of channel classes that Nest created after startup, for example with `LazyModuleLoader`. Nothing is recorded
+   * or sent for them.
    */
   lateClasses(): readonly string[] {
     const providers = this.discovery.getProviders();
@@ -267,6 +282,7 @@ export class ChannelRegistry {
 
   /**
    * Adds a channel at run time.
+   *
    * @param className class of the sender, for error messages
    * @throws ChannelDefinitionError, DeliveriesOptionsError
    */
@@ -278,7 +294,8 @@ export class ChannelRegistry {
         `${className} opens a channel of ${called(home)} in ${called(this.options.name)}. Open it with the RuntimeChannels of the other module.`,
       );
     }
-    // The option `run` can't name a channel that is opened later. Such a channel only runs here if it sets `workers` itself.
+    // The option `run` can't name a channel that is opened later. Such a channel only runs here if it sets `workers`
+    // itself.
     const elsewhere = this.options.passive || (this.options.run !== undefined && workers === undefined);
     return this.define(elsewhere ? { ...declared, workers: 0 } : declared, instance, className, true);
   }
@@ -296,8 +313,8 @@ export class ChannelRegistry {
   }
 
   /**
-   * @throws ChannelDefinitionError if the channel belongs to a module that doesn't exist, since its deliveries would never
-   *   be sent
+   * @throws ChannelDefinitionError if the channel belongs to a module that doesn't exist, since its deliveries would
+   *   never be sent
    */
   private isOurs(target: Type, modules: readonly (string | undefined)[]): boolean {
     const { module: home } = channelOptionsOf(target)!;

@@ -27,11 +27,11 @@ export interface DeliveryChannelOptions extends ChannelSettings {
  */
 export interface ChannelHandler<Payload = unknown, Recipient = unknown, Event extends DeliveryEvent = DeliveryEvent> {
   /**
-   * Returns the deliveries for `event`: `[]` for events that this channel doesn't handle, and `draftsFrom(…)` for very many
-   * deliveries. It runs in the caller's transaction, so only read through `tx`. If it throws, `record` fails.
+   * Returns the deliveries for `event`: `[]` for events that this channel doesn't handle, and `draftsFrom(…)` for very
+   * many deliveries. It runs in the caller's transaction, so only read through `tx`. If it throws, `record` fails.
    *
-   * @param tx what the application passed to `record`. Declare the type of your database client, such as `EntityManager` or
-   *   `Prisma.TransactionClient`
+   * @param tx what the application passed to `record`. Declare the type of your database client, such as
+   *   `EntityManager` or `Prisma.TransactionClient`
    */
   deliveries<Client extends 'typeorm' = any>(
     event: Event,
@@ -39,17 +39,17 @@ export interface ChannelHandler<Payload = unknown, Recipient = unknown, Event ex
   ): Drafts<Payload, Recipient> | Promise<Drafts<Payload, Recipient>>;
 
   /**
-   * Sends one delivery, outside any transaction. Pass `attempt.signal` to the client that sends it. It may run more than
-   * once for the same delivery, always with the same `delivery.id`.
+   * Sends one delivery, outside any transaction. Pass `attempt.signal` to the client that sends it. It may run more
+   * than once for the same delivery, always with the same `delivery.id`.
    *
-   * @returns the outcome. An exception counts as a retry, whose kind is the name of the error's class, or the platform's
-   *   error code if `fetch` failed.
+   * @returns the outcome. An exception counts as a retry, whose kind is the name of the error's class, or the
+   *   platform's error code if `fetch` failed.
    */
   send(delivery: Delivery<Payload, Recipient>, attempt: Attempt): Promise<Outcome>;
 
   /**
-   * Called when a delivery has failed permanently, in the transaction that writes the failure. If it throws, the transaction
-   * is rolled back and retried. After three errors the failure is written without it.
+   * Called when a delivery has failed permanently, in the transaction that writes the failure. If it throws, the
+   * transaction is rolled back and retried. After three errors the failure is written without it.
    */
   onFailed?<Client extends 'typeorm' = any>(
     delivery: Delivery<Payload, Recipient>,
@@ -57,8 +57,8 @@ export interface ChannelHandler<Payload = unknown, Recipient = unknown, Event ex
   ): Promise<void> | void;
 
   /**
-   * Returns the names of lanes as operators know them, such as the customer of a webhook endpoint. Lanes without a name are shown as
-   * they are.
+   * Returns the names of lanes as operators know them, such as the customer of a webhook endpoint. Lanes without a name
+   * are shown as they are.
    */
   receiverNames?(lanes: readonly string[]): Promise<ReadonlyMap<string, string>> | ReadonlyMap<string, string>;
 
@@ -66,8 +66,9 @@ export interface ChannelHandler<Payload = unknown, Recipient = unknown, Event ex
   readonly forOperators?: ChannelDescriber<Payload, Recipient>;
 
   /**
-   * Deletes what the channel stores about a recipient in its own tables, before a purge deletes the matching deliveries. It must
-   * delete nothing if one of them has an ordering key.
+   * Deletes what the channel stores about a recipient in its own tables, before a purge deletes the matching
+   * deliveries. It must delete nothing if one of them has an ordering key.
+   *
    * @returns the number of deliveries that it deleted itself
    * @internal
    */
@@ -85,13 +86,14 @@ const metadataKey = 'nest-deliveries:channel';
 /** Declares a provider as a delivery channel. It can be a class, a value or a factory, in any module. */
 export const DeliveryChannel = (options: DeliveryChannelOptions): ClassDecorator =>
   // This doesn't include Injectable(), which would reset the scope that an @Injectable({ scope }) on the same class
-  // declares. `?? {}`: if plain JavaScript omits the options, startup fails with an error. Otherwise the channel would never
-  // be found.
+  // declares. `?? {}`: if plain JavaScript omits the options, startup fails with an error. Otherwise the channel would
+  // never be found.
   SetMetadata(metadataKey, options ?? {});
 
 /**
- * Returns the same channel for a named `DeliveriesModule`, so that a library can let the application choose the module. It
- * is a subclass, because the metadata of a decorated class applies to all applications in the process.
+ * Returns the same channel for a named `DeliveriesModule`, so that a library can let the application choose the module.
+ * It is a subclass, because the metadata of a decorated class applies to all applications in the process.
+ *
  * @param module undefined for the module without a name, which returns the class itself
  */
 export function channelIn<C extends Type<object>>(channelClass: C, module: string | undefined): C {
@@ -104,6 +106,7 @@ export function channelIn<C extends Type<object>>(channelClass: C, module: strin
 
 /**
  * The options of `@DeliveryChannel` on this class itself, not on a base class.
+ *
  * @internal
  */
 export const channelOptionsOf = (target: object): DeliveryChannelOptions | undefined =>

@@ -13,7 +13,10 @@ interface WrittenSettings {
   readonly settings: Pick<ChannelSettings, (typeof laneSettingNames)[number]>;
 }
 
-/** A lane that is known at startup, such as that of a handler. A channel that declares lanes claims only their destinations. */
+/**
+ * A lane that is known at startup, such as that of a handler. A channel that declares lanes claims only their
+ * destinations.
+ */
 export interface DeclaredLane extends WrittenSettings {
   readonly name: string;
   /** Those that this process runs. */
@@ -38,7 +41,10 @@ const sourceOf = (lane: DeclaredLane, name: keyof WrittenSettings['settings']): 
 export const whereIs = (lane: DeclaredLane, name: keyof WrittenSettings['settings']): string =>
   sourceOf(lane, name) === lane ? lane.where : 'handlers.byName';
 
-/** The settings of a channel, with those of one lane instead where it has its own. `cap` is the lane's own `concurrency`. */
+/**
+ * The settings of a channel, with those of one lane instead where it has its own. `cap` is the lane's own
+ * `concurrency`.
+ */
 export function settingsOfLane<Settings extends ResolvedSettings>(
   lane: DeclaredLane,
   ofChannel: Settings,
@@ -72,8 +78,8 @@ function requireDelays(lane: DeclaredLane, { maxAttempts = 0 }: ResolvedSettings
 }
 
 /**
- * What a channel with declared lanes can run, as JSON for the conditions in `known-work.sql.ts`. A lane that is off counts as that of
- * another application, so its backlog takes nothing from the shares of the others.
+ * What a channel with declared lanes can run, as JSON for the conditions in `known-work.sql.ts`. A lane that is off
+ * counts as that of another application, so its backlog takes nothing from the shares of the others.
  */
 export function knownWorkOf(
   { maxAge, lease }: ResolvedSettings,

@@ -5,12 +5,18 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 
 export type Provided = ReturnType<DiscoveryService['getProviders']>[number];
 
-/** Until Nest has called a provider's constructor or factory, its `instance` is missing, or a placeholder that Nest discards. */
+/**
+ * Until Nest has called a provider's constructor or factory, its `instance` is missing, or a placeholder that Nest
+ * discards.
+ */
 export const isCreated = ({ metatype, initTime }: Provided): boolean => !metatype || initTime !== undefined;
 
 const advice = 'Record it in onApplicationBootstrap instead.';
 
-/** Events that are recorded while Nest is still creating providers, as by an async factory. Not every channel may exist then. */
+/**
+ * Events that are recorded while Nest is still creating providers, as by an async factory. Not every channel may exist
+ * then.
+ */
 export class EarlyEvents {
   private readonly finders: (() => string | undefined)[] = [];
   private first: { readonly type: string; readonly receivers: readonly string[] } | undefined;
@@ -46,7 +52,10 @@ export class EarlyEvents {
   }
 }
 
-/** Turns PostgreSQL's error for a missing schema, table or function into advice, for a call before the module has checked its tables. */
+/**
+ * Turns PostgreSQL's error for a missing schema, table or function into advice, for a call before the module has
+ * checked its tables.
+ */
 export function explainMissingTables(error: unknown, schema: string): unknown {
   // Drizzle and Sequelize wrap the driver's error, and Prisma has its code in the message.
   const text = [error, Object(error).cause, Object(error).original]

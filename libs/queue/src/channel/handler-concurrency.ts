@@ -8,6 +8,7 @@ const place = new OptionPath('DeliveryWorkers.setConcurrency', DeliveriesOptions
 
 /**
  * Checks the arguments of `setConcurrency`, and returns the number.
+ *
  * @param channel that of the handlers, if the application has one
  */
 export function checkedConcurrency(

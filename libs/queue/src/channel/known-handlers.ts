@@ -174,8 +174,9 @@ export class KnownHandlers {
     }
     for (const [channel, ages] of this.ages) {
       const own = JSON.parse(this.channels.get(channel)?.knownWork ?? 'null') as { others: object } | null;
-      if (own)
+      if (own) {
         this.work.set(channel, JSON.stringify({ ...own, others: { ...own.others, ...Object.fromEntries(ages) } }));
+      }
     }
   }
 
@@ -212,7 +213,9 @@ export class KnownHandlers {
   }
 
   /**
-   * The `maxAge` of a foreign delivery. It is read again before the delivery expires, because the handler may be newer than the last report.
+   * The `maxAge` of a foreign delivery. It is read again before the delivery expires, because the handler may be newer
+   * than the last report.
+   *
    * @param age of the delivery, in ms
    * @param fallback for a handler that no process has reported
    */

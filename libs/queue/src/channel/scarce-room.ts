@@ -5,8 +5,9 @@ export const slowFromMs = 1_000;
 const farLonger = 3;
 
 /**
- * Slots and transactions both keep some room that slow work doesn't get, so that quick work never waits. Slow work may still borrow one
- * place of it, if it has nothing running and would otherwise wait for work that takes far longer than itself.
+ * Slots and transactions both keep some room that slow work doesn't get, so that quick work never waits. Slow work may
+ * still borrow one place of it, if it has nothing running and would otherwise wait for work that takes far longer than
+ * itself.
  *
  * @param startTimes of the work that takes the room, by `performance.now()`
  * @returns a test whether work of this duration would wait for far longer work

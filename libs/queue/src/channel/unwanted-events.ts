@@ -17,7 +17,10 @@ export function declareEventType(type: string): void {
   if (declaredTypes.size < 100 * mostTypes) declaredTypes.add(type);
 }
 
-/** Reports events without deliveries, once per type: the channel that should have got them may be in another application. */
+/**
+ * Reports events without deliveries, once per type: the channel that should have got them may be in another
+ * application.
+ */
 @Injectable()
 export class UnwantedEvents {
   private readonly logger = new DeliveriesLogger();
@@ -41,7 +44,10 @@ export class UnwantedEvents {
     if (count === 0 && !ownType.test(type)) this.suspects.push(type);
   }
 
-  /** Logs the types that were noted so far, once `refresh` has read the subscriptions: one may be newer than this process knows. */
+  /**
+   * Logs the types that were noted so far, once `refresh` has read the subscriptions: one may be newer than this
+   * process knows.
+   */
   async logAfter(refresh: () => Promise<void>): Promise<void> {
     const types = this.suspects.splice(0);
     await refresh();
@@ -56,7 +62,8 @@ export class UnwantedEvents {
     const names = all.flatMap(({ name, lanes }) => [...(lanes?.keys() ?? [name])]);
     const isDeclared = declaredTypes.has(type);
     const ofProviders = isDeclared ? ' If you wrote a handler for it, add its class to the providers of a module.' : '';
-    // A process that sends usually has all channels, and they may ignore an event. In production, a declared one may be recorded for later.
+    // A process that sends usually has all channels, and they may ignore an event. In production, a declared one may be
+    // recorded for later.
     const isSuspect = !sends || (isDeclared && process.env.NODE_ENV !== 'production');
     this.logger[isSuspect ? 'warn' : 'debug'](
       `Event ${JSON.stringify(type)} caused no delivery. record calls only the ${kinds} of this application (` +

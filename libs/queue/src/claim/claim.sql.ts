@@ -50,8 +50,8 @@ export const dueColumns = `d.id, d.due_at, d.claim_token, d.attempts, d.lease_ex
 /**
  * Leases the rows of `due`.
  *
- * A due row with a token is an attempt whose lease has expired: its worker crashed or is too slow. The new token invalidates
- * the outcome of that attempt, and {@link crashed} records it.
+ * A due row with a token is an attempt whose lease has expired: its worker crashed or is too slow. The new token
+ * invalidates the outcome of that attempt, and {@link crashed} records it.
  *
  * @param others further assignments
  * @param found how it finds the row of `due` again
@@ -79,9 +79,10 @@ export const crashed = (schema: string): string => `crashed AS (
 /**
  * Always true. As a side effect, the transaction commits without waiting for its WAL to reach the disk.
  *
- * If a server crash loses such a claim, its token no longer exists: the outcome of the attempt is dropped and the delivery
- * is sent again, as after any crash. Outcomes are committed with a wait, which also flushes the claim before them. Ordered
- * deliveries are claimed with a wait, since a second send of one could overtake a later one with the same key.
+ * If a server crash loses such a claim, its token no longer exists: the outcome of the attempt is dropped and the
+ * delivery is sent again, as after any crash. Outcomes are committed with a wait, which also flushes the claim before
+ * them. Ordered deliveries are claimed with a wait, since a second send of one could overtake a later one with the same
+ * key.
  *
  * An uncorrelated subquery runs once per statement.
  */
@@ -91,8 +92,8 @@ export const unsynced = `(SELECT set_config('synchronous_commit', 'off', true)) 
  * Claims deliveries that have neither an ordering key nor a lane, longest due first.
  *
  * - The check for a paused channel uses no column of the scan, so it runs once.
- * - `$dueFrom` is a lower bound for `due_at`. While another session holds a snapshot open, vacuum can't remove the index entries
- *   of claimed rows, and without the bound every claim would read all of them.
+ * - `$dueFrom` is a lower bound for `due_at`. While another session holds a snapshot open, vacuum can't remove the index
+ *   entries of claimed rows, and without the bound every claim would read all of them.
  *
  * $dueFrom lower bound of due_at in microseconds since 1970
  */
@@ -164,13 +165,16 @@ function replacing(schema: string, layout: ScanLayout): Record<'tables' | 'allow
 }
 
 /**
- * SQL: the scan has seen enough of a lane that only other processes run. It looks there only for what has expired, so it skips a few keys
- * each time, however many wait. @param skipped the number of keys without a head for it
+ * SQL: the scan has seen enough of a lane that only other processes run. It looks there only for what has expired, so
+ * it skips a few keys each time, however many wait. @param skipped the number of keys without a head for it
  */
 const hasGlanced = (layout: ScanLayout, known: string | undefined, skipped: string): string =>
   known ? `(${skipped} >= 5 AND NOT ${knowsLane(known, `place.${layout.member}`)})` : 'false';
 
-/** The due heads of a lane, and where its scan continues: with the head that it left, or after the last key that it read. */
+/**
+ * The due heads of a lane, and where its scan continues: with the head that it left, or after the last key that it
+ * read.
+ */
 const headsInLane = (schema: string, layout: ScanLayout, known: string | undefined): string => `
          WITH RECURSIVE keys AS (
            SELECT n.*, 1 AS lookups, n.is_due::integer AS heads
@@ -200,22 +204,23 @@ export const isNotOvertaken = (schema: string): string =>
  * Claims due heads of ordering keys. The head of a key is its first unfinished delivery.
  *
  * Within each lane, `keys` steps from key to key among those with a ready delivery, and reads the head of each from
- * `deliveries_unfinished_idx`: two lookups per key, however many deliveries wait behind its head. So no stored pointer can become
- * stale. Keys without a lane form the lane `''`.
+ * `deliveries_unfinished_idx`: two lookups per key, however many deliveries wait behind its head. So no stored pointer
+ * can become stale. Keys without a lane form the lane `''`.
  *
  * A head in the snapshot is still the head when its row is locked, because no unfinished delivery can appear before it.
- * Ordinals of a key are committed in rising order. An ordered delivery that succeeded or was cancelled never becomes pending
- * again. A failed one that is retried was unfinished all along, so it was the head itself. The head may have been claimed,
- * settled or cancelled in the meantime: FOR UPDATE reads its newest version and checks the conditions again.
+ * Ordinals of a key are committed in rising order. An ordered delivery that succeeded or was cancelled never becomes
+ * pending again. A failed one that is retried was unfinished all along, so it was the head itself. The head may have
+ * been claimed, settled or cancelled in the meantime: FOR UPDATE reads its newest version and checks the conditions
+ * again.
  *
- * A cancelled head blocks its key until the lease of its last attempt expires. `released` then removes it from the index,
- * and the next scan finds its successor.
+ * A cancelled head blocks its key until the lease of its last attempt expires. `released` then removes it from the
+ * index, and the next scan finds its successor.
  *
- * Of a `latestOnly` key it claims the newest delivery, if it can replace all older ones. With two statements, a key that is edited
- * between them every time would never run.
+ * Of a `latestOnly` key it claims the newest delivery, if it can replace all older ones. With two statements, a key
+ * that is edited between them every time would never run.
  *
- * Heads in paused lanes are skipped, and a paused channel is not scanned at all. In a held lane, one head is claimed when
- * the next probe is due, and so is every head that would expire during the hold.
+ * Heads in paused lanes are skipped, and a paused channel is not scanned at all. In a held lane, one head is claimed
+ * when the next probe is due, and so is every head that would expire during the hold.
  *
  * Besides those of {@link scanSql}: $firstKeys the first key of some lanes · $late and $waits from `Probing` ·
  * $readsHeld whether to look for heads that would expire
@@ -248,8 +253,9 @@ WITH RECURSIVE ${scanSql(schema, layout, index, headsInLane(schema, layout, know
 }
 
 /**
- * Checks which claims might find something. An idle worker polls with this statement instead of three claims. It leaves pauses,
- * holds and the order of keys to the claims. Without `OFFSET 0`, PostgreSQL may answer an EXISTS for all channels from a hash of the whole index.
+ * Checks which claims might find something. An idle worker polls with this statement instead of three claims. It leaves
+ * pauses, holds and the order of keys to the claims. Without `OFFSET 0`, PostgreSQL may answer an EXISTS for all
+ * channels from a hash of the whole index.
  *
  * $1 channels
  */
@@ -267,9 +273,8 @@ SELECT ${isUncheckedCopy(schema)} AS copied,
   FROM unnest($1::text[]) WITH ORDINALITY AS c (channel, nth) ORDER BY c.nth`;
 
 /**
- * Returns the positions of the claims that are still valid, from 1. The leases and the deliveries' deadlines are compared with the
- * database's clock.
- * $1 ids · $2 tokens
+ * Returns the positions of the claims that are still valid, from 1. The leases and the deliveries' deadlines are
+ * compared with the database's clock. $1 ids · $2 tokens
  */
 export const areValidSql = (schema: string): string => `
 SELECT json_agg(c.n) AS valid
@@ -284,8 +289,8 @@ UPDATE ${schema}.deliveries d SET lease_expires_at = clock_timestamp() + $3::flo
 RETURNING d.id`;
 
 /**
- * Returns claims as if they had not been made: one attempt fewer, and due again. Like every write after a claim, it checks
- * the token. Like every statement that locks several rows, it locks them in id order.
+ * Returns claims as if they had not been made: one attempt fewer, and due again. Like every write after a claim, it
+ * checks the token. Like every statement that locks several rows, it locks them in id order.
  *
  * $1 ids · $2 tokens · $3 due times in microseconds since 1970
  *
@@ -308,12 +313,15 @@ UPDATE ${schema}.deliveries d
  WHERE ${byId('d', 'locked.id')}
 RETURNING d.id, locked.token`;
 
-/** {@link giveBackSql} for a delivery that has asked to wait. It is no longer failing, so no alert may count it by an earlier error. */
+/**
+ * {@link giveBackSql} for a delivery that has asked to wait. It is no longer failing, so no alert may count it by an
+ * earlier error.
+ */
 export const postponeSql = (schema: string): string => giveBackSql(schema, ', last_error = NULL');
 
 /**
- * Undoes the crash that a later claim counted when it took over the attempt. Run it after that claim was noticed, so that
- * the row of the attempt is visible.
+ * Undoes the crash that a later claim counted when it took over the attempt. Run it after that claim was noticed, so
+ * that the row of the attempt is visible.
  *
  * $1 id · $2 number of the attempt
  */

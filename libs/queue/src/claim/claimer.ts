@@ -116,8 +116,8 @@ export class Claimer {
   }
 
   /**
-   * The paths on which a claim might find something. A listed path may turn out to have nothing due, but no path with due
-   * deliveries is missing. Channels that ask at the same time share a statement.
+   * The paths on which a claim might find something. A listed path may turn out to have nothing due, but no path with
+   * due deliveries is missing. Channels that ask at the same time share a statement.
    */
   async waiting(channel: string): Promise<ClaimPath[]> {
     const askedAt = performance.now();
@@ -129,6 +129,7 @@ export class Claimer {
 
   /**
    * Claims up to `slots` due deliveries without an ordering key or a lane, longest due first.
+   *
    * @param lease in ms
    * @param dueFrom lower bound of the due time, in microseconds since 1970; 0 for none
    */
@@ -139,7 +140,9 @@ export class Claimer {
   }
 
   /**
-   * Claims the deliveries of events that have just been committed, longest due first. It reports no refusal, since a scan follows an error.
+   * Claims the deliveries of events that have just been committed, longest due first. It reports no refusal, since a
+   * scan follows an error.
+   *
    * @param closed lanes that get nothing
    */
   async claimRecorded(
@@ -178,6 +181,7 @@ export class Claimer {
 
   /**
    * Claims up to `slots` due deliveries lane by lane.
+   *
    * @param cursor position of the scan; this call advances it
    */
   claimLanes(
@@ -199,8 +203,8 @@ export class Claimer {
   }
 
   /**
-   * Claims deliveries of held lanes: probes that show whether the receiver is back, and deliveries that would expire during
-   * the hold.
+   * Claims deliveries of held lanes: probes that show whether the receiver is back, and deliveries that would expire
+   * during the hold.
    */
   async claimHeld(
     channel: string,
@@ -214,7 +218,11 @@ export class Claimer {
     return claims;
   }
 
-  /** Parks what waits in the held lanes that a scan came across, so that claims don't find it again. @returns the number of deliveries */
+  /**
+   * Parks what waits in the held lanes that a scan came across, so that claims don't find it again.
+   *
+   * @returns the number of deliveries
+   */
   async park(channel: string, visits: readonly Visit[]): Promise<number> {
     const held = visits.filter(({ toPark }) => toPark);
     if (held.length === 0) return 0;
@@ -224,19 +232,30 @@ export class Claimer {
     return row!.parked;
   }
 
-  /** Puts to sleep what waits behind the blocking heads that a scan came across, so that claims don't read their keys again. */
+  /**
+   * Puts to sleep what waits behind the blocking heads that a scan came across, so that claims don't read their keys
+   * again.
+   */
   async putToSleep(channel: string, visits: readonly Visit[]): Promise<void> {
     const heads = visits.flatMap(({ blocking }) => blocking ?? []).slice(0, moveAtOnce);
     if (heads.length > 0) await this.ask(statements.sleep, { channel, heads: arrayOf(heads), most: moveAtOnce });
   }
 
-  /** Lets scans find retries and scheduled deliveries that have become due. @returns the paths of these deliveries */
+  /**
+   * Lets scans find retries and scheduled deliveries that have become due.
+   *
+   * @returns the paths of these deliveries
+   */
   async makeReady(channel: string): Promise<ScanPath[]> {
     const [row]: Record<ScanPath, boolean>[] = await this.ask(statements.makeReady, { channel, most: moveAtOnce });
     return scanPaths.filter((path) => row![path]);
   }
 
-  /** Wakes parked deliveries of lanes that are no longer held. @returns their number */
+  /**
+   * Wakes parked deliveries of lanes that are no longer held.
+   *
+   * @returns their number
+   */
   async wakeParked(channel: string): Promise<number> {
     const values = { channel, perLane: unparkedAtOnce, most: moveAtOnce };
     const statement = this.variantOf(channel) === 'own' ? statements.wake : statements.wakeAll;
@@ -246,6 +265,7 @@ export class Claimer {
 
   /**
    * Claims up to `slots` due heads of ordering keys.
+   *
    * @param cursor position of the scan; this call advances it
    * @param readsHeld whether to look for heads that would expire in held lanes
    */
@@ -303,6 +323,7 @@ export class Claimer {
 
   /**
    * Runs a statement that claims deliveries.
+   *
    * @param place of all deliveries, if the statement doesn't return it
    * @returns `scan`: the first row, in which some statements also say how far they scanned
    */
@@ -370,6 +391,7 @@ export class Claimer {
 
   /**
    * Returns claims without counting an attempt. If PostgreSQL doesn't answer, it keeps trying in the background.
+   *
    * @param dueAt when each delivery is due again, in microseconds since 1970
    */
   giveBack(claims: readonly Claim[], dueAt: (claim: Claim) => number): Promise<void> {
@@ -399,8 +421,8 @@ export class Claimer {
   }
 
   /**
-   * Another claim took over the delivery, and counted a crash if the lease had expired. This process has not crashed, so
-   * undo that.
+   * Another claim took over the delivery, and counted a crash if the lease had expired. This process has not crashed,
+   * so undo that.
    */
   uncountCrash(id: string, attempt: number): Promise<void> {
     return this.persist(() =>
@@ -431,14 +453,18 @@ const lifetime = 1_000;
  * Lower bound for the due time in a worker's claims: the due time of the last row of its last full claim. Without it, a
  * backlog of 40,000 is sent 14 % more slowly during a backup.
  *
- * It is reset every second, and after a claim that didn't fill its slots. Rows below it are therefore found within a second:
- * those that were committed late or returned, and those whose lease expired.
+ * It is reset every second, and after a claim that didn't fill its slots. Rows below it are therefore found within a
+ * second: those that were committed late or returned, and those whose lease expired.
  */
 export class DueBound {
   private bound = 0;
   private since = 0;
 
-  /** The bound for the next claim, in microseconds since 1970; 0 for none. @param now `performance.now()` */
+  /**
+   * The bound for the next claim, in microseconds since 1970; 0 for none.
+   *
+   * @param now `performance.now()`
+   */
   next(now: number): number {
     if (now - this.since >= lifetime) {
       this.since = now;
@@ -452,7 +478,11 @@ export class DueBound {
     this.since = -Infinity;
   }
 
-  /** Updates the bound after a claim for `slots` deliveries. @param last latest due time of the claimed ones */
+  /**
+   * Updates the bound after a claim for `slots` deliveries.
+   *
+   * @param last latest due time of the claimed ones
+   */
   observe(slots: number, claimed: number, last: number): void {
     this.bound = claimed < slots ? 0 : last;
   }

@@ -33,7 +33,8 @@ export const copyObstacles = {
 
 /**
  * Keeps a copied database from sending the same deliveries as its original. The first process with workers stores the
- * identity of the database. Claims find nothing while it differs, and this check turns that into a pause that operators can end.
+ * identity of the database. Claims find nothing while it differs, and this check turns that into a pause that operators
+ * can end.
  */
 export class CopyCheck {
   /** By `performance.now()`. */
@@ -58,12 +59,19 @@ export class CopyCheck {
     this.pauses = false;
   }
 
-  /** Runs the check, unless it has just succeeded. @throws the driver's error; SchemaBehindError during a restore */
+  /**
+   * Runs the check, unless it has just succeeded.
+   *
+   * @throws the driver's error; SchemaBehindError during a restore
+   */
   async run(): Promise<void> {
     if (performance.now() - this.checkedAt > goodFor) await this.observe(true);
   }
 
-  /** @param isUnchecked what a poll found @throws the same as {@link run} */
+  /**
+   * @param isUnchecked what a poll found
+   * @throws the same as {@link run}
+   */
   async observe(isUnchecked: boolean): Promise<void> {
     if (isUnchecked) await this.checked();
     else this.database.obstacles.clear('copy');
@@ -89,15 +97,16 @@ export class CopyCheck {
 }
 
 /**
- * Stores the identity of the database if it is missing, replaces it if it has changed, and pauses all channels in a copy. If several processes
- * run this at once, the others wait for the row of the first and then find nothing to do.
+ * Stores the identity of the database if it is missing, replaces it if it has changed, and pauses all channels in a
+ * copy. If several processes run this at once, the others wait for the row of the first and then find nothing to do.
  *
  * - During a restore it does nothing and returns no row: its rows could collide with those of the dump.
  * - For the same reason, only a process that starts stores a missing identity.
- * - At the start, a database without deliveries and events is not paused: it comes from a template for tests on which an application
- *   was started, not from production. Later it is, because its deliveries may still be loading.
+ * - At the start, a database without deliveries and events is not paused: it comes from a template for tests on which an
+ *   application was started, not from production. Later it is, because its deliveries may still be loading.
  *
- * $1 system identifier, null if unknown · $2 whether the process is starting · $3 whether to pause at all · $4 the option `paused`
+ * $1 system identifier, null if unknown · $2 whether the process is starting · $3 whether to pause at all · $4 the
+ * option `paused`
  */
 const moveInSql = (schema: string): string => `
 WITH here AS MATERIALIZED (
@@ -132,8 +141,8 @@ SELECT subscribed FROM here`;
 const lockedFor = 3_000;
 
 /**
- * Reports claims that PostgreSQL refuses, as opposed to outages: one obstacle for each reason, however many channels and
- * workers are affected.
+ * Reports claims that PostgreSQL refuses, as opposed to outages: one obstacle for each reason, however many channels
+ * and workers are affected.
  */
 export class RefusedClaims {
   /** The current obstacle of each statement, and when it last occurred, by `performance.now()`. */

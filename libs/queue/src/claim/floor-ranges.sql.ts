@@ -34,8 +34,8 @@ const [tenantEnd, laneEnd] = [endOf('tenant'), endOf('lane')];
 type First = (where: string) => string;
 
 /**
- * The lookups of a scan as queries that try one range `r` after the other, until one has a member. They leave out the ranges that can't
- * match, because each costs a descent of the index.
+ * The lookups of a scan as queries that try one range `r` after the other, until one has a member. They leave out the
+ * ranges that can't match, because each costs a descent of the index.
  */
 export function lookupsInRanges(layout: ScanLayout, column: FloorColumn, first: First): Lookups {
   const fromFloor = `d.lane >= r.lane AND d.${column} >= r.floor`;

@@ -21,8 +21,9 @@ const after = (name: string): string => `${name}\u0001`;
 export const inIndexOrder = (a: Place, b: Place): number => byBytes(a.tenant, b.tenant) || byBytes(a.lane, b.lane);
 
 /**
- * Cuts an index into ranges: each busy lane from its floor, and the gaps around them. Within a tenant, the gaps are separate ranges,
- * because an index scan can stop at a lane only if the tenant is fixed. The tenant of a handler has one lane, so it needs none.
+ * Cuts an index into ranges: each busy lane from its floor, and the gaps around them. Within a tenant, the gaps are
+ * separate ranges, because an index scan can stop at a lane only if the tenant is fixed. The tenant of a handler has
+ * one lane, so it needs none.
  *
  * @param busy sorted with {@link inIndexOrder}
  * @param floorsOf the floors to try for a lane, one after the other

@@ -3,7 +3,10 @@ import { inIndexOrder, type Place, rangesOf } from './floor-ranges';
 import type { ScanStart } from './scan-cursor';
 import type { ScanLayout } from './scan-layout.sql';
 
-/** A lane is busy from this many sends in a period. Stepping over fewer entries costs less than the lookups that avoid them. */
+/**
+ * A lane is busy from this many sends in a period. Stepping over fewer entries costs less than the lookups that avoid
+ * them.
+ */
 const busyFrom = 1_000;
 /** In ms. */
 const period = 600_000;
@@ -13,7 +16,10 @@ const mostBusy = 32;
 const mostCounted = 10_000;
 /** How long a measurement is used if no poll comes first, in ms. */
 const lifetime = 2_000;
-/** By how much the clock of a recording process may be ahead of this one's, in ms. Beyond that, its deliveries can wait for a poll. */
+/**
+ * By how much the clock of a recording process may be ahead of this one's, in ms. Beyond that, its deliveries can wait
+ * for a poll.
+ */
 const clockSkew = 100;
 
 /** The row of `measureFloorsSql`. Times are in microseconds since 1970. */
@@ -28,7 +34,11 @@ export interface Measured {
 
 /** What a scan from floors needs. */
 export interface ScanFloors extends Pick<Measured, 'scheduledFrom' | 'anyParked'> {
-  /** The parameter $ranges. @param keys the scan's position among the ordering keys of each member */
+  /**
+   * The parameter $ranges.
+   *
+   * @param keys the scan's position among the ordering keys of each member
+   */
   ranges(layout: ScanLayout, keys: ScanStart['keys']): string;
 }
 
@@ -41,14 +51,17 @@ interface Lane extends Place {
 }
 
 /**
- * Lets the scans of a channel skip the index entries of deliveries that have ended. Those stay until the next vacuum, and beside a long
- * transaction each also costs a read of the table. So without floors, a claim costs more the more its lane has sent.
+ * Lets the scans of a channel skip the index entries of deliveries that have ended. Those stay until the next vacuum,
+ * and beside a long transaction each also costs a read of the table. So without floors, a claim costs more the more its
+ * lane has sent.
  *
- * The floor of a busy lane is the due time at which its waiting deliveries begin, and claims raise it. An emptied lane keeps its floor,
- * because the scans for other lanes pass it too. Expired leases, returned claims, retries and late commits can lie below a floor. So anything that
- * announces due deliveries lowers the floors, or has them measured again. Polls use no floors.
+ * The floor of a busy lane is the due time at which its waiting deliveries begin, and claims raise it. An emptied lane
+ * keeps its floor, because the scans for other lanes pass it too. Expired leases, returned claims, retries and late
+ * commits can lie below a floor. So anything that announces due deliveries lowers the floors, or has them measured
+ * again. Polls use no floors.
  *
- * A new ordering key can sort anywhere, so the floor of keys hides nothing: a scan looks from its position first, and then at the whole lane.
+ * A new ordering key can sort anywhere, so the floor of keys hides nothing: a scan looks from its position first, and
+ * then at the whole lane.
  */
 export class Floors {
   private readonly counted = new Map<string, Lane>();
@@ -84,7 +97,10 @@ export class Floors {
     this.validUntil = 0;
   }
 
-  /** The deliveries of these events have been committed. An id begins with the time of its event, before which none of them is due. */
+  /**
+   * The deliveries of these events have been committed. An id begins with the time of its event, before which none of
+   * them is due.
+   */
   committed(events: readonly string[]): void {
     if (!this.measured) return this.expire();
     const earliest = Math.min(...events.map((id) => Number.parseInt(id.slice(0, 8) + id.slice(9, 13), 16)));
@@ -104,7 +120,11 @@ export class Floors {
     }
   }
 
-  /** Scans must not overlap. @returns undefined if this one should read everything */
+  /**
+   * Scans must not overlap.
+   *
+   * @returns undefined if this one should read everything
+   */
   async forScan(path: ScanPath): Promise<ScanFloors | undefined> {
     this.endPeriod();
     const busy = this.busy.filter((lane) => lane.path === path);

@@ -10,7 +10,10 @@ import { handlersFirst, type ScanLayout } from './scan-layout.sql';
 
 /** Maximum number of deliveries that each search for late ones reads from the table. */
 const mostLate = 1_000;
-/** Up to this many tenants of a handler are looked up one by one. For the others, reading their index entries is cheaper. */
+/**
+ * Up to this many tenants of a handler are looked up one by one. For the others, reading their index entries is
+ * cheaper.
+ */
 const mostLookups = 100;
 
 /** Queries for the parked deliveries that are late, by `id` and group. */
@@ -38,8 +41,8 @@ interface Unparked {
 const noneUnparked: Unparked = { tables: '', late: [], probes: [] };
 
 /**
- * The deliveries of held handlers. The index of ready deliveries has no age, so it finds the late ones by their due time. That misses retries,
- * which have their own index.
+ * The deliveries of held handlers. The index of ready deliveries has no age, so it finds the late ones by their due
+ * time. That misses retries, which have their own index.
  */
 function ofHeldHandlers(schema: string, known: string | undefined): Unparked {
   const { since, deadline } = lateTimes('h.lane');
@@ -88,12 +91,13 @@ function ofHeldHandlers(schema: string, known: string | undefined): Unparked {
 }
 
 /**
- * Claims the unordered deliveries that may be sent despite the hold of their lane. From each lane whose next probe is due, it takes
- * the delivery that has been due longest, to find out whether the receiver is back. It also takes deliveries that would expire
- * during the hold, so that each is attempted at least once.
+ * Claims the unordered deliveries that may be sent despite the hold of their lane. From each lane whose next probe is
+ * due, it takes the delivery that has been due longest, to find out whether the receiver is back. It also takes
+ * deliveries that would expire during the hold, so that each is attempted at least once.
  *
- * Lanes without a probe are looked at again when one may be due. For a handler, that is every second, because no parking announces its new
- * deliveries. Deliveries of paused lanes are woken instead, because they would otherwise be found each time.
+ * Lanes without a probe are looked at again when one may be due. For a handler, that is every second, because no
+ * parking announces its new deliveries. Deliveries of paused lanes are woken instead, because they would otherwise be
+ * found each time.
  *
  * $late and $waits from `Probing` · $groupLimits and $anyGroup from `Limits`
  */

@@ -18,7 +18,10 @@ const longestDue = (schema: string, inLane: string, columns: string, and = 'true
                    WHERE d.channel = $channel AND ${readyInLane} AND ${inLane} AND ${claimable('d')} AND ${and}
                    ORDER BY d.due_at LIMIT state.allowed + 1`;
 
-/** SQL: after a hold, the delivery `d` is not newer than those of its lane that are still parked. Only then is anything read. */
+/**
+ * SQL: after a hold, the delivery `d` is not newer than those of its lane that are still parked. Only then is anything
+ * read.
+ */
 const passesNoParked = (schema: string): string => `d.due_at <= coalesce((
                      SELECT parked.due_at FROM ${schema}.delivery_lanes h CROSS JOIN LATERAL (${firstParkedSql(schema, 'h.lane', 'd.due_at')}) parked
                       WHERE (SELECT are_over FROM holds) AND h.channel = $channel AND h.lane = place.lane), 'infinity')`;
@@ -45,11 +48,12 @@ function dueInLane(schema: string, layout: ScanLayout, known: string | undefined
 /**
  * Claims unordered deliveries, tenant by tenant and lane by lane, longest due first within each lane.
  *
- * Held lanes are skipped and reported, so that their deliveries can be parked. Then the next claim doesn't find them. `probesDue` and
- * `anyHeld` say whether `claimHeldSql` may have work, and `holdsOver` whether `wakeSql` has.
+ * Held lanes are skipped and reported, so that their deliveries can be parked. Then the next claim doesn't find them.
+ * `probesDue` and `anyHeld` say whether `claimHeldSql` may have work, and `holdsOver` whether `wakeSql` has.
  *
- * Lock and lease find a row by the position (`ctid`) at which the scan saw it, which saves two look-ups in the primary key. If the row
- * has changed since, both follow it to its newest version, or the lock skips it, depending on the release of PostgreSQL.
+ * Lock and lease find a row by the position (`ctid`) at which the scan saw it, which saves two look-ups in the primary
+ * key. If the row has changed since, both follow it to its newest version, or the lock skips it, depending on the
+ * release of PostgreSQL.
  *
  * @param known the parameter with `Channel.knownWork`, if any
  * @param floors see `scanIndex`. It also adds $anyParked, because the index of parked deliveries can't have a floor
@@ -86,7 +90,10 @@ WITH RECURSIVE holds AS MATERIALIZED (
 
 const atLatestNow = (time: string): string => microsecondsOf(`least(now(), ${time})`);
 
-/** Finds where the waiting deliveries of busy lanes begin, and returns a `Measured`. $tenants and $lanes have an entry for each */
+/**
+ * Finds where the waiting deliveries of busy lanes begin, and returns a `Measured`. $tenants and $lanes have an entry
+ * for each
+ */
 export const measureFloorsSql = (schema: string): string => `
 SELECT (SELECT coalesce(json_agg(${atLatestNow('first.due_at')} ORDER BY busy.nth), '[]')
           FROM unnest($tenants::text[], $lanes::text[]) WITH ORDINALITY AS busy (tenant, lane, nth) LEFT JOIN LATERAL (

@@ -1,7 +1,8 @@
 /**
- * How many deliveries one scan may take. Two rules keep slots free for receivers that answer quickly. Beyond the `spare` slots, a member
- * gets no more than it is `sure` of, and a group a quarter of the `free` slots that exceed what it `keepsFree`. That grows with
- * its slow members, so that a group can't fill the slots by trying one unknown member after the other.
+ * How many deliveries one scan may take. Two rules keep slots free for receivers that answer quickly. Beyond the
+ * `spare` slots, a member gets no more than it is `sure` of, and a group a quarter of the `free` slots that exceed what
+ * it `keepsFree`. That grows with its slow members, so that a group can't fill the slots by trying one unknown member
+ * after the other.
  */
 export interface Limits {
   /** Slots of this process that no member uses. */

@@ -21,13 +21,14 @@ const isHead = (schema: string): string => `d.id = (
                 ORDER BY o.ordinal LIMIT 1) AND ${isNotOvertaken(schema)}`;
 
 /**
- * Claims the deliveries of events that have just been committed. It looks them up by id, so it costs a third of a scan, and reads none
- * of the dead index entries that pile up while a backup holds its snapshot.
+ * Claims the deliveries of events that have just been committed. It looks them up by id, so it costs a third of a scan,
+ * and reads none of the dead index entries that pile up while a backup holds its snapshot.
  *
- * It takes only deliveries that were never claimed, and leaves pauses, holds and crashes to the scans that a poll starts. Each row, and one
- * without a delivery if it claims none, has `found`, the number of deliveries that this process can run and that were claimable or already
- * taken, and `has_left`, whether a tenant had no room for one, a scan has to replace deliveries of a `latestOnly` key, or a hold has just
- * ended, after which older deliveries may be waiting.
+ * It takes only deliveries that were never claimed, and leaves pauses, holds and crashes to the scans that a poll
+ * starts. Each row, and one without a delivery if it claims none, has `found`, the number of deliveries that this
+ * process can run and that were claimable or already taken, and `has_left`, whether a tenant had no room for one, a
+ * scan has to replace deliveries of a `latestOnly` key, or a hold has just ended, after which older deliveries may be
+ * waiting.
  *
  * $events their ids · $closedLanes lanes that get nothing · $groupLimits and $anyGroup from `QuickLimits`
  *

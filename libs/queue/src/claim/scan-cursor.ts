@@ -24,7 +24,10 @@ export interface Visit {
   readonly unknown?: string | null;
   /** Ordered deliveries only: the key to continue with, or empty after the last one. Null if the member was skipped. */
   readonly nextKey?: string | null;
-  /** Ordered deliveries only: other processes run the handler and nothing had expired, so its further keys can wait for the next change. */
+  /**
+   * Ordered deliveries only: other processes run the handler and nothing had expired, so its further keys can wait for
+   * the next change.
+   */
   readonly isGlance?: boolean | null;
   /** Ordered deliveries only: heads behind which deliveries should be put to sleep. */
   readonly blocking?: readonly string[] | null;
@@ -64,12 +67,13 @@ export interface Turn extends Pick<ScanReport, 'now'> {
 }
 
 /**
- * The position of the scans of one claim path: among the groups, among each group's members, and among each member's keys. A scan continues
- * where the last one stopped, so that all get their turn. Scans end when they have seen everything since the last change.
+ * The position of the scans of one claim path: among the groups, among each group's members, and among each member's
+ * keys. A scan continues where the last one stopped, so that all get their turn. Scans end when they have seen
+ * everything since the last change.
  *
- * A walk through one of these lists is a round. It only steps to names that had a due delivery when it began. Otherwise, names that keep
- * rising, such as order numbers, would keep it from ever returning to the first ones. For the same reason, a position is a name that
- * such a step has found.
+ * A walk through one of these lists is a round. It only steps to names that had a due delivery when it began.
+ * Otherwise, names that keep rising, such as order numbers, would keep it from ever returning to the first ones. For
+ * the same reason, a position is a name that such a step has found.
  */
 export class ScanCursor {
   private readonly groups = new Walks();
@@ -133,8 +137,9 @@ export class ScanCursor {
     this.scans += 1;
     if (!detour) return { group: this.groups.positions().get(''), members, keys, change, scan: this.scans };
     // The position among the members does move on, because a scan of a full group sees only the member there.
-    if (detour.member !== undefined)
+    if (detour.member !== undefined) {
       members.set(detour.group, { next: detour.member, round: members.get(detour.group)?.round, isJump: true });
+    }
     return { group: { next: detour.group, round: undefined, isJump: true }, members, keys, change, scan: this.scans };
   }
 
@@ -209,7 +214,10 @@ export class ScanCursor {
   }
 }
 
-/** The first one that got nothing after others had taken slots. It is next, or those before it would take each slot that frees up. */
+/**
+ * The first one that got nothing after others had taken slots. It is next, or those before it would take each slot that
+ * frees up.
+ */
 function passedOver<T extends Pick<Visit, 'taken' | 'hasMore'>>(all: readonly T[]): T | undefined {
   const last = all.findLastIndex(({ taken }) => taken > 0);
   return last < 0 ? undefined : all.slice(last + 1).find(({ hasMore }) => hasMore);

@@ -8,13 +8,14 @@ export interface Lookups {
 }
 
 /**
- * Which columns a scan reads as group and member. Slots are shared among groups first, and then among the members of each. Usually a
- * group is a tenant, and its members are lanes. For handlers, a group is the handler's lane, and its members are tenants, so that a handler
- * with many tenants doesn't crowd out the others.
+ * Which columns a scan reads as group and member. Slots are shared among groups first, and then among the members of
+ * each. Usually a group is a tenant, and its members are lanes. For handlers, a group is the handler's lane, and its
+ * members are tenants, so that a handler with many tenants doesn't crowd out the others.
  *
  * The scans' SQL names a group `tenant` and a member `lane` in both layouts, because a changed text needs a migration.
  *
- * The functions take SQL expressions, and return conditions on a delivery `d` that bound an index on `(channel, tenant, lane)`.
+ * The functions take SQL expressions, and return conditions on a delivery `d` that bound an index on `(channel, tenant,
+ * lane)`.
  */
 export interface ScanLayout extends Lookups {
   /** The column with the group. A swap is its own inverse, so this is also the column of `place` with the stored tenant. */

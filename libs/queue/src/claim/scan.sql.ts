@@ -18,7 +18,10 @@ const isReady = `${stillPending('d')} AND d.due_at <= ${readyAt}`;
 /** SQL for an unordered delivery `d` in a lane that is ready. */
 export const readyInLane = `d.ordering_key IS NULL AND d.lane <> '' AND NOT d.parked AND ${isReady}`;
 
-/** SQL for an ordered delivery `d` that is ready and awake, or cancelled and still blocking its key. It need not be the head. */
+/**
+ * SQL for an ordered delivery `d` that is ready and awake, or cancelled and still blocking its key. It need not be the
+ * head.
+ */
 export const readyInKey = `d.ordering_key IS NOT NULL AND (${isReady} AND d.asleep IS NOT TRUE OR d.blocks_key)`;
 
 /** SQL for a delivery `d` with a lane or an ordering key that is neither ready nor parked. */
@@ -54,6 +57,7 @@ SELECT count(*) FILTER (WHERE ordering_key IS NULL) > 0 AS lane, count(ordering_
 
 /**
  * SQL: the delivery `d` was due when a round began; see `ScanCursor`.
+ *
  * @param round a path into the parameter $rounds. If that has no value, the round begins with this scan
  */
 export const inRound = (round: string, applies = 'true'): string =>
@@ -64,7 +68,10 @@ export interface ScanIndex {
   /** The common table expressions that the lookups need, each followed by a comma. */
   readonly tables: string;
   readonly anyBecameDue: string;
-  /** These two look at positions, whatever their round: a `latestOnly` key there may just have lost its older deliveries. */
+  /**
+   * These two look at positions, whatever their round: a `latestOnly` key there may just have lost its older
+   * deliveries.
+   */
   readonly firstGroup: string;
   readonly firstMember: string;
   /** These two continue the rounds after a row of `scan`. */
@@ -106,15 +113,16 @@ export function scanIndex(schema: string, layout: ScanLayout, ready: string, flo
 const [free, spare, anyGroup, anyMember, ownMember] = [1, 2, 3, 4, 5].map((index) => `($limits::integer[])[${index}]`);
 
 /**
- * A common table expression `scan`, with a row for each member that it visits. It steps through an index from member to member (a loose
- * index scan), takes from each what `Limits` allow, and stops when all slots are taken. It leaves a group when that has no room for a
- * due delivery. `found` has one id more than was `taken` if the member has more.
+ * A common table expression `scan`, with a row for each member that it visits. It steps through an index from member to
+ * member (a loose index scan), takes from each what `Limits` allow, and stops when all slots are taken. It leaves a
+ * group when that has no room for a due delivery. `found` has one id more than was `taken` if the member has more.
  *
- * $firstGroup the first group · $maxLookups maximum number of lookups · $memberLimits `Limits.members` and $groupLimits `Limits.groups`,
- * as objects of pairs · $firstMembers the first member of some groups · $limits the other values of `Limits` · $rounds when the rounds of
- * these positions began
+ * $firstGroup the first group · $maxLookups maximum number of lookups · $memberLimits `Limits.members` and $groupLimits
+ * `Limits.groups`, as objects of pairs · $firstMembers the first member of some groups · $limits the other values of
+ * `Limits` · $rounds when the rounds of these positions began
  *
- * @param contents a query for one row: `found`, up to `state.allowed + 1` ids or positions from the member `place`, and its number of `lookups`
+ * @param contents a query for one row: `found`, up to `state.allowed + 1` ids or positions from the member `place`, and
+ *   its number of `lookups`
  * @param closed from {@link closedSql}
  * @param and a condition that is checked once
  */
@@ -165,6 +173,7 @@ export function scanSql(
 
 /**
  * SQL for a visit after which the scan skips the other tenants of a handler, and keeps its position among them.
+ *
  * @param waits a condition on `state`: nothing of the handler can be claimed now
  */
 export function closedSql(layout: ScanLayout, known: string | undefined, waits: string): string {
@@ -181,6 +190,7 @@ export const takenIds = 'SELECT unnest(found[:taken]) AS id FROM scan';
 
 /**
  * The last query of a scan: a row with only `report`, a `ScanReport`, and then the rows of `claimed`.
+ *
  * @param perLane further columns of a `Visit`
  * @param others further columns of the report
  */

@@ -1,16 +1,20 @@
 import { byId, unfinished } from '../delivery/row';
 import { readyInKey } from './scan.sql';
 
-/** SQL for a head `d` that nothing behind it can pass for a long time. "Blocked keys" in `../order/README.md` has the design. */
+/**
+ * SQL for a head `d` that nothing behind it can pass for a long time. "Blocked keys" in `../order/README.md` has the
+ * design.
+ */
 export const isBlocking = `(d.status || '' = 'failed' OR d.status || '' = 'pending' AND d.due_at > now() + interval '1 minute')`;
 
 /**
  * Takes the deliveries behind blocking heads out of the index that scans read.
  *
  * - The head is locked meanwhile, so the trigger that runs at its end sees them.
- * - The head is written even if its flag stays the same. A transaction under REPEATABLE READ that can't see the new sleepers then fails
- *   to end it, instead of leaving its key asleep.
- * - All sleepers of a key have the same tenant and lane. The trigger may wake any of them, and that one must lead a scan to the others.
+ * - The head is written even if its flag stays the same. A transaction under REPEATABLE READ that can't see the new
+ *   sleepers then fails to end it, instead of leaving its key asleep.
+ * - All sleepers of a key have the same tenant and lane. The trigger may wake any of them, and that one must lead a scan
+ *   to the others.
  *
  * $1 channel · $2 heads · $3 maximum number of deliveries
  */

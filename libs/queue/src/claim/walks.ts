@@ -1,7 +1,10 @@
 /** Number of lists whose position is remembered. Others start at their beginning again. */
 const mostWalks = 1_000;
 
-/** How often in a row a walk returns to the same name, so that a delivery that is always postponed doesn't stop the others. */
+/**
+ * How often in a row a walk returns to the same name, so that a delivery that is always postponed doesn't stop the
+ * others.
+ */
 const mostReturns = 3;
 
 /** As the collation "C" does. JavaScript compares UTF-16, in which emoji sort differently. */
@@ -10,7 +13,10 @@ export const byBytes = (a: string, b: string): number => Buffer.compare(Buffer.f
 /** Where a walk continues. */
 export interface Position {
   readonly next: string;
-  /** When the walk left the beginning of its list, by the database's clock, in microseconds since 1970. Undefined for now. */
+  /**
+   * When the walk left the beginning of its list, by the database's clock, in microseconds since 1970. Undefined for
+   * now.
+   */
   readonly round: number | undefined;
   /** It is not where the last scan stopped, so the walk no longer proves that the whole list was seen. */
   readonly isJump?: true;

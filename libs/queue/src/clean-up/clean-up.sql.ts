@@ -8,12 +8,13 @@ const chosen = (names: string, isAmong: string): string =>
   ` AND (${handlerNameSql('d.destination')} = ANY (${names}::text[])) = ${isAmong}`;
 
 /**
- * SQL for the rows of a batch that deletes oldest first: those that are `ageMs` old, from the cursor on. Deleted rows stay in
- * the index until the next vacuum, and without the cursor each batch would walk past all of them. The cursor's own time is
- * included, because more rows may have it.
+ * SQL for the rows of a batch that deletes oldest first: those that are `ageMs` old, from the cursor on. Deleted rows
+ * stay in the index until the next vacuum, and without the cursor each batch would walk past all of them. The cursor's
+ * own time is included, because more rows may have it.
  *
- * The subqueries hide both times from the planner. It would otherwise walk past the deleted rows too, to find the oldest time.
- * It then expects few rows, so hide the `LIMIT` as well, or it may read and sort all expired rows for each batch.
+ * The subqueries hide both times from the planner. It would otherwise walk past the deleted rows too, to find the
+ * oldest time. It then expects few rows, so hide the `LIMIT` as well, or it may read and sort all expired rows for each
+ * batch.
  *
  * @param cursor a parameter with the `last` of the previous batch, or null in the first batch of a pass
  */
@@ -26,12 +27,13 @@ const expiredFrom = (time: string, ageMs: string, cursor: string): string =>
  */
 
 /**
- * Locks failed deliveries that have an ordering key and are past their retention, oldest first. An operator who retries or
- * cancels one of them waits for this transaction and then finds the delivery deleted. Rows that an operator has locked are
- * skipped. `coalesce` rules out the index of unfinished deliveries, which holds all that wait behind the failures.
+ * Locks failed deliveries that have an ordering key and are past their retention, oldest first. An operator who retries
+ * or cancels one of them waits for this transaction and then finds the delivery deleted. Rows that an operator has
+ * locked are skipped. `coalesce` rules out the index of unfinished deliveries, which holds all that wait behind the
+ * failures.
  *
- * $1 channel · $2 ms since the failure · $3 µs since 1970 and $4 id of the last failure of the previous batch · $5 maximum number
- * of keys · with `byHandler`, $6 and $7 a `HandlerChoice`
+ * $1 channel · $2 ms since the failure · $3 µs since 1970 and $4 id of the last failure of the previous batch · $5
+ * maximum number of keys · with `byHandler`, $6 and $7 a `HandlerChoice`
  */
 export const lockFailuresSql = (schema: string, byHandler = false): string => `
 SELECT d.id, d.ordering_key, d.ordinal, (extract(epoch FROM d.settled_at) * 1000000)::float8 AS failed_us
@@ -55,7 +57,8 @@ SELECT o.ordering_key
    FOR UPDATE SKIP LOCKED`;
 
 /**
- * Counts the deliveries behind each failure. Stops at the key with which the total reaches $5. In a `latestOnly` key, none waits for it.
+ * Counts the deliveries behind each failure. Stops at the key with which the total reaches $5. In a `latestOnly` key,
+ * none waits for it.
  *
  * $1 channel · $2 ids of failures, $3 their keys and $4 their ordinals · $5 rows
  */
@@ -77,11 +80,11 @@ WITH RECURSIVE failure AS (
 SELECT id, waiting::integer FROM counted WHERE n > 0 ORDER BY n`;
 
 /**
- * Cancels the deliveries behind each failure, deletes the failure and records an audit event. If some of a key's deliveries can't
- * be locked, the whole key is left to the next pass.
+ * Cancels the deliveries behind each failure, deletes the failure and records an audit event. If some of a key's
+ * deliveries can't be locked, the whole key is left to the next pass.
  *
- * $1 channel · $2 ids of failures, $3 their keys, $4 their ordinals, $5 the number of deliveries behind each, $6 ids for the
- * events
+ * $1 channel · $2 ids of failures, $3 their keys, $4 their ordinals, $5 the number of deliveries behind each, $6 ids
+ * for the events
  */
 export const abandonSql = (schema: string): string => `
 WITH failure AS (
@@ -108,19 +111,20 @@ WITH failure AS (
 SELECT (SELECT count(*) FROM deleted)::integer AS keys, (SELECT count(*) FROM cancelled)::integer AS cancelled`;
 
 /**
- * Deletes a batch of deliveries that are past their retention, with their attempts. A trigger notes which events lost a delivery.
+ * Deletes a batch of deliveries that are past their retention, with their attempts. A trigger notes which events lost a
+ * delivery.
  *
- * The rows are locked with SKIP LOCKED before the DELETE, which would otherwise wait for locks. So this statement can't be part
- * of a deadlock, and the next pass deletes the rows that it skipped. If a row changed between the snapshot and its lock (an
- * operator retried it), PostgreSQL checks the conditions again on the newest version.
+ * The rows are locked with SKIP LOCKED before the DELETE, which would otherwise wait for locks. So this statement can't
+ * be part of a deadlock, and the next pass deletes the rows that it skipped. If a row changed between the snapshot and
+ * its lock (an operator retried it), PostgreSQL checks the conditions again on the newest version.
  *
  * `ANY (ARRAY (…))` instead of a join: for a thousand rows, a join may be planned as a scan of the whole table.
  *
- * Failed deliveries with an ordering key are left to abandonment, because they still block their key. Cancelled deliveries are
- * kept until the lease of their last attempt ends.
+ * Failed deliveries with an ordering key are left to abandonment, because they still block their key. Cancelled
+ * deliveries are kept until the lease of their last attempt ends.
  *
- * $1 channel · $2 status · $3 ms since it ended · $4 maximum number of rows · $5 the cursor · with `byHandler`, $6 and $7 a
- * `HandlerChoice`
+ * $1 channel · $2 status · $3 ms since it ended · $4 maximum number of rows · $5 the cursor · with `byHandler`, $6 and
+ * $7 a `HandlerChoice`
  */
 export const deleteEndedSql = (schema: string, byHandler = false): string => `
 WITH past AS MATERIALIZED (
@@ -138,14 +142,16 @@ WITH past AS MATERIALIZED (
 SELECT count(*)::integer AS count, max(settled_at) AS last FROM deleted`;
 
 /**
- * Deletes events whose last delivery was deleted more than $1 ms ago. A delivery that another transaction has deleted but not yet
- * committed still counts as existing. That transaction records its own removal, so a later pass checks the event again.
+ * Deletes events whose last delivery was deleted more than $1 ms ago. A delivery that another transaction has deleted
+ * but not yet committed still counts as existing. That transaction records its own removal, so a later pass checks the
+ * event again.
  *
- * If a replay adds a delivery meanwhile, PostgreSQL checks the conditions again on the new version of the event, but with the old snapshot,
- * which lacks that delivery. So the event's list must be the one in the snapshot.
+ * If a replay adds a delivery meanwhile, PostgreSQL checks the conditions again on the new version of the event, but
+ * with the old snapshot, which lacks that delivery. So the event's list must be the one in the snapshot.
  *
- * The notes of an event that stays are written again with a later time, because they tell replays which handlers have had it. That time is
- * not after the deletion of its last delivery. Below an hour, nearly each pass would rewrite them, so they are dropped.
+ * The notes of an event that stays are written again with a later time, because they tell replays which handlers have
+ * had it. That time is not after the deletion of its last delivery. Below an hour, nearly each pass would rewrite them,
+ * so they are dropped.
  *
  * Adding an interval of 0 rules out the index of ages, so that the notes of one event are found by the primary key.
  *
@@ -188,7 +194,11 @@ SELECT (SELECT count(*) FROM deleted)::integer AS count, (SELECT max(removed_at)
 /** As `removed_at` in `delivery_removals`: a delivery of the event was purged while others were left. */
 export const purgeMark = `timestamptz 'infinity'`;
 
-/** Removes what may be personal from events. The rows stay, since a batch takes a missing event for a rollback. @param ids a query */
+/**
+ * Removes what may be personal from events. The rows stay, since a batch takes a missing event for a rollback.
+ *
+ * @param ids a query
+ */
 export const emptyEventsSql = (schema: string, ids: string): string => `
   UPDATE ${schema}.events SET payload = '{}', actor = NULL WHERE id = ANY (ARRAY (${ids}))`;
 
@@ -207,7 +217,10 @@ WITH ended AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count FROM ended`;
 
-/** Deletes the oldest events that match a condition. $1 ms since they occurred · $2 maximum number of events · $3 the cursor */
+/**
+ * Deletes the oldest events that match a condition. $1 ms since they occurred · $2 maximum number of events · $3 the
+ * cursor
+ */
 const deleteEvents = (schema: string, condition: string): string => `
 WITH past AS MATERIALIZED (
   SELECT e.id
@@ -234,8 +247,8 @@ export const deleteAuditEventsSql = (schema: string): string => deleteEvents(sch
  */
 
 /**
- * Reads the next page of ordering keys. It uses the primary key, since an index on the time of the last record would have to be
- * updated by each record.
+ * Reads the next page of ordering keys. It uses the primary key, since an index on the time of the last record would
+ * have to be updated by each record.
  *
  * $1 channel and $2 key of the last row of the previous page · $3 maximum number of rows · $4 ms without a record
  */
@@ -247,8 +260,8 @@ SELECT o.channel, o.ordering_key, o.last_recorded_at <= now() - $4::float8 * int
  LIMIT $3`;
 
 /**
- * Locks the rows of keys that have been unused for $3 ms and whose last ordinal is at least that far behind the clock. If such a
- * key is used again, its ordinals start at the clock. Rows that a recorder has locked are skipped.
+ * Locks the rows of keys that have been unused for $3 ms and whose last ordinal is at least that far behind the clock.
+ * If such a key is used again, its ordinals start at the clock. Rows that a recorder has locked are skipped.
  *
  * $1 channel · $2 keys · $3 ms
  */
@@ -261,9 +274,9 @@ SELECT o.ordering_key
    FOR UPDATE SKIP LOCKED`;
 
 /**
- * Deletes locked rows whose keys have no unfinished deliveries. Ended deliveries may remain: an ordered delivery that succeeded
- * or was cancelled is never sent again, and later deliveries of the key get higher ordinals. A `latestOnly` key stays while its handler has
- * an older event to prepare, which may belong to the key.
+ * Deletes locked rows whose keys have no unfinished deliveries. Ended deliveries may remain: an ordered delivery that
+ * succeeded or was cancelled is never sent again, and later deliveries of the key get higher ordinals. A `latestOnly`
+ * key stays while its handler has an older event to prepare, which may belong to the key.
  *
  * $1 channel · $2 keys
  */
@@ -282,8 +295,9 @@ WITH deleted AS (
 SELECT count(*)::integer AS count FROM deleted`;
 
 /**
- * Deletes what operators no longer see: counts of lanes after 2 days, of channels after 7 days, outages after 30 days, receivers that
- * have been idle for 30 days, and ended streaks of failures. $1 maximum number of counts and of streaks · $2 ms for which operations are kept
+ * Deletes what operators no longer see: counts of lanes after 2 days, of channels after 7 days, outages after 30 days,
+ * receivers that have been idle for 30 days, and ended streaks of failures. $1 maximum number of counts and of streaks
+ * · $2 ms for which operations are kept
  */
 export const deleteHistorySql = (schema: string): string => `
 WITH counts AS (

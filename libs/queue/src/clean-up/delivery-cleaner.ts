@@ -45,6 +45,7 @@ const firstPassWithin = 30_000;
 
 /**
  * One batch of clean-up work. @returns whether there may be more
+ *
  * @internal
  */
 export type CleanUpBatch = (run: WorkerStatement) => Promise<boolean>;
@@ -95,8 +96,8 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Stops after the current batch, before the connections are closed. A batch that takes longer than `shutdownGrace` is rolled
-   * back.
+   * Stops after the current batch, before the connections are closed. A batch that takes longer than `shutdownGrace` is
+   * rolled back.
    */
   async beforeApplicationShutdown(): Promise<void> {
     const patience = setTimeout(() => this.cutOff.abort(), this.queue.options.shutdownGrace);
@@ -106,6 +107,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
 
   /**
    * Runs one clean-up pass. A call during a pass returns the result of that pass.
+   *
    * @param options its `signal` ends the pass after its current batch
    * @returns what was deleted; `complete` is false if another process was cleaning up, or the pass ended early
    */
@@ -263,8 +265,9 @@ interface Deleted extends Count {
 const lastOfFullBatch = ({ count, last }: Deleted): Date | null => (count === batchSize ? last : null);
 
 /**
- * Lets each batch continue at the time where the previous one ended. Create it anew for each pass, because a late commit
- * can add an older row.
+ * Lets each batch continue at the time where the previous one ended. Create it anew for each pass, because a late
+ * commit can add an older row.
+ *
  * @param deleteFrom returns the cursor for the next batch, or null if nothing is left
  */
 function oldestFirst(deleteFrom: (run: WorkerStatement, cursor: Date | null) => Promise<Date | null>): CleanUpBatch {

@@ -16,13 +16,16 @@ export interface HandlerRetentionRow {
 /** Handlers of 1.0.0 and earlier have no stored retention, so a process without their channel keeps their deliveries. */
 const unknownRetention: Retention = { succeeded: manual, failed: manual, cancelled: manual };
 
-/** A handler whose application doesn't clean up may only be restarting, so it keeps its deliveries until an operator retires it. */
+/**
+ * A handler whose application doesn't clean up may only be restarting, so it keeps its deliveries until an operator
+ * retires it.
+ */
 const othersMayClean = ({ settings, isRun, subscribed }: StoredHandler): boolean =>
   settings.cleansUp === true || (settings.isRetired === true && !isRun && !subscribed);
 
 /**
- * The channels of this process, and those of handlers that it lacks but has to clean up, because a handler that no process runs may be
- * retired. In those, only the deliveries that {@link othersMayClean} are deleted.
+ * The channels of this process, and those of handlers that it lacks but has to clean up, because a handler that no
+ * process runs may be retired. In those, only the deliveries that {@link othersMayClean} are deleted.
  */
 export function channelsToClean(
   own: readonly KeptChannel[],
@@ -36,8 +39,9 @@ export function channelsToClean(
     .map((name) => ({ name, retention: unknownRetention }));
   return [...own, ...foreign].flatMap(({ name, retention }) => {
     const ofHandlers = retentionOfHandlers({ name, retention }, stored, known, ownApplication);
-    for (const each of stored)
+    for (const each of stored) {
       if (!isOwn(name) && each.channel === name && !othersMayClean(each)) ofHandlers.set(each.name, unknownRetention);
+    }
     return [name, incomingOf(name)]
       .filter((each) => ended.includes(each) || (each === name && isOwn(name)))
       .map((each) => ({ name: each, retention, ofHandlers }));
@@ -45,8 +49,9 @@ export function channelsToClean(
 }
 
 /**
- * The retention of each handler in a channel. A process follows its own options for the handlers of its application, and the stored ones
- * for those that it lacks. If it has the code of another application's handler, the longer one holds.
+ * The retention of each handler in a channel. A process follows its own options for the handlers of its application,
+ * and the stored ones for those that it lacks. If it has the code of another application's handler, the longer one
+ * holds.
  */
 function retentionOfHandlers(
   own: KeptChannel,

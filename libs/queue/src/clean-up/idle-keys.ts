@@ -22,8 +22,9 @@ interface Progress {
 const start: Progress = { channel: '', key: '', keptKeys: 0 };
 
 /**
- * Deletes the rows of ordering keys that are no longer used. No index finds them, so it walks through all keys. The next walk
- * is due after a pause that grows with their number. Otherwise, each pass would read every key of the last day.
+ * Deletes the rows of ordering keys that are no longer used. No index finds them, so it walks through all keys. The
+ * next walk is due after a pause that grows with their number. Otherwise, each pass would read every key of the last
+ * day.
  */
 export class IdleKeys {
   /** After a pass that ended early, the next one continues here. */

@@ -27,15 +27,18 @@ interface Failure {
 }
 
 /**
- * Limits per transaction, because operators and recorders of these keys wait for it. Keys are never split, so one key may exceed
- * the limit of rows.
+ * Limits per transaction, because operators and recorders of these keys wait for it. Keys are never split, so one key
+ * may exceed the limit of rows.
  */
 const keysAtOnce = 1_000;
 const rowsAtOnce = 10_000;
 
 const start: AbandonCursor = { failedAt: 0, id: '00000000-0000-0000-0000-000000000000' };
 
-/** Abandons ordering keys whose first delivery failed too long ago: deletes the failure and cancels the deliveries behind it. */
+/**
+ * Abandons ordering keys whose first delivery failed too long ago: deletes the failure and cancels the deliveries
+ * behind it.
+ */
 export class KeyAbandoner {
   constructor(private readonly schema: string) {}
 
@@ -72,8 +75,8 @@ export class KeyAbandoner {
   }
 
   /**
-   * Locks the keys of the failures and returns the failures whose keys could be locked. Open transactions that recorded under a
-   * key hold its lock.
+   * Locks the keys of the failures and returns the failures whose keys could be locked. Open transactions that recorded
+   * under a key hold its lock.
    */
   private async withoutRecorder(run: WorkerStatement, channel: string, failures: Failure[]): Promise<Failure[]> {
     if (failures.length === 0) return [];

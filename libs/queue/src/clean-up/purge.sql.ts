@@ -4,8 +4,8 @@ import { replaceOlderSql } from '../order/latest-only.sql';
 import { emptyEventsSql, purgeMark } from './clean-up.sql';
 
 /**
- * Common table expressions that follow `erased`, the purged deliveries. Their events may be about the person too. Each is emptied with
- * its last delivery: here, or later by clean-up.
+ * Common table expressions that follow `erased`, the purged deliveries. Their events may be about the person too. Each
+ * is emptied with its last delivery: here, or later by clean-up.
  */
 const forgetEventsSql = (schema: string): string => `caused AS MATERIALIZED (
   SELECT e.id, (SELECT d.id FROM ${schema}.deliveries d
@@ -18,8 +18,9 @@ const forgetEventsSql = (schema: string): string => `caused AS MATERIALIZED (
 )`;
 
 /**
- * Common table expressions that purge deliveries, and list them as `erased`. Like a cancel, this replaces the older deliveries of a
- * `latestOnly` key, of which one would otherwise run. `newest_erased` lists those that replace.
+ * Common table expressions that purge deliveries, and list them as `erased`. Like a cancel, this replaces the older
+ * deliveries of a `latestOnly` key, of which one would otherwise run. `newest_erased` lists those that replace.
+ *
  * @param ids a query
  */
 export const eraseSql = (schema: string, ids: string): string => `erased AS (
@@ -31,8 +32,8 @@ export const eraseSql = (schema: string, ids: string): string => `erased AS (
 ), ${replaceOlderSql(schema, 'SELECT * FROM newest_erased', 'ALL', 'o.id NOT IN (SELECT id FROM erased)')}, ${forgetEventsSql(schema)}`;
 
 /**
- * Runs before the purge of a channel of handlers. It waits for a preparation in progress, so that the purge sees its deliveries, and leaves
- * a note for later ones. $2 channel · $3 JSON that the recipient must contain
+ * Runs before the purge of a channel of handlers. It waits for a preparation in progress, so that the purge sees its
+ * deliveries, and leaves a note for later ones. $2 channel · $3 JSON that the recipient must contain
  */
 export const notePurge = (schema: string): GuardedStatement =>
   new GuardedStatement(

@@ -17,8 +17,8 @@ export type Retention = Readonly<Record<Ending, number | typeof manual>>;
 export const auditRetention = 400 * day;
 
 /**
- * How long an ordering key must be unused before its row is deleted, in ms. If the key is used again, its ordinals start at the
- * clock. They stay unique unless the clock was set back by more than this.
+ * How long an ordering key must be unused before its row is deleted, in ms. If the key is used again, its ordinals
+ * start at the clock. They stay unique unless the clock was set back by more than this.
  */
 export const orderingIdleTime = day;
 
@@ -52,8 +52,8 @@ export interface KeptChannel {
 
 /**
  * The clean-up steps for these channels. Deliveries of other channels are left alone. A failed delivery with an
- * ordering key is not simply deleted, because the deliveries behind it would then be sent out of order. Instead, its key is
- * abandoned.
+ * ordering key is not simply deleted, because the deliveries behind it would then be sent out of order. Instead, its
+ * key is abandoned.
  */
 export function cleanUpSteps(channels: readonly KeptChannel[]): CleanUpStep[] {
   return channels.flatMap((kept) =>
@@ -75,8 +75,9 @@ function periodsOf(
 ): { after: Retention[Ending]; handlers?: HandlerChoice }[] {
   const usual = retention[ending];
   const others = new Map<Retention[Ending], string[]>();
-  for (const [name, { [ending]: after }] of ofHandlers ?? [])
+  for (const [name, { [ending]: after }] of ofHandlers ?? []) {
     if (after !== usual) others.set(after, [...(others.get(after) ?? []), name]);
+  }
   if (others.size === 0) return [{ after: usual }];
   return [
     { after: usual, handlers: [[...others.values()].flat(), false] },

@@ -18,18 +18,29 @@ export interface ApplicationPool {
   ): Promise<T>;
   /** Lends a connection outside any transaction. */
   withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T>;
-  /** Undefined for a handle of another client or pool, and for a transaction that began before the module was initialized. */
+  /**
+   * Undefined for a handle of another client or pool, and for a transaction that began before the module was
+   * initialized.
+   */
   followed(tx: unknown): FollowedConnection | undefined;
-  /** Calls `listener` when code asks for a connection to the primary, even if none is free. @returns the function that ends this */
+  /**
+   * Calls `listener` when code asks for a connection to the primary, even if none is free.
+   *
+   * @returns the function that ends this
+   */
   onCheckout(listener: () => void): () => void;
   /**
    * Call before each transaction, with the same `check`, because the application may have initialized the pool again.
+   *
    * @param check runs before each statement on a `connection`, and rejects if that must not run
    */
   checkStatements(check: (connection: object) => Promise<void> | undefined): void;
 }
 
-/** A connection whose client reports each BEGIN, SAVEPOINT and COMMIT. Calls on it need no token, which saves a statement. */
+/**
+ * A connection whose client reports each BEGIN, SAVEPOINT and COMMIT. Calls on it need no token, which saves a
+ * statement.
+ */
 export interface FollowedConnection {
   readonly isInTransaction: boolean;
   /** @throws TransactionRequiredError if no transaction is open */

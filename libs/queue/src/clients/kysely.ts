@@ -83,7 +83,8 @@ function waitingCopy(root: Kysely, { wait, refuseControl }: LateWork): object {
     },
     transformResult: async ({ result }: { result: unknown }) => result,
   };
-  // Kysely's fields are private. Only methods such as `withPlugin` make an instance with another executor, which they get from the present one.
+  // Kysely's fields are private. Only methods such as `withPlugin` make an instance with another executor, which they
+  // get from the present one.
   const copy = root.withoutPlugins();
   copy.getExecutor().withPlugin = () => executor.withConnectionProvider(provider).withPlugin(plugin);
   return copy.withPlugin(plugin);

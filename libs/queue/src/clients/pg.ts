@@ -4,7 +4,10 @@ import { ownTypes } from '../database/type-parsers';
 import { type ClientAdapter, has } from './adapter';
 import { type Gate, replaceMethod, sendOnConnection, type Watch } from './watch';
 
-/** `database/` reads two private members as well: `connection` in `pg-replies.ts`, and `processID` in `host-connection.ts`. */
+/**
+ * `database/` reads two private members as well: `connection` in `pg-replies.ts`, and `processID` in
+ * `host-connection.ts`.
+ */
 interface PgClient extends PoolClient {
   /** Only a pool has it. */
   readonly totalCount?: number;
@@ -55,7 +58,9 @@ function closeAfter(sent: Promise<unknown>, cursor: { close?: unknown } | undefi
 
 /**
  * Watches a connection of `pg`, whose `query` takes a callback, returns a promise, or starts a cursor or stream.
- * @param checkoutOf returns a value that changes each time that the pool hands the connection out. That of `pg` sets a new `release`
+ *
+ * @param checkoutOf returns a value that changes each time that the pool hands the connection out. That of `pg` sets a
+ *   new `release`
  */
 export function watchPg(client: object, gate: Gate, checkoutOf = (): unknown => Reflect.get(client, 'release')): Watch {
   const checkout = checkoutOf();

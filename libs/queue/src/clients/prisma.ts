@@ -49,7 +49,8 @@ export const prisma: ClientAdapter<PrismaClient> = {
   marksOf: (given) => (isPrisma(given) ? [given['_engine'], given['_extensions']] : undefined),
   hostOptions(given, timeout) {
     if (!isPrisma(given) || !String(given['_activeProvider']).startsWith('postgres')) return undefined;
-    // By default, Prisma waits 2 s for a connection, and ends a transaction after 5 s. Those of the module have no such limits.
+    // By default, Prisma waits 2 s for a connection, and ends a transaction after 5 s. Those of the module have no such
+    // limits.
     return { timeout, maxWait: timeout };
   },
 };
@@ -61,8 +62,9 @@ function watched(target: any, gate: Pick<Gate, 'send'>): object {
   const proxy: object = proxyOf(target, (value, name) => {
     if (typeof value === 'object' && (value?.findMany ?? value?.$queryRawUnsafe)) return watch(value);
     return onCall(value, (given) => {
-      if (['then', 'catch', 'finally'].includes(name))
+      if (['then', 'catch', 'finally'].includes(name)) {
         return (started ??= gate.send(() => target.then((result: unknown) => result)))[name](...given);
+      }
       if (nesting.includes(name)) return value.apply(target, withInner(given, watch));
       // The methods of extensions run their operations on `this`.
       const result = value.apply(proxy, given);

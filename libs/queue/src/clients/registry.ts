@@ -13,8 +13,8 @@ import { typeorm } from './typeorm/adapter';
 import { behindProxy, watchedHandle } from './watch';
 
 /**
- * In the order in which they are asked. Prisma comes first, because its clients are proxies. MikroORM precedes TypeORM, because both have
- * `getRepository`. `other` takes what is left.
+ * In the order in which they are asked. Prisma comes first, because its clients are proxies. MikroORM precedes TypeORM,
+ * because both have `getRepository`. `other` takes what is left.
  */
 export const adapters: readonly ClientAdapter[] = [
   prisma,
@@ -53,10 +53,11 @@ export function askAdapters<T>(
 }
 
 /**
- * Recognizes a transaction by its shape, without importing any client. It only reads properties: `in` and `instanceof` fail
- * for proxies, and if the application has two copies of a client.
- * @throws TransactionRequiredError with advice for this client, if `tx` is a pool or a root client. A transaction that has
- *   ended may pass: only its statements can tell
+ * Recognizes a transaction by its shape, without importing any client. It only reads properties: `in` and `instanceof`
+ * fail for proxies, and if the application has two copies of a client.
+ *
+ * @throws TransactionRequiredError with advice for this client, if `tx` is a pool or a root client. A transaction that
+ *   has ended may pass: only its statements can tell
  * @internal
  */
 export function openTransaction(tx: TransactionHandle): OpenTransaction {
@@ -72,7 +73,10 @@ export function clientOf(tx: TransactionHandle): ClientTransaction {
   return adapter.open(given, { watched, clientOf }) ?? refuse(adapter.name);
 }
 
-/** The `connection` of a transaction whose client has several handles for it. This works after its end too, and never throws. */
+/**
+ * The `connection` of a transaction whose client has several handles for it. This works after its end too, and never
+ * throws.
+ */
 export const connectionBehind = (tx: unknown): object | undefined =>
   askAdapters(tx, (adapter, given) => adapter.connectionBehind?.(given));
 

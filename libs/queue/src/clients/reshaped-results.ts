@@ -1,7 +1,7 @@
 import { TransactionRequiredError } from '../errors';
 
-// Applications can make their clients rename columns, convert values and wrap results. Statements in their transactions therefore return
-// one row of text, which is read here.
+// Applications can make their clients rename columns, convert values and wrap results. Statements in their transactions
+// therefore return one row of text, which is read here.
 
 /** @throws TransactionRequiredError */
 export function refuseResult(found: string): never {
@@ -19,6 +19,7 @@ export function rowsOf<Row>(result: unknown): Row[] {
 
 /**
  * Reads text columns of the only row, by their names in any case, or else by their position.
+ *
  * @param names in lower case, and in the order of the statement
  * @throws TransactionRequiredError
  */

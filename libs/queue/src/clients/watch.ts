@@ -8,6 +8,7 @@ export interface Gate {
   send<T>(run: () => Promise<T>, text?: string): Promise<T>;
   /**
    * For a statement whose end can't be seen, such as a cursor.
+   *
    * @returns what it has to wait for
    * @throws TransactionRequiredError
    */
@@ -41,7 +42,11 @@ export const nesting: readonly unknown[] = ['transaction', '$transaction', 'save
 
 export type Call = (...given: any[]) => any;
 
-/** Replaces a method of one object. @returns the function that restores it */
+/**
+ * Replaces a method of one object.
+ *
+ * @returns the function that restores it
+ */
 export function replaceMethod(object: object, name: string, by: (original: Call, given: any[]) => unknown): () => void {
   const own = Object.getOwnPropertyDescriptor(object, name)?.value as Call | undefined;
   const original: Call = (...given) => Reflect.apply(own ?? Object.getPrototypeOf(object)[name], object, given);
@@ -58,8 +63,9 @@ export function replaceMethod(object: object, name: string, by: (original: Call,
 }
 
 /**
- * Stops watching with the answer to the client's last statement, because the pool may hand the connection on right after it. A failed COMMIT
- * is not the last: most clients then send ROLLBACK, and a statement behind that would commit by itself.
+ * Stops watching with the answer to the client's last statement, because the pool may hand the connection on right
+ * after it. A failed COMMIT is not the last: most clients then send ROLLBACK, and a statement behind that would commit
+ * by itself.
  */
 export function sendOnConnection<T>(gate: Gate, stop: () => void, run: () => Promise<T>, text: string): Promise<T> {
   const isLast = gate.isClosed && /^\s*(COMMIT|END|ROLLBACK|ABORT)\b(?!.*\bTO\b)/i.test(text);

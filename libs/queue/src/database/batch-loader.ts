@@ -1,7 +1,7 @@
 const maxBatch = 1_000;
 /**
- * How long a batch that follows another one waits for more requests, in ms. With 100 webhooks in flight, this raised the rate from
- * 1,900 to 3,600 per second, since small statements cost as much as large ones.
+ * How long a batch that follows another one waits for more requests, in ms. With 100 webhooks in flight, this raised
+ * the rate from 1,900 to 3,600 per second, since small statements cost as much as large ones.
  */
 const gatherFor = 3;
 
@@ -12,8 +12,9 @@ interface Asked<Key, Answer> {
 }
 
 /**
- * Answers concurrent look-ups with few statements. Each batch contains everything that was asked during the previous one and
- * shortly after, so a single look-up runs immediately and a hundred share a statement. No answer is older than its question.
+ * Answers concurrent look-ups with few statements. Each batch contains everything that was asked during the previous
+ * one and shortly after, so a single look-up runs immediately and a hundred share a statement. No answer is older than
+ * its question.
  */
 export class BatchLoader<Key, Answer> {
   private asked: Asked<Key, Answer>[] = [];

@@ -11,6 +11,7 @@ SELECT NOT EXISTS (SELECT FROM pg_dist_node WHERE groupid <> own.groupid) AS "is
 
 /**
  * Undefined unless this is a node of a Citus cluster on which a change and its deliveries commit separately.
+ *
  * @param schema quoted
  */
 export async function citusObstacle(database: OwnDatabase, schema: string): Promise<Obstacle | undefined> {

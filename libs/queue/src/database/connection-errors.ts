@@ -25,8 +25,9 @@ export function guardHostConnections(dataSource: DataSource): void {
 export function isOutage(error: unknown): boolean {
   const code = propertyOf(error, 'code');
   if (typeof code !== 'string' || code.length !== 5) return true;
-  // SQLSTATE classes: 08 connection, 28 login, 3D database name, 53 resources, 57 operator intervention (shut-down, crash, cancel),
-  // 58 system, XX000 internal. XX001 and XX002 are damaged rows, which concern only the statements that read them.
+  // SQLSTATE classes: 08 connection, 28 login, 3D database name, 53 resources, 57 operator intervention (shut-down,
+  // crash, cancel), 58 system, XX000 internal. XX001 and XX002 are damaged rows, which concern only the statements that
+  // read them.
   return /^(08|28|3D|53|57|58|XX000)/.test(code) || code === 'EPIPE';
 }
 
@@ -45,7 +46,10 @@ export function codeOf(error: unknown): string {
 const lost =
   /^(Connection terminated|timeout exceeded when trying to connect|Query read timeout|Client has encountered)/;
 
-/** Whether a statement failed because its connection was closed, reset or silent. 08P01 is left out: a wrong statement can cause it. */
+/**
+ * Whether a statement failed because its connection was closed, reset or silent. 08P01 is left out: a wrong statement
+ * can cause it.
+ */
 export function isConnectionLost(error: unknown): boolean {
   const code = propertyOf(error, 'code');
   if (typeof code === 'string') return /^(E[A-Z]+$|080|57P0)/.test(code);

@@ -18,6 +18,7 @@ interface Credentials {
 /**
  * Connection options for `pg` from the application's `DataSource`, mapped like TypeORM does it, including `extra`. With
  * replication, they are those of the primary.
+ *
  * @param overrides from the option `connection`
  */
 export function connectionOptionsOf(dataSource: DataSource, overrides: PoolConfig = {}): PoolConfig {

@@ -17,7 +17,10 @@ import { OwnClient } from './own-client';
 
 /** How long a shutdown waits for connections to close, in ms. A frozen connection never closes. */
 const closePatience = 1_000;
-/** How long a connection that has been idle may take to answer `BEGIN`, in ms. If it was only slow, that costs a new connection. */
+/**
+ * How long a connection that has been idle may take to answer `BEGIN`, in ms. If it was only slow, that costs a new
+ * connection.
+ */
 const idlePatience = 2_000;
 
 /** How a transaction begins. */
@@ -33,8 +36,8 @@ interface Opening {
 }
 
 /**
- * Every pool of the module. A failover or a firewall affects all connections at once. So if one turns out to be dead, silent or read-only,
- * the pool replaces all that are open, and runs the statement once more if that is safe.
+ * Every pool of the module. A failover or a firewall affects all connections at once. So if one turns out to be dead,
+ * silent or read-only, the pool replaces all that are open, and runs the statement once more if that is safe.
  */
 export class ConnectionPool {
   private readonly logger = new DeliveriesLogger();
@@ -60,7 +63,9 @@ export class ConnectionPool {
   }
 
   /**
-   * Begins a transaction. The caller ends it, and releases the connection. If new connections are read-only too, it gets one of them.
+   * Begins a transaction. The caller ends it, and releases the connection. If new connections are read-only too, it
+   * gets one of them.
+   *
    * @throws the driver's error
    */
   async begin(opening: Opening = {}, mayRepeat = true): Promise<PoolClient> {
@@ -89,6 +94,7 @@ export class ConnectionPool {
 
   /**
    * Runs one statement. If it fails, the connection is closed, because the statement may still be running.
+   *
    * @param mayRepeat whether it is harmless to run it twice: a lost connection doesn't tell whether it has run
    * @throws the driver's error
    */
@@ -115,8 +121,8 @@ export class ConnectionPool {
   }
 
   /**
-   * Writes a statement to a socket in this tick, for a process that is exiting. PostgreSQL runs it although the client is gone. It may
-   * get lost, for example if no connection is open.
+   * Writes a statement to a socket in this tick, for a process that is exiting. PostgreSQL runs it although the client
+   * is gone. It may get lost, for example if no connection is open.
    */
   sendAtExit(text: string): void {
     const all = [...this.connections];
@@ -145,7 +151,11 @@ export class ConnectionPool {
     }
   }
 
-  /** Closes a connection after an error. @returns whether another connection might have succeeded */
+  /**
+   * Closes a connection after an error.
+   *
+   * @returns whether another connection might have succeeded
+   */
   private discard(client: PoolClient, error: unknown): boolean {
     // 25006: read_only_sql_transaction
     const isFault = isConnectionLost(error) || codeOf(error) === '25006';

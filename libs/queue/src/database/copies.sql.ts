@@ -17,17 +17,21 @@ export const isSubscribed = (schema: string): string => `EXISTS (
    WHERE r.srrelid = '${schema}.deliveries'::regclass AND s.subenabled)`;
 
 /**
- * The stored identity `i` has other OIDs. A restored dump usually has new ones. A copy made with CREATE DATABASE … TEMPLATE keeps the OIDs
- * of its tables, but has a new one for the database.
+ * The stored identity `i` has other OIDs. A restored dump usually has new ones. A copy made with CREATE DATABASE …
+ * TEMPLATE keeps the OIDs of its tables, but has a new one for the database.
  */
 const hasOtherOids = `(i.table_oid <> i.tableoid OR i.database_oid <> ${databaseOid})`;
 
-/** The row `i` is still the one that a process wrote: a restore writes it again, and pg_upgrade doesn't. Null if it has no stamp. */
+/**
+ * The row `i` is still the one that a process wrote: a restore writes it again, and pg_upgrade doesn't. Null if it has
+ * no stamp.
+ */
 const isOriginalRow = 'i.written_by::xid = i.xmin';
 
 /**
- * The row `i` was written before its table was created, as only pg_upgrade can arrange. This rules out a restore that happens to get the
- * transaction id of the stamp. The catalog row of `ctid` never changes, and its 32-bit xmin gets its epoch from the current snapshot.
+ * The row `i` was written before its table was created, as only pg_upgrade can arrange. This rules out a restore that
+ * happens to get the transaction id of the stamp. The catalog row of `ctid` never changes, and its 32-bit xmin gets its
+ * epoch from the current snapshot.
  */
 const isOlderThanTable = `i.written_by::text::bigint < (
   SELECT now.xid - ((now.xid - a.xmin::text::bigint) & 4294967295)
@@ -35,8 +39,10 @@ const isOlderThanTable = `i.written_by::text::bigint < (
    WHERE a.attrelid = i.tableoid AND a.attnum = -1)`;
 
 /**
- * The definition of a copy, for the stored identity `i`. Equal OIDs prove nothing on another cluster, because two restores can get the same.
- * There, only an upgrade in place is the original. If the cluster is unknown, a row that was written again counts as a restore.
+ * The definition of a copy, for the stored identity `i`. Equal OIDs prove nothing on another cluster, because two
+ * restores can get the same. There, only an upgrade in place is the original. If the cluster is unknown, a row that was
+ * written again counts as a restore.
+ *
  * @param systemIdentifier an SQL expression; null if the role may not read it
  */
 export const isCopy = (
@@ -46,7 +52,10 @@ export const isCopy = (
   WHEN false THEN (${isOriginalRow} AND ${isOlderThanTable}) IS NOT TRUE
   ELSE (${isOriginalRow}) IS FALSE END)`;
 
-/** {@link isCopy} has to judge the stored identity `i`. Claims can't, since not every role may read the system identifier. */
+/**
+ * {@link isCopy} has to judge the stored identity `i`. Claims can't, since not every role may read the system
+ * identifier.
+ */
 export const isInDoubt = `(${hasOtherOids} OR (${isOriginalRow}) IS NOT TRUE)`;
 
 /** The deliveries may belong to another database, whether or not `CopyCheck` has stored a pause yet. */

@@ -7,13 +7,14 @@ const setting = 'deliveries.call';
 /** A function of the schema that writes in the caller's transaction. It takes `jsonb` and returns `text`. */
 export class GuardedFunction {
   /**
-   * The first statement of a call: it enters the transaction, and calls the function at once if that is safe. Otherwise `answer` is
-   * null. $1 token · $2 the module's home · $3 argument · $4 a spent token
+   * The first statement of a call: it enters the transaction, and calls the function at once if that is safe. Otherwise
+   * `answer` is null. $1 token · $2 the module's home · $3 argument · $4 a spent token
    *
-   * - Only an id that was assigned before this statement proves that a transaction is open. Timestamps don't: with parameters, those of
-   *   statement and transaction differ even without BEGIN. So `answer` comes before the column that assigns an id.
-   * - In a database without the function, naming it would abort the caller's transaction. `query_to_xml` is PostgreSQL's way to run
-   *   dynamic SQL in a query. Its text is constant and returns no column, so it needs no XML support.
+   * - Only an id that was assigned before this statement proves that a transaction is open. Timestamps don't: with
+   *   parameters, those of statement and transaction differ even without BEGIN. So `answer` comes before the column
+   *   that assigns an id.
+   * - In a database without the function, naming it would abort the caller's transaction. `query_to_xml` is PostgreSQL's
+   *   way to run dynamic SQL in a query. Its text is constant and returns no column, so it needs no XML support.
    */
   readonly opening: PreparedStatement;
   /** For a transaction that has been entered. $2 argument */

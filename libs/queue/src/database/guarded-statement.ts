@@ -2,17 +2,19 @@ import { prepared, type PreparedStatement } from './host-connection';
 import { ownTypes } from './type-parsers';
 
 /**
- * A transaction-local setting that lists the running calls of a transaction. It disappears with the transaction, and with a
- * savepoint that is rolled back.
+ * A transaction-local setting that lists the running calls of a transaction. It disappears with the transaction, and
+ * with a savepoint that is rolled back.
  */
 const setting = 'deliveries.open';
 
 /**
- * SQL condition: the transaction or savepoint in which a call began is still open. The parameter is the call's token, or null
- * if TypeORM's events guarantee it.
+ * SQL condition: the transaction or savepoint in which a call began is still open. The parameter is the call's token,
+ * or null if TypeORM's events guarantee it.
  *
- * It is part of the statement that writes, because no client can tell in time: many still send a statement while ROLLBACK is
- * running. It would run after it, in no transaction or in that of the next request. An SQL error would abort that one.
+ * It is part of the statement that writes, because no client can tell in time: many still send a statement while
+ * ROLLBACK is running. It would run after it, in no transaction or in that of the next request. An SQL error would
+ * abort that one.
+ *
  * @internal
  */
 export const isOpen = (parameter = '$1'): string =>
@@ -25,8 +27,9 @@ const homeParts = (schema: string): string =>
 export const homeSql = (schema: string): string => `concat(${homeParts(schema)})`;
 
 /**
- * A column that adds a token to the list, and returns what identifies the transaction and the database. Many clients have it parsed
- * at each call, and separate columns would cost a sixth more. $1 token
+ * A column that adds a token to the list, and returns what identifies the transaction and the database. Many clients
+ * have it parsed at each call, and separate columns would cost a sixth more. $1 token
+ *
  * @param spent SQL for a token to remove from the list
  */
 export const enterColumn = (schema: string, spent = "''"): string =>
@@ -45,8 +48,9 @@ interface Text {
 }
 
 /**
- * A statement for the caller's transaction, whose parameters are passed as text. Each of its parts that writes needs the condition
- * {@link isOpen}.
+ * A statement for the caller's transaction, whose parameters are passed as text. Each of its parts that writes needs
+ * the condition {@link isOpen}.
+ *
  * @internal
  */
 export class GuardedStatement {
@@ -60,8 +64,8 @@ export class GuardedStatement {
   /**
    * @param parts the statement's CTEs
    * @param options.rows a query of what it returns, as text, boolean or integer
-   * @param options.name prepares the statement. Only for those that don't search tables: a plan that was made while a table
-   *   was small reads all of it later. It must cast each parameter to one type only
+   * @param options.name prepares the statement. Only for those that don't search tables: a plan that was made while a
+   *   table was small reads all of it later. It must cast each parameter to one type only
    * @param options.token the parameter with the call's token
    */
   constructor(parts: string, options: { rows?: string; name?: string; token?: string } = {}) {
@@ -69,7 +73,8 @@ export class GuardedStatement {
     const answer = rows === undefined ? "'[]'" : `coalesce((SELECT json_agg(r) FROM (${rows}) AS r)::text, '[]')`;
     const named = (text: string): Text => ({ text, name: name && prepared(name, text).name });
     const plain = `WITH ${parts} ${rows ?? 'SELECT WHERE false'}`;
-    // `pg` sends text as it is, so parameters can have their final types. Statements without a name may contain a caller's SQL.
+    // `pg` sends text as it is, so parameters can have their final types. Statements without a name may contain a
+    // caller's SQL.
     const typed = name ? plain.replaceAll(/(\$\d+)::text::/g, '$1::') : plain;
     this.plain = { ...named(typed.replaceAll(isOpen(token), () => `${token}::text IS NULL`)), types: ownTypes };
     this.answered = named(`WITH ${parts} SELECT CASE WHEN ${isOpen(token)} THEN ${answer} END AS answer`);
@@ -77,8 +82,9 @@ export class GuardedStatement {
 }
 
 /**
- * Calls a function of the schema that checks the token itself. It takes text, the token first, and returns text, or null if the
- * transaction has ended. The statement is so short that it costs little where it can't be prepared.
+ * Calls a function of the schema that checks the token itself. It takes text, the token first, and returns text, or
+ * null if the transaction has ended. The statement is so short that it costs little where it can't be prepared.
+ *
  * @internal
  */
 export function guardedCall(schema: string, name: string, parameters: number): GuardedStatement {
@@ -87,8 +93,9 @@ export function guardedCall(schema: string, name: string, parameters: number): G
 }
 
 /**
- * A `Shortcut` for a function that doesn't enter the transaction itself. Only an id that was assigned before the statement proves that a
- * transaction is open. $1 token · $2 the module's home
+ * A `Shortcut` for a function that doesn't enter the transaction itself. Only an id that was assigned before the
+ * statement proves that a transaction is open. $1 token · $2 the module's home
+ *
  * @param call SQL that writes, and returns text
  */
 export function enteringCall(schema: string, call: string): GuardedStatement {

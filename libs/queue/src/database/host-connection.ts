@@ -14,8 +14,9 @@ interface HostConnection {
 const known = new WeakMap<PoolClient, HostConnection>();
 
 /**
- * Queries the properties of a connection. A pooler makes up the process id that clients receive when they connect, so an id
- * that differs from `pg_backend_pid()` reveals a pooler.
+ * Queries the properties of a connection. A pooler makes up the process id that clients receive when they connect, so
+ * an id that differs from `pg_backend_pid()` reveals a pooler.
+ *
  * @param check called right before the query, which runs once per connection
  */
 export async function hostConnection(client: PoolClient, check?: () => void): Promise<HostConnection> {
@@ -80,7 +81,9 @@ export function prepared(name: string, text: string): PreparedStatement {
 }
 
 /**
- * Sends a statement in the tick of the call, prepared if the connection allows it. The first one on a connection also finds that out.
+ * Sends a statement in the tick of the call, prepared if the connection allows it. The first one on a connection also
+ * finds that out.
+ *
  * @param statement a SELECT of one row that ends with its columns
  */
 export async function selectPrepared<Row extends object>(

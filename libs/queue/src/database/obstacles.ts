@@ -1,8 +1,8 @@
 import { DeliveriesLogger } from '../process/deliveries-logger';
 
 /**
- * A problem that prevents deliveries from being sent. Operators can read it, so it must not contain secrets or text from a
- * receiver.
+ * A problem that prevents deliveries from being sent. Operators can read it, so it must not contain secrets or text
+ * from a receiver.
  */
 export interface Obstacle {
   /** The problem, as a sentence. Leave out numbers that keep changing: each new text is logged again. */
@@ -13,7 +13,10 @@ export interface Obstacle {
   readonly solved?: string;
   /** Readiness lists it but stays `up`. For states that may be intended or may last. Default: false. */
   readonly isNote?: boolean;
-  /** A state in the tables, such as a pause, which the dashboard shows by itself. It is logged as a warning. Default: false. */
+  /**
+   * A state in the tables, such as a pause, which the dashboard shows by itself. It is logged as a warning. Default:
+   * false.
+   */
   readonly isStored?: boolean;
 }
 
@@ -24,11 +27,11 @@ export interface CurrentObstacle extends Obstacle {
 }
 
 /**
- * The problems that currently prevent this process from sending deliveries. Each one is logged when it appears and when it is
- * solved. Until then, readiness and the dashboard show it.
+ * The problems that currently prevent this process from sending deliveries. Each one is logged when it appears and when
+ * it is solved. Until then, readiness and the dashboard show it.
  *
- * Code that sends deliveries injects this class (`deliveriesToken(Obstacles, name)` for a named module) and reports problems.
- * Reporting the same problem again is fine:
+ * Code that sends deliveries injects this class (`deliveriesToken(Obstacles, name)` for a named module) and reports
+ * problems. Reporting the same problem again is fine:
  *
  * ```ts
  * obstacles.report('email:relay', { problem: 'Emails are not sent: no relay is set.', action: 'Set SMTP_URL.' });

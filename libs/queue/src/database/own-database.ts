@@ -21,8 +21,9 @@ const shortestIdle = 5_000;
 const connectTimeout = 5_000;
 
 /**
- * Reads follow the order of an index and stop early. With poor statistics, the planner may prefer a sequential or bitmap scan,
- * whose cost grows with the table. Parallel workers and JIT compilation take longer to start than these reads take.
+ * Reads follow the order of an index and stop early. With poor statistics, the planner may prefer a sequential or
+ * bitmap scan, whose cost grows with the table. Parallel workers and JIT compilation take longer to start than these
+ * reads take.
  */
 const readOnly: Settings = {
   transaction_read_only: 'on',
@@ -34,16 +35,16 @@ const readOnly: Settings = {
 };
 
 /**
- * A column that keeps the server from ending the idle connection, which would fail a statement that is sent at that moment. A pooler
- * makes up process ids, so its shared sessions are left alone.
+ * A column that keeps the server from ending the idle connection, which would fail a statement that is sent at that
+ * moment. A pooler makes up process ids, so its shared sessions are left alone.
  */
 export const stayConnected = (client: object): string =>
   `CASE WHEN pg_backend_pid() = ${Number(propertyOf(client, 'processID')) || 0} THEN set_config('idle_session_timeout', '0', false) END`;
 
 /**
- * The connections for everything that the module reads and writes apart from sending: operations, metrics, health checks,
- * migrations, and the tables of other libraries. They are opened when needed, so that these neither wait for the pools of the
- * application and the workers, nor take connections from them.
+ * The connections for everything that the module reads and writes apart from sending: operations, metrics, health
+ * checks, migrations, and the tables of other libraries. They are opened when needed, so that these neither wait for
+ * the pools of the application and the workers, nor take connections from them.
  */
 export class OwnDatabase implements OnApplicationShutdown {
   private readonly pool: ConnectionPool;
@@ -68,6 +69,7 @@ export class OwnDatabase implements OnApplicationShutdown {
 
   /**
    * Runs statements in a read-only transaction, with settings for reads that follow an index.
+   *
    * @param timeout of each statement, in ms
    * @throws RequestTimeoutError; DatabaseUnreachableError if there is no response at all
    */
@@ -77,6 +79,7 @@ export class OwnDatabase implements OnApplicationShutdown {
 
   /**
    * Runs statements in a READ COMMITTED transaction.
+   *
    * @param timeout of each statement and of the pauses between them, in ms; 0 for none
    * @throws RequestTimeoutError; DatabaseUnreachableError if there is no response at all
    */

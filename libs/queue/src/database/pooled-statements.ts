@@ -31,7 +31,11 @@ const noFunctions: Survey = { callable: [], isAnyForbidden: false, obstacle: '',
 /** How long a survey counts, and how long statements run without functions after a call was refused. In ms. */
 const [surveyEvery, afterRefusal] = [300_000, 10_000];
 
-/** A column that notes {@link Survey.obstacle} before the transaction overrides it. @param timeout what a statement may take, in ms */
+/**
+ * A column that notes {@link Survey.obstacle} before the transaction overrides it.
+ *
+ * @param timeout what a statement may take, in ms
+ */
 function noteObstacle(timeout: number): string {
   const isShorter = (name: string): string =>
     `WHEN nullif(current_setting('${name}', true), '0')::interval < interval '${timeout} ms' THEN '${name}'`;
@@ -52,10 +56,12 @@ SELECT coalesce(json_agg(proname) FILTER (WHERE may), '[]') AS callable, bool_an
 const isRefused = (error: unknown): boolean => !isOutage(error) || codeOf(error) === '57014';
 
 /**
- * Runs the workers' statements behind a pooler in transaction mode, where a session keeps neither their settings nor prepared statements.
+ * Runs the workers' statements behind a pooler in transaction mode, where a session keeps neither their settings nor
+ * prepared statements.
  *
- * Migrations have created a function for each frequent statement, which carries the settings and keeps the plan. A call takes one round
- * trip. Any other statement is planned each time, in a transaction with the settings, which takes three.
+ * Migrations have created a function for each frequent statement, which carries the settings and keeps the plan. A call
+ * takes one round trip. Any other statement is planned each time, in a transaction with the settings, which takes
+ * three.
  */
 export class PooledStatements {
   private readonly logger = new DeliveriesLogger();
@@ -85,7 +91,8 @@ export class PooledStatements {
     if (!this.functionNames.has(name)) this.functionNames.set(name, functionNameOf(this.schema, name, text));
     const callee = this.functionNames.get(name)!;
     if (!callable.includes(callee)) return this.inTransaction({ text, values });
-    // A point in time, because a pooler may pass a call on long after its client has left. A transaction just gets no COMMIT then.
+    // A point in time, because a pooler may pass a call on long after its client has left. A transaction just gets no
+    // COMMIT then.
     const all = [...values, obstacle || !this.timeout ? null : clock + performance.now() + this.timeout];
     const call = {
       text: `SELECT * FROM ${this.schema}.${callee}(${all.map((_, n) => `$${n + 1}`).join()})`,
@@ -129,8 +136,9 @@ export class PooledStatements {
 
   private adviceFor({ isAnyForbidden, obstacle }: Survey): string | undefined {
     const cost = 'Through the pooler, each statement of the workers takes three round trips instead of one';
-    if (isAnyForbidden)
+    if (isAnyForbidden) {
       return `${cost}, and is planned again. Grant their role EXECUTE on the functions ${this.schema}.worker_*.`;
+    }
     return obstacle ? `${cost}, because of ${obstacle}. Set it to PostgreSQL's default for their role.` : undefined;
   }
 

@@ -43,8 +43,8 @@ export class QueueSchema {
   }
 
   /**
-   * Applies missing migrations. A lock lets only one process do so at a time. Each step has its own transaction, so that writers catch up
-   * between steps. New tables, and those of 0.1.0, have no writers and get all steps or none.
+   * Applies missing migrations. A lock lets only one process do so at a time. Each step has its own transaction, so
+   * that writers catch up between steps. New tables, and those of 0.1.0, have no writers and get all steps or none.
    */
   async migrate({ timeout, report, onApplied }: MigrateOptions = {}): Promise<readonly MigrationStep[]> {
     const warn = report ?? ((sentence: string): void => this.logger.warn(sentence));

@@ -42,26 +42,31 @@ export function refusedSettings({ replicationRole, floatDigits }: Server): Obsta
       problem: `${name} is ${value}, so PostgreSQL ${effect}.`,
       action: `Reset it for the server, the database and the role, as in ALTER DATABASE … RESET ${name}.`,
     });
-  if (replicationRole === 'replica')
+  if (replicationRole === 'replica') {
     refuse(
       'session_replication_role',
       replicationRole,
       'skips the triggers and foreign keys that keep deliveries consistent',
     );
+  }
   // A time in ms has 13 digits, and PostgreSQL prints 15 plus this setting.
-  if (floatDigits < -2)
+  if (floatDigits < -2) {
     refuse('extra_float_digits', floatDigits, 'rounds the times that it returns in your transactions');
+  }
   return refused;
 }
 
 /**
- * Checks the server at startup. A read-only database is no reason to refuse, since that may end by itself: workers report it.
+ * Checks the server at startup. A read-only database is no reason to refuse, since that may end by itself: workers
+ * report it.
+ *
  * @throws DeliveriesOptionsError that names the setting
  */
 export async function checkServer(database: OwnDatabase, obstacles: Obstacles): Promise<void> {
   const server = await readServer(database);
   const [refused, encoding] = [refusedSettings(server), encodingObstacle(server)];
-  if (refused.length > 0)
+  if (refused.length > 0) {
     throw new DeliveriesOptionsError(`DeliveriesModule: ${refused.map(obstacleInWords).join(' ')}`);
+  }
   if (encoding) obstacles.report('encoding', encoding);
 }

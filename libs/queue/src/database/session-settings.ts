@@ -14,8 +14,9 @@ export const printSettings: Settings = {
 export const syntaxSettings: Settings = { standard_conforming_strings: 'on', transform_null_equals: 'off' };
 
 /**
- * Settings that change how values are printed or read. A server, a database, a role or a URL may have other defaults, so every
- * connection of the module sets them. Statements in the application's transactions can't, and must not depend on them.
+ * Settings that change how values are printed or read. A server, a database, a role or a URL may have other defaults,
+ * so every connection of the module sets them. Statements in the application's transactions can't, and must not depend
+ * on them.
  */
 export const plainSettings: Settings = {
   ...printSettings,
@@ -33,6 +34,9 @@ export function setConfig(settings: Settings, scope: 'session' | 'transaction'):
   return [...Object.entries(settings).map(set), noLimit].join(', ');
 }
 
-/** Columns that apply these settings to one transaction, because behind a pooler the session is shared with other clients. */
+/**
+ * Columns that apply these settings to one transaction, because behind a pooler the session is shared with other
+ * clients.
+ */
 export const localSettings = (settings: Settings): string =>
   setConfig({ ...plainSettings, ...settings }, 'transaction');

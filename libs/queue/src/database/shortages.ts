@@ -28,6 +28,7 @@ const causes: Readonly<Record<string, readonly [problem: string, action: string,
 
 /**
  * Explains an error with which PostgreSQL refuses work for lack of a resource. Undefined for other errors.
+ *
  * @internal
  */
 export function shortageOf(error: unknown): Obstacle | undefined {
@@ -53,8 +54,9 @@ interface Shortage {
 }
 
 /**
- * Reports each shortage once, and once more when it is over. An answer alone proves nothing: a server with a full disk still reads, and
- * stores what fits into its pages. So the refused statements must succeed, or an outcome must be stored, and nothing be refused for a while.
+ * Reports each shortage once, and once more when it is over. An answer alone proves nothing: a server with a full disk
+ * still reads, and stores what fits into its pages. So the refused statements must succeed, or an outcome must be
+ * stored, and nothing be refused for a while.
  */
 export class Shortages {
   private readonly byCode = new Map<string, Shortage>();

@@ -12,8 +12,8 @@ const control =
   /^\s*(?:(BEGIN|START\s+TRANSACTION)\b|SAVEPOINT\s+(\S+)|RELEASE\s+(?:SAVEPOINT\s+)?(\S+)|ROLLBACK\s+(?:(?:WORK|TRANSACTION)\s+)?TO\s+(?:SAVEPOINT\s+)?(\S+)|(COMMIT|END|PREPARE\s+TRANSACTION)\b(?!\s+PREPARED)|(?:ROLLBACK|ABORT)\b(?!\s+PREPARED))/i;
 
 /**
- * Finds the statements of a query that begin or end transactions and savepoints, in order. It runs twice for each query of
- * the application, so the common cases return first.
+ * Finds the statements of a query that begin or end transactions and savepoints, in order. It runs twice for each query
+ * of the application, so the common cases return first.
  */
 export function controlsIn(query: string): TransactionControl[] {
   if (query === 'START TRANSACTION') return [{ does: 'begin', savepoint: '' }];

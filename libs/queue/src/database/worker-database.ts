@@ -15,8 +15,8 @@ import { textResults } from './type-parsers';
 import { ofLongerWork, workerSettings } from './worker-settings';
 
 /**
- * In ms. Longer than any statement of a healthy worker takes, and far shorter than the lease, so that a frozen connection is
- * dropped in time.
+ * In ms. Longer than any statement of a healthy worker takes, and far shorter than the lease, so that a frozen
+ * connection is dropped in time.
  */
 const statementDeadline = 10_000;
 
@@ -28,6 +28,7 @@ const mark = 'deliveries.session';
 
 /**
  * Options for a pool whose connections have the workers' settings, or fail if there is a pooler in between.
+ *
  * @param onReadOnly polls never fail on a standby, and find nothing if it lags
  */
 function ownSession(config: PoolConfig, onReadOnly: (client: ClientBase) => void): PoolConfig {
@@ -61,9 +62,9 @@ function ownSession(config: PoolConfig, onReadOnly: (client: ClientBase) => void
 class SettingsLostError extends Error {}
 
 /**
- * Whether an error is typical of a pooler. Poolers refuse session settings at startup (PgBouncer: 08P01, others: 0A000) or
- * ignore them. Prepared statements are missing when another connection serves the next transaction (26000), or exist already
- * (42P05). Neon's proxy uses XX000 for many errors, so only the message tells.
+ * Whether an error is typical of a pooler. Poolers refuse session settings at startup (PgBouncer: 08P01, others: 0A000)
+ * or ignore them. Prepared statements are missing when another connection serves the next transaction (26000), or exist
+ * already (42P05). Neon's proxy uses XX000 for many errors, so only the message tells.
  */
 function isFromPooler(error: unknown): boolean {
   if (error instanceof SettingsLostError) return true;
@@ -76,11 +77,11 @@ function isFromPooler(error: unknown): boolean {
 const lastAnswers = 100;
 
 /**
- * A small connection pool for the workers, so that claims and outcomes don't wait when the application has used up its own
- * pool, and workers don't take connections from it.
+ * A small connection pool for the workers, so that claims and outcomes don't wait when the application has used up its
+ * own pool, and workers don't take connections from it.
  *
- * Each statement is its own transaction, and is prepared once per connection. After a failed statement the connection is
- * closed, because a statement that timed out may still be running on it.
+ * Each statement is its own transaction, and is prepared once per connection. After a failed statement the connection
+ * is closed, because a statement that timed out may still be running on it.
  */
 export class WorkerDatabase implements OnApplicationShutdown {
   readonly shortages: Shortages;
@@ -129,6 +130,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
 
   /**
    * Runs one statement.
+   *
    * @param name name of the prepared statement, different for each text
    * @param options.mayRepeat it is harmless to run it twice, so it gets another connection if an idle one has died
    * @throws the driver's error. The start and the end of an outage or a shortage are reported here.
@@ -149,6 +151,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
 
   /**
    * Runs several statements in one READ COMMITTED transaction on one connection, each planned with its values.
+   *
    * @param options.deadline timeout of each statement, in ms
    * @param options.signal closes the connection when it aborts, which rolls the transaction back
    * @throws any error thrown by `work`, after the rollback
@@ -238,8 +241,8 @@ export class WorkerDatabase implements OnApplicationShutdown {
   }
 
   /**
-   * Closes the previous pool after its last statement. A statement that was still waiting for a connection would otherwise
-   * wait forever.
+   * Closes the previous pool after its last statement. A statement that was still waiting for a connection would
+   * otherwise wait forever.
    */
   private endDirect(): void {
     if (!this.direct || this.underWay > 0) return;
@@ -268,8 +271,8 @@ export class WorkerDatabase implements OnApplicationShutdown {
   }
 
   /**
-   * Reports the start and the end of an outage, once each. The result of a statement that was sent before the last change is
-   * ignored, because it says nothing about the current state.
+   * Reports the start and the end of an outage, once each. The result of a statement that was sent before the last
+   * change is ignored, because it says nothing about the current state.
    */
   private async watched<T>(statement: string, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     const askedAt = performance.now();

@@ -4,14 +4,14 @@ import { localSettings, printSettings, type Settings, syntaxSettings } from './s
  * Session settings for all statements of the workers.
  *
  * - READ COMMITTED: a database or a role may have another default, with which a claim fails instead of skipping rows.
- * - No sequential scans: a plan that was cached while the table was small reads all of it after it has grown, until the next
- *   ANALYZE. With 100,000 rows, a claim of ten heads takes 320 ms instead of 8 ms. Every statement of the workers has an
- *   index.
- * - No bitmap scans: they look cheap after a drained table was vacuumed, but read a whole backlog to find its first row. With 10,000
- *   ordering keys, a claim then reaches its timeout.
- * - No hash joins and no merge joins: a generic plan assumes that LIMIT returns a tenth of all rows. With 50,000 deliveries
- *   waiting in a lane, it reads the whole primary key to claim two of them, which takes 18 ms instead of 0.5 ms. The
- *   statements only join a batch with its rows, which are looked up one by one.
+ * - No sequential scans: a plan that was cached while the table was small reads all of it after it has grown, until the
+ *   next ANALYZE. With 100,000 rows, a claim of ten heads takes 320 ms instead of 8 ms. Every statement of the workers
+ *   has an index.
+ * - No bitmap scans: they look cheap after a drained table was vacuumed, but read a whole backlog to find its first row.
+ *   With 10,000 ordering keys, a claim then reaches its timeout.
+ * - No hash joins and no merge joins: a generic plan assumes that LIMIT returns a tenth of all rows. With 50,000
+ *   deliveries waiting in a lane, it reads the whole primary key to claim two of them, which takes 18 ms instead of 0.5
+ *   ms. The statements only join a batch with its rows, which are looked up one by one.
  * - No JIT compilation: before PostgreSQL 18, the settings above add 10^10 to the estimated cost of some plans, which
  *   PostgreSQL then compiles at each execution. A claim of lanes takes 1 s of CPU time instead of 1 ms.
  * - Generic plans (PostgreSQL 12 and later): by default, PostgreSQL considers a plan for a list with one element cheaper
@@ -36,7 +36,10 @@ export const ofOneStatement = localSettings(transactionSettings);
 /** Longer work, such as clean-up, reads many rows and may need a bitmap scan. */
 export const ofLongerWork = localSettings({ ...transactionSettings, enable_bitmapscan: 'on' });
 
-/** The same for the functions that workers call behind a pooler. A change gives each of them a new name, and needs a migration. */
+/**
+ * The same for the functions that workers call behind a pooler. A change gives each of them a new name, and needs a
+ * migration.
+ */
 export const functionSettings: Record<'running' | 'printing', Settings> = {
   running: { ...workerSettings, ...syntaxSettings, plan_cache_mode: 'force_generic_plan' },
   printing: printSettings,

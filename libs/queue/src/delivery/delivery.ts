@@ -19,8 +19,8 @@ export interface Delivery<Payload = unknown, Recipient = unknown> {
   /** The lane in which it shares the channel's slots with others; null for none. */
   readonly lane: string | null;
   /**
-   * The tenant whose lane this is; the lane itself if none was given, and null without a lane.
-   * Always a `string` or `null`. Optional and `any`, so that objects built without it compile.
+   * The tenant whose lane this is; the lane itself if none was given, and null without a lane. Always a `string` or
+   * `null`. Optional and `any`, so that objects built without it compile.
    */
   readonly tenant?: any;
   readonly createdAt: Date;
@@ -41,10 +41,10 @@ export interface Attempt {
   /** Milliseconds until the deadline of the attempt. */
   remaining(): number;
   /**
-   * Checks in the database whether this attempt may still send the delivery: no other worker has claimed it, no operator has
-   * cancelled it, and neither its lease nor its deadline has passed. Use it in channels that do something slow before they
-   * send. If it returns false, don't send. The outcome is then ignored, unless only the time had run out: then it counts as
-   * an attempt.
+   * Checks in the database whether this attempt may still send the delivery: no other worker has claimed it, no
+   * operator has cancelled it, and neither its lease nor its deadline has passed. Use it in channels that do something
+   * slow before they send. If it returns false, don't send. The outcome is then ignored, unless only the time had run
+   * out: then it counts as an attempt.
    */
   isHeld(): Promise<boolean>;
 }
@@ -54,14 +54,15 @@ export interface DeliveryEvent<Type extends string = string, Payload = unknown> 
   /** What happened, for example `account_created`: 1 to 200 characters. */
   readonly type: Type;
   /**
-   * What the event is about, such as the ids of the objects that changed. It is stored, so leave out addresses and secrets.
+   * What the event is about, such as the ids of the objects that changed. It is stored, so leave out addresses and
+   * secrets.
    */
   readonly payload?: Payload;
   /** Who did it: 1 to 200 characters. */
   readonly actor?: string;
   /**
-   * What it is about, such as the id of an order. Operators search for it, and see it beside each of the event's deliveries. It has no
-   * effect on sending.
+   * What it is about, such as the id of an order. Operators search for it, and see it beside each of the event's
+   * deliveries. It has no effect on sending.
    */
   readonly subject?: string | number | bigint | null | undefined;
 }
@@ -69,14 +70,15 @@ export interface DeliveryEvent<Type extends string = string, Payload = unknown> 
 /** A delivery to be recorded. It is stored as a copy: later changes to the data that it was made from don't affect it. */
 export interface DeliveryDraft<Payload = unknown, Recipient = unknown> {
   /**
-   * Id of the delivery, a new UUID of version 7. Set it if the payload is encrypted and bound to the id. Default: generated.
+   * Id of the delivery, a new UUID of version 7. Set it if the payload is encrypted and bound to the id. Default:
+   * generated.
    */
   readonly id?: string;
   /** The destination as operators see it on the dashboard and in commands: 1 to 500 characters, without secrets. */
   readonly destination: string;
   /**
-   * Everything that `send` needs: at most 256 KiB of JSON, with numbers like `1e308` written out. It is stored as is, so
-   * never include a plaintext secret.
+   * Everything that `send` needs: at most 256 KiB of JSON, with numbers like `1e308` written out. It is stored as is,
+   * so never include a plaintext secret.
    */
   readonly payload: Payload;
   /** The recipient, by which a purge finds the delivery: at most 2 KiB of JSON. */
@@ -84,20 +86,20 @@ export interface DeliveryDraft<Payload = unknown, Recipient = unknown> {
   /** What this delivery is about, for operators. Default: the subject of its event. */
   readonly subject?: DeliveryEvent['subject'];
   /**
-   * Deliveries of this channel with the same key are sent one at a time, in the order in which their transactions commit. A
-   * delivery that has failed or is waiting for a retry blocks those behind it. 1 to 255 characters.
+   * Deliveries of this channel with the same key are sent one at a time, in the order in which their transactions
+   * commit. A delivery that has failed or is waiting for a retry blocks those behind it. 1 to 255 characters.
    */
   readonly orderingKey?: string;
   /**
-   * Groups deliveries that compete for the channel's slots, for example by endpoint or client id: 1 to 255 characters. While
-   * other lanes have deliveries waiting, a lane gets no more than its share of the slots. If a receiver asks for a pause,
-   * its whole lane is held. Don't use a bare host name, which several tenants may share.
+   * Groups deliveries that compete for the channel's slots, for example by endpoint or client id: 1 to 255 characters.
+   * While other lanes have deliveries waiting, a lane gets no more than its share of the slots. If a receiver asks for
+   * a pause, its whole lane is held. Don't use a bare host name, which several tenants may share.
    */
   readonly lane?: string;
   /**
-   * The customer that the lane belongs to, for example an account id: 1 to 255 characters. Tenants share the channel's slots
-   * first, so one with a thousand slow endpoints doesn't delay the others. Requires a `lane`. Default: each lane is its own
-   * tenant.
+   * The customer that the lane belongs to, for example an account id: 1 to 255 characters. Tenants share the channel's
+   * slots first, so one with a thousand slow endpoints doesn't delay the others. Requires a `lane`. Default: each lane
+   * is its own tenant.
    */
   readonly tenant?: string;
   /** Not sent before this time. Can't be combined with an `orderingKey`, because it would block the whole key. */
@@ -105,20 +107,20 @@ export interface DeliveryDraft<Payload = unknown, Recipient = unknown> {
   /** Not sent after this time, not even if an operator retries it. */
   readonly deadline?: Date;
   /**
-   * Prevents duplicates: while a delivery of this channel with the same key is retained, another one is not inserted. If its
-   * destination, recipient or payload differs, recording throws a DedupeConflictError. 1 to 255 characters.
+   * Prevents duplicates: while a delivery of this channel with the same key is retained, another one is not inserted.
+   * If its destination, recipient or payload differs, recording throws a DedupeConflictError. 1 to 255 characters.
    */
   readonly dedupeKey?: string;
   /**
-   * Compared instead of the payload when a `dedupeKey` is used again, for payloads that are encrypted and therefore differ
-   * each time: 1 to 128 characters.
+   * Compared instead of the payload when a `dedupeKey` is used again, for payloads that are encrypted and therefore
+   * differ each time: 1 to 128 characters.
    */
   readonly dedupeDigest?: string;
 }
 
 /**
- * Drafts that a query produces inside PostgreSQL, for large fan-outs: a hundred thousand deliveries take one statement and
- * don't pass through this process. Create it with {@link draftsFrom}.
+ * Drafts that a query produces inside PostgreSQL, for large fan-outs: a hundred thousand deliveries take one statement
+ * and don't pass through this process. Create it with {@link draftsFrom}.
  */
 export class DraftQuery {
   constructor(
@@ -129,13 +131,14 @@ export class DraftQuery {
 recognizeAcrossCopies(DraftQuery, 'DraftQuery');
 
 /**
- * Creates deliveries from a query. Return it from a channel's `deliveries`, or pass it to `enqueue`, instead of a list of
- * drafts.
+ * Creates deliveries from a query. Return it from a channel's `deliveries`, or pass it to `enqueue`, instead of a list
+ * of drafts.
  *
- * The query runs in the caller's transaction. Its columns are those of a draft: `destination` (text) and `payload` (jsonb),
- * and optionally `recipient` (jsonb), `lane` and `tenant` (text), `not_before` and `deadline` (timestamptz). Ordering keys and dedupe
- * keys are not supported, because their locks must be taken in a fixed order. The limits of {@link DeliveryDraft} apply: a
- * row that exceeds one throws an InvalidDraftError, and nothing of the call is recorded.
+ * The query runs in the caller's transaction. Its columns are those of a draft: `destination` (text) and `payload`
+ * (jsonb), and optionally `recipient` (jsonb), `lane` and `tenant` (text), `not_before` and `deadline` (timestamptz).
+ * Ordering keys and dedupe keys are not supported, because their locks must be taken in a fixed order. The limits of
+ * {@link DeliveryDraft} apply: a row that exceeds one throws an InvalidDraftError, and nothing of the call is
+ * recorded.
  *
  * @param sql a SELECT, or a query that can replace one, with parameters from `$1` on. Never put values into it.
  */

@@ -7,7 +7,10 @@ export interface DueWork {
   readonly count: number;
   /** The events that they were just recorded for, if all are known. A worker can then claim them without a scan. */
   readonly events?: readonly string[] | undefined;
-  /** The handlers that they are for, if none has an ordering key or a tenant. A worker can then tell whether it has room for them. */
+  /**
+   * The handlers that they are for, if none has an ordering key or a tenant. A worker can then tell whether it has room
+   * for them.
+   */
   readonly handlers?: readonly string[] | undefined;
   /** The handlers that they are for, also with ordering keys and tenants. Processes of 1.3.0 and older don't send it. */
   readonly lanes?: readonly string[] | undefined;

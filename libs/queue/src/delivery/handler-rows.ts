@@ -86,7 +86,10 @@ export const isOfHandler = (handler: string): string =>
 /** The sender in an {@link inboxDestination}. */
 export const inboxSenderOf = (destination: string): string | undefined => /\(from (.*)\)$/s.exec(destination)?.[1];
 
-/** The type of the event that is recorded when a delivery with this {@link eventDestination} fails, such as `gave_up:crm/order_paid`. */
+/**
+ * The type of the event that is recorded when a delivery with this {@link eventDestination} fails, such as
+ * `gave_up:crm/order_paid`.
+ */
 export function gaveUpType(destination: string): string {
   const handler = handlerNameOf(destination);
   const [prefix, type] = [`gave_up:${handler}/`, destination.slice(handler.length + 2, -1)];
@@ -114,6 +117,7 @@ const prefixOf = (option: KeyOption): string => (option === 'latestOnly' ? lates
 
 /**
  * The column `ordering_key`. It has the handler's name, so that handlers don't wait for each other.
+ *
  * @param isSecret stores only a digest, for the inbox, whose messages are encrypted
  */
 export function storedKey(handler: string, option: KeyOption, key: string, isSecret: boolean): string {
@@ -132,7 +136,10 @@ export const handlerOfLatestOnlySql = (stored: string): string =>
 export const inKeysOfHandler = (handler: string, option: KeyOption): string =>
   `d.ordering_key >= '${prefixOf(option)}' || ${handler} || '/' AND d.ordering_key < '${prefixOf(option)}' || ${handler} || '0'`;
 
-/** Conditions on `d` for the ordering keys of a channel that are not from `latestOnly`. Each is one range in the index of keys. */
+/**
+ * Conditions on `d` for the ordering keys of a channel that are not from `latestOnly`. Each is one range in the index
+ * of keys.
+ */
 export function besideLatestOnly(channel: string): string[] {
   const [from, to] = [`'${latestOnlyPrefix}'`, `'${latestOnlyPrefix.replace(':', ';')}'`];
   return [
@@ -170,8 +177,8 @@ export const isLatestOnly = (alias: string): string =>
 // Tenants
 
 /**
- * The column `tenant` for a tenant of a handler. A space sorts before every character of a name, so the tenants of one handler are a
- * range in the indexes that begin with the tenant, which a scan can skip in one step.
+ * The column `tenant` for a tenant of a handler. A space sorts before every character of a name, so the tenants of one
+ * handler are a range in the indexes that begin with the tenant, which a scan can skip in one step.
  */
 export const storedTenant = (handler: string, tenant: string): string => `${handler} ${tenant}`;
 
@@ -185,7 +192,10 @@ export const isTenantOfHandler = (stored: string, handler: string): string =>
 /** SQL for the first text after the tenants of a handler. */
 export const afterTenantsOf = (handler: string): string => `(${handler} || '!')`;
 
-/** SQL: the delivery `d` is in the lane of this handler, with or without a tenant. It is one range in the indexes of lanes. */
+/**
+ * SQL: the delivery `d` is in the lane of this handler, with or without a tenant. It is one range in the indexes of
+ * lanes.
+ */
 export const inTenantsOfHandler = (handler: string): string =>
   `d.tenant >= ${handler} AND d.tenant < ${afterTenantsOf(handler)}`;
 
@@ -207,8 +217,9 @@ export const shownTenantOf = (channel: string, lane: string | null, stored: stri
   handlerMemberOf(channel, lane, stored) === undefined ? stored : (handlerTenantOf(channel, lane, stored) ?? lane);
 
 /**
- * SQL conditions that between them find the deliveries `d` with a tenant of this lane, each for its own query. Only handlers have
- * several. A single range would read all lanes of any other tenant.
+ * SQL conditions that between them find the deliveries `d` with a tenant of this lane, each for its own query. Only
+ * handlers have several. A single range would read all lanes of any other tenant.
+ *
  * @param known any one of them
  */
 export const inTenantsOf = (channel: string, lane: string, known: string): string[] => [
@@ -229,7 +240,10 @@ const levelNames = Array.from({ length: priorities.last }, (_, n) => `priority:\
 export const storedLevel = (handler: string, priority: number): string =>
   storedTenant(handler, levelNames[priority - 1]!);
 
-/** The values that this column has for a handler with `priority`, in order. The first is for what was recorded without the option. */
+/**
+ * The values that this column has for a handler with `priority`, in order. The first is for what was recorded without
+ * the option.
+ */
 export const levelsOf = (handler: string): string[] => [
   handler,
   ...levelNames.map((name) => storedTenant(handler, name)),

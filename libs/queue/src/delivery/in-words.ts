@@ -3,7 +3,11 @@ import { handlersChannel } from './handler-rows';
 /** A channel in a sentence. Applications that only have handlers don't know that those run in a channel. */
 export const channelInWords = (name: string): string => (name === handlersChannel ? name : `channel "${name}"`);
 
-/** A number of deliveries in a sentence. @param count such as 3, or "1000+" */
+/**
+ * A number of deliveries in a sentence.
+ *
+ * @param count such as 3, or "1000+"
+ */
 export const deliveriesInWords = (count: number | string): string =>
   `${count} ${String(count) === '1' ? 'delivery' : 'deliveries'}`;
 
@@ -14,7 +18,10 @@ const units = [
   [1_000, 's'],
 ] as const;
 
-/** Formats a duration in its two largest units, such as `2 h 5 min`. Below ten seconds it has a decimal; below one, it is in ms. */
+/**
+ * Formats a duration in its two largest units, such as `2 h 5 min`. Below ten seconds it has a decimal; below one, it
+ * is in ms.
+ */
 export function durationText(ms: number): string {
   if (ms < 1_000) return `${Math.max(0, Math.round(ms))} ms`;
   if (ms < 9_950) return `${(ms / 1_000).toFixed(1)} s`;

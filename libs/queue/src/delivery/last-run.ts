@@ -8,8 +8,8 @@ import { hostname } from 'node:os';
 export const thisProcess = `${hostname()}:${process.pid}`;
 
 /**
- * SQL assignments that store a run in the delivery `d`. A worker's estimate of the database's clock is not exact, so the run is
- * kept between the due time and the outcome.
+ * SQL assignments that store a run in the delivery `d`. A worker's estimate of the database's clock is not exact, so
+ * the run is kept between the due time and the outcome.
  *
  * @param startedAt a timestamp
  * @param took in ms; null if no handler ran

@@ -3,14 +3,16 @@ import { causesOf, classNameOf, isError, originalCodeOf } from '../process/throw
 
 /**
  * The format of errors in `last_error` and in the attempts: a status code (`503`) or the name of an error (`timeout`,
- * `ECONNRESET`, `TypeError`), at most 64 characters. The tables check the same pattern, so that text from a receiver, which
- * can contain an address or a secret, is never stored.
+ * `ECONNRESET`, `TypeError`), at most 64 characters. The tables check the same pattern, so that text from a receiver,
+ * which can contain an address or a secret, is never stored.
+ *
  * @internal
  */
 export const kindPattern = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,63}$/;
 
 /**
  * Stored instead of a kind that doesn't match {@link kindPattern}.
+ *
  * @internal
  */
 export const unnamedKind = 'unnamed_error';
@@ -27,14 +29,14 @@ export function writableKind(kind: unknown): string {
 }
 
 /**
- * Codes of Node, OpenSSL, HTTP clients and nodemailer, such as `ECONNREFUSED`, `CERT_HAS_EXPIRED` and `UND_ERR_SOCKET`. Other codes
- * aren't stored, since an SDK may have copied them from a response.
+ * Codes of Node, OpenSSL, HTTP clients and nodemailer, such as `ECONNREFUSED`, `CERT_HAS_EXPIRED` and `UND_ERR_SOCKET`.
+ * Other codes aren't stored, since an SDK may have copied them from a response.
  */
 const connectionCode = /^(E[A-Z]{2,15}|EAI_[A-Z]+|(UND_)?ERR_[A-Z0-9_]+|[A-Z_]*CERT[A-Z_]*|UNABLE_TO_[A-Z_]+)$/;
 
 /**
- * The kind of a thrown value: the code of a connection error, otherwise the name of the class. Never the message, which can contain
- * anything. When `fetch` fails, the code is that of the cause.
+ * The kind of a thrown value: the code of a connection error, otherwise the name of the class. Never the message, which
+ * can contain anything. When `fetch` fails, the code is that of the cause.
  */
 export function kindOfThrown(thrown: unknown): string {
   if (!isError(thrown)) return writableKind(typeof thrown);
@@ -45,9 +47,9 @@ export function kindOfThrown(thrown: unknown): string {
 }
 
 /**
- * How long the receiver asked to wait: a number of milliseconds, or the `Retry-After` header as received (RFC 9110, section
- * 10.2.3: seconds, or a date in one of three formats). Several header lines, which undici returns as an array, are ignored,
- * and so are unparsable, negative and past values.
+ * How long the receiver asked to wait: a number of milliseconds, or the `Retry-After` header as received (RFC 9110,
+ * section 10.2.3: seconds, or a date in one of three formats). Several header lines, which undici returns as an array,
+ * are ignored, and so are unparsable, negative and past values.
  */
 export type RetryAfter = number | string | readonly string[];
 
@@ -68,8 +70,9 @@ export const succeeded = (): Outcome => ({ type: 'succeeded' });
 
 /**
  * The attempt failed, but a later one may succeed.
- * @param kind a status code or the name of an error, for example `503` or `ECONNRESET`, never text from the receiver. A kind
- *   that doesn't match `[A-Za-z0-9][A-Za-z0-9_.:-]{0,63}` is stored as `unnamed_error`.
+ *
+ * @param kind a status code or the name of an error, for example `503` or `ECONNRESET`, never text from the receiver. A
+ *   kind that doesn't match `[A-Za-z0-9][A-Za-z0-9_.:-]{0,63}` is stored as `unnamed_error`.
  */
 export function retry(kind: string | number, options: { retryAfter?: RetryAfter | null } = {}): Outcome {
   const named = { type: 'retry', kind: writableKind(String(kind)) } as const;
@@ -79,13 +82,15 @@ export function retry(kind: string | number, options: { retryAfter?: RetryAfter 
 
 /**
  * The delivery can't succeed and is not retried automatically. An operator can retry it.
+ *
  * @param kind as for {@link retry}
  */
 export const failed = (kind: string | number): Outcome => ({ type: 'failed', kind: writableKind(String(kind)) });
 
 /**
- * Cancels the delivery, for example because no mail server is configured. An operator can retry it, unless it has an ordering key
- * or the channel sets `revivesCancelled: false`.
+ * Cancels the delivery, for example because no mail server is configured. An operator can retry it, unless it has an
+ * ordering key or the channel sets `revivesCancelled: false`.
+ *
  * @param kind as for {@link retry}
  */
 export const cancelled = (kind: string | number): Outcome => ({
@@ -94,18 +99,22 @@ export const cancelled = (kind: string | number): Outcome => ({
 });
 
 /**
- * There is nothing to send any more, for example because an address was removed or a link was used. The delivery counts as
- * succeeded.
+ * There is nothing to send any more, for example because an address was removed or a link was used. The delivery counts
+ * as succeeded.
+ *
  * @param reason a short name such as `address_removed`, in the same format as a kind
  */
 export const skipped = (reason: string): Outcome => ({ type: 'skipped', reason: writableKind(reason) });
 
 /**
- * Nothing was sent, because it is too early, for example because the receiver's rate limit is used up. The delivery is due again
- * after the delay, and so is everything else in its lane. It doesn't count as an attempt.
+ * Nothing was sent, because it is too early, for example because the receiver's rate limit is used up. The delivery is
+ * due again after the delay, and so is everything else in its lane. It doesn't count as an attempt.
+ *
  * @param delay in ms, or a string such as `'2s'`
- * @param options.keepPlace sends it before the others of its lane again, instead of after them. Only for delays of up to five seconds
- * @param options.onlyThis lets the others of its lane or handler go on. It waits at least a second, and expires at its `maxAge`
+ * @param options.keepPlace sends it before the others of its lane again, instead of after them. Only for delays of up
+ *   to five seconds
+ * @param options.onlyThis lets the others of its lane or handler go on. It waits at least a second, and expires at its
+ *   `maxAge`
  * @throws TypeError if both options are set
  */
 export function postponed(delay: Duration, options: { keepPlace?: boolean; onlyThis?: boolean } = {}): Outcome {
@@ -166,7 +175,10 @@ function readRetryAfter(value: unknown): RetryAfter | undefined {
 /** What a channel returned, with values that can be stored. It may be plain JavaScript, or create its outcome by hand. */
 export const readOutcome = (value: unknown): Outcome => shapeOf(value)?.read(value as Given) ?? invalid();
 
-/** For methods that may return anything, such as a saved entity with a column `type`. Only the exact shape counts as an outcome. */
+/**
+ * For methods that may return anything, such as a saved entity with a column `type`. Only the exact shape counts as an
+ * outcome.
+ */
 export function isOutcome(value: unknown): value is Outcome {
   const shape = shapeOf(value);
   if (!shape) return false;

@@ -6,8 +6,8 @@ import { handlerMemberOf, shownTenantOf } from './handler-rows';
 export interface Claim {
   readonly delivery: Delivery;
   /**
-   * Identifies the claim, together with the delivery's id. All deliveries claimed by one statement share a token: a new one
-   * for each row would take a tenth of the time of a claim.
+   * Identifies the claim, together with the delivery's id. All deliveries claimed by one statement share a token: a new
+   * one for each row would take a tenth of the time of a claim.
    */
   readonly token: string;
   /** Number of the attempt, from 1. */
@@ -34,7 +34,10 @@ export interface Claim {
   calledAt?: number;
   /** Set when it has got a slot of a worker. */
   slot?: SlotWaits;
-  /** Set if a `StartLimit` applies to it. Waits for a place in that limit, or resolves to the outcome that postpones the delivery. */
+  /**
+   * Set if a `StartLimit` applies to it. Waits for a place in that limit, or resolves to the outcome that postpones the
+   * delivery.
+   */
   enterLimit?: (maxWaitMs: number) => Promise<Outcome | undefined>;
   /** Set when the send has written its success in its own transaction. */
   isSettled?: boolean;
@@ -52,6 +55,7 @@ export interface SlotWaits {
   paces(perSecond: number): void;
   /**
    * The wait is over, or has made room for others.
+   *
    * @param restMs for how long a further delivery of the lane would be claimed too early for its turn
    */
   gotTurn(restMs?: number): void;
@@ -60,7 +64,10 @@ export interface SlotWaits {
 /** What the row of an attempt keeps of a thrown value. */
 export interface ThrownError {
   readonly class: string;
-  /** Such as `CrmClient.call (src/crm.ts:42)`. Only the name of the handler's or channel's method if the stack has no better. */
+  /**
+   * Such as `CrmClient.call (src/crm.ts:42)`. Only the name of the handler's or channel's method if the stack has no
+   * better.
+   */
   readonly place: string;
   /** The message and the stack only with `errorDetails`. */
   readonly details?: { readonly statusCode?: number; readonly message?: string; readonly stack?: string };
@@ -186,8 +193,8 @@ export const isManual = ({ plannedAt, attemptSinceRetry, wasDueAt, delivery: { r
   plannedAt !== null || (retriedAt !== null && attemptSinceRetry === 1 && wasDueAt / 1_000 < retriedAt.getTime() + 2);
 
 /**
- * How a claim finds a delivery: by due time (`plain`), by lane (`lane`), or as the head of its ordering key (`ordered`).
- * Each path has its own statement and index.
+ * How a claim finds a delivery: by due time (`plain`), by lane (`lane`), or as the head of its ordering key
+ * (`ordered`). Each path has its own statement and index.
  */
 export const claimPaths = ['plain', 'lane', 'ordered'] as const;
 
@@ -210,22 +217,23 @@ export const arrayOf = (values: readonly (string | number)[]): string => `{${val
 /**
  * SQL for `d.id = x.id` that makes the planner look up each id in the primary key.
  *
- * If a table was analyzed while it was empty, the planner expects one row, and considers reading the whole primary key as
- * cheap as a lookup. Plans are cached, so a claim then reads every finished delivery for each one that it takes. A plain
- * equality can become a merge join or a hash join, which read all rows. This condition can't.
+ * If a table was analyzed while it was empty, the planner expects one row, and considers reading the whole primary key
+ * as cheap as a lookup. Plans are cached, so a claim then reads every finished delivery for each one that it takes. A
+ * plain equality can become a merge join or a hash join, which read all rows. This condition can't.
  */
 export const byId = (alias: string, id: string): string => `${alias}.id = ANY (ARRAY[${id}])`;
 
 /**
- * SQL that checks whether a row found by its id is still pending, written so that no index matches. A plan made while the
- * table is empty considers any matching index as good as the primary key. The plan is cached, and would later read all
- * pending deliveries for each row.
+ * SQL that checks whether a row found by its id is still pending, written so that no index matches. A plan made while
+ * the table is empty considers any matching index as good as the primary key. The plan is cached, and would later read
+ * all pending deliveries for each row.
  */
 export const stillPending = (alias: string): string => `${alias}.status || '' = 'pending'`;
 
 /**
- * SQL for unordered pending deliveries in lanes, as in the predicates of `deliveries_lanes_idx` and `deliveries_parked_idx`. Each is
- * either parked, because its lane is held, or not; handlers don't park. Unlike claims, they include what is not due.
+ * SQL for unordered pending deliveries in lanes, as in the predicates of `deliveries_lanes_idx` and
+ * `deliveries_parked_idx`. Each is either parked, because its lane is held, or not; handlers don't park. Unlike claims,
+ * they include what is not due.
  */
 export const laneConditions = (alias: string): { unparked: string; parked: string } => {
   const inLane = `${alias}.status = 'pending' AND ${alias}.ordering_key IS NULL AND ${alias}.lane <> ''`;
@@ -240,8 +248,8 @@ export const unleased = (alias: string): string =>
 export const claimable = (alias: string): string => `${alias}.due_at <= now() AND ${unleased(alias)}`;
 
 /**
- * SQL for the deliveries that block their ordering key: pending and failed ones, and cancelled ones whose attempt may still
- * reach the receiver. The first of them by ordinal is the head of the key. It repeats the predicate of
+ * SQL for the deliveries that block their ordering key: pending and failed ones, and cancelled ones whose attempt may
+ * still reach the receiver. The first of them by ordinal is the head of the key. It repeats the predicate of
  * `deliveries_unfinished_idx`, so that the planner can use that index.
  */
 export const unfinished = (alias: string): string =>

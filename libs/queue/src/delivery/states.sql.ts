@@ -24,7 +24,10 @@ export type PendingState = (typeof pendingStates)[number];
 /** An operator who starts a scheduled delivery early only moves its `due_at`. */
 const isForLater = `(${isScheduled} AND d.due_at > now())`;
 
-/** The condition for each state, given that `d` is pending. Lists, counts and changes must all use these, so that their numbers agree. */
+/**
+ * The condition for each state, given that `d` is pending. Lists, counts and changes must all use these, so that their
+ * numbers agree.
+ */
 export const inState: Readonly<Record<PendingState, string>> = {
   running: isInFlight,
   due: `(NOT ${isInFlight} AND NOT ${isForLater} AND d.last_error IS NULL)`,
@@ -38,7 +41,11 @@ export const isPostponed = `(${isWaiting} AND d.due_at > now() AND d.last_error 
 /** The {@link PendingState} of `d`, or null if it has ended. */
 export const stateSql = `CASE WHEN d.status <> 'pending' THEN NULL ${pendingStates.map((state) => `WHEN ${inState[state]} THEN '${state}'`).join(' ')} END`;
 
-/** A query for the head of the key of `d`. It has no row if `d` has no key, is the head, or replaces it. @param columns of `h` */
+/**
+ * A query for the head of the key of `d`. It has no row if `d` has no key, is the head, or replaces it.
+ *
+ * @param columns of `h`
+ */
 export const headSql = (schema: string, columns: string): string => `
   SELECT ${columns} FROM ${schema}.deliveries h
    WHERE h.channel = d.channel AND h.ordering_key = d.ordering_key AND h.ordinal < d.ordinal AND ${unfinished('h')}
@@ -55,11 +62,13 @@ export const isBlocked = (schema: string): string =>
 const { unparked, parked } = laneConditions('d');
 
 /**
- * The four indexes that hold the pending deliveries between them. There is no index on their age, because each claim would have to
- * write an entry to it. That costs a quarter of PostgreSQL's time per delivery (18.1 µs instead of 13.6 µs, and 180 bytes of WAL).
+ * The four indexes that hold the pending deliveries between them. There is no index on their age, because each claim
+ * would have to write an entry to it. That costs a quarter of PostgreSQL's time per delivery (18.1 µs instead of 13.6
+ * µs, and 180 bytes of WAL).
  *
- * `where` repeats the predicate of the index, so that the planner can use it, and `order` is its order. `dueSince` is null unless the
- * delivery is due. The index of keys has no due time, so it includes what is blocked or waits for a retry; see `blockedSql`.
+ * `where` repeats the predicate of the index, so that the planner can use it, and `order` is its order. `dueSince` is
+ * null unless the delivery is due. The index of keys has no due time, so it includes what is blocked or waits for a
+ * retry; see `blockedSql`.
  */
 export const waits = {
   plain: {
@@ -80,13 +89,21 @@ export const waits = {
 export const inBacklog = (channel: string, name: string): string =>
   `d.channel = ${incomingOfSql(channel)} AND ${waits.ordered.where} AND d.ordering_key = ${name}`;
 
-/** A query for pending deliveries, with one part for each index. @param select returns a SELECT */
+/**
+ * A query for pending deliveries, with one part for each index.
+ *
+ * @param select returns a SELECT
+ */
 export const inEachIndex = (select: (index: (typeof waits)[keyof typeof waits]) => string): string =>
   Object.values(waits)
     .map((index) => `(${select(index)})`)
     .join('\n UNION ALL ');
 
-/** The last attempt of `d` that ended with its last error. A crash or a cancel may follow it. @param columns of `a` */
+/**
+ * The last attempt of `d` that ended with its last error. A crash or a cancel may follow it.
+ *
+ * @param columns of `a`
+ */
 export const lastFailureSql = (schema: string, columns: string): string => `
   SELECT ${columns} FROM ${schema}.delivery_attempts a
    WHERE a.delivery_id = d.id AND a.error = d.last_error ORDER BY a.number DESC LIMIT 1`;

@@ -22,7 +22,10 @@ export interface BacklogWait {
   readonly endsSoon: boolean;
 }
 
-/** `outdated`: the next claim takes a newer delivery of the key. `replaced`: the newer one is gone, so the worker must end this one. */
+/**
+ * `outdated`: the next claim takes a newer delivery of the key. `replaced`: the newer one is gone, so the worker must
+ * end this one.
+ */
 export type BacklogVerdict = 'start' | 'outdated' | 'replaced' | BacklogWait;
 
 interface Question {
@@ -35,7 +38,10 @@ interface Question {
 export class BacklogCheck {
   /** One for each handler, so that a slow answer delays no other handler. */
   private readonly loaders = new Map<LocalHandler, BatchLoader<Question, BacklogRow>>();
-  /** When waiting attempts first fell due. Waiting moves `due_at`, and a cut-off that moved with it might never be reached. */
+  /**
+   * When waiting attempts first fell due. Waiting moves `due_at`, and a cut-off that moved with it might never be
+   * reached.
+   */
   private readonly dueTimes = new Map<string, number>();
 
   constructor(
@@ -46,7 +52,11 @@ export class BacklogCheck {
     private readonly onBacklog: (channel: string) => void,
   ) {}
 
-  /** Never rejects. @param workingSince `performance.now()` at the start of the process or the drain */
+  /**
+   * Never rejects.
+   *
+   * @param workingSince `performance.now()` at the start of the process or the drain
+   */
   async judge(claim: Claim, workingSince: number): Promise<BacklogVerdict> {
     const { id, channel, destination } = claim.delivery;
     const handler = this.handlers.find(channel, handlerNameOf(destination));

@@ -5,12 +5,14 @@ import { inBacklog } from '../delivery/states.sql';
 export const microseconds = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::bigint`;
 
 /**
- * What a worker must know before it starts `latestOnly` deliveries of one handler. It needs a single snapshot: between two, a batch could
- * take a newer event from the backlog to its key, and neither would show it.
+ * What a worker must know before it starts `latestOnly` deliveries of one handler. It needs a single snapshot: between
+ * two, a batch could take a newer event from the backlog to its key, and neither would show it.
  *
- * The front leaves out what preparation passes over. `ready_at` is the time of its commit, and is null before schema version 30.
+ * The front leaves out what preparation passes over. `ready_at` is the time of its commit, and is null before schema
+ * version 30.
  *
- * $1 channel · $2 name · $3 the handler's destinations in this process · $4 ids · $5 their cut-offs in microseconds since 1970
+ * $1 channel · $2 name · $3 the handler's destinations in this process · $4 ids · $5 their cut-offs in microseconds
+ * since 1970
  */
 export const checkBacklogSql = (schema: string): string => `
 WITH front AS MATERIALIZED (

@@ -69,8 +69,9 @@ export class Batch {
   }
 
   /**
-   * During a deployment, the queue can hold event types that only other versions of the handler have. To keep the order, the batch ends
-   * there while such a process is live. Otherwise those deliveries are passed over, because they would block the handler for ever.
+   * During a deployment, the queue can hold event types that only other versions of the handler have. To keep the
+   * order, the batch ends there while such a process is live. Otherwise those deliveries are passed over, because they
+   * would block the handler for ever.
    */
   private async front(): Promise<IncomingRow[]> {
     const { run, schema } = this;
@@ -83,8 +84,9 @@ export class Batch {
       const [all] = await run<{ stored: StoredHandler[] }>(`SELECT ${schema}.stored_handlers() AS stored`);
       if (
         all!.stored.some((each) => each.isRun && each.channel === channel && each.destination === unknown.destination)
-      )
+      ) {
         return rows.slice(0, rows.indexOf(unknown));
+      }
       passed.push(unknown.destination);
     }
   }
@@ -116,8 +118,9 @@ export class Batch {
   private async move(deliveries: readonly NewDelivery[]): Promise<void> {
     const { run, schema, channel } = this;
     const ordered = deliveries.filter(({ draft }) => draft.orderingKey !== null);
-    if (ordered.length > 0)
+    if (ordered.length > 0) {
       await giveOrdinals(ordered, (wanted) => run(takeOrdinals(schema).plain.text, [null, wanted]));
+    }
     // Claims take deliveries without a key by due time, so those times rise through the batch.
     const rows = deliveries.map(({ id, ordinal, draft }, index) => ({
       ...draft,

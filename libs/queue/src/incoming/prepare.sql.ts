@@ -11,7 +11,10 @@ const invalidDraft = 'invalid_draft';
 const retried = (channel: string, name: string): string =>
   `d.channel = ${incomingOfSql(channel)} AND ${waits.inLane.where} AND d.tenant = ${name} AND d.lane = ${name} AND d.due_at <= now()`;
 
-/** SQL: `o` is the row of a key in `table`, which the batch has locked. With outdated statistics, a join reads all keys of the channel $1. */
+/**
+ * SQL: `o` is the row of a key in `table`, which the batch has locked. With outdated statistics, a join reads all keys
+ * of the channel $1.
+ */
 const rowsOfKeys = (schema: string, table: string): string => `o.ctid = ANY (ARRAY (
      SELECT (SELECT k.ctid FROM ${schema}.delivery_orderings k WHERE k.channel = $1 AND k.ordering_key = n.ordering_key) FROM ${table} n))`;
 
@@ -22,14 +25,17 @@ SELECT (SELECT true FROM ${schema}.deliveries d WHERE ${inBacklog('h.channel', '
   FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS h (channel, name, place) ORDER BY h.place`;
 
 /**
- * The timeout is far below `deadlock_timeout`, so that preparation gives way to a transaction of the application that locks the same
- * ordering keys. $1 channel · $2 name
+ * The timeout is far below `deadlock_timeout`, so that preparation gives way to a transaction of the application that
+ * locks the same ordering keys. $1 channel · $2 name
  */
 export const lockHandlerSql = (schema: string): string => `
 SELECT ${schema}.try_preparing($1, $2) AS locked, set_config('lock_timeout', '100ms', true), set_config('enable_bitmapscan', 'off', true),
        set_config('idle_in_transaction_session_timeout', '10s', true)`;
 
-/** Puts deliveries that an operator has retried at the end of the handler's queue. $1 channel · $2 name · $3 maximum number */
+/**
+ * Puts deliveries that an operator has retried at the end of the handler's queue. $1 channel · $2 name · $3 maximum
+ * number
+ */
 export const requeueSql = (schema: string): string => `
 WITH due AS MATERIALIZED (
   SELECT d.id FROM ${schema}.deliveries d WHERE ${retried('$1', '$2')} ORDER BY d.due_at LIMIT $3 FOR UPDATE
@@ -41,8 +47,8 @@ UPDATE ${schema}.deliveries d SET ordering_key = d.lane, ordinal = numbered.ordi
 /**
  * The front of a handler's queue. There is no cursor, because a transaction with a lower ordinal may still commit.
  *
- * `is_double`: `SET CONSTRAINTS ALL IMMEDIATE` fired the trigger before the recorder had inserted its own, deferred delivery. Only the
- * trigger's rows have the time of their event and follow that one in its list.
+ * `is_double`: `SET CONSTRAINTS ALL IMMEDIATE` fired the trigger before the recorder had inserted its own, deferred
+ * delivery. Only the trigger's rows have the time of their event and follow that one in its list.
  *
  * $1 channel · $2 name · $3 maximum number · $4 destinations to leave out
  */
@@ -64,14 +70,18 @@ export interface IncomingRow {
   readonly payload: unknown;
   readonly is_retried: boolean;
   readonly occurred_at: Date;
-  /** Its place among the commits. A retry has taken a new ordinal, so the time of its commit stands in, if that is known. */
+  /**
+   * Its place among the commits. A retry has taken a new ordinal, so the time of its commit stands in, if that is
+   * known.
+   */
   readonly commit_ordinal: string | null;
   readonly is_double: boolean | null;
 }
 
 /**
- * Moves deliveries to their handler's channel, where their `maxAge` starts. One with a `latestOnly` key gets the due time that it would have
- * had in the recording application, because `BacklogCheck` compares that with the commits of other events.
+ * Moves deliveries to their handler's channel, where their `maxAge` starts. One with a `latestOnly` key gets the due
+ * time that it would have had in the recording application, because `BacklogCheck` compares that with the commits of
+ * other events.
  *
  * $1 channel · $2 checked drafts with id and ordinal
  */
@@ -102,8 +112,8 @@ export const deleteDoublesSql = (schema: string): string =>
   `DELETE FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
 /**
- * Deletes prepared deliveries whose recipients were purged after their events. It can't replace an older delivery that a worker has just
- * claimed, so it leaves `purged_ordinal` for that worker's `BacklogCheck`.
+ * Deletes prepared deliveries whose recipients were purged after their events. It can't replace an older delivery that
+ * a worker has just claimed, so it leaves `purged_ordinal` for that worker's `BacklogCheck`.
  *
  * $1 channel · $2 ids · $3 the handler's destinations that are reactions
  */
@@ -121,8 +131,9 @@ UPDATE ${schema}.delivery_orderings o SET purged_ordinal = (SELECT n.ordinal FRO
  WHERE ${rowsOfKeys(schema, 'newest_erased')}`;
 
 /**
- * SQL for a key without `newest_commit`, which workers of 1.1.0 don't store: an earlier batch has prepared an event of another type that was
- * recorded after the commit of `d`. The limit bounds the cost, because every event of a backlog may have the key as its subject.
+ * SQL for a key without `newest_commit`, which workers of 1.1.0 don't store: an earlier batch has prepared an event of
+ * another type that was recorded after the commit of `d`. The limit bounds the cost, because every event of a backlog
+ * may have the key as its subject.
  */
 const wasOvertaken = (schema: string): string => `EXISTS (
      SELECT FROM ${schema}.delivery_subjects own CROSS JOIN LATERAL (
@@ -133,10 +144,12 @@ const wasOvertaken = (schema: string): string => `EXISTS (
         AND ${microseconds('newer.created_at')} > d.committed_us OFFSET 0)`;
 
 /**
- * Notes the newest commit of each `latestOnly` key, and skips the deliveries that an earlier batch has overtaken. The batch has locked the
- * keys. A commit from the future is ignored: it was numbered on another server, and would replace every new event.
+ * Notes the newest commit of each `latestOnly` key, and skips the deliveries that an earlier batch has overtaken. The
+ * batch has locked the keys. A commit from the future is ignored: it was numbered on another server, and would replace
+ * every new event.
  *
- * $1 channel · $2 ids of prepared deliveries · $3 their `commit_ordinal` · $4 whether the handler has several event types
+ * $1 channel · $2 ids of prepared deliveries · $3 their `commit_ordinal` · $4 whether the handler has several event
+ * types
  */
 export const keepNewestSql = (schema: string): string => `
 WITH prepared AS MATERIALIZED (
@@ -164,8 +177,8 @@ INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_
 SELECT id, attempts + 1, now(), now(), 'skipped', '${replacedError}' FROM replaced`;
 
 /**
- * For `latestOnly`: a retried delivery has lost its place, and must not replace a newer event of its key. Those are found by the names
- * of their deliveries, since no index has the keys of ended ones. $1 ids of prepared deliveries
+ * For `latestOnly`: a retried delivery has lost its place, and must not replace a newer event of its key. Those are
+ * found by the names of their deliveries, since no index has the keys of ended ones. $1 ids of prepared deliveries
  */
 export const cancelOutdatedSql = (schema: string): string => `
 UPDATE ${schema}.deliveries d SET status = 'cancelled', last_error = '${replacedError}', settled_at = now()

@@ -61,7 +61,10 @@ export class Preparer {
     return this.handlers.local.some((handler) => handler.channel === channel && !handler.isOff);
   }
 
-  /** Sends no statement. An ended subscription may have left a backlog, which the look at the start of the process finds. */
+  /**
+   * Sends no statement. An ended subscription may have left a backlog, which the look at the start of the process
+   * finds.
+   */
   async mayHaveBacklog(handler: LocalHandler): Promise<boolean> {
     if (this.handlers.isSubscribed(handler) || handler.sources.some(({ reactsTo }) => reactsTo)) return true;
     if (!this.hadBacklog.has(handler)) await Promise.all(this.looks);
@@ -156,7 +159,10 @@ export class Preparer {
   }
 }
 
-/** After lock_not_available or deadlock_detected, PostgreSQL turns the COMMIT into a rollback, and the connection stays open. */
+/**
+ * After lock_not_available or deadlock_detected, PostgreSQL turns the COMMIT into a rollback, and the connection stays
+ * open.
+ */
 function giveWay(error: unknown): undefined {
   if (['55P03', '40P01'].includes(codeOf(error))) return undefined;
   throw error;

@@ -12,8 +12,8 @@ export interface Unsubscribed {
 }
 
 /**
- * Leaves the incoming deliveries of a handler that still runs, because a process is about to prepare them. A second call cancels those
- * that were committed during the first. $1 name
+ * Leaves the incoming deliveries of a handler that still runs, because a process is about to prepare them. A second
+ * call cancels those that were committed during the first. $1 name
  */
 const cancelSql = (schema: string): string => `
 WITH handler AS MATERIALIZED (
@@ -29,7 +29,11 @@ WITH handler AS MATERIALIZED (
 SELECT (SELECT count(*) FROM changed)::integer AS cancelled,
        (SELECT coalesce(json_agg(type ORDER BY type), '[]') FROM handler WHERE subscribed) AS kept`;
 
-/** Ends the subscriptions of a handler, and cancels the deliveries that no process will prepare. @param schema quoted */
+/**
+ * Ends the subscriptions of a handler, and cancels the deliveries that no process will prepare.
+ *
+ * @param schema quoted
+ */
 export async function unsubscribe(run: WorkerStatement, schema: string, name: string): Promise<Unsubscribed> {
   const ended = await run<{ type: string }>(
     `SELECT type FROM ${schema}.unsubscribe_handler($1) AS type ORDER BY type`,

@@ -7,7 +7,10 @@ import type { LeasedEvent } from './leased-event';
 /** The longest time between two questions about an open transaction, in ms. */
 const longestPause = 1_000;
 
-/** The leased events whose commit is not certain. Asks PostgreSQL about each from its `confirmAt`, until its transaction has ended. */
+/**
+ * The leased events whose commit is not certain. Asks PostgreSQL about each from its `confirmAt`, until its transaction
+ * has ended.
+ */
 export class Confirmations {
   private readonly events = new Set<LeasedEvent>();
   private readonly loop = new Loop(() => this.confirmDue());

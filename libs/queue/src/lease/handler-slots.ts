@@ -10,7 +10,10 @@ export interface HandlerSlots {
   roomFor(handler: string): number;
   /** For how long a claim has been on its way, in ms, or 0. */
   claimingFor(): number;
-  /** Calls `work` in a later turn of the event loop, while no claim is on its way. Claims that are asked for later wait for it. */
+  /**
+   * Calls `work` in a later turn of the event loop, while no claim is on its way. Claims that are asked for later wait
+   * for it.
+   */
   betweenClaims(work: () => void): void;
   /** Only {@link betweenClaims}, and if there is {@link roomFor} it. */
   start(claim: Claim): void;

@@ -30,8 +30,8 @@ export interface Confirmed {
 }
 
 /**
- * Reads in one snapshot whether transactions have ended, and what has become of their leases. `pg_xact_status` would not do, because it
- * reports commits that the snapshot doesn't see yet.
+ * Reads in one snapshot whether transactions have ended, and what has become of their leases. `pg_xact_status` would
+ * not do, because it reports commits that the snapshot doesn't see yet.
  *
  * $1 transaction ids, null if unknown · $2 ids of deliveries · $3 tokens
  */
@@ -43,7 +43,10 @@ SELECT pg_visible_in_snapshot(given.xid, pg_current_snapshot()) IS NOT FALSE AS 
   LEFT JOIN ${schema}.deliveries d ON ${byId('d', 'given.id')}
  ORDER BY given.place`;
 
-/** Returns leases. It has no parameters, so that it takes one message. Ids and tokens are UUIDs that this process has made. */
+/**
+ * Returns leases. It has no parameters, so that it takes one message. Ids and tokens are UUIDs that this process has
+ * made.
+ */
 export const returnAtExitSql = (schema: string, ids: readonly string[], tokens: readonly string[]): string => `
 UPDATE ${schema}.deliveries SET claim_token = NULL, lease_expires_at = NULL, attempts = 0
  WHERE id = ANY ('${arrayOf(ids)}') AND claim_token = ANY ('${arrayOf(tokens)}')`;

@@ -18,7 +18,10 @@ export interface DeliveryToLease {
 
 const quoted = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&')}"`;
 
-/** An event whose deliveries are recorded with a lease, until each has started or was returned. Times are by `performance.now()`. */
+/**
+ * An event whose deliveries are recorded with a lease, until each has started or was returned. Times are by
+ * `performance.now()`.
+ */
 export class LeasedEvent {
   readonly token = newClaimToken();
   readonly askedAt = performance.now();
@@ -47,7 +50,11 @@ export class LeasedEvent {
     public deliveries: readonly DeliveryToLease[],
   ) {}
 
-  /** The arguments of `record_leased` after the call's token. @param lease in ms */
+  /**
+   * The arguments of `record_leased` after the call's token.
+   *
+   * @param lease in ms
+   */
   values(lease: number): (string | null)[] {
     const { event, deliveries } = this;
     return [
@@ -64,7 +71,11 @@ export class LeasedEvent {
     ];
   }
 
-  /** Takes the answer of `record_leased`. @returns false if it has recorded without a lease */
+  /**
+   * Takes the answer of `record_leased`.
+   *
+   * @returns false if it has recorded without a lease
+   */
   read(answer: string): boolean {
     const head = /^(\d+) (\d+) /.exec(answer);
     if (!head) return false;

@@ -83,6 +83,7 @@ export class RecordedLeases {
 
   /**
    * Call right before the write, if it {@link isOpen}. It reserves no slot, since the transaction may last long.
+   *
    * @returns undefined if the deliveries should be claimed as usual
    */
   offer(
@@ -92,8 +93,9 @@ export class RecordedLeases {
     story: StoryCall | undefined,
   ): LeaseOffer | undefined {
     const { slots, events } = this;
-    if (events.size >= mostEvents || slots.isBehind() || this.handlers.incomingFor(event.type).length > 0)
+    if (events.size >= mostEvents || slots.isBehind() || this.handlers.incomingFor(event.type).length > 0) {
       return undefined;
+    }
     // Without the workers' connections, a lease could be neither settled nor returned.
     if (!this.database.isConnected || slots.claimingFor() > lapsesAfter) return undefined;
     let earlier = 0;
@@ -110,6 +112,7 @@ export class RecordedLeases {
 
   /**
    * Call with the answer of the offer's statement.
+   *
    * @param ranOn the connection of its transaction, if the client shows it
    * @param isAlone the call has opened no transaction. The application's pool may still have lent a connection with one
    * @returns false if it has recorded without a lease
@@ -166,7 +169,11 @@ export class RecordedLeases {
     );
   }
 
-  /** Leaves the deliveries that have not started to the claims. @param withLease those of them that may still have one */
+  /**
+   * Leaves the deliveries that have not started to the claims.
+   *
+   * @param withLease those of them that may still have one
+   */
   private finish(leased: LeasedEvent, withLease: readonly DeliveryToLease[]): void {
     if (leased.deliveries.length === 0) return void this.events.delete(leased);
     if (this.returning.length === 0) queueMicrotask(() => void this.giveBack());

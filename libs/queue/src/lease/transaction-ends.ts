@@ -8,7 +8,10 @@ const followed = new WeakMap<PoolClient, TransactionEnds>();
 
 /** Follows the server's replies on a connection of `pg`, to tell whether a write has committed. */
 export class TransactionEnds {
-  /** When a transaction last ended or a savepoint was rolled back, by `performance.now()`. What came before the first call is unknown. */
+  /**
+   * When a transaction last ended or a savepoint was rolled back, by `performance.now()`. What came before the first
+   * call is unknown.
+   */
   private changedAt = performance.now();
   /** When the last statement ended, if it left no transaction open. */
   private idleAt = -Infinity;
@@ -26,6 +29,7 @@ export class TransactionEnds {
 
   /**
    * Calls `onEnd` when the transaction of a write has ended.
+   *
    * @param sentAt before the write was sent, by `performance.now()`
    * @returns false if it may have ended already
    */
@@ -35,7 +39,11 @@ export class TransactionEnds {
     return true;
   }
 
-  /** Whether the statement that has just succeeded is known to have run outside a transaction. @param sentAt as for {@link follow} */
+  /**
+   * Whether the statement that has just succeeded is known to have run outside a transaction.
+   *
+   * @param sentAt as for {@link follow}
+   */
   hasAutocommitted(sentAt: number): boolean {
     return this.idleAt > sentAt;
   }

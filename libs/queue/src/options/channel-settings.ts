@@ -45,7 +45,10 @@ const retention = {
 };
 
 const lane = {
-  /** Largest share of a process's slots that one tenant gets while another waits, and of a tenant's slots that one of its lanes gets: above 0, at most 1. */
+  /**
+   * Largest share of a process's slots that one tenant gets while another waits, and of a tenant's slots that one of
+   * its lanes gets: above 0, at most 1.
+   */
   share: byDefault(
     0.5,
     numberLike((value) => value > 0 && value <= 1, 'must be a number above 0 and at most 1', 'Write 0.5 for a half'),
@@ -67,13 +70,16 @@ const retentionRule: Rule<RetentionSettings, Retention> & { readonly byDefault: 
 const ofModule = {
   ...retention,
   /**
-   * How long an event is kept after its last delivery was deleted, or after it was recorded if it had none. A replay reaches as far back.
-   * Among the applications on one schema, the longest holds. Default: `'30d'`.
+   * How long an event is kept after its last delivery was deleted, or after it was recorded if it had none. A replay
+   * reaches as far back. Among the applications on one schema, the longest holds. Default: `'30d'`.
    */
   events: byDefault('30d', kept),
 };
 
-/** Events belong to no channel. `byDefault` leaves them out, because programs may pass `optionDefaults.retention` to a channel. */
+/**
+ * Events belong to no channel. `byDefault` leaves them out, because programs may pass `optionDefaults.retention` to a
+ * channel.
+ */
 export const moduleRetention: Rule<typeof manual | Given<typeof ofModule>, Resolved<typeof ofModule>> & {
   readonly byDefault: Given<typeof retention>;
 } = {
@@ -92,8 +98,9 @@ export const sendSettings = {
   /** How long a worker may hold a delivery before another one takes over: at least `sendTimeout` plus 5 seconds. */
   lease: byDefault('60s', duration('1ms', '1d')),
   /**
-   * Limits of the random wait between attempts: `first` after the first attempt, doubled with each attempt up to `max`. Or a list of
-   * the waits, such as `['5s', '5m', '2h']`, each up to 10 % shorter or longer. Then the delivery fails after the last one.
+   * Limits of the random wait between attempts: `first` after the first attempt, doubled with each attempt up to `max`.
+   * Or a list of the waits, such as `['5s', '5m', '2h']`, each up to 10 % shorter or longer. Then the delivery fails
+   * after the last one.
    */
   retry: retryRule,
 };
@@ -107,18 +114,21 @@ export const commonSettings = {
 
 export const settingsOfChannel = {
   /**
-   * How long a delivery may be sent, counted from its creation, its `notBefore` or an operator's last retry. Default: none; required
-   * in `@DeliveryChannel`.
+   * How long a delivery may be sent, counted from its creation, its `notBefore` or an operator's last retry. Default:
+   * none; required in `@DeliveryChannel`.
    */
   maxAge: duration('1ms', '3650d'),
   ...commonSettings,
-  /** Maximum number of attempts since the creation or an operator's last retry. Then the delivery fails. Default: no limit. */
+  /**
+   * Maximum number of attempts since the creation or an operator's last retry. Then the delivery fails. Default: no
+   * limit.
+   */
   maxAttempts: count(1, 1_000_000),
   /** Whether operators can retry cancelled deliveries. Never applies to deliveries with an ordering key. */
   revivesCancelled: byDefault(true, flag),
   /**
-   * Maximum share of a process's slots that one tenant may use while another is waiting, and of a tenant's slots that one of its lanes may
-   * use: above 0, at most 1.
+   * Maximum share of a process's slots that one tenant may use while another is waiting, and of a tenant's slots that
+   * one of its lanes may use: above 0, at most 1.
    */
   lane: group(lane),
 };
@@ -132,6 +142,7 @@ export interface ChannelDefaults extends Omit<ResolvedSettings, 'maxAge'> {}
 
 /**
  * Validates the settings of a channel and merges them over `lower`.
+ *
  * @param lower settings to fall back to; by default, the built-in defaults
  * @param others names of valid options that are read elsewhere
  */

@@ -27,14 +27,21 @@ type Defaults = Pick<ChannelSettings, 'sendTimeout' | 'maxAttempts' | 'retry' | 
   readonly around?: AroundHandler | undefined;
   /** Also gives the handlers of this application the events that applications without their code record. Default: false. */
   readonly subscribe?: boolean | undefined;
-  /** Logs what a handler throws as an object with fields such as `err` and `handler`, instead of a string. Default: false. */
+  /**
+   * Logs what a handler throws as an object with fields such as `err` and `handler`, instead of a string. Default:
+   * false.
+   */
   readonly structuredErrors?: boolean | undefined;
   /**
-   * Overrides the options of `@DeliveryHandler`, by the handler's name: `{ video: { concurrency: 2 } }`. The entry `'*'` applies to the
-   * handlers that have none. With `concurrency: 0`, this process records for a handler but never runs it.
+   * Overrides the options of `@DeliveryHandler`, by the handler's name: `{ video: { concurrency: 2 } }`. The entry
+   * `'*'` applies to the handlers that have none. With `concurrency: 0`, this process records for a handler but never
+   * runs it.
    */
   readonly byName?: OverridesByName | undefined;
-  /** With false, this process records no ticks of scheduled handlers. It still runs them, as after _Run now_. Default: true. */
+  /**
+   * With false, this process records no ticks of scheduled handlers. It still runs them, as after _Run now_. Default:
+   * true.
+   */
   readonly schedules?: boolean | undefined;
 };
 

@@ -18,7 +18,10 @@ export const handlerLimits = {
 
 const { sendTimeout, maxAttempts, retry, maxAge } = settingsOfChannel;
 const shape = {
-  /** Maximum number of its attempts that this process runs at once. With 0, it records for the handler but never runs it. */
+  /**
+   * Maximum number of its attempts that this process runs at once. With 0, it records for the handler but never runs
+   * it.
+   */
   concurrency: count(0, 10_000),
   sendTimeout,
   maxAttempts,

@@ -8,8 +8,9 @@ export const moduleNameToken = Symbol('nest-deliveries module name');
 export const adminPathToken = Symbol('nest-deliveries admin path');
 
 /**
- * The injection token of a provider of one of several `DeliveriesModule`s, as in `@Inject(deliveriesToken(DeliveryRecorder,
- * 'billing'))`. Providers of the unnamed module can also be injected by class.
+ * The injection token of a provider of one of several `DeliveriesModule`s, as in
+ * `@Inject(deliveriesToken(DeliveryRecorder, 'billing'))`. Providers of the unnamed module can also be injected by
+ * class.
  *
  * With several modules, `app.get(DeliveryRecorder)` may return the recorder of any of them.
  * `app.get(deliveriesToken(DeliveryRecorder))` returns that of the unnamed one.

@@ -41,8 +41,8 @@ export const placeOptions = {
     "Write dataSource: getDataSourceToken('name')",
   ),
   /**
-   * Distinguishes several modules of one application, such as `'billing'`. Its channels set `module: 'billing'`, and its exports
-   * are injected with `deliveriesToken`.
+   * Distinguishes several modules of one application, such as `'billing'`. Its channels set `module: 'billing'`, and
+   * its exports are injected with `deliveriesToken`.
    */
   name: text(
     /^[A-Za-z][A-Za-z0-9_-]{0,39}$/,
@@ -86,17 +86,20 @@ const listen = { connection: required(connection) };
 
 const moduleOptions = {
   /**
-   * How long to keep ended deliveries. `'manual'`, for all or for one of the three, turns off their clean-up. Their events are kept for
-   * `events` longer, which is `'30d'` unless you set it.
+   * How long to keep ended deliveries. `'manual'`, for all or for one of the three, turns off their clean-up. Their
+   * events are kept for `events` longer, which is `'30d'` unless you set it.
    */
   retention: moduleRetention,
   /** Create or update the tables at startup. Default: on, unless `NODE_ENV` is `production`. */
   migrate: flag,
-  /** Names of the channels that this process sends; `[]` for none. It can record for all channels. Default: all channels. */
+  /**
+   * Names of the channels that this process sends; `[]` for none. It can record for all channels. Default: all
+   * channels.
+   */
   run: names('must be a list of channel names', "Write run: ['email'], or [] for none"),
   /**
-   * Pause all channels at each start, for every process on this database, until an operator resumes them. Meant for copies of a
-   * database, such as a restored snapshot.
+   * Pause all channels at each start, for every process on this database, until an operator resumes them. Meant for
+   * copies of a database, such as a restored snapshot.
    */
   paused: byDefault(false, flag),
   /** How often idle workers poll for due deliveries. */
@@ -105,9 +108,7 @@ const moduleOptions = {
   cleanUpInterval: byDefault('10m', either(false, duration('1s', '1d'))),
   /** How long shutdown waits for sends in flight before it aborts them. */
   shutdownGrace: byDefault('10s', duration(0, '1h')),
-  /**
-   * Prometheus metrics: `{ prefix, queue, registry }`, or `false` for none. Default: on, if `prom-client` is installed.
-   */
+  /** Prometheus metrics: `{ prefix, queue, registry }`, or `false` for none. Default: on, if `prom-client` is installed. */
   metrics: either(false, group(metrics)),
   /** Readiness: how long a due delivery may wait for a worker, and how long PostgreSQL may take to respond. */
   health: group(health),
@@ -118,13 +119,13 @@ const moduleOptions = {
   /** Size of the workers' own connection pool. */
   poolSize: byDefault(3, count(1, 100)),
   /**
-   * How the module connects to PostgreSQL: a URL or `pg` options. Required without TypeORM. With it, they override the settings
-   * of the `DataSource`, for example to bypass a pooler. Default: those of the `DataSource`.
+   * How the module connects to PostgreSQL: a URL or `pg` options. Required without TypeORM. With it, they override the
+   * settings of the `DataSource`, for example to bypass a pooler. Default: those of the `DataSource`.
    */
   connection,
   /**
-   * Opens the transactions for handlers, `onFailed` and `recorder.transaction` with your database client:
-   * `(run) => prisma.$transaction(run)`. Default: one of the `DataSource`, or else of a `pg` client.
+   * Opens the transactions for handlers, `onFailed` and `recorder.transaction` with your database client: `(run) =>
+   * prisma.$transaction(run)`. Default: one of the `DataSource`, or else of a `pg` client.
    */
   transaction: like<RunTransaction>(
     (run) => typeof run === 'function',
@@ -132,23 +133,24 @@ const moduleOptions = {
     'Write, for example, transaction: (run) => prisma.$transaction(run)',
   ),
   /**
-   * Whether `recorder.transaction` and `@Transactional()` join the transaction of a handler or of another `recorder.transaction` around
-   * them (`'join'`), or open their own on another connection (`'separate'`).
+   * Whether `recorder.transaction` and `@Transactional()` join the transaction of a handler or of another
+   * `recorder.transaction` around them (`'join'`), or open their own on another connection (`'separate'`).
    */
   nestedTransactions: byDefault('join', oneOf('join', 'separate')),
   /**
-   * Defaults for all handlers: `sendTimeout`, `maxAttempts`, `retry` and `maxAge`, as in `@DeliveryHandler`, and `concurrency`, the
-   * number of attempts that a process runs at once for all of them. `around` wraps each attempt, `structuredErrors` logs errors as objects, and
-   * `subscribe` also takes the events of other applications. `byName` overrides the options of single handlers, and `schedules: false` records
-   * no ticks. Default: the module's options, `maxAge: '3d'`, and `workers × concurrency` attempts at once.
+   * Defaults for all handlers: `sendTimeout`, `maxAttempts`, `retry` and `maxAge`, as in `@DeliveryHandler`, and
+   * `concurrency`, the number of attempts that a process runs at once for all of them. `around` wraps each attempt,
+   * `structuredErrors` logs errors as objects, and `subscribe` also takes the events of other applications. `byName`
+   * overrides the options of single handlers, and `schedules: false` records no ticks. Default: the module's options,
+   * `maxAge: '3d'`, and `workers × concurrency` attempts at once.
    */
   handlers: handlerDefaults,
   /** How many transactional handlers this process runs at once, 1 to 1,000. Default: half of TypeORM's pool, otherwise 5. */
   handlerTransactions: count(1, 1_000),
   /**
-   * Whether processes notify each other of due deliveries with `NOTIFY`, so that they don't wait for the next poll. `LISTEN`
-   * needs a permanent connection: behind a pooler in transaction mode, set `{ connection: { … } }` (`pg` options of a direct
-   * connection) or `false`.
+   * Whether processes notify each other of due deliveries with `NOTIFY`, so that they don't wait for the next poll.
+   * `LISTEN` needs a permanent connection: behind a pooler in transaction mode, set `{ connection: { … } }` (`pg`
+   * options of a direct connection) or `false`.
    */
   listen: byDefault(true, either(true, either(false, group(listen)))),
   /** Settings of individual channels, by name. They override those in `@DeliveryChannel`. */
@@ -171,6 +173,7 @@ export const modulePlace = new OptionPath('DeliveriesModule', DeliveriesOptionsE
 
 /**
  * Checks the options that Nest needs before the factory of `forRootAsync` runs.
+ *
  * @throws DeliveriesOptionsError
  */
 export function checkEarlyOptions({ name, dataSource }: Pick<QueueOptions, 'name' | 'dataSource'>): void {

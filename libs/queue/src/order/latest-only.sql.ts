@@ -19,8 +19,9 @@ export const replacedBySql = (schema: string): string => `CASE
      WHERE a.delivery_id = d.id AND a.number = d.attempts + 1) END`;
 
 /**
- * Common table expressions that end older deliveries as skipped, and list them as `outdated`. They leave those that are running or
- * locked. An attempt whose lease has expired loses its token, so a transactional handler can no longer commit.
+ * Common table expressions that end older deliveries as skipped, and list them as `outdated`. They leave those that are
+ * running or locked. An attempt whose lease has expired loses its token, so a transactional handler can no longer
+ * commit.
  *
  * @param newest a query for `id`, `channel`, `ordering_key` and `ordinal` of one delivery per key
  * @param and a further condition on the older delivery `o`

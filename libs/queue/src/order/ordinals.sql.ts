@@ -3,12 +3,13 @@ import { GuardedStatement, isOpen } from '../database/guarded-statement';
 /**
  * Takes ordinals for deliveries that are about to be inserted, as many for each key as it has deliveries.
  *
- * The upsert locks the key's row until the caller's transaction ends. The next transaction that records the same key waits,
- * and then gets higher ordinals, so the ordinals of a key rise in commit order. With a SELECT and an UPDATE, two
- * transactions could read the same ordinal. Keys are always locked in the same order, so that two calls can't deadlock.
+ * The upsert locks the key's row until the caller's transaction ends. The next transaction that records the same key
+ * waits, and then gets higher ordinals, so the ordinals of a key rise in commit order. With a SELECT and an UPDATE, two
+ * transactions could read the same ordinal. Keys are always locked in the same order, so that two calls can't
+ * deadlock.
  *
- * A new key starts at the database's clock in microseconds. Clean-up deletes the rows of keys without deliveries, and a key
- * that is used again later must not repeat an ordinal.
+ * A new key starts at the database's clock in microseconds. Clean-up deletes the rows of keys without deliveries, and a
+ * key that is used again later must not repeat an ordinal.
  *
  * $2 list of `{ channel, ordering_key, count }`, each key once
  */

@@ -5,11 +5,18 @@ import { waits } from '../delivery/states.sql';
  * Their deliveries have `ages_from_turn`.
  */
 
-/** SQL for a delivery with one of these keys. @param lane an SQL expression */
+/**
+ * SQL for a delivery with one of these keys.
+ *
+ * @param lane an SQL expression
+ */
 export const inSubjectKeys = (alias: string, lane: string): string =>
   `${alias}.ordering_key > 'subject/' || ${lane} || '/' AND ${alias}.ordering_key < 'subject/' || ${lane} || '0'`;
 
-/** The pending deliveries `d` of a lane whose keys are these, one condition for each index. Add channel, tenant and lane to each. */
+/**
+ * The pending deliveries `d` of a lane whose keys are these, one condition for each index. Add channel, tenant and lane
+ * to each.
+ */
 export const pendingInLane = (lane: string): string[] => [
   waits.inLane.where,
   waits.parked.where,

@@ -36,8 +36,8 @@ export class AttemptOutput {
   ) {}
 
   /**
-   * Resolves when this value or a newer one is stored, or no longer can be. If writes keep failing, it resolves at the first failure
-   * after a second while they go on, because the handler's own transaction may hold the row's lock.
+   * Resolves when this value or a newer one is stored, or no longer can be. If writes keep failing, it resolves at the
+   * first failure after a second while they go on, because the handler's own transaction may hold the row's lock.
    */
   set(json: string): Promise<void> {
     if (this.isOver) return Promise.resolve();
@@ -63,8 +63,9 @@ export class AttemptOutput {
       if (answer === 'gone') this.stop();
       failures = answer === 'stored' || answer === 'gone' ? 0 : Math.min(failures + 1, pauses.length);
       if (failures === 0) lastAnswerAt = performance.now();
-      if (failures === 0 || performance.now() - lastAnswerAt > patience)
+      if (failures === 0 || performance.now() - lastAnswerAt > patience) {
         for (const { release } of waits.splice(0)) release();
+      }
       if (failures === 0) continue;
       this.newest ??= json;
       await sleep(pauses[failures - 1]);

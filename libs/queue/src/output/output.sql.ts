@@ -2,8 +2,8 @@
 export type OutputAnswer = 'stored' | 'locked' | 'gone';
 
 /**
- * Stores the outputs of running attempts, and returns an {@link OutputAnswer} for each. It skips locked rows, because a purge in a long
- * transaction would otherwise block the outputs of all other deliveries.
+ * Stores the outputs of running attempts, and returns an {@link OutputAnswer} for each. It skips locked rows, because a
+ * purge in a long transaction would otherwise block the outputs of all other deliveries.
  *
  * $1 ids · $2 tokens · $3 outputs as JSON
  */

@@ -29,10 +29,16 @@ interface Run {
   hasWarned?: true;
 }
 
-/** Each claim has its own object for the delivery, so a handler that has lost its claim can't write with the token of the next one. */
+/**
+ * Each claim has its own object for the delivery, so a handler that has lost its claim can't write with the token of
+ * the next one.
+ */
 const runs = new WeakMap<Delivery, Run>();
 
-/** Stores what handlers pass to `setOutput`. All attempts share one statement at a time, so the other connections stay free for claims. */
+/**
+ * Stores what handlers pass to `setOutput`. All attempts share one statement at a time, so the other connections stay
+ * free for claims.
+ */
 @Injectable()
 export class Outputs {
   private readonly writes: BatchLoader<Write, OutputAnswer>;
@@ -53,7 +59,10 @@ export class Outputs {
     runs.set(delivery, { mode, writes: this.writes, attempt });
   }
 
-  /** @returns a promise if the last output is not stored yet. The outcome must wait for it, because that clears the token */
+  /**
+   * @returns a promise if the last output is not stored yet. The outcome must wait for it, because that clears the
+   *   token
+   */
   close(delivery: Delivery): Promise<void> | undefined {
     const run = runs.get(delivery)!;
     run.attempt = undefined;
@@ -69,8 +78,9 @@ export function setOutput(delivery: Delivery, value: unknown): Promise<void> {
       const wrong = typeof delivery === 'string' ? 'its id. Write setOutput(delivery, …)' : 'a copy';
       return refuse('delivery', `must be the object that a handler got in its second parameter, not ${wrong}`);
     }
-    if (run.mode === 'never')
+    if (run.mode === 'never') {
       return refuse('delivery', 'must not be a message of the inbox, because outputs are not encrypted');
+    }
     return store(run, strictJson(value, 'output', jsonRules));
   } catch (error) {
     warnOnce(run, delivery, error);

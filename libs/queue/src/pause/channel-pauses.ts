@@ -11,8 +11,8 @@ import { WakeUps } from '../wake-up/wake-ups';
 const hasJustEnded = `(p.problem IS NOT NULL AND p.until > now() - interval '2 minutes')`;
 
 /**
- * Pauses a channel for a given reason, or changes the end of that pause. `since` is kept while the previous pause is still
- * in force. Like every statement here, it locks one row and commits, so it holds no other lock while it waits.
+ * Pauses a channel for a given reason, or changes the end of that pause. `since` is kept while the previous pause is
+ * still in force. Like every statement here, it locks one row and commits, so it holds no other lock while it waits.
  *
  * $1 channel · $2 reason · $3 duration in ms · $4 problem · $5 advice · $6 lane
  */
@@ -40,11 +40,12 @@ UPDATE ${schema}.delivery_pauses p SET until = least(p.until, now()) WHERE p.cha
 const reasonPattern = /^(?!(?:operator|retry_after|timeouts|postponed)$)[a-z][a-z0-9_]{0,63}$/;
 
 /**
- * Lets a channel pause itself, in all processes, while every attempt would fail for a reason unrelated to the deliveries,
- * such as a rejected login or a revoked key. Nothing is claimed during the pause, so deliveries don't use up their attempts.
+ * Lets a channel pause itself, in all processes, while every attempt would fail for a reason unrelated to the
+ * deliveries, such as a rejected login or a revoked key. Nothing is claimed during the pause, so deliveries don't use
+ * up their attempts.
  *
- * A pause always expires, in case the process that should end it is gone. Call {@link pause} again to extend it for as long
- * as the reason lasts. It doesn't end or extend an operator's pause, but an operator's resume ends it as well.
+ * A pause always expires, in case the process that should end it is gone. Call {@link pause} again to extend it for as
+ * long as the reason lasts. It doesn't end or extend an operator's pause, but an operator's resume ends it as well.
  */
 @Injectable()
 export class ChannelPauses {
@@ -60,7 +61,8 @@ export class ChannelPauses {
    * Pauses the channel from now on, or changes the end of its pause for this reason.
    *
    * @param channel its name
-   * @param reason shown to operators: `[a-z][a-z0-9_]{0,63}`, except `operator`, `retry_after`, `timeouts` and `postponed`
+   * @param reason shown to operators: `[a-z][a-z0-9_]{0,63}`, except `operator`, `retry_after`, `timeouts` and
+   *   `postponed`
    * @param duration from now
    * @param why the first line of the dashboard in all processes, until the pause ends
    * @throws InvalidRequestError before any SQL runs; the driver's error if the statement fails
@@ -96,6 +98,7 @@ export class ChannelPauses {
 
   /**
    * The pauses of a part of a channel, such as one transport of email. They are stored like those of a lane.
+   *
    * @internal
    */
   ofPart(lane: string): ChannelPauses {
@@ -106,6 +109,7 @@ export class ChannelPauses {
 
   /**
    * Ends the pause so that a delivery can be tried. Operators still see its problem until one succeeds.
+   *
    * @internal
    */
   async endForTrial(channel: string, reason: string): Promise<void> {
@@ -132,26 +136,35 @@ export const pausedByOption = 'paused_at_start';
 /** Whether a pause was caused by a receiver, not by an operator or a channel. */
 export const isHold = (reason: string): boolean => ['retry_after', 'timeouts'].includes(reason);
 
-/** SQL condition: with the pause `p`, a channel has paused itself, or a part of itself. That includes the time of a trial, until a delivery succeeds. */
+/**
+ * SQL condition: with the pause `p`, a channel has paused itself, or a part of itself. That includes the time of a
+ * trial, until a delivery succeeds.
+ */
 export const isOwnPause = (schema: string): string => `
   ((p.lane = '' OR p.problem IS NOT NULL) AND p.channel <> '${everyChannel}' AND p.reason <> 'operator' AND (${inForce} OR ${hasJustEnded} AND NOT EXISTS (
      SELECT FROM ${schema}.deliveries d WHERE p.lane = '' AND d.channel = p.channel AND d.status = 'succeeded' AND d.settled_at > p.until)))`;
 
 /**
- * SQL condition for pauses that are in force. A pause ends at `until` without being deleted. Like every predicate, it uses
- * `now()`, which the planner treats as constant during the statement.
+ * SQL condition for pauses that are in force. A pause ends at `until` without being deleted. Like every predicate, it
+ * uses `now()`, which the planner treats as constant during the statement.
  */
 export const inForce = `(p.until IS NULL OR p.until > now())`;
 
 /**
- * SQL condition: the channel is paused, by itself or with all others (`*`), or the database is a copy whose pause is not stored yet.
+ * SQL condition: the channel is paused, by itself or with all others (`*`), or the database is a copy whose pause is
+ * not stored yet.
+ *
  * @param channel an SQL expression, such as a parameter
  */
 export const channelPaused = (schema: string, channel: string): string =>
   `(EXISTS (SELECT 1 FROM ${schema}.delivery_pauses p WHERE p.channel IN (${channel}, '${everyChannel}') AND p.lane = '' AND ${inForce})
     OR ${isUncheckedCopy(schema)})`;
 
-/** SQL condition: the lane is paused. False for an empty lane, which means none. @param lane an SQL expression */
+/**
+ * SQL condition: the lane is paused. False for an empty lane, which means none.
+ *
+ * @param lane an SQL expression
+ */
 export const lanePaused = (schema: string, channel: string, lane: string): string =>
   `(${lane} <> '' AND EXISTS (SELECT 1 FROM ${schema}.delivery_pauses p WHERE p.channel = ${channel} AND p.lane = ${lane} AND ${inForce}))`;
 

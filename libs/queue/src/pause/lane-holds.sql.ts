@@ -16,6 +16,7 @@ import { byId, laneConditions, unleased } from '../delivery/row';
 
 /**
  * SQL condition: the lane is held. A hold ends at `held_until`, or when that is moved to the present.
+ *
  * @param lane an SQL expression
  * @param and a further condition on `h`
  */
@@ -32,8 +33,9 @@ export const isLongHold = (h: string): string => `${h}.held_until > ${h}.held_si
 export const isFarFromOver = (h: string): string => `${h}.held_until > now() + ${moment}`;
 
 /**
- * SQL condition: the delivery `d` waits for the long hold of its handler. In another channel, it would be parked. The planner always assumes
- * that an array is short, and so hashes it once.
+ * SQL condition: the delivery `d` waits for the long hold of its handler. In another channel, it would be parked. The
+ * planner always assumes that an array is short, and so hashes it once.
+ *
  * @param and a further condition on the hold `h`
  */
 export const inHeldHandler = (
@@ -45,15 +47,16 @@ export const inHeldHandler = (
    WHERE ${ofHandlers(channel)} AND h.channel = ${channel} AND h.held_until > now() AND ${isLongHold('h')} AND ${and})))`;
 
 /**
- * Holds a lane for all processes. The longest request counts, and requests that end within half a second of each other are
- * treated as one. While a lane is held, another request doesn't postpone the next probe. A receiver's request replaces a hold after timeouts.
+ * Holds a lane for all processes. The longest request counts, and requests that end within half a second of each other
+ * are treated as one. While a lane is held, another request doesn't postpone the next probe. A receiver's request
+ * replaces a hold after timeouts.
  *
  * It leaves `tenant` empty: nothing reads it, and a late answer would store the name of a tenant that has been erased.
  *
  * Like {@link endHolds}, it locks one row and commits, so it holds no other lock while it waits.
  *
- * $1 channel · $2 lane · $3 duration of the hold in ms · $4 time until the first probe in ms · $5 reason · $6 the delivery
- * whose attempt asks for the hold, or null. The hold is dropped if the lane was restarted during that attempt
+ * $1 channel · $2 lane · $3 duration of the hold in ms · $4 time until the first probe in ms · $5 reason · $6 the
+ * delivery whose attempt asks for the hold, or null. The hold is dropped if the lane was restarted during that attempt
  */
 export const holdLaneSql = (schema: string): string => `
 INSERT INTO ${schema}.delivery_lanes AS l (channel, lane, reason, held_since, held_until, turn_at, look_at)
@@ -73,6 +76,7 @@ ON CONFLICT (channel, lane) DO UPDATE
 
 /**
  * SQL that ends holds now, for all processes. Workers then wake the lane's parked deliveries.
+ *
  * @param which condition on `l`
  * @param from for example `FROM retried`
  */
@@ -84,8 +88,9 @@ export const endHoldSql = (schema: string): string =>
   endHolds(schema, 'l.channel = $1 AND l.lane = $2 AND ($3::text IS NULL OR l.reason = $3)');
 
 /**
- * Parks what waits in held lanes. Rows that are being sent or locked stay as they are; the next claim that finds them returns
- * their lane again. Rows whose lease has expired are parked with their token, because probes are only chosen from parked rows.
+ * Parks what waits in held lanes. Rows that are being sent or locked stay as they are; the next claim that finds them
+ * returns their lane again. Rows whose lease has expired are parked with their token, because probes are only chosen
+ * from parked rows.
  *
  * $tenants and $lanes in pairs · $most maximum number of deliveries
  */
@@ -113,9 +118,9 @@ WITH lane AS MATERIALIZED (
 SELECT count(*)::integer AS parked FROM waiting`;
 
 /**
- * Common table expressions that lock lanes whose `look_at` has come, as `lane`. Lanes in which deliveries were parked since the
- * snapshot are left out: FOR UPDATE reads the newest version of the row, and `parkings` differs then. So the snapshot contains
- * every parked delivery of these lanes.
+ * Common table expressions that lock lanes whose `look_at` has come, as `lane`. Lanes in which deliveries were parked
+ * since the snapshot are left out: FOR UPDATE reads the newest version of the row, and `parkings` differs then. So the
+ * snapshot contains every parked delivery of these lanes.
  *
  * @param state condition on `h`
  */
@@ -132,7 +137,11 @@ export const seenLanes = (schema: string, state: string, most: number): string =
      FOR UPDATE OF h SKIP LOCKED
 )`;
 
-/** A query for the parked delivery of a lane that has been due longest. @param columns of `d` */
+/**
+ * A query for the parked delivery of a lane that has been due longest.
+ *
+ * @param columns of `d`
+ */
 export const firstParkedSql = (schema: string, lane: string, columns: string): string => `
       SELECT ${columns} FROM ${schema}.deliveries d
        WHERE d.channel = $channel AND ${laneConditions('d').parked} AND d.lane = ${lane} ORDER BY d.due_at LIMIT 1`;
@@ -145,10 +154,11 @@ const missingSql = (schema: string): string => `
                  AND d.due_at <= first.due_at AND ${unleased('d')} LIMIT first.most) enough`;
 
 /**
- * Wakes parked deliveries of lanes whose hold has ended, those that have been due longest first. It starts with a few, in case the
- * receiver still doesn't answer, and doubles their number each time, until $perLane wait unparked. So a receiver that asks for a pause
- * after every few requests doesn't cause thousands of deliveries to be moved each time. Deliveries that are running, or due later than the
- * parked ones, don't count. Deletes the rows of lanes without parked deliveries.
+ * Wakes parked deliveries of lanes whose hold has ended, those that have been due longest first. It starts with a few,
+ * in case the receiver still doesn't answer, and doubles their number each time, until $perLane wait unparked. So a
+ * receiver that asks for a pause after every few requests doesn't cause thousands of deliveries to be moved each time.
+ * Deliveries that are running, or due later than the parked ones, don't count. Deletes the rows of lanes without parked
+ * deliveries.
  *
  * Lanes take turns: the next call begins with those that this one didn't reach.
  *
@@ -183,8 +193,8 @@ WITH ${seenLanes(schema, 'h.held_until <= now()', 100)}, first AS MATERIALIZED (
 SELECT count(*)::integer AS woken FROM waiting`;
 
 /**
- * Inserts the missing rows of lanes with parked deliveries, as holds that have ended. Workers then wake the deliveries. Both are read in
- * one snapshot, so a lane whose row is about to be deleted has no parked deliveries in it either.
+ * Inserts the missing rows of lanes with parked deliveries, as holds that have ended. Workers then wake the deliveries.
+ * Both are read in one snapshot, so a lane whose row is about to be deleted has no parked deliveries in it either.
  */
 export const restoreLanesSql = (schema: string): string => {
   const next = (where: string): string => `
@@ -204,12 +214,12 @@ ON CONFLICT DO NOTHING`;
 };
 
 /**
- * Common table expressions for a statement that has locked deliveries. `due` contains those that it may claim: all that are
- * not in a held lane, all that would expire during the hold, and one probe for each held lane whose next probe is due. The
- * following probe is scheduled in the same commit, so that two processes never probe a lane at the same time.
+ * Common table expressions for a statement that has locked deliveries. `due` contains those that it may claim: all that
+ * are not in a held lane, all that would expire during the hold, and one probe for each held lane whose next probe is
+ * due. The following probe is scheduled in the same commit, so that two processes never probe a lane at the same time.
  *
- * @param locked name of the expression with the locked deliveries: `id`, `lane`, `due_at`, `held` (whether the lane is) and
- *   `late`
+ * @param locked name of the expression with the locked deliveries: `id`, `lane`, `due_at`, `held` (whether the lane is)
+ *   and `late`
  * @param waits a parameter: `Probing.waits`
  */
 export const takeTurnsSql = (schema: string, locked: string, waits: string): string => `

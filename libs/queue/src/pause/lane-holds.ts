@@ -32,8 +32,8 @@ export interface Lane {
 export type HoldReason = 'retry_after' | 'timeouts' | 'postponed';
 
 /**
- * After this number of sends in a row without a response, a lane is held. Each of them occupied a slot for up to the channel's
- * `sendTimeout`; a hold reduces that to one probe at a time.
+ * After this number of sends in a row without a response, a lane is held. Each of them occupied a slot for up to the
+ * channel's `sendTimeout`; a hold reduces that to one probe at a time.
  */
 const unansweredSends = 3;
 
@@ -51,8 +51,8 @@ interface Write {
 }
 
 /**
- * Holds lanes whose receivers want a pause or don't answer, and ends these holds. The table says which lanes are held. This
- * process remembers a hold only until it is committed.
+ * Holds lanes whose receivers want a pause or don't answer, and ends these holds. The table says which lanes are held.
+ * This process remembers a hold only until it is committed.
  */
 @Injectable()
 export class LaneHolds {
@@ -115,6 +115,7 @@ export class LaneHolds {
 
   /**
    * Notes the result of a send.
+   *
    * @param unanswered whether it waited long for a response, and got none
    * @returns whether the lane's receiver doesn't answer at all
    */

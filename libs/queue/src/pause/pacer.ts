@@ -7,7 +7,10 @@ import type { SlotWaits } from '../delivery/row';
 export const usedRate = 0.96;
 /** How long a send waits for its turn at most, in ms. It occupies a slot meanwhile. */
 const longestWait = 500;
-/** The same for a request that has missed its turn. It has a connection by then, so it outbids those that have not begun. */
+/**
+ * The same for a request that has missed its turn. It has a connection by then, so it outbids those that have not
+ * begun.
+ */
 const longestSecondWait = 2_000;
 const mostSecondTurns = 3;
 /** In ms: how long before its turn a postponed delivery is due, and a request is prepared, since both take time. */
@@ -16,8 +19,8 @@ const lead = 200;
 const longestDelay = 4_000;
 
 /**
- * Reserves turns. `next_at` is the first free one, and unused turns are not saved up. The commit doesn't wait for the disk: a crash
- * loses half a second of turns at most. A key without a row gets one, but no answer.
+ * Reserves turns. `next_at` is the first free one, and unused turns are not saved up. The commit doesn't wait for the
+ * disk: a crash loses half a second of turns at most. A key without a row gets one, but no answer.
  *
  * $1 keys · $2 time between two turns in ms · $3 number of turns wanted · $4 how far ahead they may be, in ms
  */
@@ -73,8 +76,8 @@ export class Pacer {
   private readonly secondTurns = new BatchLoader((wishes: readonly Wish[]) => this.reserve(wishes, longestSecondWait));
   private readonly text: string;
   /**
-   * The time of `clock` minus the database's clock. The clocks count as equal until a reply proves otherwise: a late reply must not move
-   * turns onto those of others.
+   * The time of `clock` minus the database's clock. The clocks count as equal until a reply proves otherwise: a late
+   * reply must not move turns onto those of others.
    */
   private offset: number;
 
@@ -90,7 +93,9 @@ export class Pacer {
   }
 
   /**
-   * Call it in a channel's `send`, just before the request. The delivery should have a lane, which is held until its next turn.
+   * Call it in a channel's `send`, just before the request. The delivery should have a lane, which is held until its
+   * next turn.
+   *
    * @param key what is limited, such as the id of an endpoint
    * @returns undefined when the turn has come; otherwise the outcome to return instead of sending
    */
@@ -103,9 +108,11 @@ export class Pacer {
 
   /**
    * Like {@link wait}, for a request that takes time to prepare and connect. It resolves shortly before the turn.
-   * @param slot of the attempt, if the limit is that of its lane. Its worker then claims only the deliveries whose turns come soon
-   * @returns the outcome to return instead of sending, or a function to await just before the first byte is written. That waits for the
-   *   turn, or for another one if it has passed, and never rejects
+   *
+   * @param slot of the attempt, if the limit is that of its lane. Its worker then claims only the deliveries whose
+   *   turns come soon
+   * @returns the outcome to return instead of sending, or a function to await just before the first byte is written.
+   *   That waits for the turn, or for another one if it has passed, and never rejects
    */
   async approach(key: string, perSecond: number, slot?: SlotWaits): Promise<Outcome | (() => Promise<void>)> {
     slot?.paces(perSecond);

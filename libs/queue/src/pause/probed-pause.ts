@@ -42,6 +42,7 @@ export class ProbedPause<T extends Trouble = Trouble> {
 
   /**
    * Begins or extends the pause. Never rejects: database errors are logged elsewhere, and the next probe writes again.
+   *
    * @param untilProbe in ms
    */
   async pause(trouble: T, untilProbe: number = this.probe.interval): Promise<void> {

@@ -3,7 +3,10 @@ export class ApplicationStart {
   private waiting: (() => unknown)[] | undefined = [];
   /** `DeliveriesModule` has found the tables up to date. */
   hasTables = false;
-  /** Run by `DeliveriesModule` once the tables are up to date, before the `onModuleInit` of the application's own modules. */
+  /**
+   * Run by `DeliveriesModule` once the tables are up to date, before the `onModuleInit` of the application's own
+   * modules.
+   */
   readonly checks: (() => Promise<void>)[] = [];
 
   get isComplete(): boolean {

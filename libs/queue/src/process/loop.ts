@@ -9,7 +9,10 @@ interface Timers {
   readonly options: { readonly timers: string };
 }
 
-/** Background work in passes that never overlap, each in its own async context. It has no timer before `start` or `wake`. */
+/**
+ * Background work in passes that never overlap, each in its own async context. It has no timer before `start` or
+ * `wake`.
+ */
 export class Loop<Result = void, Arg = never> {
   /** Runs a pass now, also after `stop`, or joins the one in progress. Rejects if the pass throws. */
   readonly runOnce = shared((arg?: Arg) => inOwnContext(async () => this.pass(arg)));
@@ -26,8 +29,9 @@ export class Loop<Result = void, Arg = never> {
   ) {}
 
   /**
-   * Runs a pass every `ms`, unless one is in progress. The interval keeps the process alive. It is listed in Nest's `SchedulerRegistry`,
-   * where applications can stop it.
+   * Runs a pass every `ms`, unless one is in progress. The interval keeps the process alive. It is listed in Nest's
+   * `SchedulerRegistry`, where applications can stop it.
+   *
    * @param jitter maximum random delay of each pass in ms, because replicas often start together
    */
   start(

@@ -8,7 +8,10 @@ interface ModuleEntry {
 
 type Shutdown = (signal?: string) => Promise<void>;
 
-/** Hides a module's `onApplicationShutdown` hooks from Nest. The returned function calls them as Nest would: the providers' first. */
+/**
+ * Hides a module's `onApplicationShutdown` hooks from Nest. The returned function calls them as Nest would: the
+ * providers' first.
+ */
 export function postponeShutdown({ instance: module, providers }: ModuleEntry): Shutdown {
   const instances = [...providers.values()].filter(({ isAlias }) => !isAlias).map(({ instance }) => instance);
   const ofProviders = instances.filter((each) => each !== module).map(hide);

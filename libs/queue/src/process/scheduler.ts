@@ -2,8 +2,9 @@ import type { InjectionToken } from '@nestjs/common';
 import type * as Schedule from '@nestjs/schedule';
 
 /**
- * The class `SchedulerRegistry`, or undefined if its package can't be loaded. npm installs version 12 also beside NestJS 11, whose Jest
- * can't load an ES module. Such an application has no `ScheduleModule` either, so it has no registry in which to list our intervals.
+ * The class `SchedulerRegistry`, or undefined if its package can't be loaded. npm installs version 12 also beside
+ * NestJS 11, whose Jest can't load an ES module. Such an application has no `ScheduleModule` either, so it has no
+ * registry in which to list our intervals.
  */
 export function schedulerClass(): InjectionToken | undefined {
   try {

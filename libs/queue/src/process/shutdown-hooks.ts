@@ -1,4 +1,7 @@
-/** `enableShutdownHooks` adds such a listener. An application's own listener counts too, because it may call `app.close()`. */
+/**
+ * `enableShutdownHooks` adds such a listener. An application's own listener counts too, because it may call
+ * `app.close()`.
+ */
 export const hasShutdownHooks = (): boolean => process.listenerCount('SIGTERM') > 0;
 
 export const shutdownHooksAdvice =

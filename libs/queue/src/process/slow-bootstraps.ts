@@ -9,6 +9,7 @@ const hook = 'onApplicationBootstrap';
 
 /**
  * Warns of each `onApplicationBootstrap` that keeps the workers from starting. Call it just before Nest calls them.
+ *
  * @param starter its own hook starts the workers
  */
 export function watchBootstraps(modules: ModulesContainer, starter: object): void {
@@ -26,8 +27,8 @@ export function watchBootstraps(modules: ModulesContainer, starter: object): voi
 }
 
 /**
- * Nest doesn't tell which hook it waits for, so the method is replaced until Nest calls it. Other modules may meanwhile read the
- * replacement's metadata, keep it as a listener or wrap it, so it must look and behave like the method.
+ * Nest doesn't tell which hook it waits for, so the method is replaced until Nest calls it. Other modules may meanwhile
+ * read the replacement's metadata, keep it as a listener or wrap it, so it must look and behave like the method.
  */
 function watch(instance: OnApplicationBootstrap): void {
   const own = Object.getOwnPropertyDescriptor(instance, hook);

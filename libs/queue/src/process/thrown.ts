@@ -9,7 +9,10 @@ export function propertyOf(thrown: unknown, name: string): unknown {
   }
 }
 
-/** Also true for errors of another realm: under Jest, errors thrown by `fetch` are not `instanceof Error` in the tested code. */
+/**
+ * Also true for errors of another realm: under Jest, errors thrown by `fetch` are not `instanceof Error` in the tested
+ * code.
+ */
 export function isError(thrown: unknown): thrown is Error {
   try {
     return types.isNativeError(thrown) || thrown instanceof Error;
@@ -18,7 +21,10 @@ export function isError(thrown: unknown): thrown is Error {
   }
 }
 
-/** The class name of a thrown error, or `undefined` if it can't be read. If a bundler has renamed the class, it is the error's `name`. */
+/**
+ * The class name of a thrown error, or `undefined` if it can't be read. If a bundler has renamed the class, it is the
+ * error's `name`.
+ */
 export function classNameOf(thrown: unknown): string | undefined {
   const type = propertyOf(thrown, 'constructor');
   const className = propertyOf(type, 'name');
@@ -32,7 +38,10 @@ export function classNameOf(thrown: unknown): string | undefined {
   return isMinified(type, className) || isRenamed(type, className, name) ? name : className;
 }
 
-/** Minifiers use up to three characters. A developer's short name begins with a capital, and its class has a space before the brace. */
+/**
+ * Minifiers use up to three characters. A developer's short name begins with a capital, and its class has a space
+ * before the brace.
+ */
 function isMinified(type: unknown, className: string): boolean {
   if (className.length > 3 || typeof type !== 'function') {
     return false;
@@ -40,7 +49,10 @@ function isMinified(type: unknown, className: string): boolean {
   return /^[^A-Z]/.test(className) || /^[^{]*[^\s{]\{/.test(Function.prototype.toString.call(type));
 }
 
-/** Bundlers keep equal names apart as `_Name`, `Name2`, `Name$1` or `file_Name`. A subclass of `Name` has such a name on purpose. */
+/**
+ * Bundlers keep equal names apart as `_Name`, `Name2`, `Name$1` or `file_Name`. A subclass of `Name` has such a name on
+ * purpose.
+ */
 function isRenamed(type: unknown, className: string, name: string): boolean {
   const original = className.replace(/^\w*_/, '').replace(/(?:\$\d+|[2-9])$/, '');
   const parent: unknown = typeof type === 'function' ? propertyOf(type, '__proto__') : undefined;

@@ -44,6 +44,7 @@ function linksTo(traceparent: string | null): OpenTelemetry.Link[] {
 /**
  * Runs an attempt in a new span, with a link to the span in which the delivery was recorded. It is not a child of that
  * span: the request ended long before, and a retry may follow days later.
+ *
  * @param ending.givenUp resolves if the worker stops waiting for `work`. A span that never ends is never exported
  */
 export function inAttemptSpan<Result extends { readonly type: string; readonly kind?: string }>(

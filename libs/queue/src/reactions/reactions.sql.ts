@@ -11,7 +11,10 @@ SELECT set_config('idle_in_transaction_session_timeout', '10s', true), set_confi
 /** An upper bound of what the event adds to the payload of the failed delivery, in bytes. */
 const envelope = 200;
 
-/** The tables take twice `payloadLimit`, so only extreme numbers or nesting leave no room. That must not stop the failure from being stored. */
+/**
+ * The tables take twice `payloadLimit`, so only extreme numbers or nesting leave no room. That must not stop the
+ * failure from being stored.
+ */
 const fits = `octet_length(d.payload::text) <= ${2 * payloadLimit - envelope} AND NOT jsonb_path_exists(d.payload, '$.**{${maxDepth}}')`;
 
 /** One element of the list $1 in the statements below. */
@@ -26,7 +29,10 @@ export interface FailureRow {
 const failures = (schema: string): string =>
   `json_to_recordset($1::json) AS n (id uuid, event_id uuid, type text, reactions json) JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}`;
 
-/** Records an event for each failure, with an incoming delivery for each reaction. Roles from the guide of 1.0.0 can't read subjects. */
+/**
+ * Records an event for each failure, with an incoming delivery for each reaction. Roles from the guide of 1.0.0 can't
+ * read subjects.
+ */
 export const recordSql = (schema: string): string => `
 WITH failure AS MATERIALIZED (
   SELECT n.event_id, n.type, n.reactions, d.traceparent,
@@ -44,7 +50,10 @@ WITH failure AS MATERIALIZED (
 )
 SELECT has_table_privilege('${schema}.delivery_subjects', 'SELECT') AS reads_subjects`;
 
-/** Stores the failed delivery as the cause of each event, and copies its subject. `record_story` must see the events, so it runs afterwards. */
+/**
+ * Stores the failed delivery as the cause of each event, and copies its subject. `record_story` must see the events, so
+ * it runs afterwards.
+ */
 export function linkSql(schema: string, readsSubjects: boolean): string {
   const subject = `(
     SELECT json_build_array(json_build_object('event_id', n.event_id, 'delivery_id', s.delivery_id, 'kind', s.kind, 'name', s.name))::text
@@ -55,8 +64,10 @@ SELECT ${schema}.record_story('', ${readsSubjects ? subject : 'NULL'}, ARRAY[n.e
 }
 
 /**
- * SQL for the time from which purges apply to the delivery `d`, or null if that of its event is right. A purge stores its time before it
- * locks any row, so a delivery can fail, and cause a reaction, between that time and its own deletion.
+ * SQL for the time from which purges apply to the delivery `d`, or null if that of its event is right. A purge stores
+ * its time before it locks any row, so a delivery can fail, and cause a reaction, between that time and its own
+ * deletion.
+ *
  * @param destinations SQL for those of `d`'s handler that are reactions
  */
 export const purgedSinceSql = (schema: string, destinations: string): string => `

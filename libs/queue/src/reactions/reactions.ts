@@ -31,7 +31,11 @@ export class Reactions {
     private readonly queue: Queue,
   ) {}
 
-  /** Sends no statement. @returns undefined if no handler reacts when this delivery fails */
+  /**
+   * Sends no statement.
+   *
+   * @returns undefined if no handler reacts when this delivery fails
+   */
   to({ id, channel, destination }: Pick<Delivery, 'id' | 'channel' | 'destination'>): FinalFailure | undefined {
     const reactions = handlerChannels.includes(channel) ? this.handlers.reactionsTo(channel, destination) : [];
     return reactions.length > 0 ? { id, type: gaveUpType(destination), reactions } : undefined;
@@ -39,6 +43,7 @@ export class Reactions {
 
   /**
    * Runs a statement that may fail deliveries, and records their events in the same transaction.
+   *
    * @param failuresOf returns those that the statement has stored
    */
   async along<Row extends object>(
@@ -74,7 +79,10 @@ export class Reactions {
     if (due.length > 0) this.wakeUps.committed(new DueWorkSum().add(due).take());
   }
 
-  /** The recipient that a reaction inherits. It is computed again, because a replay may come after the failed delivery was deleted. */
+  /**
+   * The recipient that a reaction inherits. It is computed again, because a replay may come after the failed delivery
+   * was deleted.
+   */
   recipientFor({ reactsTo }: LocalSource, event: unknown): unknown {
     if (reactsTo === undefined) return undefined;
     const failed = this.handlers.local.find(

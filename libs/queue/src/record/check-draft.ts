@@ -6,6 +6,7 @@ import { hasLatestOnlyKey } from '../delivery/handler-rows';
 
 /**
  * Serializes a value for a jsonb column; see {@link strictJson}.
+ *
  * @param limit maximum size in bytes of compact JSON
  * @throws InvalidDraftError with the path of the invalid part
  */
@@ -90,6 +91,7 @@ const draftKeys = [
 
 /**
  * Checks what a channel's `deliveries` returned.
+ *
  * @throws InvalidDraftError for anything but a list, for example after a forgotten `return`
  */
 export function checkDraftList(channel: string, drafts: unknown): readonly DeliveryDraft[] {

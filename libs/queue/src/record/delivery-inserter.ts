@@ -49,9 +49,9 @@ export interface NewDelivery extends DeliveryRow {
 }
 
 /**
- * A try is repeated if the conflicting delivery was deleted before its id could be read. Only a concurrent clean-up of the
- * same keys can make that happen repeatedly. The repeated insert locks its key out of order, so a deadlock (40P01) is
- * possible in this case.
+ * A try is repeated if the conflicting delivery was deleted before its id could be read. Only a concurrent clean-up of
+ * the same keys can make that happen repeatedly. The repeated insert locks its key out of order, so a deadlock (40P01)
+ * is possible in this case.
  */
 const dedupeTries = 20;
 
@@ -90,7 +90,9 @@ export class DeliveryInserter {
 
   /**
    * Takes the locks that other transactions may hold: those on ordering keys, then those on dedupe keys, each in sorted
-   * order, so that calls can't deadlock. Inserts the deliveries with a dedupe key; {@link insertPlain} inserts the others.
+   * order, so that calls can't deadlock. Inserts the deliveries with a dedupe key; {@link insertPlain} inserts the
+   * others.
+   *
    * @throws DedupeConflictError
    */
   async takeKeys(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
@@ -116,6 +118,7 @@ export class DeliveryInserter {
 
   /**
    * {@link takeKeys} and {@link insertPlain} in one statement, for deliveries with a key whose events have been written.
+   *
    * @returns false if it wrote nothing, because one has a dedupe key or an event was rolled back
    */
   async tryInsertOrdered(tx: CallerTransaction, eventIds: string[], deliveries: NewDelivery[]): Promise<boolean> {
@@ -136,6 +139,7 @@ export class DeliveryInserter {
 
   /**
    * Inserts deliveries with a dedupe key, or finds the existing ones with the same key.
+   *
    * @throws DedupeConflictError if a key exists with different content; none of `deliveries` is inserted then
    */
   private async insertOnce(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
@@ -165,7 +169,8 @@ export class DeliveryInserter {
   }
 
   /**
-   * Tells clean-up not to wait for these deliveries: their events already list them, but they turned out to be duplicates.
+   * Tells clean-up not to wait for these deliveries: their events already list them, but they turned out to be
+   * duplicates.
    */
   async noteNeverInserted(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
     const eventIds = [...new Set(deliveries.map(({ eventId }) => eventId))];
@@ -197,14 +202,19 @@ export class DeliveryInserter {
   }
 }
 
-/** Deliveries of a key get rising ordinals in the order in which they were recorded. @param take runs {@link takeOrdinals} */
+/**
+ * Deliveries of a key get rising ordinals in the order in which they were recorded.
+ *
+ * @param take runs {@link takeOrdinals}
+ */
 export async function giveOrdinals(
   ordered: readonly NewDelivery[],
   take: (wanted: string) => Promise<OrdinalRow[]>,
 ): Promise<void> {
   const keys = byKey(ordered);
-  for (const row of await take(wantedOf(keys)))
+  for (const row of await take(wantedOf(keys))) {
     countUpTo(BigInt(row.last_ordinal), keys.get(JSON.stringify([row.channel, row.ordering_key]))!);
+  }
 }
 
 function byKey(ordered: readonly NewDelivery[]): Map<string, NewDelivery[]> {

@@ -106,7 +106,8 @@ export class DeliveryRecorder {
    *
    * @param tx what your database client hands you inside a transaction
    * @throws TransactionRequiredError, InvalidDraftError, DedupeConflictError, and any error thrown by a channel's
-   *   `deliveries`. Nothing is recorded then, and the transaction stays usable, unless a channel's own SQL failed in it.
+   *   `deliveries`. Nothing is recorded then, and the transaction stays usable, unless a channel's own SQL failed in
+   *   it.
    */
   record(tx: Transaction, event: DeliveryEvent): Promise<RecordedEvent>;
   record(tx: Transaction, events: readonly DeliveryEvent[]): Promise<RecordedEvent[]>;
@@ -136,8 +137,9 @@ export class DeliveryRecorder {
   }
 
   /**
-   * Like {@link record}, in the surrounding transaction: that of {@link transaction}, of a transactional handler or of `@Transactional()`.
-   * Without one, the event commits by itself. It doesn't see a transaction that you opened with your database client.
+   * Like {@link record}, in the surrounding transaction: that of {@link transaction}, of a transactional handler or of
+   * `@Transactional()`. Without one, the event commits by itself. It doesn't see a transaction that you opened with
+   * your database client.
    *
    * @throws the same errors as {@link record}
    */
@@ -162,8 +164,9 @@ export class DeliveryRecorder {
     const wanted = await this.withoutTransaction.ask(events, fanOutIn);
     const work = async (tx: CallerTransaction): Promise<RecordedEvent[]> =>
       this.recordIn(tx, wanted ?? (await fanOutIn(tx.handle)));
-    if (wanted?.queries.length === 0 && !wanted.deliveries.flat().some(isKeyed))
+    if (wanted?.queries.length === 0 && !wanted.deliveries.flat().some(isKeyed)) {
       return await this.surrounding.single(work);
+    }
     return await this.surrounding.run(
       (tx) => this.transactions.join(tx, work),
       (_, inside) => inside(),
@@ -172,18 +175,20 @@ export class DeliveryRecorder {
   }
 
   /**
-   * Calls `work` without a surrounding transaction, also after a rollback. That holds for all that it starts, such as timers, and includes the
-   * transactions of `@Transactional()`. The rest of the async context stays.
+   * Calls `work` without a surrounding transaction, also after a rollback. That holds for all that it starts, such as
+   * timers, and includes the transactions of `@Transactional()`. The rest of the async context stays.
    *
    * @example
-   * await recorder.outside(() => this.audit.log(entry))
+   *   await recorder.outside(() => this.audit.log(entry));
+   *
    * @returns what `work` returns
    */
   outside<T>(work: () => T): T {
-    if (typeof work !== 'function')
+    if (typeof work !== 'function') {
       throw new TypeError(
         'recorder.outside needs a function. Write, for example, recorder.outside(() => audit.log(entry)).',
       );
+    }
     return this.surrounding.outside(work);
   }
 
@@ -238,8 +243,8 @@ export class DeliveryRecorder {
   }
 
   /**
-   * Records deliveries for one channel without an event of your own: an event of type `delivery_enqueued` is recorded with
-   * them. The type of the payload comes from the channel's class.
+   * Records deliveries for one channel without an event of your own: an event of type `delivery_enqueued` is recorded
+   * with them. The type of the payload comes from the channel's class.
    *
    * @throws UnknownChannelError, and the same errors as {@link record}
    */
@@ -282,6 +287,7 @@ export class DeliveryRecorder {
   /**
    * Records one delivery for a channel that was opened at run time. It is inserted immediately, even inside
    * {@link transaction}, so that the caller learns whether it is a duplicate.
+   *
    * @throws the same errors as {@link record}
    */
   enqueueAtOnce(tx: Transaction, channel: string, draft: DeliveryDraft): Promise<RecordedDelivery> {
@@ -294,14 +300,15 @@ export class DeliveryRecorder {
   }
 
   /**
-   * Runs `work` in a new transaction, as in {@link batch}. Inside a transactional handler or another call of this method, it joins that
-   * transaction in a savepoint, unless `nestedTransactions` is `'separate'`.
-   * It also joins `@Transactional()` of `typeorm-transactional` and `@nestjs-cls/transactional`, whose
-   * repositories in turn use the transaction that it opens.
+   * Runs `work` in a new transaction, as in {@link batch}. Inside a transactional handler or another call of this
+   * method, it joins that transaction in a savepoint, unless `nestedTransactions` is `'separate'`. It also joins
+   * `@Transactional()` of `typeorm-transactional` and `@nestjs-cls/transactional`, whose repositories in turn use the
+   * transaction that it opens.
    *
    * @param work gets the transaction of your database client. Declare its type, unless it is TypeORM's `EntityManager`
-   * @param options.isolation of a new transaction; default `READ COMMITTED`, regardless of the database's default, unless the
-   *   option `transaction` or a `TransactionHost` opens it. A savepoint requires at least this level of its transaction
+   * @param options.isolation of a new transaction; default `READ COMMITTED`, regardless of the database's default,
+   *   unless the option `transaction` or a `TransactionHost` opens it. A savepoint requires at least this level of its
+   *   transaction
    * @returns the result of `work`, after the commit
    * @throws any error thrown by `work`, and DedupeConflictError for a deferred delivery; both after the rollback
    */
@@ -329,16 +336,17 @@ export class DeliveryRecorder {
   }
 
   /**
-   * Runs `work`, which records deliveries in the caller's transaction. Those with an ordering key or a dedupe key are inserted
-   * together, in key order, when `work` is done. If the transaction ends soon afterwards, their keys are locked only briefly,
-   * and transactions that record the same keys in a different order can't deadlock. Deliveries recorded in a savepoint that
-   * was rolled back are left out.
+   * Runs `work`, which records deliveries in the caller's transaction. Those with an ordering key or a dedupe key are
+   * inserted together, in key order, when `work` is done. If the transaction ends soon afterwards, their keys are
+   * locked only briefly, and transactions that record the same keys in a different order can't deadlock. Deliveries
+   * recorded in a savepoint that was rolled back are left out.
    *
    * @example
-   * await prisma.$transaction((tx) => recorder.batch(tx, async () => { … }))
+   *   await prisma.$transaction((tx) => recorder.batch(tx, async () => { … }))
+   *
    * @returns the result of `work`
-   * @throws TransactionRequiredError; any error thrown by `work`; and DedupeConflictError for a deferred delivery, after which
-   *   the transaction is still usable
+   * @throws TransactionRequiredError; any error thrown by `work`; and DedupeConflictError for a deferred delivery,
+   *   after which the transaction is still usable
    */
   batch<T>(tx: Transaction, work: () => Promise<T>): Promise<T> {
     return this.defer(tx, work, false);
@@ -372,6 +380,7 @@ export class DeliveryRecorder {
   /**
    * The rows of a query can only be checked when it runs, which is after its event was written. If a row is invalid,
    * everything that this call recorded is deleted again.
+   *
    * @returns the number of deliveries that queries produced, by event id; events without any are missing
    */
   private async insertQueried(
@@ -401,6 +410,7 @@ export class DeliveryRecorder {
 
   /**
    * Starts with the deliveries that can conflict: if one does, nothing else has been written.
+   *
    * @param skipIdleEvent don't write the event if there are no deliveries, or only duplicates
    * @param atOnce don't defer any delivery to the commit
    */
@@ -448,9 +458,9 @@ type AnyChannel = ChannelHandler<any, any, any>;
 type Sent<C extends AnyChannel> = Parameters<C['send']>[0];
 
 /**
- * The draft that `enqueue` accepts for a channel class, with the payload and recipient types that its `send` expects. They
- * are `unknown` if the parameter of `send` doesn't declare them; `{ payload }: { payload: string }`, for example, declares
- * no recipient.
+ * The draft that `enqueue` accepts for a channel class, with the payload and recipient types that its `send` expects.
+ * They are `unknown` if the parameter of `send` doesn't declare them; `{ payload }: { payload: string }`, for example,
+ * declares no recipient.
  */
 export type DraftOf<C extends AnyChannel> = DeliveryDraft<
   Sent<C> extends { readonly payload: infer Payload } ? Payload : unknown,

@@ -41,8 +41,8 @@ export interface Wanted {
 }
 
 /**
- * Calls every channel and checks all drafts before anything is written, so that an invalid draft leaves nothing behind. It can get as far
- * as possible without waiting, which saves the call a round trip if that is the end.
+ * Calls every channel and checks all drafts before anything is written, so that an invalid draft leaves nothing behind.
+ * It can get as far as possible without waiting, which saves the call a round trip if that is the end.
  */
 export class FanOut {
   private readonly steps: Generator<unknown, Wanted, unknown>;
@@ -102,9 +102,11 @@ function* stepsOf(
       const returned: unknown = instance.deliveries(event, tx);
       const wanted = Array.isArray(returned) ? returned : yield returned;
       if (wanted instanceof DraftQuery) all.queries.push({ eventId: id, ...queryOf(name, instance, wanted) });
-      else
-        for (const draft of checkDraftList(name, wanted))
+      else {
+        for (const draft of checkDraftList(name, wanted)) {
           deliveries.push(newDelivery(id, namedDraft(name, instance, draft, lanes?.get(draft.lane!)!.declared.title)));
+        }
+      }
     }
     unwanted.note(type, deliveries.length + all.queries.length - queriesBefore);
     all.deliveries.push(deliveries);

@@ -17,7 +17,10 @@ const addMark = new GuardedStatement(
 /** The deliveries with a key that a batch inserts at its end. */
 export class HeldBack implements Batch {
   readonly waiting: NewDelivery[] = [];
-  /** Those that were inserted for a purge. They keep waiting, because the purge may be in a savepoint that is rolled back. */
+  /**
+   * Those that were inserted for a purge. They keep waiting, because the purge may be in a savepoint that is rolled
+   * back.
+   */
   private readonly marks = new Map<NewDelivery, string>();
   private inserting: Promise<void> | undefined;
 
@@ -28,17 +31,22 @@ export class HeldBack implements Batch {
 
   /** @param onEmpty called in the same tick as the last check, because a call without `await` may add some at any time */
   async insertAll(onEmpty?: () => void): Promise<void> {
-    while (this.inserting || this.waiting.length > 0)
+    while (this.inserting || this.waiting.length > 0) {
       await (this.inserting ?? this.track(this.insertForGood(this.waiting.splice(0))));
+    }
     onEmpty?.();
   }
 
-  /** Ordered deliveries keep waiting. The purge would refuse them, and so fail a transaction that announces the erasure itself. */
+  /**
+   * Ordered deliveries keep waiting. The purge would refuse them, and so fail a transaction that announces the erasure
+   * itself.
+   */
   async beforePurge(tx: CallerTransaction, channel: string): Promise<void> {
     while (this.inserting) await this.inserting;
     const purgeable = this.waiting.filter(({ draft }) => draft.orderingKey === null || hasLatestOnlyKey(draft));
-    if (purgeable.some(({ draft }) => draft.channel === channel && draft.recipient !== null))
+    if (purgeable.some(({ draft }) => draft.channel === channel && draft.recipient !== null)) {
       await this.track(this.insertEarly(tx, purgeable));
+    }
   }
 
   private track(insert: Promise<void>): Promise<void> {

@@ -5,8 +5,8 @@ import { anyId } from './insert.sql';
 /**
  * Inserts the deliveries that the caller's query produces, and adds their ids to their event, in one statement.
  *
- * - `absent` provides the columns that the query may omit: a column name refers to the query's own column if it has one, and
- *   to the column of `absent` otherwise.
+ * - `absent` provides the columns that the query may omit: a column name refers to the query's own column if it has one,
+ *   and to the column of `absent` otherwise.
  * - The query runs once. If any row is invalid, nothing is inserted.
  * - Ids are UUIDs of version 7 (RFC 9562, section 5.7): 48 bits of milliseconds over a random UUID, and the version.
  *   PostgreSQL has a function for them only from version 18 on.

@@ -87,8 +87,8 @@ const listed = <Row>(columns: readonly Column<Row>[], parameter: string): string
   `json_to_recordset(${parameter}::text::json) AS n (${columns.map(({ name }) => `${name} text`).join(', ')})`;
 
 /**
- * Many rows in one parameter. An array for each column would take this process five times as long. JSON values stay text in
- * it, because `json_to_recordset` would turn a JSON null into an SQL NULL.
+ * Many rows in one parameter. An array for each column would take this process five times as long. JSON values stay
+ * text in it, because `json_to_recordset` would turn a JSON null into an SQL NULL.
  */
 const listOf = <Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string =>
   JSON.stringify(rows.map((row) => Object.fromEntries(columns.map(({ name, of }) => [name, of(row)]))));
@@ -162,14 +162,18 @@ export const manyRows = (token: Text, of: readonly NewEvent[], rows: readonly De
   listOf(deliveries, rows),
 ];
 
-/** A look-up in a JSON object, because a join with the keys could be planned as a nested loop. Names of channels have no spaces. */
+/**
+ * A look-up in a JSON object, because a join with the keys could be planned as a nested loop. Names of channels have no
+ * spaces.
+ */
 const lastOrdinal = `((SELECT ordinals FROM latest) ->> (n.channel || ' ' || n.ordering_key))::bigint`;
 
 /**
- * Takes ordinals and inserts the deliveries that a batch has held back. If one of their events was rolled back, it locks and writes
- * nothing, and returns no row. All keys are locked before the first delivery is inserted.
+ * Takes ordinals and inserts the deliveries that a batch has held back. If one of their events was rolled back, it
+ * locks and writes nothing, and returns no row. All keys are locked before the first delivery is inserted.
  *
- * $2 as for {@link takenSql} · $3 ids of the events, each once · $4 deliveries, with ordinals relative to the last one of their key
+ * $2 as for {@link takenSql} · $3 ids of the events, each once · $4 deliveries, with ordinals relative to the last one
+ * of their key
  */
 export const insertOrdered = (schema: string): GuardedStatement => {
   const allExist = `(SELECT count(id) = cardinality($3::text::uuid[]) FROM ${schema}.events WHERE id = ${anyId('$3')})`;
@@ -197,9 +201,9 @@ export const orderedRows = (
 ): Text[] => [token, keys, arrayOf(eventIds), listOf(deliveries, rows)];
 
 /**
- * Inserts deliveries whose dedupe key is not used by a retained delivery of their channel. Waits for an open transaction
- * that inserted the same key, and inserts if that one rolls back. Rows are inserted in key order, so that two calls with the
- * same keys can't deadlock.
+ * Inserts deliveries whose dedupe key is not used by a retained delivery of their channel. Waits for an open
+ * transaction that inserted the same key, and inserts if that one rolls back. Rows are inserted in key order, so that
+ * two calls with the same keys can't deadlock.
  */
 export const insertDeduped = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -219,8 +223,8 @@ export const insertDeduped = (schema: string): GuardedStatement =>
 export const dedupedRows = (token: Text, rows: readonly DeliveryRow[]): Text[] => [token, listOf(deduped, rows)];
 
 /**
- * Finds the deliveries that use the dedupe keys, and whether they are the same: same destination, same recipient, and same
- * payload, or same digest if either delivery has one. A key without a row in the result is free again.
+ * Finds the deliveries that use the dedupe keys, and whether they are the same: same destination, same recipient, and
+ * same payload, or same digest if either delivery has one. A key without a row in the result is free again.
  */
 export const dedupeHolders = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -241,15 +245,15 @@ export const dedupeHolders = (schema: string): GuardedStatement =>
  * Deletes what a call inserted before it failed.
  *
  * It doesn't use ROLLBACK TO SAVEPOINT, because the caller may run other statements of the transaction at the same time
- * (`Promise.all`). Those that arrived after the savepoint would be undone too, although their promises resolved.
- * $2 ids
+ * (`Promise.all`). Those that arrived after the savepoint would be undone too, although their promises resolved. $2
+ * ids
  */
 export const takeBack = (schema: string): GuardedStatement =>
   new GuardedStatement(`deleted AS (DELETE FROM ${schema}.deliveries WHERE id = ${anyId('$2')} AND ${isOpen()})`);
 
 /**
- * For events that were written before their delivery turned out to be a duplicate. To clean-up this looks as if the delivery
- * had been deleted. $2 event ids
+ * For events that were written before their delivery turned out to be a duplicate. To clean-up this looks as if the
+ * delivery had been deleted. $2 event ids
  */
 export const neverInserted = (schema: string): GuardedStatement =>
   new GuardedStatement(

@@ -50,6 +50,7 @@ const warned = new Set<string>();
 
 /**
  * Warns once of each option for a single job. It is no error, because earlier releases ignored such arguments.
+ *
  * @param place what got the options, such as `emit(…)`
  */
 export function warnOfJobOptions(options: unknown, place: string): void {

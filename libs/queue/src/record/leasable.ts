@@ -2,8 +2,8 @@ import { handlersChannel } from '../delivery/handler-rows';
 import type { Wanted } from './fan-out';
 
 /**
- * Whether `record_leased` can write all that a call records: one event, for handlers that may run at once. A delivery with a recipient could
- * be purged before its commit.
+ * Whether `record_leased` can write all that a call records: one event, for handlers that may run at once. A delivery
+ * with a recipient could be purged before its commit.
  */
 export const isLeasable = ({ events, deliveries, queries }: Wanted): boolean =>
   events.length === 1 &&

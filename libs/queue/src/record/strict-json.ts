@@ -1,7 +1,8 @@
 import { excerpt } from '../../../options/src';
 
 /**
- * Maximum nesting depth: far above any real payload, and far below what overflows the stack here or in PostgreSQL's parser.
+ * Maximum nesting depth: far above any real payload, and far below what overflows the stack here or in PostgreSQL's
+ * parser.
  */
 export const maxDepth = 200;
 
@@ -16,17 +17,19 @@ export interface JsonRules {
   /** Whether to leave out properties that are undefined, instead of refusing them. */
   readonly mayLeaveOut: boolean;
   /**
-   * The text goes into a jsonb column, which refuses U+0000 and would replace a lone surrogate. The tables take twice the limit,
-   * measured as PostgreSQL writes it: with a space after each comma and colon, and without exponents, so that `1e308` has 309 digits.
+   * The text goes into a jsonb column, which refuses U+0000 and would replace a lone surrogate. The tables take twice
+   * the limit, measured as PostgreSQL writes it: with a space after each comma and colon, and without exponents, so
+   * that `1e308` has 309 digits.
    */
   readonly isJsonb: boolean;
 }
 
 /**
- * Serializes `value`, and throws if JSON would change a part of it. The work is bounded by the limit, however large the value is.
+ * Serializes `value`, and throws if JSON would change a part of it. The work is bounded by the limit, however large the
+ * value is.
  *
- * `JSON.stringify` drops functions and symbols, and changes other values (NaN becomes null, a Map becomes `{}`). Dates and other
- * values with a `toJSON` are serialized as what that returns.
+ * `JSON.stringify` drops functions and symbols, and changes other values (NaN becomes null, a Map becomes `{}`). Dates
+ * and other values with a `toJSON` are serialized as what that returns.
  *
  * @param path how errors name the value, for example `payload`
  */
@@ -46,7 +49,10 @@ export function strictJson(value: unknown, path: string, rules: JsonRules): stri
 interface Walk {
   readonly rules: JsonRules;
   readonly above: Set<object>;
-  /** An upper bound of the bytes that are left. Without it, sixty lists that each contain the next one twice would take forever. */
+  /**
+   * An upper bound of the bytes that are left. Without it, sixty lists that each contain the next one twice would take
+   * forever.
+   */
   left: number;
   /** Bytes that PostgreSQL adds to the output of `JSON.stringify`. */
   writtenOut: number;
@@ -108,7 +114,10 @@ function checkedObject(value: object, path: string, walk: Walk): unknown {
   return copy;
 }
 
-/** With this prototype, `__proto__` is an ordinary key. Objects without any prototype are slower to fill and to serialize. */
+/**
+ * With this prototype, `__proto__` is an ordinary key. Objects without any prototype are slower to fill and to
+ * serialize.
+ */
 const noProperties = Object.create(null) as object;
 
 function copied(value: object, path: string, walk: Walk): unknown {

@@ -3,7 +3,10 @@ import { TimeZone } from '../calendar/time-zone';
 import type { OffBy } from '../channel/known-handlers';
 import type { Clock, Cursor, StoredCursor } from './schedule.sql';
 
-/** A running process that is late by up to this many ms records every tick. After a longer stall, the ticks count as missed. */
+/**
+ * A running process that is late by up to this many ms records every tick. After a longer stall, the ticks count as
+ * missed.
+ */
 const catchesUpFor = 60_000;
 
 /** A scheduled handler of this process. */
@@ -56,11 +59,13 @@ export function decideMove(
 ): Move | undefined {
   if (!stored || stored.isOutdated) return begin(own, clock, stored);
   const { offAt } = stored;
-  if (offAt !== null && (offAt < clock.startedAt || !isDeclaredBy(stored, own.schedule)))
+  if (offAt !== null && (offAt < clock.startedAt || !isDeclaredBy(stored, own.schedule))) {
     return begin(own, clock, stored);
+  }
   // A mark from after the start of this process was a mistake, so it is removed and no tick is lost.
-  if (stored.nextAt > clock.now || stored.isPaused)
+  if (stored.nextAt > clock.now || stored.isPaused) {
     return offAt === null ? undefined : { cursor: { ...stored, version: stored.version + 1 }, ticks: [] };
+  }
   const schedule = scheduleOf(stored, own.schedule);
   if (!schedule) return undefined;
   const { clockAhead } = stored;
@@ -69,12 +74,16 @@ export function decideMove(
   const ticks = wasWatching ? schedule.all(first, now) : [schedule.newest(first, now)];
   const newest = ticks.at(-1)!;
   const cursor = { ...stored, version: stored.version + 1, nextAt: schedule.after(newest) - clockAhead };
-  if (now - newest > own.maxAge)
+  if (now - newest > own.maxAge) {
     return { cursor: { ...cursor, skips: newest - clockAhead }, ticks: [], expired: newest };
+  }
   return { cursor: { ...cursor, lastAt: newest - clockAhead }, ticks };
 }
 
-/** An older process follows the expression of a newer one. Undefined if it can't, as with a time zone that its Node doesn't know yet. */
+/**
+ * An older process follows the expression of a newer one. Undefined if it can't, as with a time zone that its Node
+ * doesn't know yet.
+ */
 function scheduleOf(cursor: Cursor, own: Schedule): Schedule | undefined {
   if (isDeclaredBy(cursor, own)) return own;
   try {

@@ -19,6 +19,7 @@ const countAt = (peers: readonly Peer[], time: number): number =>
 
 /**
  * Tells a schedule that was switched off from one whose worker is down. "Switching off" in README.md has the rules.
+ *
  * @param others the other processes that have run the handler within a day
  * @returns the mark to store, if any
  */
@@ -50,7 +51,10 @@ export function decideOff(own: Own, cursor: StoredCursor, others: readonly Peer[
   return isFresh && (isNew || cursor.application === own.application) ? 'off' : undefined;
 }
 
-/** Whether the processes of an application that have the schedule off have taken the place of those that had it on, or are doing so. */
+/**
+ * Whether the processes of an application that have the schedule off have taken the place of those that had it on, or
+ * are doing so.
+ */
 function looksReplaced(on: readonly Peer[], off: readonly Peer[]): boolean {
   const [from, until] = [firstStart(on), lastEnd(on)];
   const final = finalOf(on);
@@ -66,8 +70,8 @@ function looksReplaced(on: readonly Peer[], off: readonly Peer[]): boolean {
 }
 
 /**
- * Whether web servers that had the schedule off all along were joined by a successor for each worker. A deployment of the web servers
- * adds processes too, so only those count that outlast it.
+ * Whether web servers that had the schedule off all along were joined by a successor for each worker. A deployment of
+ * the web servers adds processes too, so only those count that outlast it.
  */
 function hasGrownBy(on: readonly Peer[], off: readonly Peer[], now: number): boolean {
   const { until, isSilent, hasHooks } = finalOf(on);

@@ -4,7 +4,10 @@ import type { OwnSchedule } from './decide-move';
 import { decideOff } from './decide-off';
 import { type Clock, keyOf, type Mark, type Named, type Peer, peersSql, type StoredCursor } from './schedule.sql';
 
-/** Finds out whether the schedules that this process has off are off everywhere. Without such a schedule, it sends no statement. */
+/**
+ * Finds out whether the schedules that this process has off are off everywhere. Without such a schedule, it sends no
+ * statement.
+ */
 export class OffSchedules {
   constructor(
     private readonly database: WorkerDatabase,

@@ -7,14 +7,19 @@ import { channelPaused, everyChannel, inForce, lanePaused } from '../pause/chann
 export const tickType = 'delivery_tick';
 
 /**
- * An older process restores its own expression if all newer ones had been gone for this long at its last report, as after an aborted
- * deployment. It records a due tick first, because an outage of the database makes the newer ones look gone too.
+ * An older process restores its own expression if all newer ones had been gone for this long at its last report, as
+ * after an aborted deployment. It records a due tick first, because an outage of the database makes the newer ones look
+ * gone too.
  */
 const abandonedAfter = `interval '5 minutes'`;
 
 const ms = (time: string): string => `floor(extract(epoch FROM ${time}) * 1000)::float8`;
 
-/** SQL condition: the process `p` has the handler of the schedule `s`. @param more continues the pairs that it must have reported */
+/**
+ * SQL condition: the process `p` has the handler of the schedule `s`.
+ *
+ * @param more continues the pairs that it must have reported
+ */
 export const hasSchedule = (more = ''): string =>
   `p.handlers @> jsonb_build_array(jsonb_build_object('channel', s.channel, 'destination', ${scheduleDestinationSql('s.name')}${more}))`;
 
@@ -28,7 +33,10 @@ export const hasScheduleOff = `p.off_schedules @> jsonb_build_array(jsonb_build_
 export const isSchedulePaused = (schema: string): string =>
   `(${channelPaused(schema, 's.channel')} OR ${lanePaused(schema, 's.channel', 's.name')})`;
 
-/** Like {@link isSchedulePaused}, without a channel's own pause: that is an outage, during which ticks must wait instead of being dropped. */
+/**
+ * Like {@link isSchedulePaused}, without a channel's own pause: that is an outage, during which ticks must wait instead
+ * of being dropped.
+ */
 const stopsTicks = (schema: string): string => `(${isUncheckedCopy(schema)} OR EXISTS (
   SELECT FROM ${schema}.delivery_pauses p
    WHERE (p.channel = '${everyChannel}' AND p.lane = '' OR p.channel = s.channel AND p.lane IN ('', s.name) AND p.reason = 'operator') AND ${inForce}))`;
@@ -120,7 +128,10 @@ SELECT ${ms('now()')} AS now, ${ms('own.started_at')} AS "startedAt", (SELECT co
 /** Serverless applications start many processes a day. Only those that were live last are read. */
 const mostPeers = 500;
 
-/** Rows of {@link Peer}, with the schedule's name and channel. $1 the id of this process, which is left out · $2 schedules · $3 `Clock.now` */
+/**
+ * Rows of {@link Peer}, with the schedule's name and channel. $1 the id of this process, which is left out · $2
+ * schedules · $3 `Clock.now`
+ */
 export const peersSql = (schema: string): string => `
 SELECT s.channel, s.name, p.application, ${ms('p.started_at')} AS "startedAt",
        CASE WHEN p.stopped_at IS NULL AND p.live_until > now() THEN $3::float8 ELSE ${ms('coalesce(p.stopped_at, p.live_until)')} END AS until,
@@ -140,8 +151,8 @@ export const declareSql = (schema: string): string =>
   `SELECT count(*) FROM ${schema}.save_schedules($1::text::jsonb, $2)`;
 
 /**
- * Continues a `WITH` that defines `tick (channel, name, at, actor, event, delivery)`, and records an event for each row. Its delivery is an
- * incoming one, so that no code of the handler is needed.
+ * Continues a `WITH` that defines `tick (channel, name, at, actor, event, delivery)`, and records an event for each
+ * row. Its delivery is an incoming one, so that no code of the handler is needed.
  */
 export const recordTicksSql = (schema: string): string => `numbered AS MATERIALIZED (
   SELECT t.*, ${schema}.next_incoming_ordinal() AS ordinal,
@@ -157,8 +168,8 @@ export const recordTicksSql = (schema: string): string => `numbered AS MATERIALI
 )`;
 
 /**
- * Moves the cursors that no other process has moved, records their ticks, and returns them. It is one statement, so a process that dies
- * can't separate the two. $1 cursors · $2 application · $3 ticks
+ * Moves the cursors that no other process has moved, records their ticks, and returns them. It is one statement, so a
+ * process that dies can't separate the two. $1 cursors · $2 application · $3 ticks
  */
 export const advanceSql = (schema: string): string => `
 WITH saved AS MATERIALIZED (

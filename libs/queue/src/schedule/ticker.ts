@@ -27,7 +27,10 @@ import {
 } from './schedule.sql';
 import { SkippedTicks } from './skipped-ticks';
 
-/** How often cursors are read at rest, in ms. Another process may have changed one, and timers stand still while a host sleeps. */
+/**
+ * How often cursors are read at rest, in ms. Another process may have changed one, and timers stand still while a host
+ * sleeps.
+ */
 const lookEvery = 60_000;
 /** The same while a tick is due but can't be recorded, because of a pause or an error. */
 const retryEvery = 1_000;
@@ -75,7 +78,8 @@ export class Ticker {
   }
 
   async stop(): Promise<void> {
-    // A worker may have started beside this process since the last look, and the rows that show it are deleted after a day.
+    // A worker may have started beside this process since the last look, and the rows that show it are deleted after a
+    // day.
     const off = this.running.filter(({ offBy }) => offBy);
     const lastLook = (): unknown => off.length > 0 && this.advance(off, new Map()).catch(() => undefined);
     await within(stopPatience, this.loop.stop().then(lastLook));
@@ -89,7 +93,10 @@ export class Ticker {
     else if (this.hasDueTick) this.loop.wake(Math.max(0, retryEvery - age));
   }
 
-  /** Begins the schedules that have no cursor yet, so that their first tick counts even if no worker runs then. Never rejects. */
+  /**
+   * Begins the schedules that have no cursor yet, so that their first tick counts even if no worker runs then. Never
+   * rejects.
+   */
   async declare(): Promise<void> {
     const own = this.schedulesOf(this.channels.names());
     if (own.length === this.running.length || this.queue.options.passive) return;
@@ -105,6 +112,7 @@ export class Ticker {
 
   /**
    * Records the ticks that are due now, for callers without permanent workers.
+   *
    * @returns the ms until the next tick; Infinity without one
    */
   async recordDue(channels: readonly string[]): Promise<number> {
@@ -208,8 +216,9 @@ export class Ticker {
   }
 
   private announce({ cursor: { channel, name }, ticks, expired }: Move): void {
-    if (ticks.length > 0)
+    if (ticks.length > 0) {
       this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: ticks.length }]);
+    }
     if (expired === undefined) return;
     this.skipped.note({ channel, name });
     this.logger.warn(

@@ -23,15 +23,24 @@ export interface SourceProblem {
 export interface MessageSink {
   /** Aborts at shutdown. */
   readonly signal: AbortSignal;
-  /** The source works. @param news worth a line in the log */
+  /**
+   * The source works.
+   *
+   * @param news worth a line in the log
+   */
   connected(news?: string): void;
   /**
    * Stores a message, and tries until that works. Acknowledge it afterwards.
-   * @param setAside called instead for a message that can never be stored. It keeps it elsewhere and returns the place, or a problem to be called again
+   *
+   * @param setAside called instead for a message that can never be stored. It keeps it elsewhere and returns the place,
+   *   or a problem to be called again
    * @param lost ends the tries with a rejection
    */
   take(message: SourcedMessage, setAside: () => Promise<string | SourceProblem>, lost: AbortSignal): Promise<void>;
 }
 
-/** Connects, and passes on one message at a time, until the connection is lost or the sink's signal aborts. Never rejects. */
+/**
+ * Connects, and passes on one message at a time, until the connection is lost or the sink's signal aborts. Never
+ * rejects.
+ */
 export type MessageSource = (sink: MessageSink) => Promise<SourceProblem | undefined>;

@@ -24,7 +24,10 @@ import { type RuntimeHandler, RuntimeChannel } from './runtime-channel';
 export class QueueSeam {
   /** The schema of the queue's tables, quoted for SQL. */
   readonly schema: string;
-  /** Whether this process only runs a command. Its tables may not exist yet, so libraries should not read them at startup. */
+  /**
+   * Whether this process only runs a command. Its tables may not exist yet, so libraries should not read them at
+   * startup.
+   */
   readonly isCommandProcess: boolean;
 
   constructor(
@@ -44,8 +47,9 @@ export class QueueSeam {
   }
 
   /**
-   * Opens further connections when they are needed, for users of a library whose reads must not delay those of operators. Provide the
-   * result in a module, so that Nest closes it at shutdown.
+   * Opens further connections when they are needed, for users of a library whose reads must not delay those of
+   * operators. Provide the result in a module, so that Nest closes it at shutdown.
+   *
    * @param name shown in `pg_stat_activity`
    */
   connect(name: string, max: number): OwnDatabase {
@@ -54,6 +58,7 @@ export class QueueSeam {
 
   /**
    * Runs a statement that sends need, on the connections of the workers.
+   *
    * @param name name of the prepared statement, different for each text
    */
   queryForSend<Row extends object>(name: string, text: string, values: unknown[]): Promise<Row[]> {
@@ -61,15 +66,20 @@ export class QueueSeam {
   }
 
   /**
-   * Runs `work` in the caller's transaction, for rows that a library writes together with its deliveries. Pass the transaction
-   * that `work` receives to `enqueue`, so that everything is written in the same savepoint.
+   * Runs `work` in the caller's transaction, for rows that a library writes together with its deliveries. Pass the
+   * transaction that `work` receives to `enqueue`, so that everything is written in the same savepoint.
+   *
    * @throws TransactionRequiredError
    */
   joinTransaction<T>(tx: Transaction, work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
     return this.transactions.join(tx, work);
   }
 
-  /** Like `database.transaction`, for `work` that enqueues deliveries. @param database from {@link connect} */
+  /**
+   * Like `database.transaction`, for `work` that enqueues deliveries.
+   *
+   * @param database from {@link connect}
+   */
   ownTransaction<T>(database: OwnDatabase, work: (tx: CallerTransaction) => Promise<T>, timeout: number): Promise<T> {
     return OwnTransaction.run(database, work, timeout);
   }
@@ -94,7 +104,10 @@ export class QueueSeam {
     this.commits.note(tx, [{ channel, path, count, events: event === undefined ? undefined : [event] }]);
   }
 
-  /** Runs `check` as soon as the tables are up to date, except in commands. Its error stops the start. Call it in a constructor. */
+  /**
+   * Runs `check` as soon as the tables are up to date, except in commands. Its error stops the start. Call it in a
+   * constructor.
+   */
   checkAtStart(check: () => Promise<void>): void {
     this.queue.start.checks.push(check);
   }
@@ -104,7 +117,10 @@ export class QueueSeam {
     return (this.registry.get(channel)?.workers ?? 0) > 0;
   }
 
-  /** Starts background work after every `onApplicationBootstrap` of the application. The start waits for a promise that `work` returns. */
+  /**
+   * Starts background work after every `onApplicationBootstrap` of the application. The start waits for a promise that
+   * `work` returns.
+   */
   afterStart(work: () => unknown): void {
     this.queue.start.afterwards(work);
   }

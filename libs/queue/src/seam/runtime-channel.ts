@@ -31,8 +31,9 @@ export class RuntimeChannel {
   }
 
   /**
-   * Records a delivery in the caller's transaction immediately. Inside `recorder.transaction`, deliveries of other channels with
-   * an ordering or dedupe key are inserted just before the commit.
+   * Records a delivery in the caller's transaction immediately. Inside `recorder.transaction`, deliveries of other
+   * channels with an ordering or dedupe key are inserted just before the commit.
+   *
    * @throws the same errors as `DeliveryRecorder.enqueue`
    */
   enqueue(tx: Transaction, draft: DeliveryDraft): Promise<RecordedDelivery> {
@@ -40,15 +41,17 @@ export class RuntimeChannel {
   }
 
   /**
-   * Wakes the channel's workers after the transaction has committed. For libraries that insert deliveries with their own SQL; the
-   * deliveries must have a lane.
+   * Wakes the channel's workers after the transaction has committed. For libraries that insert deliveries with their
+   * own SQL; the deliveries must have a lane.
    */
   wakeAfterCommit(tx: CallerTransaction): void {
     this.commits.note(tx, [{ channel: this.channel.name, path: 'lane', count: 1 }]);
   }
 
   /**
-   * Sends the delivery that has been due for longest, without workers. Resolves when its outcome has been written or dropped.
+   * Sends the delivery that has been due for longest, without workers. Resolves when its outcome has been written or
+   * dropped.
+   *
    * @returns `undefined` if no delivery is due
    */
   sendNext(): Promise<DeliveredByHand | undefined> {

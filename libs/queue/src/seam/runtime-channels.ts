@@ -26,10 +26,11 @@ export class RuntimeChannels extends DeprecatedRuntimeChannels {
   }
 
   /**
-   * Adds a channel to this process and starts its workers. Processes that haven't opened the channel leave its deliveries alone.
+   * Adds a channel to this process and starts its workers. Processes that haven't opened the channel leave its
+   * deliveries alone.
    *
-   * @param options same as for `@DeliveryChannel`. If the module's `run` lists the channels of this process, the workers of this
-   * channel start only if `options.workers` is given.
+   * @param options same as for `@DeliveryChannel`. If the module's `run` lists the channels of this process, the
+   *   workers of this channel start only if `options.workers` is given.
    * @throws ChannelDefinitionError if the name is taken or malformed; DeliveriesOptionsError
    */
   open<Payload, Recipient>(

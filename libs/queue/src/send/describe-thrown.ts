@@ -8,7 +8,10 @@ import { withoutSecrets } from './without-secrets';
 const longest = { place: 200, message: 1_000, stack: 6_000 };
 const mostFrames = 10;
 
-/** The place is the application's first frame in the innermost cause that has one: a `catch` that wraps all errors would hide their origins. */
+/**
+ * The place is the application's first frame in the innermost cause that has one: a `catch` that wraps all errors would
+ * hide their origins.
+ */
 export function describeThrown(thrown: Claim['thrown'], withDetails = false): ThrownError | undefined {
   if (!thrown) return undefined;
   const chain = causesOf(thrown.error).map((error) => ({ error, frames: framesOfThrown(error) }));

@@ -7,7 +7,10 @@ import { withoutSecrets } from './without-secrets';
 /** Of the frames of each error, in characters. */
 const longestFrames = 2_000;
 
-/** What is logged of a thrown value. The value itself isn't, because clients attach requests, bodies and parameters to their errors. */
+/**
+ * What is logged of a thrown value. The value itself isn't, because clients attach requests, bodies and parameters to
+ * their errors.
+ */
 interface ErrorSummary {
   readonly name: string;
   readonly message: string;
@@ -42,7 +45,11 @@ export class LoggedError {
     this.err = Object.defineProperty(summary, 'constructor', { value: undefined });
   }
 
-  /** What the logger gets. @param handlers the option of that name */
+  /**
+   * What the logger gets.
+   *
+   * @param handlers the option of that name
+   */
   entryFor(handlers: { readonly structuredErrors?: boolean | undefined } | undefined): this | string {
     return handlers?.structuredErrors ? this : this.#text;
   }

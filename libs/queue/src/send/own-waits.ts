@@ -14,7 +14,10 @@ const nominalDelay = 100;
 
 const inVain = new WeakSet<Claim>();
 
-/** The outcome for such a delivery. It is claimed again at once, so the caller must really have waited, or prevent that claim. */
+/**
+ * The outcome for such a delivery. It is claimed again at once, so the caller must really have waited, or prevent that
+ * claim.
+ */
 export function waitedInVain(claim: Claim | undefined): Outcome {
   if (claim) inVain.add(claim);
   return postponed(nominalDelay);
@@ -36,6 +39,7 @@ const keepUnusedPlaceMs = 250;
 export interface LentPlace {
   /**
    * Call just before that work.
+   *
    * @returns undefined when the attempt has a place or is aborted; otherwise the outcome that postpones the delivery
    */
   take(): Promise<Outcome | undefined> | undefined;
@@ -44,8 +48,9 @@ export interface LentPlace {
 }
 
 /**
- * Gives the attempt's place to others if the application's code waits, for example for a mutex. Otherwise, attempts that all wait for one
- * thing could fill the limit.
+ * Gives the attempt's place to others if the application's code waits, for example for a mutex. Otherwise, attempts
+ * that all wait for one thing could fill the limit.
+ *
  * @param withdraw frees the place in the limit
  */
 export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void): LentPlace {
@@ -82,7 +87,10 @@ async function regainPlace(
   return outcome;
 }
 
-/** Where a delivery stands. Due times are only compared within a queue, so that a newsletter can't block other handlers or tenants. */
+/**
+ * Where a delivery stands. Due times are only compared within a queue, so that a newsletter can't block other handlers
+ * or tenants.
+ */
 export interface PlaceInQueue {
   readonly queue: string;
   readonly dueAt: number;

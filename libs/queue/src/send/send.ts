@@ -18,7 +18,8 @@ import { describeThrown } from './describe-thrown';
 import { warnOfThrownOutcome } from './thrown-outcome';
 
 /**
- * After this many crashes a delivery fails without another attempt, since it probably crashes every process that sends it.
+ * After this many crashes a delivery fails without another attempt, since it probably crashes every process that sends
+ * it.
  */
 const failAtCrashes = 6;
 
@@ -70,15 +71,19 @@ export interface SendLease {
   release(): void;
   /** Whether {@link keep} will write to the delivery's row. */
   readonly renews: boolean;
-  /** Extends it once for the rest of the attempt, instead of renewing it. @param remaining in ms */
+  /**
+   * Extends it once for the rest of the attempt, instead of renewing it.
+   *
+   * @param remaining in ms
+   */
   cover(remaining: number): Promise<void>;
   /** The channel has not returned a second after its timeout. */
   reportLate(): void;
 }
 
 /**
- * Calls `channel.send` with a timeout and a signal. Never rejects: an exception becomes a retry. After the timeout it waits for the
- * channel while the lease holds, so that a late result counts. After other aborts it waits for a second.
+ * Calls `channel.send` with a timeout and a signal. Never rejects: an exception becomes a retry. After the timeout it
+ * waits for the channel while the lease holds, so that a late result counts. After other aborts it waits for a second.
  *
  * @param timeout in ms
  * @param errorDetails whether the span may have the message of a thrown error
@@ -180,9 +185,9 @@ const maxStoppedMs = 3_600_000;
 let begun: AttemptInFlight[] = [];
 
 /**
- * The `Attempt` that a channel receives. Tens of thousands can start per second, and most end well before their deadline.
- * The signal is therefore only created when the channel reads it, and the timer when the attempt outlives the turn of the
- * event loop in which it started.
+ * The `Attempt` that a channel receives. Tens of thousands can start per second, and most end well before their
+ * deadline. The signal is therefore only created when the channel reads it, and the timer when the attempt outlives the
+ * turn of the event loop in which it started.
  */
 class AttemptInFlight implements Attempt {
   readonly number: number;
@@ -301,12 +306,16 @@ export const findClaim = (attempt: Attempt): Claim | undefined =>
 export const isProbe = (attempt: Attempt): boolean => findClaim(attempt)?.inHeldLane === true;
 
 /**
- * Keeps an error for the attempt's row, also if the channel returns an outcome for it. What follows an abort is its consequence.
- * @param method the application's method that was called, such as `CrmHandler.sync`. The first one noted for an attempt counts
+ * Keeps an error for the attempt's row, also if the channel returns an outcome for it. What follows an abort is its
+ * consequence.
+ *
+ * @param method the application's method that was called, such as `CrmHandler.sync`. The first one noted for an attempt
+ *   counts
  */
 export function noteThrown(attempt: Attempt, error: unknown, method: string): void {
-  if (attempt instanceof AttemptInFlight && attempt.abortedFor === undefined)
+  if (attempt instanceof AttemptInFlight && attempt.abortedFor === undefined) {
     claimOfAttempt(attempt).thrown ??= { error, method };
+  }
 }
 
 /** See {@link AttemptInFlight.whileClockStopped}. The attempt must have a claim. */
@@ -319,13 +328,17 @@ export function abortOfOpenAttempt(attempt: Attempt): string | undefined {
   return kind === claimLostKind ? undefined : kind;
 }
 
-/** Resolves when no result can count any more. That is later than the abort of the signal, after which a late result still does. */
+/**
+ * Resolves when no result can count any more. That is later than the abort of the signal, after which a late result
+ * still does.
+ */
 export const endOfAttempt = (attempt: Attempt): Promise<void> =>
   new Promise((resolve) => attempt instanceof AttemptInFlight && attempt.onEnd(resolve));
 
 /**
- * Keeps an attempt that has timed out in flight until `work` ends, for work that can't be aborted and must not be repeated. The lease is
- * renewed, and the worker's slot becomes free, so the caller must limit both the number and the duration of such attempts.
+ * Keeps an attempt that has timed out in flight until `work` ends, for work that can't be aborted and must not be
+ * repeated. The lease is renewed, and the worker's slot becomes free, so the caller must limit both the number and the
+ * duration of such attempts.
  *
  * @returns false if the attempt was aborted for another reason, or has ended
  */

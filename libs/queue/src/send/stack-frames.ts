@@ -64,6 +64,7 @@ function shortened(path: string): string {
 
 /**
  * The frames that have a file, innermost first, without those of this package and of Node's event loop.
+ *
  * @param message of the error. It can quote another stack, such as that of a receiver, which must not become a place
  */
 export function framesOf(stack: string, message: string): Frame[] {

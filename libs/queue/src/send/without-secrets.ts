@@ -14,6 +14,7 @@ const patterns: readonly RegExp[] = [
 
 /**
  * The start of a text, without credentials in their usual forms. It can't recognise a secret that stands alone.
+ *
  * @param most characters to read, which bounds the cost of the patterns
  */
 export function withoutSecrets(text: string, most: number): string {

@@ -105,6 +105,7 @@ export function decideSettlement(
 
 /**
  * An extra attempt neither ends a delivery nor moves its next attempt.
+ *
  * @param pause what the receiver asked for, in ms. It lasts until that attempt at most
  */
 function afterExtraAttempt(error: string, pause: number, untilPlanned: number): Settlement {
@@ -125,9 +126,9 @@ interface BackoffBounds {
 const isList = (retry: SettlementLimits['retry']): retry is readonly number[] => Array.isArray(retry);
 
 /**
- * The delay before the next attempt, in ms: random, up to a bound that doubles with each attempt, and at least a tenth of
- * the first bound. The full jitter keeps deliveries that failed together from being retried together. With a list, it is the delay
- * of this attempt, up to 10 % shorter or longer.
+ * The delay before the next attempt, in ms: random, up to a bound that doubles with each attempt, and at least a tenth
+ * of the first bound. The full jitter keeps deliveries that failed together from being retried together. With a list,
+ * it is the delay of this attempt, up to 10 % shorter or longer.
  *
  * @param attempt number of the failed attempt, from 1, counted from the last operator retry
  * @param random at least 0 and below 1
@@ -153,8 +154,8 @@ const asctime = new RegExp(String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) ${month} 
  * The delay that the receiver asked for, in ms; undefined if it is missing or invalid.
  *
  * RFC 9110, section 10.2.3: whole seconds, or a date in any of the three formats of section 5.6.7. Ignored: empty and
- * unparsable values, negative numbers, dates that are past or don't exist, and several header lines, since it is unclear
- * which one applies.
+ * unparsable values, negative numbers, dates that are past or don't exist, and several header lines, since it is
+ * unclear which one applies.
  *
  * @param now the database's clock, in ms since 1970
  */
@@ -179,7 +180,8 @@ function httpDate(text: string, now: number): number | undefined {
   return undefined;
 }
 
-// RFC 9110, section 5.6.7: a two-digit year that seems more than 50 years ahead is the latest past one with those digits.
+// RFC 9110, section 5.6.7: a two-digit year that seems more than 50 years ahead is the latest past one with those
+// digits.
 function fullYear(digits: string, now: number): string {
   const thisYear = new Date(now).getUTCFullYear();
   const year = thisYear - (thisYear % 100) + Number(digits);

@@ -25,41 +25,42 @@ const thrownValues = [`>>'class'`, `>>'place'`, `>'details'`]
 /**
  * Writes a batch of outcomes. One statement, one commit.
  *
- * - Outcomes find their rows by id and token only. A condition on the status would let the planner use the partial index of due
- *   deliveries instead of the primary key. While a snapshot is held open elsewhere, that takes 45 to 85 ms instead of 0.8
- *   ms.
+ * - Outcomes find their rows by id and token only. A condition on the status would let the planner use the partial index
+ *   of due deliveries instead of the primary key. While a snapshot is held open elsewhere, that takes 45 to 85 ms
+ *   instead of 0.8 ms.
  * - Rows are locked with SKIP LOCKED, so that two statements can't deadlock and a locked row delays only its own outcome.
- * - Rows that were already read are found by their position (`ctid`), which saves three look-ups in the primary key. That skips
- *   a row that has changed since the snapshot, as if it were locked.
- * - Each outcome gets one of three answers: `settled`; `locked`, which says nothing about the token and is retried; `gone`,
- *   which is final, since the committed row no longer has this token and tokens are never reused.
+ * - Rows that were already read are found by their position (`ctid`), which saves three look-ups in the primary key. That
+ *   skips a row that has changed since the snapshot, as if it were locked.
+ * - Each outcome gets one of three answers: `settled`; `locked`, which says nothing about the token and is retried;
+ *   `gone`, which is final, since the committed row no longer has this token and tokens are never reused.
  *
- * `next` is the chain: if an ordered delivery succeeded and its worker can continue with the key ($8 is not null), the next
- * delivery of the key is claimed in the same commit, provided that it is visible, due, unclaimed and not locked. No delivery
- * between the two can be missing from the snapshot: its transaction had to commit before the later one could take its
- * ordinal. A delivery that is not visible yet is found by the next claim of heads. The chain also ends if the channel or the
- * lane has been paused or held in the meantime.
+ * `next` is the chain: if an ordered delivery succeeded and its worker can continue with the key ($8 is not null), the
+ * next delivery of the key is claimed in the same commit, provided that it is visible, due, unclaimed and not locked.
+ * No delivery between the two can be missing from the snapshot: its transaction had to commit before the later one
+ * could take its ordinal. A delivery that is not visible yet is found by the next claim of heads. The chain also ends
+ * if the channel or the lane has been paused or held in the meantime.
  *
  * `count(*)` checks whether an outcome that was not settled still has its token. For EXISTS, the planner might read the
  * whole table.
  *
- * All joins look up single rows, and the answers are combined with NOT IN, which is hashed. The planner doesn't know the size of a
- * batch: with joins, it combines the parts of a batch of 900 in nested loops, which takes half a second.
+ * All joins look up single rows, and the answers are combined with NOT IN, which is hashed. The planner doesn't know
+ * the size of a batch: with joins, it combines the parts of a batch of 900 in nested loops, which takes half a second.
  *
- * An extra attempt doesn't count, and its delivery is due as planned. The row decides this, since an attempt can become an extra one
- * while it is in flight.
+ * An extra attempt doesn't count, and its delivery is due as planned. The row decides this, since an attempt can become
+ * an extra one while it is in flight.
  *
  * A row may be parked after its lease has expired, while its worker is still sending.
  *
- * The lease is cleared together with the token, unless the channel is still sending ($9). It then stays, so that no delivery
- * of the key is sent before it expires, even if this one is retried or cancelled in the meantime.
+ * The lease is cleared together with the token, unless the channel is still sending ($9). It then stays, so that no
+ * delivery of the key is sent before it expires, even if this one is retried or cancelled in the meantime.
  *
- * $1 ids · $2 tokens · $3 statuses · $4 ms until due again, null unless pending · $5 outcomes and $6 errors of the attempts,
- * null if an attempt needs no row · $7 start times of the attempts · $8 lease for the chain in ms, null for no chain ·
- * $9 whether the channel of an ordered delivery has not returned · $10 token for the deliveries that the chain claims
+ * $1 ids · $2 tokens · $3 statuses · $4 ms until due again, null unless pending · $5 outcomes and $6 errors of the
+ * attempts, null if an attempt needs no row · $7 start times of the attempts · $8 lease for the chain in ms, null for
+ * no chain · $9 whether the channel of an ordered delivery has not returned · $10 token for the deliveries that the
+ * chain claims
  *
- * @param detailed adds $11, a JSON list with a `ThrownError` or null for each outcome, $12, the durations of handlers' runs in ms, and $13,
- *   this process. Batches with neither errors nor runs don't pay for it
+ * @param detailed adds $11, a JSON list with a `ThrownError` or null for each outcome, $12, the durations of handlers'
+ *   runs in ms, and $13, this process. Batches with neither errors nor runs don't pay for it
  */
 export const settleSql = (schema: string, detailed?: string, rules = usualRules): string => `
 WITH outcome AS (
@@ -128,11 +129,11 @@ SELECT CASE (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d
 const isInterrupted = '($14::boolean[])[l.n]';
 
 /**
- * {@link settleSql} with its details, and with $14: for each outcome, whether a shutdown has interrupted its attempt. It runs only during a
- * shutdown, so it needs no function for poolers.
+ * {@link settleSql} with its details, and with $14: for each outcome, whether a shutdown has interrupted its attempt. It
+ * runs only during a shutdown, so it needs no function for poolers.
  *
- * As after a crash, an interrupted delivery keeps its place in the queue and its earlier error. The attempt doesn't count for a handler. It
- * does in other channels, because their receiver may have got the request.
+ * As after a crash, an interrupted delivery keeps its place in the queue and its earlier error. The attempt doesn't
+ * count for a handler. It does in other channels, because their receiver may have got the request.
  */
 export const settleInterruptedSql = (schema: string): string =>
   settleSql(schema, '_detailed', {
@@ -148,9 +149,9 @@ const lockClaimed = (schema: string): string => `CROSS JOIN LATERAL (
       SELECT d.ctid FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token FOR UPDATE SKIP LOCKED) d`;
 
 /**
- * A cheaper statement for batches of plain successes, the most common case: they need no attempt rows and no chain. Returns
- * the ids that it settled; {@link settleSql} handles the others. An id must not occur twice in the batch. Without it, a
- * backlog is sent 15 % more slowly.
+ * A cheaper statement for batches of plain successes, the most common case: they need no attempt rows and no chain.
+ * Returns the ids that it settled; {@link settleSql} handles the others. An id must not occur twice in the batch.
+ * Without it, a backlog is sent 15 % more slowly.
  *
  * The token is checked when the row is locked, and can't change after that. The update finds the locked rows by their
  * position (`ctid`), which saves a look-up in the primary key. It skips a row that has changed since the snapshot.
@@ -190,8 +191,8 @@ WITH locked AS MATERIALIZED (
 SELECT coalesce(json_agg(id), '[]') AS ids FROM settled`;
 
 /**
- * Whether the outcome of an attempt was written before the connection broke. A plain success ends its delivery. Every other
- * outcome leaves an attempt row, which remains even if the delivery has been claimed again since.
+ * Whether the outcome of an attempt was written before the connection broke. A plain success ends its delivery. Every
+ * other outcome leaves an attempt row, which remains even if the delivery has been claimed again since.
  *
  * $1 id · $2 number of the attempt · $3 outcome of the attempt and $4 its error, null for a plain success
  */

@@ -85,8 +85,8 @@ const batchSize = 1_000;
 /** A smaller batch waits for more outcomes, as long as the shortest `mayWait` in it. */
 const worthWriting = 200;
 /**
- * Ordering keys wait for their outcomes. With more than this many, two batches are written at a time, so that this process sends for
- * one half while PostgreSQL writes the other.
+ * Ordering keys wait for their outcomes. With more than this many, two batches are written at a time, so that this
+ * process sends for one half while PostgreSQL writes the other.
  */
 const splitFrom = 30;
 /** Maximum number of unwritten outcomes before workers stop claiming. A crash would send all of these deliveries again. */
@@ -94,8 +94,8 @@ const backlogLimit = 2_000;
 const longestPause = 3_000;
 
 /**
- * Writes outcomes in batches. Each batch contains everything that arrived while the previous one was being written, so a
- * thousand outcomes can share one commit. The successes of a busy worker also wait briefly for others.
+ * Writes outcomes in batches. Each batch contains everything that arrived while the previous one was being written, so
+ * a thousand outcomes can share one commit. The successes of a busy worker also wait briefly for others.
  */
 export class Settler {
   readonly unstored = new UnstoredOutcomes<Entry>((entries) => this.writeAgain(entries));
@@ -279,7 +279,11 @@ export class Settler {
     this.unstored.add(batch);
   }
 
-  /** Writes outcomes that wait for resources. @returns false if they go on waiting */
+  /**
+   * Writes outcomes that wait for resources.
+   *
+   * @returns false if they go on waiting
+   */
   private async writeAgain(batch: Entry[]): Promise<boolean> {
     const outcomes = batch.map(({ outcome }) => outcome);
     try {
@@ -308,7 +312,11 @@ export class Settler {
     await sleep(this.retryDelay * (0.5 + Math.random() / 2), undefined, { ref: false });
   }
 
-  /** Reports an outcome as `unrecorded` shortly before its lease expires. @returns whether to stop retrying */
+  /**
+   * Reports an outcome as `unrecorded` shortly before its lease expires.
+   *
+   * @returns whether to stop retrying
+   */
   private isOver(entry: Entry, wait: number, reason: string): boolean {
     if (this.closed || performance.now() + wait > entry.outcome.giveUpAt) this.giveUp(entry, reason);
     return this.closed;
@@ -329,7 +337,8 @@ export class Settler {
   }
 
   /**
-   * The token is gone after a write whose reply was lost. Checks whether that write was committed, which would explain it.
+   * The token is gone after a write whose reply was lost. Checks whether that write was committed, which would explain
+   * it.
    */
   private async checkIfWritten(entry: Entry): Promise<void> {
     const { id, attempt: number, settlement } = entry.outcome;
@@ -353,8 +362,9 @@ export class Settler {
     if (isLate) return;
     this.unwritten -= 1;
     onSettled({ result, next });
-    if (this.waitingForRoom.length > 0 && this.unwritten <= backlogLimit)
+    if (this.waitingForRoom.length > 0 && this.unwritten <= backlogLimit) {
       for (const go of this.waitingForRoom.splice(0)) go();
+    }
   }
 }
 
@@ -371,8 +381,8 @@ const runParameters = (batch: readonly OutcomeToWrite[]): string[] => [
 const storedFailures = (batch: readonly OutcomeToWrite[], rows: readonly SettleRow[]): FinalFailure[] =>
   rows.filter(({ answer }) => answer === 'settled').flatMap(({ after }) => batch[after - 1]!.gaveUp ?? []);
 
-// SQLSTATE classes 22 (data exception) and 23 (constraint violation) mean that the outcome itself is invalid. Other errors
-// are temporary: a lock, a standby that is not writable yet, a changed password, a table that is being altered.
+// SQLSTATE classes 22 (data exception) and 23 (constraint violation) mean that the outcome itself is invalid. Other
+// errors are temporary: a lock, a standby that is not writable yet, a changed password, a table that is being altered.
 const isRefusal = (error: unknown): boolean => /^(22|23)[0-9A-Z]{3}$/.test(codeOf(error));
 
 /** @param askedAt `performance.now()` before the statement was sent */
@@ -383,6 +393,7 @@ const answerOf = (row: SettleRow, chainToken: string, askedAt: number): SettleAn
 
 /**
  * The parameters of the settle statement for a batch.
+ *
  * @param chainToken token for the next deliveries of the same ordering keys
  */
 function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string): unknown[] {
@@ -441,8 +452,8 @@ export class HookedWrite {
     this.tries += 1;
     try {
       await inOwnContext(() => this.hook(tx));
-      // Fails here instead of at the commit if a deferred constraint is violated, or if the hook swallowed the error of a
-      // statement. In the latter case PostgreSQL would silently turn COMMIT into ROLLBACK.
+      // Fails here instead of at the commit if a deferred constraint is violated, or if the hook swallowed the error of
+      // a statement. In the latter case PostgreSQL would silently turn COMMIT into ROLLBACK.
       await openTransaction(tx).query('SET CONSTRAINTS ALL IMMEDIATE', []);
     } catch (error) {
       this.logger.error(

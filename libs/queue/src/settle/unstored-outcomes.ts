@@ -6,15 +6,22 @@ interface Unstored {
 
 /** In ms. */
 const pauses = { first: 100, longest: 3_000 };
-/** One refused delivery may be a fault of its row. One more is put down to that for each `storedForOne` outcomes that were stored meanwhile. */
+/**
+ * One refused delivery may be a fault of its row. One more is put down to that for each `storedForOne` outcomes that
+ * were stored meanwhile.
+ */
 const tolerated = { storedForOne: 4, most: 10 };
 
 /**
- * The outcomes that PostgreSQL has refused for lack of a resource, such as disk space. They exist only in this process, so each one is a
- * delivery that runs again after a restart. Workers therefore take nothing new while there are more than a few.
+ * The outcomes that PostgreSQL has refused for lack of a resource, such as disk space. They exist only in this process,
+ * so each one is a delivery that runs again after a restart. Workers therefore take nothing new while there are more
+ * than a few.
  */
 export class UnstoredOutcomes<Entry extends Unstored> {
-  /** Becomes false only after a round of writes, so that no claim takes over an expired lease whose outcome is about to be stored. */
+  /**
+   * Becomes false only after a round of writes, so that no claim takes over an expired lease whose outcome is about to
+   * be stored.
+   */
   holdsWorkers = false;
   onRelease: (() => void) | undefined;
   private readonly entries = new Set<Entry>();
@@ -55,7 +62,10 @@ export class UnstoredOutcomes<Entry extends Unstored> {
     this.isRetrying = false;
   }
 
-  /** Tries all together, and then one by one until two in a row are refused, because each refusal costs the server a new connection. */
+  /**
+   * Tries all together, and then one by one until two in a row are refused, because each refusal costs the server a new
+   * connection.
+   */
   private async writeRound(): Promise<void> {
     const together = [...this.entries].filter(({ outcome }) => !outcome.withHook);
     if (together.length > 1) await this.tryToWrite(together);

@@ -11,8 +11,8 @@ interface Running {
 const key = {};
 
 /**
- * What `work` records or publishes remembers this delivery. That ends when `work` does, because a timer or a connection that a handler
- * happens to open first would otherwise keep its cause for the life of the process.
+ * What `work` records or publishes remembers this delivery. That ends when `work` does, because a timer or a connection
+ * that a handler happens to open first would otherwise keep its cause for the life of the process.
  */
 export async function asCause<T>({ id, eventId }: Cause, work: () => Promise<T>): Promise<T> {
   const running: Running = { cause: { id, eventId } };

@@ -12,7 +12,10 @@ export type Names = { readonly [Kind in NameKind]?: string | undefined };
 /** In characters, as for the subject of a webhook. */
 export const longestName = 255;
 
-/** A name as it is stored and searched. The end of a long one is replaced by a digest, since an index entry must fit on a page. */
+/**
+ * A name as it is stored and searched. The end of a long one is replaced by a digest, since an index entry must fit on
+ * a page.
+ */
 export function storedName(name: string): string {
   if (name.length <= longestName) return name;
   return `${name.slice(0, 200).replace(/[\uD800-\uDBFF]$/, '')}…${digestOf(name).slice(0, 32)}`;

@@ -19,7 +19,10 @@ interface NameRow {
 /** The functions that store names and causes, with the number of their arguments after the first. */
 const arities = { record_subject: 4, record_story: 4 } as const;
 
-/** The call that stores the names and the cause of new events. It wraps the call that writes them, so it takes no round trip. */
+/**
+ * The call that stores the names and the cause of new events. It wraps the call that writes them, so it takes no round
+ * trip.
+ */
 export interface StoryCall {
   readonly of: keyof typeof arities;
   readonly values: readonly Text[];
@@ -77,7 +80,12 @@ function nameRows(events: readonly NamedEvent[], deliveries: readonly NamedDeliv
 const parameters = (count: number, after: number): string =>
   Array.from({ length: count }, (_, index) => `$${after + index + 1}`).join(', ');
 
-/** SQL for a {@link StoryCall}. @param answer SQL for the text that it returns @param after number of parameters before its values */
+/**
+ * SQL for a {@link StoryCall}.
+ *
+ * @param answer SQL for the text that it returns
+ * @param after number of parameters before its values
+ */
 export const storySql = (schema: string, of: StoryCall['of'], answer: string, after: number): string =>
   `${schema}.${of}(${answer}, ${parameters(arities[of], after)})`;
 

@@ -40,7 +40,10 @@ export class ApplicationTransactions {
     return this.onClient(work, level);
   }
 
-  /** Lends a connection for a statement that commits by itself. That bypasses the client's log, which would contain payloads. */
+  /**
+   * Lends a connection for a statement that commits by itself. That bypasses the client's log, which would contain
+   * payloads.
+   */
   async withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
     return await (this.applicationPool
       ? this.applicationPool.withConnection(work)

@@ -2,8 +2,11 @@ import type { Delivery } from '../delivery/delivery';
 import type { Outcome } from '../delivery/outcome';
 
 /**
- * The option `handlers.around`. `run` begins the handler's transaction if it has one, calls the handler, and rejects with what it throws.
- * @example (_, run) => cls.run(run)
+ * The option `handlers.around`. `run` begins the handler's transaction if it has one, calls the handler, and rejects
+ * with what it throws.
+ *
+ * @example
+ *   (_, run) => cls.run(run);
  */
 export type AroundHandler = (
   attempt: {

@@ -2,8 +2,8 @@ import type { EntityManager } from 'typeorm';
 import type { TransactionHandle } from '../clients/adapter';
 
 /**
- * TypeScript types a parameter without an annotation by the getter, and checks an annotation or a cast against the setter. Callers
- * leave the key at `any`, which selects the index signature.
+ * TypeScript types a parameter without an annotation by the getter, and checks an annotation or a cast against the
+ * setter. Callers leave the key at `any`, which selects the index signature.
  */
 interface Handles {
   [client: string]: TransactionHandle;
@@ -12,8 +12,9 @@ interface Handles {
 }
 
 /**
- * The `tx` of a method that the application implements. It can be declared with the transaction type of any database client, and is
- * TypeORM's `EntityManager` otherwise. The method needs the type parameter `<Client extends 'typeorm' = any>`.
+ * The `tx` of a method that the application implements. It can be declared with the transaction type of any database
+ * client, and is TypeORM's `EntityManager` otherwise. The method needs the type parameter `<Client extends 'typeorm' =
+ * any>`.
  */
 export type CallbackTransaction<Client extends 'typeorm'> = Handles[Client];
 

@@ -23,8 +23,9 @@ import { ownTypes } from '../database/type-parsers';
 export type Transaction = TransactionHandle | CallerTransaction;
 
 /**
- * The caller's transaction during one call. Its statements run in the transaction and savepoint that were open when the call
- * began, or not at all.
+ * The caller's transaction during one call. Its statements run in the transaction and savepoint that were open when the
+ * call began, or not at all.
+ *
  * @internal
  */
 export abstract class CallerTransaction {
@@ -36,7 +37,10 @@ export abstract class CallerTransaction {
   abstract readonly token: string | null;
   /** PostgreSQL's id of the transaction; undefined if TypeORM reports its end. */
   abstract readonly xid: string | undefined;
-  /** The connection of `pg` that it runs on, if the client shows it. With TypeORM's events, it is set by the first statement. */
+  /**
+   * The connection of `pg` that it runs on, if the client shows it. With TypeORM's events, it is set by the first
+   * statement.
+   */
   declare readonly pgClient?: PoolClient | undefined;
 
   /** The same for clients that only lend it, such as Knex. */
@@ -68,8 +72,8 @@ class FollowedTransaction extends CallerTransaction {
   }
 
   /**
-   * Runs a statement, which is prepared if the connection allows it. It bypasses the client's `query`, which would write
-   * parameters, and with them payloads, to the log of an application that logs its queries.
+   * Runs a statement, which is prepared if the connection allows it. It bypasses the client's `query`, which would
+   * write parameters, and with them payloads, to the log of an application that logs its queries.
    */
   async query<Row extends object>({ plain, cheaper }: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
     const client = await this.call.connect();
@@ -92,11 +96,14 @@ class FollowedTransaction extends CallerTransaction {
     return row!.answer;
   }
 
-  /** @throws TransactionRequiredError if the call's transaction or savepoint is not the innermost one, or is about to end */
+  /**
+   * @throws TransactionRequiredError if the call's transaction or savepoint is not the innermost one, or is about to
+   *   end
+   */
   private begin(client: Partial<PoolClient>): void {
     if (!this.call.isCurrent) throw this.tooLate();
-    // `I` means idle: the caller ended the transaction with the `pg` client, which TypeORM doesn't notice. Older versions of
-    // `pg` can't tell.
+    // `I` means idle: the caller ended the transaction with the `pg` client, which TypeORM doesn't notice. Older
+    // versions of `pg` can't tell.
     if (client.getTransactionStatus?.() === 'I') throw this.tooLate();
     this.call.hasBegun = true;
   }
@@ -151,8 +158,8 @@ class GuardedTransaction extends CallerTransaction {
 }
 
 /**
- * A statement that enters the transaction and writes, in one round trip. It takes the token, the module's home, and then `values`. It returns
- * `<xid>=<answer>`, or `<xid> <home>` if it could not safely write.
+ * A statement that enters the transaction and writes, in one round trip. It takes the token, the module's home, and
+ * then `values`. It returns `<xid>=<answer>`, or `<xid> <home>` if it could not safely write.
  */
 export interface Shortcut {
   readonly statement: GuardedStatement;
@@ -215,7 +222,10 @@ function readOpening(rows: readonly object[], token: string, hasCall: boolean): 
 export const otherDatabase =
   'This transaction belongs to another database than that of DeliveriesModule. Use a separate DeliveriesModule for each database.';
 
-/** How long a second look at the module's database can delay transactions, in ms. They may hold the connections that it needs. */
+/**
+ * How long a second look at the module's database can delay transactions, in ms. They may hold the connections that it
+ * needs.
+ */
 const rereadPatience = 250;
 
 const databaseOf = (home: string): string => home.slice(0, home.lastIndexOf('/'));
@@ -229,7 +239,10 @@ export class CallerTransactions {
   private home: string | undefined;
   private isHomeCurrent = false;
   private rereading: Promise<void> | undefined;
-  /** The `origin`s of transactions that were at home. Only their statements may name a function: elsewhere, that aborts the transaction. */
+  /**
+   * The `origin`s of transactions that were at home. Only their statements may name a function: elsewhere, that aborts
+   * the transaction.
+   */
   private readonly origins = new WeakSet<object>();
   private readonly batches = new WeakMap<object, Batch>();
 
@@ -241,7 +254,10 @@ export class CallerTransactions {
     this.homeText = `SELECT ${homeSql(queue.schema)} AS home`;
   }
 
-  /** Call at startup. Later, the callers' transactions may hold all connections of a pooler, and would wait for themselves. */
+  /**
+   * Call at startup. Later, the callers' transactions may hold all connections of a pooler, and would wait for
+   * themselves.
+   */
   async readHome(): Promise<void> {
     const [row] = await this.database.rows<{ home: string }>(this.homeText).catch(() => []);
     this.home = row?.home ?? this.home;
@@ -250,6 +266,7 @@ export class CallerTransactions {
 
   /**
    * Runs `work` in the caller's open transaction. With TypeORM, a commit waits until it is done.
+   *
    * @param shortcut runs first, if {@link takesShortcuts} allows it. `work` gets its answer if it has written
    * @throws TransactionRequiredError if no transaction is open, or if it belongs to another database
    */
@@ -263,6 +280,7 @@ export class CallerTransactions {
 
   /**
    * Enters a transaction for as long as it lasts, with a statement that the caller has to run anyway.
+   *
    * @param enter runs it, and returns the value of its {@link enterColumn}
    * @throws the same errors as {@link join}
    */
@@ -291,7 +309,9 @@ export class CallerTransactions {
   }
 
   /**
-   * Like {@link join}, but begins with the call of a function. That takes one round trip, or two if the transaction has not written yet.
+   * Like {@link join}, but begins with the call of a function. That takes one round trip, or two if the transaction has
+   * not written yet.
+   *
    * @param work gets what the function returned
    */
   call<T>(
@@ -306,6 +326,7 @@ export class CallerTransactions {
 
   /**
    * The same object for all calls in one transaction.
+   *
    * @throws TransactionRequiredError if `tx` is not a transaction
    */
   connectionOf(tx: Transaction): object {
@@ -313,7 +334,9 @@ export class CallerTransactions {
   }
 
   /**
-   * The batch inserts before each COMMIT of TypeORM, even in plain SQL, and before `commit()` of Knex and Sequelize. Other commits can't be seen.
+   * The batch inserts before each COMMIT of TypeORM, even in plain SQL, and before `commit()` of Knex and Sequelize.
+   * Other commits can't be seen.
+   *
    * @returns the function that ends it
    */
   beginBatch(connection: object, batch: Batch): () => void {
@@ -387,7 +410,9 @@ export class CallerTransactions {
   }
 
   /**
-   * Reads the home again, since the tables may have been created anew. Without an answer, the name of the database decides.
+   * Reads the home again, since the tables may have been created anew. Without an answer, the name of the database
+   * decides.
+   *
    * @throws TransactionRequiredError
    */
   private async requireHome(found: string): Promise<void> {

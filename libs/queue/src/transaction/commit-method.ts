@@ -3,6 +3,7 @@ import { replaceMethod } from '../clients/watch';
 
 /**
  * Runs `work` before `tx.commit()`, which doesn't commit if it rejects.
+ *
  * @returns the function that ends this; undefined if the client has no such method
  */
 export function beforeCommitMethod(tx: object, work: () => Promise<void>): (() => void) | undefined {

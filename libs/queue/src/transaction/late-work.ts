@@ -5,7 +5,8 @@ import type { Scope } from './scope';
 import { controlsIn } from '../database/transaction-control';
 import { patience } from './traps';
 
-// Late work uses a transaction package when the transaction takes no new work. It waits for the outcome, and runs on the pool after a commit.
+// Late work uses a transaction package when the transaction takes no new work. It waits for the outcome, and runs on
+// the pool after a commit.
 
 /** By the outermost scope. All of its late work shares one time limit. */
 const outcomes = new WeakMap<Scope, Promise<void>>();
@@ -15,6 +16,7 @@ export const asOwnCall = <T>(scope: Scope, call: () => T): T => withAsyncValue(a
 
 /**
  * Resolves when late work that began in this scope may use the pool.
+ *
  * @throws TransactionRequiredError
  */
 export async function afterCommit(scope: Scope): Promise<void> {
@@ -28,13 +30,20 @@ export async function afterCommit(scope: Scope): Promise<void> {
   if (statements.isEnding) throw commitOverdue(patience);
 }
 
-/** A hook of the commit may await the late work, so the wait has a limit. It is extended while the transaction waits for the database. */
+/**
+ * A hook of the commit may await the late work, so the wait has a limit. It is extended while the transaction waits for
+ * the database.
+ */
 async function outcomeOf({ kept, statements }: Scope): Promise<void> {
   do await within(patience, kept);
   while (statements.isEnding && statements.isBusy);
 }
 
-/** On a pool, a lone BEGIN would leave a connection inside a transaction. @throws TransactionRequiredError */
+/**
+ * On a pool, a lone BEGIN would leave a connection inside a transaction.
+ *
+ * @throws TransactionRequiredError
+ */
 export function refuseControl(text: unknown): void {
   const controls = controlsIn(String(text));
   const isWhole = controls[0]?.does === 'begin' && controls.at(-1)!.does === 'commit';

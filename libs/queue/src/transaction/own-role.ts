@@ -5,8 +5,8 @@ import { ownTypes } from '../database/type-parsers';
 import type { CallerTransaction } from './caller-transaction';
 
 /**
- * Returns a row if the role was another one. Going back to `none` for the whole session also takes back a `SET ROLE` without `LOCAL`,
- * which would stay on the pool's connection.
+ * Returns a row if the role was another one. Going back to `none` for the whole session also takes back a `SET ROLE`
+ * without `LOCAL`, which would stay on the pool's connection.
  */
 const switchTo = (role: string): string =>
   `SELECT set_config('deliveries.role', current_setting('role'), true) || set_config('role', ${escapeLiteral(role)}, ${role !== 'none'}) AS roles
@@ -16,8 +16,9 @@ const switchTo = (role: string): string =>
 const switchBack = `SELECT set_config('role', current_setting('deliveries.role'), true) AS role`;
 
 /**
- * Runs a statement with the role that the transaction began with, since that of a handler may have no access to the queue's tables.
- * PostgreSQL checks privileges before a statement runs, so the switch has to be a statement of its own.
+ * Runs a statement with the role that the transaction began with, since that of a handler may have no access to the
+ * queue's tables. PostgreSQL checks privileges before a statement runs, so the switch has to be a statement of its
+ * own.
  */
 export async function queryAs(
   role: string,

@@ -6,7 +6,10 @@ import { TransactionRequiredError } from '../errors';
 import { CallerTransaction } from './caller-transaction';
 import { refuse } from '../clients/registry';
 
-/** A transaction on the module's own connections. No code of the application can end it, so it needs neither a token nor a look at its commit. */
+/**
+ * A transaction on the module's own connections. No code of the application can end it, so it needs neither a token nor
+ * a look at its commit.
+ */
 export class OwnTransaction extends CallerTransaction {
   readonly connection = this;
   readonly token = null;

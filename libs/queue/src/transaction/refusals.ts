@@ -80,7 +80,8 @@ export function explainAborted(error: unknown, failure: unknown): unknown {
     error.stack?.replace(error.message, () => message),
   );
   Reflect.set(error, 'message', message);
-  if (failure !== undefined && error.cause === undefined)
+  if (failure !== undefined && error.cause === undefined) {
     Reflect.defineProperty(error, 'cause', { value: failure, writable: true, configurable: true });
+  }
   return error;
 }

@@ -23,7 +23,10 @@ export function revocable(tx: TransactionHandle, check: () => void): Transaction
   return handle;
 }
 
-/** After a rollback, the client never learns that the function has ended. It would end the savepoint in another transaction. */
+/**
+ * After a rollback, the client never learns that the function has ended. It would end the savepoint in another
+ * transaction.
+ */
 function nested(call: (given: unknown[]) => unknown, given: unknown[], check: () => void): unknown {
   const work = given.find((each) => typeof each === 'function') as ((tx: TransactionHandle) => unknown) | undefined;
   if (!work) return call(given);

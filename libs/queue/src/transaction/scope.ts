@@ -10,7 +10,10 @@ import type { CallSite, Traps } from './traps';
 
 const byStrength: readonly string[] = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'];
 
-/** A transaction that the module has opened, or the savepoint of a call that has joined one, as the code inside it finds it. */
+/**
+ * A transaction that the module has opened, or the savepoint of a call that has joined one, as the code inside it finds
+ * it.
+ */
 export class Scope implements Author {
   /** Whether it was committed or released. */
   readonly kept: Promise<boolean>;
@@ -92,7 +95,11 @@ export class Scope implements Author {
     this.resolve(isKept);
   }
 
-  /** Runs `work` in a savepoint. @throws TransactionRequiredError */
+  /**
+   * Runs `work` in a savepoint.
+   *
+   * @throws TransactionRequiredError
+   */
   async join<T>(work: () => Promise<T>, isolation: Isolation | undefined, site: CallSite): Promise<T> {
     const before = this.lastCall;
     const over = this.calls.size > 0 ? this.module.traps.waitForTurn(site) : undefined;

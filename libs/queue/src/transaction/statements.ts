@@ -10,7 +10,10 @@ import type { Gate, Watch } from '../clients/watch';
 /** Read now, because the application's tests may replace timers with fake ones. */
 const nextTurn = timers.setImmediate;
 
-/** How many statements in a row a callback may leave behind without `await`. An endless loop must not prevent the commit. */
+/**
+ * How many statements in a row a callback may leave behind without `await`. An endless loop must not prevent the
+ * commit.
+ */
 const longestChain = 100;
 
 /** The code that a statement belongs to: the callback of the transaction, or of a call that has joined it. */
@@ -28,7 +31,10 @@ interface Running {
   readonly isCall: boolean;
 }
 
-/** Sees the statements of a transaction that the module has opened: whose they are, which are running, and whether one has failed. */
+/**
+ * Sees the statements of a transaction that the module has opened: whose they are, which are running, and whether one
+ * has failed.
+ */
 export class Statements implements Gate {
   /** For the application's code. */
   tx!: TransactionHandle;
@@ -160,6 +166,7 @@ export class Statements implements Gate {
 
   /**
    * Waits for what a callback has started without `await`. Clients take some ticks from a call to its statement.
+   *
    * @returns false if it has given up
    */
   async drain(of: Author): Promise<boolean> {
@@ -179,7 +186,10 @@ export class Statements implements Gate {
     await this.waitFor([...this.running].filter(({ author, isCall }) => !isCall && author?.isWithin(of)));
   }
 
-  /** After an SQL error that was caught, PostgreSQL would answer COMMIT with a rollback, which most clients don't report. */
+  /**
+   * After an SQL error that was caught, PostgreSQL would answer COMMIT with a rollback, which most clients don't
+   * report.
+   */
   async requireIntact(): Promise<void> {
     const isSure = this.watch.isComplete && !this.mayHaveFailed && this.running.size === 0;
     if (!isSure && !this.client.hasEnded?.()) await this.own(() => this.client.query(`SELECT '' AS intact`, []));
@@ -214,8 +224,9 @@ export class Statements implements Gate {
   }
 
   private mix(author: Author | undefined): void {
-    for (const savepoint of this.savepoints.keys())
+    for (const savepoint of this.savepoints.keys()) {
       if (!author?.isWithin(savepoint)) this.savepoints.set(savepoint, true);
+    }
   }
 
   private finish(running: Running): void {
@@ -226,8 +237,9 @@ export class Statements implements Gate {
   private async waitFor(all: readonly Running[]): Promise<void> {
     if (all.length === 0) return;
     const over = this.traps.waitForStatements();
-    for (const each of all)
+    for (const each of all) {
       while (this.running.has(each)) await new Promise<void>((resolve) => this.waiting.push(resolve));
+    }
     over();
   }
 }

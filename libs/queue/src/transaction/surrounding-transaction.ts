@@ -16,7 +16,10 @@ import { callSite, Traps } from './traps';
 
 type Work<T> = (tx: TransactionHandle) => Promise<T>;
 
-/** The transaction around a call: one that this module has opened, or that of `@Transactional()`. Each side can join the other's. */
+/**
+ * The transaction around a call: one that this module has opened, or that of `@Transactional()`. Each side can join the
+ * other's.
+ */
 @Injectable()
 export class SurroundingTransaction implements OnApplicationShutdown {
   readonly traps = new Traps();
@@ -36,6 +39,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
 
   /**
    * Runs `work` in the surrounding transaction, or else in a new one.
+   *
    * @param prepare runs first and last in the transaction. `isUndone`: what was written is rolled back if it rejects
    * @throws TransactionRequiredError for work that began in a transaction that was rolled back
    */
@@ -72,6 +76,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
 
   /**
    * Runs `work` in the surrounding transaction, without a savepoint, or else calls `alone`.
+   *
    * @throws TransactionRequiredError for work that began in a transaction that was rolled back
    */
   async use<T>(work: Work<T>, alone: () => Promise<T>): Promise<T> {
@@ -92,7 +97,11 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     return Scope.leave(this.packages.reduceRight((inner, each) => () => each.leave(inner), work));
   }
 
-  /** Opens a new transaction with the application's database client. @returns the result of `work`, after the commit */
+  /**
+   * Opens a new transaction with the application's database client.
+   *
+   * @returns the result of `work`, after the commit
+   */
   async open<T>(work: (tx: TransactionHandle, scope: Scope) => Promise<T>, options: TransactionOptions): Promise<T> {
     let scope: Scope | undefined;
     const end = (isKept: boolean): void => {
@@ -191,8 +200,9 @@ export class SurroundingTransaction implements OnApplicationShutdown {
   /** Warns of a second connection of the application's pool inside a transaction of the same client. */
   private noteCheckout(): void {
     if (!Scope.of(this)?.isOpen) return;
-    if (this.find().scope?.statements.client.client === this.queue.applicationPool!.client)
+    if (this.find().scope?.statements.client.client === this.queue.applicationPool!.client) {
       this.traps.secondConnection();
+    }
   }
 
   /** Stops the statements of work that outlives a rollback, on the application's pool. */
@@ -201,8 +211,9 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     if (!scope?.statements.isClosed) return undefined;
     const isRolledBack = scope.isRolledBack || scope.statements.hasFailedToEnd;
     // The client would send it after the ROLLBACK.
-    if (connection === scope.statements.client.connection)
+    if (connection === scope.statements.client.connection) {
       return isRolledBack ? Promise.reject(rolledBack()) : undefined;
+    }
     if (!this.joins || !this.packages.some(({ fallsBackToPool }) => fallsBackToPool)) return undefined;
     // Another transaction that is under way must reach its end, or its connection would return to the pool inside it.
     if (this.queue.applicationPool!.followed(connection)?.isInTransaction) return undefined;

@@ -1,5 +1,5 @@
-// Each call adds a token to a list in its transaction, and removes that of a call that has ended. Otherwise the list would grow with each
-// call, and an import would be quadratic.
+// Each call adds a token to a list in its transaction, and removes that of a call that has ended. Otherwise the list
+// would grow with each call, and an import would be quadratic.
 
 let calls = 0;
 /** By connection. */

@@ -16,8 +16,8 @@ const limit = (setting: string): string =>
   `set_config('${setting}', least(nullif(extract(epoch FROM current_setting('${setting}')::interval) * 1000, 0), $2::text::integer)::integer::text, true)`;
 
 /**
- * After a crash or a failover, PostgreSQL gives the ids of lost transactions to others. Both also reset its statistics, so an id only counts
- * together with this value.
+ * After a crash or a failover, PostgreSQL gives the ids of lost transactions to others. Both also reset its statistics,
+ * so an id only counts together with this value.
  */
 const era = `coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())::text, '')`;
 
@@ -28,7 +28,10 @@ export const beginGuard = (schema: string): PreparedStatement =>
     `SELECT pg_current_xact_id()::text AS xid, ${era} AS era, current_setting('role') AS role, concat(${limit('statement_timeout')}, ${limit('idle_in_transaction_session_timeout')}) AS limits, ${enterColumn(schema)}`,
   );
 
-/** By the id of the transaction, because behind a pooler the connection may serve another one by now. $1 that id · $2 its era */
+/**
+ * By the id of the transaction, because behind a pooler the connection may serve another one by now. $1 that id · $2
+ * its era
+ */
 const signalSql = (how: string): string =>
   `SELECT pg_${how}_backend(pid) FROM pg_stat_activity WHERE backend_xid = xid($1::xid8) AND ${era} = $2`;
 
@@ -62,7 +65,12 @@ export class TransactionGuard {
     this.watch(await open.pgClient?.());
   }
 
-  /** Takes the transaction's snapshot. @param timeout in ms @returns the value of {@link enterColumn} */
+  /**
+   * Takes the transaction's snapshot.
+   *
+   * @param timeout in ms
+   * @returns the value of {@link enterColumn}
+   */
   async begin(open: OpenTransaction, timeout: number, token: string): Promise<string> {
     const { text, name } = this.statement;
     const rows = await open.query(text, [token, String(Math.ceil(timeout) + serverMargin)], name);
@@ -72,7 +80,9 @@ export class TransactionGuard {
   }
 
   /**
-   * Closes the connection where the client survives that. Otherwise it cancels the running statement, and lets the client roll back.
+   * Closes the connection where the client survives that. Otherwise it cancels the running statement, and lets the
+   * client roll back.
+   *
    * @param rollBack makes the client end the transaction. Resolves when it has
    */
   async abandon(rollBack: () => Promise<unknown>): Promise<void> {

@@ -6,16 +6,24 @@ import type { Scope } from './scope';
 /** Runs `work` in another async context. */
 export type InContext = <T>(work: () => T) => T;
 
-/** Connects one module with a package for `@Transactional()`. It also exists, and does nothing, if the application doesn't use that package. */
+/**
+ * Connects one module with a package for `@Transactional()`. It also exists, and does nothing, if the application
+ * doesn't use that package.
+ */
 export interface TransactionPackage {
   /**
    * The transaction that is current for the package.
+   *
    * @param isSeparate `recorder.transaction` asks, in the mode `separate`
    */
   current(isSeparate: boolean): TransactionHandle | undefined;
   /** Called before each transaction that the package may join. */
   prepare?(): void;
-  /** Opens a transaction for the module. @returns the result of `work` after the commit; undefined if this package opens none */
+  /**
+   * Opens a transaction for the module.
+   *
+   * @returns the result of `work` after the commit; undefined if this package opens none
+   */
   open<T>(work: (tx: TransactionHandle) => Promise<T>, options: TransactionOptions): Promise<T> | undefined;
   /** @returns the context in which the package hands out the scope's transaction; undefined if it doesn't */
   share(scope: Scope): InContext | undefined;

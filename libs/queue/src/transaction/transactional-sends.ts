@@ -23,6 +23,7 @@ import { beginGuard, endPatience, serverMargin, TransactionGuard } from './trans
  * Ends a delivery if its claim still holds. The row stays locked until the commit, so no other claim can take over.
  *
  * $2 id · $3 token · $4 id of the transaction · $5 how long the handler has run, in ms · $6 this process
+ *
  * @param more further assignments, each followed by a comma
  */
 const succeed = (schema: string, more = ''): string => `settled AS (
@@ -61,7 +62,10 @@ class RollBack extends Error {}
 /** At these levels, the success can't be written to a row whose lease was renewed after the transaction's snapshot. */
 const keepsSnapshot = /REPEATABLE\s+READ|SERIALIZABLE/i;
 
-/** PostgreSQL allows SET TRANSACTION only before the first query, and other settings may precede it. The role must be read before it changes. */
+/**
+ * PostgreSQL allows SET TRANSACTION only before the first query, and other settings may precede it. The role must be
+ * read before it changes.
+ */
 const onlySets = /^(?:\s|--.*\n|\/\*[^*]*\*\/)*SET\s(?![^]*\b(?:ROLE|AUTHORIZATION)\b)(?:\s*TRANSACTION|[^;]*;?\s*$)/i;
 
 /** The code has committed the transaction itself. Another attempt would repeat what it wrote. */
@@ -86,9 +90,10 @@ export class TransactionalSends {
   }
 
   /**
-   * Commits if `work` succeeds or skips while the claim holds. If the answer to the commit is lost, this rejects, and the
-   * retry that follows is dropped if the commit has cleared the claim's token.
-   * When the attempt is aborted, it ends the transaction and rejects, without waiting for `work`.
+   * Commits if `work` succeeds or skips while the claim holds. If the answer to the commit is lost, this rejects, and
+   * the retry that follows is dropped if the commit has cleared the claim's token. When the attempt is aborted, it ends
+   * the transaction and rejects, without waiting for `work`.
+   *
    * @returns the outcome for the channel's `send` to return
    */
   async run(
@@ -121,7 +126,8 @@ export class TransactionalSends {
         state = { isEnding: true, restarts: true };
         throw new RollBack();
       }
-      // Entered first, so that the success is not written if this transaction ends early, as Prisma's do after their timeout.
+      // Entered first, so that the success is not written if this transaction ends early, as Prisma's do after their
+      // timeout.
       const begin = this.beginLate(attempt, statements, () =>
         this.transactions.enterWith(tx, (token) => guard.begin(statements.client, attempt.remaining(), token)),
       );
@@ -150,11 +156,12 @@ export class TransactionalSends {
 
     let result = await Promise.race([ended, aborted(signal)]);
     // Its connection may be on the way back to the pool, where it must not be closed.
-    if (!result && state.isEnding)
+    if (!result && state.isEnding) {
       await within(
         endPatience,
         ended.then((late) => (result = late)),
       );
+    }
     if (!result) await guard.abandon(() => (stop(signal.reason), ended));
     result ??= { error: signal.reason };
 
@@ -169,7 +176,10 @@ export class TransactionalSends {
     return state.outcome!;
   }
 
-  /** The option `transaction` or a `TransactionHost` may have chosen the isolation, and may have taken the snapshot already. */
+  /**
+   * The option `transaction` or a `TransactionHost` may have chosen the isolation, and may have taken the snapshot
+   * already.
+   */
   private async isOpenedWithSnapshot({ client }: Statements): Promise<boolean> {
     if (this.queue.applicationPool && !this.queue.options.transaction) return false;
     const [level] = textColumns(await client.query('SHOW transaction_isolation', []), ['transaction_isolation']);
@@ -178,6 +188,7 @@ export class TransactionalSends {
 
   /**
    * Delays `first` until the handler's first statement other than SET.
+   *
    * @returns a function that runs it, unless it has run
    */
   private beginLate<T>(attempt: Attempt, statements: Statements, first: () => Promise<T>): () => Promise<T> {

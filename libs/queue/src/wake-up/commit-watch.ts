@@ -13,8 +13,8 @@ import { SingleStatement } from '../transaction/single-statement';
 /**
  * Wakes workers when a transaction that recorded deliveries commits, however it was opened.
  *
- * TypeORM reports the commit, except a `COMMIT` that the caller runs as a query: those deliveries wait for the next poll. A
- * connection of `pg` reports it too. For other clients, it queries PostgreSQL about the transaction.
+ * TypeORM reports the commit, except a `COMMIT` that the caller runs as a query: those deliveries wait for the next
+ * poll. A connection of `pg` reports it too. For other clients, it queries PostgreSQL about the transaction.
  */
 @Injectable()
 export class CommitWatch implements EntitySubscriberInterface {
@@ -76,9 +76,9 @@ export const statusSql = 'SELECT xid, pg_xact_status(xid::xid8) AS status FROM u
 const lastPause = 512;
 
 /**
- * Each commit adds this much to the rest before the next wake-up, in ms, and time pays it off. The first {@link freeRest} are not waited
- * for, so bursts below 300 commits per second start at once. Above, the rest grows to {@link longestRest}: a claim with its look-ups and
- * outcomes costs as much for itself as for ten of its deliveries.
+ * Each commit adds this much to the rest before the next wake-up, in ms, and time pays it off. The first
+ * {@link freeRest} are not waited for, so bursts below 300 commits per second start at once. Above, the rest grows to
+ * {@link longestRest}: a claim with its look-ups and outcomes costs as much for itself as for ten of its deliveries.
  */
 const restPerCommit = 3;
 const freeRest = 15;
@@ -86,21 +86,24 @@ const longestRest = 40;
 
 interface Open {
   readonly work: DueWorkSum;
-  /** Until the next look, in ms: doubled each time, so that the delay is at most about as long as the transaction went on. */
+  /**
+   * Until the next look, in ms: doubled each time, so that the delay is at most about as long as the transaction went
+   * on.
+   */
   pause: number;
   /** When to look next, by `performance.now()`. */
   at: number;
 }
 
 /**
- * Reports commits, in groups if there are many. For open transactions, it asks PostgreSQL on the workers' connections. A `NOTIFY` in the
- * caller's transaction would take a database-wide lock at its commit: eight clients then committed 800 transactions per second instead of
- * 1,840.
+ * Reports commits, in groups if there are many. For open transactions, it asks PostgreSQL on the workers' connections.
+ * A `NOTIFY` in the caller's transaction would take a database-wide lock at its commit: eight clients then committed
+ * 800 transactions per second instead of 1,840.
  *
  * Of the limits on wake-ups, only this one covers the workers of the same process and the queries about open
  * transactions. In the simulation, 1,052 jobs with ordering keys at 700 commits per second take 2,472 statements with
- * it, and 3,356 without. A limit as strict as that of notifications would start them after 5 ms instead of 1 ms at
- * 200 commits per second (medians).
+ * it, and 3,356 without. A limit as strict as that of notifications would start them after 5 ms instead of 1 ms at 200
+ * commits per second (medians).
  */
 class Commits {
   private readonly open = new Map<string, Open>();

@@ -14,6 +14,7 @@ import { decodeNotification, encodeNotification, type Notification } from './not
  * - `connecting`: not connected yet, or the connection was lost; polls find due deliveries
  * - `listening`: the process receives its own notifications
  * - `deaf`: connected, but no notifications arrive, as behind a pooler in transaction mode; polls find due deliveries
+ *
  * @internal
  */
 export type ListenState = 'connecting' | 'listening' | 'deaf';
@@ -26,7 +27,8 @@ export interface ListenConfig extends ClientConfig {
 /** Intervals and timeouts, in ms. Tests use shorter ones. */
 export interface ListenerPace {
   /**
-   * Time between two pings. A dead connection is replaced after at most this time plus `patience` and `reconnectWithin`.
+   * Time between two pings. A dead connection is replaced after at most this time plus `patience` and
+   * `reconnectWithin`.
    */
   readonly pingEvery: number;
   /** Timeout for connecting, for a query, and for the arrival of a ping. */
@@ -45,9 +47,9 @@ export const listenerPace: ListenerPace = {
 };
 
 /**
- * Receives the notifications of other processes on its own connection. A connection can die silently (a firewall dropped it,
- * a machine vanished), and a pooler can swallow notifications. The listener therefore sends itself pings, and only counts
- * as listening if they arrive.
+ * Receives the notifications of other processes on its own connection. A connection can die silently (a firewall
+ * dropped it, a machine vanished), and a pooler can swallow notifications. The listener therefore sends itself pings,
+ * and only counts as listening if they arrive.
  */
 export class Listener {
   private readonly logger = new DeliveriesLogger();
@@ -127,8 +129,8 @@ export class Listener {
     if (this.client !== client) return;
     if (heard) this.isListening();
     if (!heard || this.isPooled) {
-      // Find out whether the connection is dead, or only receives no notifications. Behind a pooler, this also restarts the
-      // session's idle_session_timeout.
+      // Find out whether the connection is dead, or only receives no notifications. Behind a pooler, this also restarts
+      // the session's idle_session_timeout.
       await client.query('SELECT 1');
       if (this.client !== client) return;
       if (heard === false) return this.isDeaf(client);
@@ -165,8 +167,9 @@ export class Listener {
   private isListening(): void {
     if (this.current === 'listening') return;
     this.current = 'listening';
-    if (this.troubled)
+    if (this.troubled) {
       this.logger.log('LISTEN works again: deliveries of other processes are sent without waiting for a poll.');
+    }
     this.troubled = false;
     this.onListening();
   }
@@ -186,8 +189,9 @@ export class Listener {
 
   private lost(client: Client, reason: string): void {
     if (this.client !== client || this.stopped) return;
-    if (this.current !== 'deaf')
+    if (this.current !== 'deaf') {
       this.warn(`LISTEN lost its connection (${reason}): polls find what is due until it is back.`);
+    }
     this.current = 'connecting';
     void this.drop();
     this.timer = setTimeout(() => void this.listen(), this.pace.reconnectWithin * (0.3 + 0.7 * Math.random()));

@@ -3,7 +3,10 @@ import { validate } from 'uuid';
 import type { DueWork } from '../delivery/due-work';
 import { type ClaimPath, claimPaths } from '../delivery/row';
 
-/** A message between processes: deliveries are due, or a listener pings its own connection. All releases read a ping as `probe`. */
+/**
+ * A message between processes: deliveries are due, or a listener pings its own connection. All releases read a ping as
+ * `probe`.
+ */
 export type Notification =
   | { readonly from: string; readonly work: readonly DueWork[] | 'any' }
   | { readonly from: string; readonly probe: number };

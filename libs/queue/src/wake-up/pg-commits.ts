@@ -9,7 +9,10 @@ export class PgCommits {
 
   constructor(private readonly onCommit: (work: DueWork[]) => void) {}
 
-  /** @returns false if the client won't report the commit: it isn't the JavaScript one of `pg`, or the transaction has ended already */
+  /**
+   * @returns false if the client won't report the commit: it isn't the JavaScript one of `pg`, or the transaction has
+   *   ended already
+   */
   note(client: PoolClient | undefined, due: readonly DueWork[]): boolean {
     if (!client || client.getTransactionStatus?.() === 'I') return false;
     const work = this.recorded.get(client) ?? this.listenTo(client);

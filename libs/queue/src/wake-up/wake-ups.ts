@@ -12,15 +12,15 @@ import { Queue } from '../queue';
 import { type ListenConfig, Listener, listenerPace, type ListenerPace, type ListenState } from './listener';
 
 /**
- * In ms: the pause that a process owes for each notification. What is committed during a pause is combined, because a commit with NOTIFY
- * takes a database-wide lock.
+ * In ms: the pause that a process owes for each notification. What is committed during a pause is combined, because a
+ * commit with NOTIFY takes a database-wide lock.
  */
 const debounce = 10;
 /** After a quiet time, this many notifications in a row go out before the first pause. */
 const burst = 5;
 /**
- * Above 1,000 commits per second, the time grows to this: one ms for each commit in the last notification. That leaves such a busy
- * process about 3 % more time for its transactions.
+ * Above 1,000 commits per second, the time grows to this: one ms for each commit in the last notification. That leaves
+ * such a busy process about 3 % more time for its transactions.
  */
 const longestDebounce = 25;
 
@@ -113,9 +113,10 @@ const overflowEvery = 250;
 const lastWords = 1_000;
 
 /**
- * Wakes workers as soon as due deliveries are committed, so that they don't wait for the next poll. It wakes the workers of
- * this process, and with NOTIFY those of other processes if this one has too little room. A lost wake-up only delays
- * deliveries until the next poll.
+ * Wakes workers as soon as due deliveries are committed, so that they don't wait for the next poll. It wakes the
+ * workers of this process, and with NOTIFY those of other processes if this one has too little room. A lost wake-up
+ * only delays deliveries until the next poll.
+ *
  * @internal
  */
 @Injectable()
@@ -138,9 +139,9 @@ export class WakeUps {
   constructor(database: WorkerDatabase, queue: Queue) {
     const { schema, listen } = queue.options;
     this.channel = notificationChannel(schema);
-    if (typeof listen === 'object')
+    if (typeof listen === 'object') {
       this.listen = { ...inheriting(listen.connection, queue.connection), asGiven: withUrlMerged(listen.connection) };
-    else if (listen) this.listen = queue.connection;
+    } else if (listen) this.listen = queue.connection;
     // No more pings than polls, so that an idle database can sleep.
     this.pace = { ...listenerPace, pingEvery: Math.max(listenerPace.pingEvery, queue.options.pollInterval) };
     this.notifier = new Notifier(database, this.channel, this.name);
@@ -175,7 +176,11 @@ export class WakeUps {
     this.listener.start();
   }
 
-  /** Listens once on a new connection. @returns whether its own notification arrived, and otherwise the listener's warning */
+  /**
+   * Listens once on a new connection.
+   *
+   * @returns whether its own notification arrived, and otherwise the listener's warning
+   */
   async tryListening(): Promise<{ readonly state: ListenState | 'off'; readonly warning?: string }> {
     const { listen } = this;
     if (!listen) return { state: 'off' };

@@ -15,8 +15,8 @@ export const durationBounds = [
 ] as const;
 
 /**
- * A histogram of durations, converted to prom-client's format only when metrics are collected. `observe` of prom-client costs 30
- * times as much, and each delivery would need two calls.
+ * A histogram of durations, converted to prom-client's format only when metrics are collected. `observe` of prom-client
+ * costs 30 times as much, and each delivery would need two calls.
  */
 export class Durations {
   /** Counts per bucket, not cumulative. The last bucket holds durations above all bounds. */
@@ -35,11 +35,11 @@ export class Durations {
 }
 
 /**
- * An ended attempt, for logs and the diagnostics channel. It contains ids, numbers and error kinds, but no payload, recipient or
- * address.
+ * An ended attempt, for logs and the diagnostics channel. It contains ids, numbers and error kinds, but no payload,
+ * recipient or address.
  *
- * It is a class so that Nest's own logger prints it as one line through `inspect.custom`, while structured loggers see the
- * fields.
+ * It is a class so that Nest's own logger prints it as one line through `inspect.custom`, while structured loggers see
+ * the fields.
  */
 export class EndedAttempt {
   /** The attempt as a sentence, in the field that pino takes for the message. */
@@ -139,6 +139,7 @@ const levels = {
 
 /**
  * Outcomes of attempts, as counted by the metrics.
+ *
  * @internal
  */
 export const countedOutcomes = ['succeeded', 'retried', 'failed', 'lease_lost'] as const;
@@ -147,6 +148,7 @@ export type CountedOutcome = (typeof countedOutcomes)[number];
 
 /**
  * Attempts of this process by channel and outcome.
+ *
  * @internal
  */
 export class AttemptTally {
@@ -206,7 +208,8 @@ export class AttemptObserver {
 
   /**
    * @param times `undefined` if the delivery was not sent
-   * @param isDropped the channel cancelled the delivery, such as a failed test, which counts neither as failed nor against its receiver
+   * @param isDropped the channel cancelled the delivery, such as a failed test, which counts neither as failed nor
+   *   against its receiver
    */
   ended(
     delivery: Delivery,
@@ -251,7 +254,10 @@ export class AttemptObserver {
     );
   }
 
-  /** Outcomes that say nothing about the receiver are left out: those of a shutdown, and what a channel decided not to send. */
+  /**
+   * Outcomes that say nothing about the receiver are left out: those of a shutdown, and what a channel decided not to
+   * send.
+   */
   private report(delivery: Delivery, outcome: CountedOutcome, kind: string | undefined, times: SendTimes): void {
     const isSkipped = outcome === 'succeeded' && kind !== undefined;
     if (outcome === 'lease_lost' || isSkipped || kind === shutdownKind) return;

@@ -33,8 +33,8 @@ const chainFor = 1_000;
 const gatherFor = 20;
 
 /**
- * How long a claim waits for its start limit before it is returned, in ms. Workers claim what starts at once, so theirs rarely wait. Both leave
- * the attempt its whole time limit within the lease.
+ * How long a claim waits for its start limit before it is returned, in ms. Workers claim what starts at once, so theirs
+ * rarely wait. Both leave the attempt its whole time limit within the lease.
  */
 const limitPatience = { inSlot: 500, byHand: 2_500 };
 
@@ -46,7 +46,10 @@ export interface DeliveredByHand {
   readonly delivery: Delivery;
   /** Undefined if the delivery was not sent, because the reply to its claim arrived after the lease had expired. */
   readonly settlement?: Settlement;
-  /** `lost`: the claim no longer held; `unrecorded`: the outcome could not be written; `postponed`: the channel did not send it. */
+  /**
+   * `lost`: the claim no longer held; `unrecorded`: the outcome could not be written; `postponed`: the channel did not
+   * send it.
+   */
   readonly result: SettleResult | 'postponed';
 }
 
@@ -74,8 +77,9 @@ interface SlotEvents {
 type Ended = DeliveredByHand & { readonly next?: Claim | undefined };
 
 /**
- * What the caller does after an attempt. `refill`: it frees its slot without waiting for the outcome to be written. `chain`: it sends the
- * next delivery of the ordering key, which is claimed together with writing the outcome. `report`: it returns what was written.
+ * What the caller does after an attempt. `refill`: it frees its slot without waiting for the outcome to be written.
+ * `chain`: it sends the next delivery of the ordering key, which is claimed together with writing the outcome.
+ * `report`: it returns what was written.
  */
 type Afterwards = 'refill' | 'chain' | 'report';
 
@@ -119,8 +123,8 @@ export class AttemptRunner {
   ) {}
 
   /**
-   * Resolves when the slot is free again, possibly before the outcome is written. When an ordered delivery succeeds, its
-   * slot goes to the next delivery of the key, which is claimed together with writing the outcome.
+   * Resolves when the slot is free again, possibly before the outcome is written. When an ordered delivery succeeds,
+   * its slot goes to the next delivery of the key, which is claimed together with writing the outcome.
    */
   deliver(channel: Channel, first: Claim, slot: SlotEvents): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -189,14 +193,16 @@ export class AttemptRunner {
     this.parts.seats.leave(claim, sent?.returning);
     if (!sent) return this.giveBack(claim);
     if (sent.times && !lease.isProlonged) slot?.sent(sent.times.took);
-    if (sent.outcome.type === 'postponed' && hasWaitedInVain(claim, sent.outcome.delay))
+    if (sent.outcome.type === 'postponed' && hasWaitedInVain(claim, sent.outcome.delay)) {
       return this.returnToPlace(claim, slot);
+    }
     if (sent.outcome.type === 'postponed' && sent.outcome.onlyThis) return this.postponeAlone(lease, sent.outcome);
     if (sent.outcome.type === 'postponed') return this.postpone(lease, sent.outcome, sent, slot);
 
     const settlement = decide(lease, sent);
-    if (holdsLanes(channel))
+    if (holdsLanes(channel)) {
       updateLaneHold(this.parts.holds, lease.channel, claim, settlement, sent.times, this.stopping);
+    }
     const afterwards = then === 'chain' && (sent.returning || lease.isProlonged || claim.isSettled) ? 'refill' : then;
     const written = this.write(lease, sent, settlement, afterwards);
     if (afterwards !== 'refill') return written;
@@ -206,8 +212,9 @@ export class AttemptRunner {
 
   /**
    * Calls the channel, unless the delivery must not be sent any more. Never rejects.
-   * @returns undefined if the lease has expired, so that another worker may already be sending the delivery, or if it is for
-   *   another process
+   *
+   * @returns undefined if the lease has expired, so that another worker may already be sending the delivery, or if it
+   *   is for another process
    */
   private async send(lease: Lease, slot?: SlotEvents): Promise<Attempted | undefined> {
     const { channel, claim } = lease;
@@ -223,8 +230,9 @@ export class AttemptRunner {
       if (refusal) return { outcome: refusal, startedAt };
 
       // Scans leave these out, but the next delivery of an ordering key is claimed unseen.
-      if ((channel.lanes ?? channel.declared) && !channel.declared?.destinations.includes(delivery.destination))
+      if ((channel.lanes ?? channel.declared) && !channel.declared?.destinations.includes(delivery.destination)) {
         return undefined;
+      }
       const perSecond = rateOf(channel, claim);
       const seats = seatsOf(channel, claim);
       if (perSecond !== undefined || seats !== undefined || limit) {
@@ -350,7 +358,10 @@ export class AttemptRunner {
     return { delivery: claim.delivery, result: 'postponed' };
   }
 
-  /** Returns the claim without counting an attempt or holding its lane. Only a claim ends an expired delivery, so it is due by then. */
+  /**
+   * Returns the claim without counting an attempt or holding its lane. Only a claim ends an expired delivery, so it is
+   * due by then.
+   */
   private async postponeAlone({ channel, claim }: Lease, { delay }: Postponed): Promise<Ended> {
     const { delivery, waitingSince } = claim;
     const expiresAt = Math.min(waitingSince + channel.maxAge, delivery.deadline?.getTime() ?? Infinity);
@@ -466,7 +477,8 @@ async function waitForChannel(lease: Lease, returned: Promise<void>): Promise<vo
 
 function decide(lease: Lease, { outcome, returning }: Attempted): Settlement {
   const { channel, claim } = lease;
-  // A channel that has not returned may still be sending until the lease expires. After a shutdown, only its key waits for that.
+  // A channel that has not returned may still be sending until the lease expires. After a shutdown, only its key waits
+  // for that.
   const busyFor = returning && (isOrdered(claim) || outcome.type !== 'interrupted') ? lease.left() : 0;
   const now = databaseNow(claim);
   const { deadline } = claim.delivery;
@@ -481,6 +493,7 @@ function decide(lease: Lease, { outcome, returning }: Attempted): Settlement {
 }
 
 /**
- * Estimate of the database's clock: the time of the claim, plus the time that has passed since then by the monotonic clock.
+ * Estimate of the database's clock: the time of the claim, plus the time that has passed since then by the monotonic
+ * clock.
  */
 const databaseNow = (claim: Claim): number => claim.claimedAt + (performance.now() - claim.askedAt);

@@ -15,15 +15,15 @@ const soloFromCrashes = 3;
 /** In ms: the longest delay before a worker notices that PostgreSQL is available again. */
 const longestPause = 3_000;
 /**
- * How long a busy worker waits for more slots to free up before it claims, in ms. A claim and the look-ups of its sends cost about the
- * same for 5 deliveries as for 50.
+ * How long a busy worker waits for more slots to free up before it claims, in ms. A claim and the look-ups of its sends
+ * cost about the same for 5 deliveries as for 50.
  */
 const gatherFor = 10;
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /**
- * A worker of a channel. It claims as many due deliveries as it has free slots, sends them concurrently, and refills each
- * slot when it frees up, so that a slow receiver only blocks its own slot.
+ * A worker of a channel. It claims as many due deliveries as it has free slots, sends them concurrently, and refills
+ * each slot when it frees up, so that a slow receiver only blocks its own slot.
  */
 export class ChannelWorker {
   private readonly slots = new InFlightCount();
@@ -74,6 +74,7 @@ export class ChannelWorker {
 
   /**
    * Claims now, because these deliveries were committed.
+   *
    * @param isOfOthers another process has told all that listen
    */
   wakeFor(work: DueWork, isOfOthers = false): void {
@@ -139,8 +140,8 @@ export class ChannelWorker {
   }
 
   /**
-   * Stops claiming, and returns the claims that have not started. Resolves when that is done, including for a claim that is
-   * still running.
+   * Stops claiming, and returns the claims that have not started. Resolves when that is done, including for a claim
+   * that is still running.
    */
   async stop(): Promise<void> {
     this.stopping = true;
@@ -182,7 +183,8 @@ export class ChannelWorker {
       this.retryDelay = 0;
       if (this.schedule.isDue) this.onFull(this.schedule.duePaths);
     } catch {
-      // Already reported by the claimer or the database connection. Jitter keeps processes from retrying at the same time.
+      // Already reported by the claimer or the database connection. Jitter keeps processes from retrying at the same
+      // time.
       this.retryDelay = Math.min(longestPause, Math.max(100, this.retryDelay * 2));
       this.retryTimer = setTimeout(
         () => {
@@ -262,8 +264,8 @@ export class ChannelWorker {
   }
 
   /**
-   * Starts a large batch after the next claim was sent, so that PostgreSQL runs that claim while this process starts the
-   * batch. Otherwise, with sends that take no time, the two spend a quarter of the time waiting for each other.
+   * Starts a large batch after the next claim was sent, so that PostgreSQL runs that claim while this process starts
+   * the batch. Otherwise, with sends that take no time, the two spend a quarter of the time waiting for each other.
    */
   private async startLater(claims: readonly Claim[]): Promise<void> {
     this.reserved += claims.length;
@@ -346,8 +348,8 @@ export class ChannelWorker {
   }
 
   /**
-   * Returns a suspect that can't run alone now. It is due again after about a second, in any process, or immediately
-   * if this process is stopping.
+   * Returns a suspect that can't run alone now. It is due again after about a second, in any process, or immediately if
+   * this process is stopping.
    */
   private async giveBackLater(claim: Claim): Promise<void> {
     const databaseNow = claim.claimedAt + performance.now() - claim.askedAt;

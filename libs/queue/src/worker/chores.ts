@@ -6,8 +6,9 @@ import type { ScanPath } from '../delivery/row';
 const maxEmailBatches = 10;
 
 /**
- * Does what a scan has asked for: makes due deliveries ready, puts those behind blocking heads to sleep, parks those of held lanes, and wakes
- * those whose hold is over.
+ * Does what a scan has asked for: makes due deliveries ready, puts those behind blocking heads to sleep, parks those of
+ * held lanes, and wakes those whose hold is over.
+ *
  * @param onError called instead of throwing; the other chores are still done
  * @returns `readied`: the paths on which deliveries have become ready. `woken` is undefined if it didn't try
  */

@@ -2,15 +2,15 @@ import { DueWorkSum } from '../delivery/due-work';
 import { type ClaimPath, claimPaths } from '../delivery/row';
 
 /**
- * A scan that made `longScan` lookups and found nothing is repeated after this many times its own duration, so that scanning blocked
- * keys takes at most a fifth of the time.
+ * A scan that made `longScan` lookups and found nothing is repeated after this many times its own duration, so that
+ * scanning blocked keys takes at most a fifth of the time.
  */
 const scanRest = 4;
 export const longScan = 100;
 
 /**
- * What a worker claims next: deliveries that were just recorded, and the paths on which a scan may find some, because the last one
- * did not reach the end or a wake-up came since.
+ * What a worker claims next: deliveries that were just recorded, and the paths on which a scan may find some, because
+ * the last one did not reach the end or a wake-up came since.
  */
 export class ClaimSchedule {
   readonly recorded = new DueWorkSum();

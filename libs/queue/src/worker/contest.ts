@@ -9,8 +9,9 @@ const restFor = 1_000;
 const remembered = 1_000;
 
 /**
- * Keeps all replicas from claiming each delivery that a process without workers announces. A process that keeps losing to others
- * rests: it skips notifications, and scans for them once a second. It takes part again as soon as it claims a delivery.
+ * Keeps all replicas from claiming each delivery that a process without workers announces. A process that keeps losing
+ * to others rests: it skips notifications, and scans for them once a second. It takes part again as soon as it claims a
+ * delivery.
  *
  * A rest covers only the handlers that the process has lost, because it may be the only one that runs the others.
  */
@@ -40,7 +41,11 @@ export class Contest {
     this.takePart();
   }
 
-  /** Call after each claim of recorded deliveries. @param wasLate other claims were first, perhaps those of this process */
+  /**
+   * Call after each claim of recorded deliveries.
+   *
+   * @param wasLate other claims were first, perhaps those of this process
+   */
   ended({ events = [], lanes = [] }: DueWork, wasLate: boolean): void {
     if (!wasLate || events.some((id) => this.taken.has(id) || this.takenBefore.has(id))) return this.takePart();
     this.late += 1;

@@ -152,8 +152,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   private startWorkers(channel: Channel): void {
     this.workers.add(channel);
-    if (channel.name === handlersChannel && channel.lanes)
+    if (channel.name === handlersChannel && channel.lanes) {
       this.leases.open(new LeaseSlots(this.workers.of(channel.name), this.parts, () => this.drains.size > 0));
+    }
     this.polls.start(channel.name);
     this.listen();
     this.wake(channel.name);
@@ -195,6 +196,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   /**
    * Wakes the worker with the most free slots. If it finds more than it has slots for, it wakes the others.
+   *
    * @returns whether this process has room for all of the work
    */
   private wakeFor(work: DueWork, isOfOthers = false): boolean {
@@ -211,7 +213,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Changes how many attempts of a handler this process runs at once, until it ends. Attempts that are running continue.
+   * Changes how many attempts of a handler this process runs at once, until it ends. Attempts that are running
+   * continue.
+   *
    * @param handler the `name` in `@DeliveryHandler`
    * @param concurrency from 1 to the number of attempts that the process runs at once for all handlers
    * @throws DeliveriesOptionsError for another number, and for a handler that this process doesn't run
@@ -235,9 +239,10 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Claims a due delivery of the channel, sends it, and waits until its outcome is written. For callers that send without
-   * workers. Takes the delivery that has been due longest, first of those without a lane, and never one with an ordering
-   * key.
+   * Claims a due delivery of the channel, sends it, and waits until its outcome is written. For callers that send
+   * without workers. Takes the delivery that has been due longest, first of those without a lane, and never one with an
+   * ordering key.
+   *
    * @returns undefined if none is due, or the application is stopping
    */
   sendNext(channel: Channel): Promise<DeliveredByHand | undefined> {
@@ -245,8 +250,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Keeps workers from starting, so that only {@link sendDue} sends deliveries. For tests. Call it before the application
-   * starts.
+   * Keeps workers from starting, so that only {@link sendDue} sends deliveries. For tests. Call it before the
+   * application starts.
    */
   byHand(): void {
     this.manual = true;
@@ -264,6 +269,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /**
    * Claims a due delivery, with or without an ordering key, sends it, and waits until its outcome is written. For tests
    * without workers.
+   *
    * @param channelClass channel to send for; default: the first channel of this process that has a due delivery
    * @returns undefined if none is due, or the application is stopping
    * @throws UnknownChannelError
@@ -280,6 +286,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   /**
    * Records the due ticks of scheduled handlers, for callers without permanent workers.
+   *
    * @returns the ms until the next tick; Infinity without one
    * @internal
    */
@@ -309,6 +316,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   /**
    * Sends with temporary workers, for `DeliveryDrainer`.
+   *
    * @internal
    */
   async drain(
@@ -327,6 +335,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   /**
    * Writes the successes that wait for others.
+   *
    * @internal
    */
   writeOutcomes(): Promise<void> {
@@ -340,6 +349,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   /**
    * Whether polls since then have found none of these channels paused.
+   *
    * @param since by `performance.now()`
    * @internal
    */

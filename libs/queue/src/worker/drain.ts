@@ -19,7 +19,10 @@ export interface DrainLimits {
   readonly expectsMore: () => boolean;
 }
 
-/** Workers that live until nothing is due, or until their time is up. They claim like all others, so shares, paces and order hold. */
+/**
+ * Workers that live until nothing is due, or until their time is up. They claim like all others, so shares, paces and
+ * order hold.
+ */
 export class Drain {
   /** The attempts of this drain. */
   readonly tally = new AttemptTally();
@@ -56,7 +59,11 @@ export class Drain {
     }
   }
 
-  /** Resolves when all outcomes are written or given up. @returns whether nothing was due any more */
+  /**
+   * Resolves when all outcomes are written or given up.
+   *
+   * @returns whether nothing was due any more
+   */
   async run(limits: DrainLimits): Promise<boolean> {
     const isComplete = await this.sendUntilIdle(limits);
     await this.workers.stopClaiming();
@@ -67,7 +74,11 @@ export class Drain {
     return isComplete;
   }
 
-  /** Ends the drain because the process shuts down. @param grace for sends in flight, in ms */
+  /**
+   * Ends the drain because the process shuts down.
+   *
+   * @param grace for sends in flight, in ms
+   */
   interrupt(grace: number): Promise<void> {
     this.isInterrupted = true;
     return this.workers.stop(grace);
@@ -84,8 +95,8 @@ export class Drain {
     const { workers } = this;
     let polledAt = performance.now();
     while (!signal.aborted && !this.isInterrupted) {
-      // A lane that is held for a moment, such as one with a rate limit, has more to send. So has a handler that waits for a seat, or for
-      // transactions that the permanent workers or another drain have.
+      // A lane that is held for a moment, such as one with a rate limit, has more to send. So has a handler that waits
+      // for a seat, or for transactions that the permanent workers or another drain have.
       const crowded = workers.of().filter((worker) => worker.isIdle && worker.lanes.hasBacklog);
       const holdEndsSoon = workers.channels.some((name) => this.parts.holds.endsSoon(name));
       const waits = expectsMore() || this.seats.isWaiting || holdEndsSoon || crowded.length > 0;

@@ -21,7 +21,11 @@ export class HandlerRates {
     this.pacer = new Pacer({ schema, queryForSend: (name, text, values) => database.query(name, text, values) });
   }
 
-  /** Never rejects. @returns undefined when the turn has come; otherwise the outcome that postpones the delivery */
+  /**
+   * Never rejects.
+   *
+   * @returns undefined when the turn has come; otherwise the outcome that postpones the delivery
+   */
   async wait(claim: Claim, perSecond: number): Promise<Outcome | undefined> {
     const { channel, lane } = claim.delivery;
     const key = `${channel} ${lane}`;

@@ -17,7 +17,10 @@ export const seatsOf = ({ instance }: Channel, { delivery }: Claim): number | un
 /** What a set of workers knows about the seats of one handler. */
 class Seats {
   readonly held = new Set<Claim>();
-  /** Successes are written in batches, so the next request names the attempts that have ended. Their tokens, by delivery. */
+  /**
+   * Successes are written in batches, so the next request names the attempts that have ended. Their tokens, by
+   * delivery.
+   */
   readonly ended = new Map<string, string>();
   /** An estimate: the last answer, and the seats that were left since. */
   free = Infinity;
@@ -29,8 +32,9 @@ class Seats {
 }
 
 /**
- * Keeps handlers to their `globalConcurrency`, over all processes. Each attempt takes a seat after its claim. PostgreSQL counts a seat while
- * its holder's lease lasts, so nothing releases or renews it. What this class remembers only avoids claims that would get no seat.
+ * Keeps handlers to their `globalConcurrency`, over all processes. Each attempt takes a seat after its claim.
+ * PostgreSQL counts a seat while its holder's lease lasts, so nothing releases or renews it. What this class remembers
+ * only avoids claims that would get no seat.
  */
 export class HandlerSeats {
   private readonly logger = new DeliveriesLogger();
@@ -60,6 +64,7 @@ export class HandlerSeats {
 
   /**
    * How many more deliveries of a handler may be claimed now.
+   *
    * @param claims those that the workers have already
    */
   roomOf(handler: string, most: number, claims: Iterable<Claim> = []): number {
@@ -70,7 +75,11 @@ export class HandlerSeats {
     return Math.max(0, Math.min(most - held.size, Math.max(free, mayAsk)) - asking);
   }
 
-  /** Never rejects. @returns `more` if it got a seat, and more are free than the workers expected */
+  /**
+   * Never rejects.
+   *
+   * @returns `more` if it got a seat, and more are free than the workers expected
+   */
   async take(claim: Claim, most: number): Promise<'refused' | 'taken' | 'more'> {
     const handler = claim.delivery.lane!;
     const seats = this.of(handler);
@@ -90,6 +99,7 @@ export class HandlerSeats {
 
   /**
    * Call when the worker no longer waits for an attempt. Does nothing for a claim without a seat.
+   *
    * @param returning set if the handler is still running. Its seat then lasts as long as its lease
    */
   leave(claim: Claim, returning?: Promise<void>): void {
@@ -100,7 +110,11 @@ export class HandlerSeats {
     if (!returning) seats.ended.set(claim.delivery.id, claim.token);
   }
 
-  /** While a lease was expired, another attempt may have taken its seat. @returns whether the attempt may go on */
+  /**
+   * While a lease was expired, another attempt may have taken its seat.
+   *
+   * @returns whether the attempt may go on
+   */
   async regain(channel: Channel, claim: Claim): Promise<boolean> {
     const most = seatsOf(channel, claim);
     if (most === undefined || !this.of(claim.delivery.lane!).held.has(claim)) return true;

@@ -24,7 +24,10 @@ const wakeRest = 100;
 /** How often to look for deliveries that would expire in held lanes, in ms. */
 const lateEvery = 3_000;
 
-/** Replicas that are woken together choose the same deliveries, and one wins each time. A row that stays locked is left to the polls. */
+/**
+ * Replicas that are woken together choose the same deliveries, and one wins each time. A row that stays locked is left
+ * to the polls.
+ */
 const mostLosses = 10;
 
 export interface LaneClaims {
@@ -66,7 +69,10 @@ class Scans {
   }
 }
 
-/** Claims the deliveries of a channel that have a lane or an ordering key, within the {@link Shares} of their tenants and lanes. */
+/**
+ * Claims the deliveries of a channel that have a lane or an ordering key, within the {@link Shares} of their tenants and
+ * lanes.
+ */
 export class LaneScheduler {
   readonly floors = new Floors((busy) => this.claimer.measureFloors(this.channel.name, busy));
   private readonly shares: Shares;
@@ -114,7 +120,9 @@ export class LaneScheduler {
   }
 
   /**
-   * Claims deliveries for the free slots. Only one worker claims at a time, since the room of a lane depends on what the others take.
+   * Claims deliveries for the free slots. Only one worker claims at a time, since the room of a lane depends on what
+   * the others take.
+   *
    * @param slots called when it is this worker's turn
    */
   claim(path: ScanPath, slots: () => number): Promise<LaneClaims> {
@@ -123,6 +131,7 @@ export class LaneScheduler {
 
   /**
    * Claims deliveries that were just recorded, without a scan.
+   *
    * @returns undefined if a scan has to decide, because others wait for a slot, or because shares could matter
    */
   claimRecorded(work: DueWork, slots: () => number): Promise<RecordedClaims | undefined> {
@@ -142,7 +151,10 @@ export class LaneScheduler {
     });
   }
 
-  /** The quick limits if they suffice. Beyond them, handlers that the wake-up names get the room that a scan would give them. */
+  /**
+   * The quick limits if they suffice. Beyond them, handlers that the wake-up names get the room that a scan would give
+   * them.
+   */
   private limitsById({ count, handlers }: DueWork): QuickLimits | undefined {
     const ofLevels = this.scans.lane.levels.roomsWithoutScan(count);
     const quick = this.shares.quickLimits(
@@ -159,7 +171,10 @@ export class LaneScheduler {
     return { slots: Math.max(1, limits.spare), groups: new Map([...rooms, ...ofLevels]), anyGroup: 0 };
   }
 
-  /** The room of a handler apart from shares. It has none while its earlier deliveries may be waiting, so that new ones don't pass them. */
+  /**
+   * The room of a handler apart from shares. It has none while its earlier deliveries may be waiting, so that new ones
+   * don't pass them.
+   */
   private roomForNew(handler: string): number {
     const waits = this.shares.isWaiting(handler) || scanPaths.some((path) => this.overflows(path, [handler]));
     return waits || this.heldHandlers.has(handler) ? 0 : this.waiters.roomWithoutScan(handler);
@@ -175,7 +190,10 @@ export class LaneScheduler {
     return scanPaths.some((path) => this.overflows(path) || (this.scans[path].hasMore && this.waiters.hasRests));
   }
 
-  /** Whether a scan would neither take nor learn anything of these handlers, because they wait for a run to end. That end scans. */
+  /**
+   * Whether a scan would neither take nor learn anything of these handlers, because they wait for a run to end. That
+   * end scans.
+   */
   awaitRoom(handlers: readonly string[]): boolean {
     if (!this.scans.lane.hasMore || !handlers.every((handler) => this.overflows('lane', [handler]))) return false;
     const limits = this.limits();
@@ -199,7 +217,10 @@ export class LaneScheduler {
     this.shares.startedUnseen(claim);
   }
 
-  /** Gives `work` the turn of a claim. It waits a turn of the event loop, in which the previous claim's deliveries take their slots. */
+  /**
+   * Gives `work` the turn of a claim. It waits a turn of the event loop, in which the previous claim's deliveries take
+   * their slots.
+   */
   betweenClaims(work: () => void): void {
     this.lastClaim = this.lastClaim.then(() => new Promise((done) => setImmediate(() => done(work()))));
   }
@@ -228,7 +249,11 @@ export class LaneScheduler {
     this.waiters.learnRate(claim, perSecond);
   }
 
-  /** Call when a claim has got its turn under its lane's rate, or has found more free seats. @returns as for {@link ended} */
+  /**
+   * Call when a claim has got its turn under its lane's rate, or has found more free seats.
+   *
+   * @returns as for {@link ended}
+   */
   gotTurn(claim: Claim, restMs: number): ScanPath[] {
     if (restMs > 0) this.waiters.rest(claim.delivery.lane!, restMs, () => this.announceRoom());
     return this.madeRoom(claim);
@@ -255,13 +280,21 @@ export class LaneScheduler {
     return claimed;
   }
 
-  /** Call after each send in the slot of a claim. @param took in ms */
+  /**
+   * Call after each send in the slot of a claim.
+   *
+   * @param took in ms
+   */
   answered(claim: Claim, took: number): void {
     this.shares.answered(claim, took);
     this.floors.sent(claim);
   }
 
-  /** Call when a claim has freed its slot. @returns the paths on which deliveries may have waited for that */
+  /**
+   * Call when a claim has freed its slot.
+   *
+   * @returns the paths on which deliveries may have waited for that
+   */
   ended(claim: Claim): ScanPath[] {
     if (claim.delivery.lane === null) return [];
     this.shares.freed(claim);
@@ -327,7 +360,7 @@ export class LaneScheduler {
     const detour = line.next(limits, cursor.nextGroup);
     if (detour) cursor.detourTo(detour);
     const slots = Math.min(free, detour?.slots ?? free);
-    if (path === 'ordered')
+    if (path === 'ordered') {
       return this.claimer.claimHeads(
         name,
         slots,
@@ -338,6 +371,7 @@ export class LaneScheduler {
         this.readsHeld(),
         floors,
       );
+    }
     const scanned = await this.claimer.claimLanes(name, slots, lease, cursor, limits, floors);
     if (floors) this.floors.raise(scanned.claims);
     this.noteHolds(scanned.visits, scanned.anyHeld);
@@ -364,21 +398,28 @@ export class LaneScheduler {
     let after: Limits | undefined;
     const limits = (): Limits => (after ??= this.limits());
     if (isWorthIt && left.some((visit) => hasRoom(limits(), visit))) this.changed(path);
-    if (this.isOfHandlers && scans.overflows.scanned(visits, (visit) => hasRoom(limits(), visit)))
+    if (this.isOfHandlers && scans.overflows.scanned(visits, (visit) => hasRoom(limits(), visit))) {
       this.onOverflow?.(path);
+    }
     if (scans.cursor.isDone && !scans.hasMore) scans.overflows.clear();
     scans.line.update(start, this.shares.counted(visits), limits, (visit) => this.shares.isSlow(limits(), visit));
-    // The round makes one step each time the line has been served. Without this, a new group with an early name would wait for all those steps.
+    // The round makes one step each time the line has been served. Without this, a new group with an early name would
+    // wait for all those steps.
     const sawLastGroup = !start.group?.isJump && scanned.nextGroup === null;
     if (sawLastGroup && !scans.cursor.isAtStart && scans.line.coversRestOf(visits)) scans.cursor.restart();
     if (probesDue) scans.lateAt = 0;
     const isTimeToProbe = (anyHeld || probesDue) && performance.now() >= scans.lateAt;
-    if (becameDue || holdsOver || isTimeToProbe || visits.some(({ toPark, blocking }) => toPark || blocking))
+    if (becameDue || holdsOver || isTimeToProbe || visits.some(({ toPark, blocking }) => toPark || blocking)) {
       scans.chores = scanned;
+    }
     return { claims, lookups: visits.at(-1)?.lookups ?? 0 };
   }
 
-  /** Claims what may be sent despite a hold. @param parked how many deliveries were just parked */
+  /**
+   * Claims what may be sent despite a hold.
+   *
+   * @param parked how many deliveries were just parked
+   */
   private async serveHeldLanes({ probesDue, anyHeld }: Scanned, parked: number, slots: () => number): Promise<Claim[]> {
     const { name, lease } = this.channel;
     const scans = this.scans.lane;

@@ -8,7 +8,10 @@ import type { SendLease } from '../send/send';
 
 const logger = new DeliveriesLogger();
 
-/** The lease of a claim, by this process's clock. A long attempt renews it instead of taking a longer one, so that a crash is noticed as soon. */
+/**
+ * The lease of a claim, by this process's clock. A long attempt renews it instead of taking a longer one, so that a
+ * crash is noticed as soon.
+ */
 export class Lease implements SendLease {
   isProlonged = false;
   /** `performance.now()` before the statement that began or renewed it was sent. */

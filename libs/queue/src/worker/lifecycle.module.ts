@@ -25,12 +25,12 @@ class FarthestModule implements OnModuleDestroy {
 }
 
 /**
- * Starts the workers of all `DeliveriesModule`s after every other provider, and stops them before any is destroyed, because channels may
- * need it for their sends. The modules that import this one start before the application's and close after them, so that its hooks can
- * record events.
+ * Starts the workers of all `DeliveriesModule`s after every other provider, and stops them before any is destroyed,
+ * because channels may need it for their sends. The modules that import this one start before the application's and
+ * close after them, so that its hooks can record events.
  *
- * Nest starts modules by descending distance from the root module. From version 11 on, global modules are the farthest, and the shutdown
- * has the reverse order. Version 10 has neither rule.
+ * Nest starts modules by descending distance from the root module. From version 11 on, global modules are the farthest,
+ * and the shutdown has the reverse order. Version 10 has neither rule.
  */
 @Module({ imports: [FarthestModule] })
 export class LifecycleModule implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown {

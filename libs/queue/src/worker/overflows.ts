@@ -1,14 +1,16 @@
 import type { Visit } from '../claim/scan-cursor';
 
 /**
- * The handlers whose deliveries wait for room in this process. The other processes hear of each once, when the wait begins, because
- * every such call makes all of them scan. During the wait, this process notifies them of the handler's new deliveries.
+ * The handlers whose deliveries wait for room in this process. The other processes hear of each once, when the wait
+ * begins, because every such call makes all of them scan. During the wait, this process notifies them of the handler's
+ * new deliveries.
  */
 export class Overflows {
   private readonly handlers = new Set<string>();
 
   /**
    * Call after each scan.
+   *
    * @param hasRoom whether the next scan could take what a visit has left
    * @returns whether a handler has begun to wait
    */

@@ -2,8 +2,8 @@ import { Loop } from '../process/loop';
 import type { Queue } from '../queue';
 
 /**
- * Makes the channels of a process poll at the same moment, so that they share a statement. Each has its own interval in Nest's
- * `SchedulerRegistry`, where applications can stop it.
+ * Makes the channels of a process poll at the same moment, so that they share a statement. Each has its own interval in
+ * Nest's `SchedulerRegistry`, where applications can stop it.
  */
 export class Polls {
   /** By channel, with `performance.now()` at its last poll. */

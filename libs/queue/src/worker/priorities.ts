@@ -38,7 +38,10 @@ export class PriorityShares extends Shares {
     return [...visits.filter(({ group }) => !merged.has(group)), ...merged.values()];
   }
 
-  /** Moves the member's limit to its group. A scan that met a limit in one level would go on to the next, but it leaves a full group. */
+  /**
+   * Moves the member's limit to its group. A scan that met a limit in one level would go on to the next, but it leaves
+   * a full group.
+   */
   override limits(...given: Parameters<Shares['limits']>): Limits {
     const limits = super.limits(...given);
     const [groups, members] = [new Map(limits.groups), new Map(limits.members)];
@@ -46,7 +49,8 @@ export class PriorityShares extends Shares {
       const [ofGroup, keepsFree] = groups.get(handler) ?? [limits.anyGroup, 0];
       const [ofMember, sure] = members.get(handler) ?? [limits.ownMember, 1];
       groups.set(handler, [Math.min(ofGroup, ofMember, Math.max(limits.spare, sure)), keepsFree]);
-      // Several slow handlers must not each take the same spare slots. Once those are used up, later levels get nothing either.
+      // Several slow handlers must not each take the same spare slots. Once those are used up, later levels get nothing
+      // either.
       for (const level of levelsOf(handler)) members.set(level, [unlimited, sure > 0 ? unlimited : 0]);
     }
     return { ...limits, groups, members };
@@ -60,7 +64,10 @@ export class PriorityShares extends Shares {
 
 /** Makes the scans of one path take from the first level that has due deliveries. */
 export class LevelOrder {
-  /** The handlers in which the last scan ran out of lookups among blocked keys. The next one goes on, or it might never reach a later level. */
+  /**
+   * The handlers in which the last scan ran out of lookups among blocked keys. The next one goes on, or it might never
+   * reach a later level.
+   */
   private readonly unfinished = new Set<string>();
   /** The levels in which that happened. Nothing is known to be due before their positions. */
   private readonly cut = new Set<string>();
@@ -74,6 +81,7 @@ export class LevelOrder {
 
   /**
    * Call before each scan. One that begins among the keys of a level can't see the due keys before that position.
+   *
    * @returns the limits, in which the levels after such a level get nothing
    */
   beforeScan(limits: Limits): Limits {

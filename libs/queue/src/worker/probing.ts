@@ -3,7 +3,8 @@ import type { LastChance, Probing } from '../pause/lane-holds';
 import { backoff } from '../settle/decide-settlement';
 
 /**
- * In ms. Deliveries that expire within this time, or within a fifth of `maxAge` if that is shorter, are sent despite a hold.
+ * In ms. Deliveries that expire within this time, or within a fifth of `maxAge` if that is shorter, are sent despite a
+ * hold.
  */
 const lastChance = 300_000;
 /** In ms. A receiver that is back is noticed after this time at the latest, unless the channel's first delay is longer. */

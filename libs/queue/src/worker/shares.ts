@@ -3,7 +3,10 @@ import { type Limits, type QuickLimits, unlimited } from '../claim/limits';
 import type { Visit } from '../claim/scan-cursor';
 import type { Claim } from '../delivery/row';
 
-/** How long a member counts as waiting after a scan left deliveries in it, in ms. After the start, an unknown member keeps to its share for as long. */
+/**
+ * How long a member counts as waiting after a scan left deliveries in it, in ms. After the start, an unknown member
+ * keeps to its share for as long.
+ */
 const waitsFor = 2_000;
 /** How long a member without sends is remembered as slow, in ms. */
 const slowFor = 60_000;
@@ -29,14 +32,15 @@ interface Member {
 }
 
 /**
- * Shares the slots that a channel has in this process among groups, and the slots of a group among its members. Groups are
- * tenants with their lanes, or handlers with their tenants; see `ScanLayout`.
+ * Shares the slots that a channel has in this process among groups, and the slots of a group among its members. Groups
+ * are tenants with their lanes, or handlers with their tenants; see `ScanLayout`.
  *
- * - A group is limited to its share while another has deliveries waiting, and so is a member among those of its group. If it is
- *   slow, it is enough that another sends.
+ * - A group is limited to its share while another has deliveries waiting, and so is a member among those of its group. If
+ *   it is slow, it is enough that another sends.
  * - No group gets the last tenth of the slots, since any receiver can stop answering.
- * - Members that are slow or unknown get three quarters together, and leave a tenth to the other members of their group. Beyond that, a
- *   member that is not known to be slow gets one slot to prove itself, and so does a slow one that would wait for far longer sends.
+ * - Members that are slow or unknown get three quarters together, and leave a tenth to the other members of their group.
+ *   Beyond that, a member that is not known to be slow gets one slot to prove itself, and so does a slow one that would
+ *   wait for far longer sends.
  */
 export class Shares {
   /** When each send began, by `performance.now()`. */
@@ -159,8 +163,9 @@ export class Shares {
       groups.set(group, [Math.min(room, most), keepsFree]);
     }
     const limits = { free, spare, groups, anyGroup, members, anyMember, ownMember };
-    for (const name of this.borrowers(limits, byGroup))
+    for (const name of this.borrowers(limits, byGroup)) {
       members.set(name, [Math.max(1, members.get(name)?.[0] ?? 1), 1]);
+    }
     for (const [name, most] of memberRooms) {
       const [room, sure] = members.get(name) ?? [anyMember, 1];
       members.set(name, [Math.min(room, most), Math.min(sure, most)]);
@@ -169,8 +174,8 @@ export class Shares {
   }
 
   /**
-   * The slow members that get one of the slots of quick ones, except the last tenth. Those that are known to wait come first, and among them
-   * those whose last send is longest ago.
+   * The slow members that get one of the slots of quick ones, except the last tenth. Those that are known to wait come
+   * first, and among them those whose last send is longest ago.
    */
   private borrowers(limits: Limits, byGroup: ReadonlyMap<string, ReadonlyMap<string, Member>>): string[] {
     const lendable = limits.free - this.reserve - Math.max(0, limits.spare);
@@ -189,16 +194,18 @@ export class Shares {
   }
 
   /**
-   * The limits of a claim that doesn't see who waits: half of the slots, and for a group the share that each of its members is sure of.
-   * A group whose earlier deliveries wait gets nothing.
+   * The limits of a claim that doesn't see who waits: half of the slots, and for a group the share that each of its
+   * members is sure of. A group whose earlier deliveries wait gets nothing.
+   *
    * @param isOfHandlers each group is a handler, which may use its whole share
    */
   quickLimits(isOfHandlers: boolean, rooms: Rooms = []): QuickLimits {
     const groupShare = this.shareOf(this.slots - this.reserve);
     const anyGroup = isOfHandlers ? groupShare : this.shareOf(groupShare);
     const groups = new Map([...this.caps].map(([group, cap]) => [group, Math.min(cap, anyGroup)]));
-    for (const { group } of Array.from(this.sends.keys(), memberOf))
+    for (const { group } of Array.from(this.sends.keys(), memberOf)) {
       groups.set(group, (groups.get(group) ?? anyGroup) - 1);
+    }
     for (const [group, room] of rooms) groups.set(group, Math.min(room, groups.get(group) ?? anyGroup));
     for (const { group } of this.waiting.since(performance.now()).values()) groups.set(group, 0);
     return { slots: Math.ceil(this.slots / 2) - this.sends.size, groups, anyGroup };
@@ -206,6 +213,7 @@ export class Shares {
 
   /**
    * What {@link quickLimits} allow one handler, or else a scan.
+   *
    * @param ofScan only called beyond the quick limits, which take far less time
    */
   leaseRoom(handler: string, ofScan: () => number): number {
@@ -247,8 +255,9 @@ export class Shares {
     const entryOf = (name: string, group: string): Member => {
       if (!groups.has(group)) groups.set(group, new Map());
       const members = groups.get(group)!;
-      if (!members.has(name))
+      if (!members.has(name)) {
         members.set(name, { busy: 0, overdue: 0, isWaiting: false, isQuick: this.quick.has(name) });
+      }
       return members.get(name)!;
     };
     for (const [name, { group }] of this.served.since(now)) entryOf(name, group);
@@ -260,8 +269,9 @@ export class Shares {
       if (now - began >= slowFromMs) member.overdue += 1;
     }
     // A few slow answers among many quick ones don't make a member slow.
-    for (const members of groups.values())
+    for (const members of groups.values()) {
       for (const member of members.values()) member.isQuick &&= 2 * member.overdue <= member.busy;
+    }
     return groups;
   }
 }

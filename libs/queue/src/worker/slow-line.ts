@@ -9,11 +9,12 @@ const mostInLine = 1_000;
 const nextMember = '';
 
 /**
- * The slow members for which a scan had no room, in the order in which they get it. While the slots for slow sends are full, scans take nothing
- * and end at the start of their round, so the first names would get every slot that frees up.
+ * The slow members for which a scan had no room, in the order in which they get it. While the slots for slow sends are
+ * full, scans take nothing and end at the start of their round, so the first names would get every slot that frees up.
  *
- * The round sees only the groups from its position on, and knows nothing of the turns that the line gave. So when it comes to a group, those
- * whose last turn was earlier join first. Otherwise, later names would get a turn in the line for each step of the round.
+ * The round sees only the groups from its position on, and knows nothing of the turns that the line gave. So when it
+ * comes to a group, those whose last turn was earlier join first. Otherwise, later names would get a turn in the line
+ * for each step of the round.
  *
  * The line reserves nothing, because another process may take the work.
  *
@@ -34,6 +35,7 @@ export class SlowLine {
 
   /**
    * Takes the first member that has room out of the line.
+   *
    * @param nextInRound the group at which a scan would start otherwise
    * @returns where to start an extra scan, and how many slots that may fill
    */
@@ -52,6 +54,7 @@ export class SlowLine {
 
   /**
    * Call after each scan. A member that was served joins again only when a later scan has no room for it.
+   *
    * @param limits those after the scan
    */
   update(start: ScanStart, visits: readonly Visit[], limits: () => Limits, isSlow: (visit: Visit) => boolean): void {
@@ -100,7 +103,10 @@ export class SlowLine {
     }
   }
 
-  /** The one that the round comes to first, or empty. The rare names that PostgreSQL sorts differently cost a turn at most. */
+  /**
+   * The one that the round comes to first, or empty. The rare names that PostgreSQL sorts differently cost a turn at
+   * most.
+   */
   private firstServedFrom(position: string): string {
     let first = '';
     for (const name of this.served.keys()) if (name >= position && (first === '' || name < first)) first = name;

@@ -13,8 +13,8 @@ interface Ramp {
 }
 
 /**
- * Starts the backlog of a handler gradually after a long hold. If the receiver still refuses, only a few deliveries use up an attempt. The
- * lanes of other channels get the same from parking; see `wakeSql`.
+ * Starts the backlog of a handler gradually after a long hold. If the receiver still refuses, only a few deliveries use
+ * up an attempt. The lanes of other channels get the same from parking; see `wakeSql`.
  */
 export class SlowStart {
   private readonly ramps = new Map<string, Ramp>();

@@ -8,9 +8,9 @@ export interface GateHolder {
 }
 
 /**
- * Sends a suspect delivery, whose workers crashed before, while this process holds no other claim. If it crashes the process
- * again, no other delivery is affected. Claims that are being requested or returned count as well, since a crash would also
- * be counted for their deliveries.
+ * Sends a suspect delivery, whose workers crashed before, while this process holds no other claim. If it crashes the
+ * process again, no other delivery is affected. Claims that are being requested or returned count as well, since a
+ * crash would also be counted for their deliveries.
  *
  * All channels stop while a suspect waits. So it waits only briefly for a long job, and only once.
  */
@@ -33,7 +33,9 @@ export class SoloGate {
   }
 
   /**
-   * Call before requesting, sending or returning claims, and {@link leave} afterwards. A suspect waits until all have left.
+   * Call before requesting, sending or returning claims, and {@link leave} afterwards. A suspect waits until all have
+   * left.
+   *
    * @param timeoutMs of a send
    */
   enter(timeoutMs = 0): GateHolder {
@@ -56,7 +58,9 @@ export class SoloGate {
 
   /**
    * Waits until no other claim is held, then runs `work` alone.
-   * @returns false if `work` was not run, because another suspect came first, a long job is running, or the gate was closed
+   *
+   * @returns false if `work` was not run, because another suspect came first, a long job is running, or the gate was
+   *   closed
    */
   async runAlone(work: () => Promise<void>, maxWaitMs: number): Promise<boolean> {
     if (!this.open || this.closed || this.blockers.size > 0) return false;

@@ -9,8 +9,9 @@ const ahead = 0.1;
 const maxLearnedRates = 200;
 
 /**
- * The claims that occupy a slot while they wait for their lane's rate limit, for a seat, or for a {@link StartLimit}. Few may, so
- * that other lanes keep the slots. Handlers declare their rates. A channel reports the rate of a lane, such as an endpoint, in each send.
+ * The claims that occupy a slot while they wait for their lane's rate limit, for a seat, or for a {@link StartLimit}.
+ * Few may, so that other lanes keep the slots. Handlers declare their rates. A channel reports the rate of a lane, such
+ * as an endpoint, in each send.
  */
 export class TurnWaiters {
   private readonly rates: Map<string, number>;
@@ -23,7 +24,10 @@ export class TurnWaiters {
   private readonly limit: StartLimit | undefined;
   /** Has an entry for each handler that may have to wait. */
   private readonly claims = new Map<string, Set<Claim>>();
-  /** The handlers whose deliveries wait in the table for the start limit. Its free places are shared among them before they are claimed. */
+  /**
+   * The handlers whose deliveries wait in the table for the start limit. Its free places are shared among them before
+   * they are claimed.
+   */
   private readonly queued = new Set<string>();
 
   constructor(
@@ -33,8 +37,9 @@ export class TurnWaiters {
     this.rates = new Map(handlers?.rates);
     this.mostSeats = handlers?.seats ?? new Map();
     this.limit = handlers?.limit;
-    for (const handler of [...this.rates.keys(), ...this.mostSeats.keys(), ...(this.limit?.handlers ?? [])])
+    for (const handler of [...this.rates.keys(), ...this.mostSeats.keys(), ...(this.limit?.handlers ?? [])]) {
       this.claims.set(handler, new Set());
+    }
   }
 
   add(claims: readonly Claim[]): void {
@@ -75,8 +80,9 @@ export class TurnWaiters {
   }
 
   /**
-   * Call after a scan, once its claims are added. A handler that hasn't used its room loses it, because something else holds it back, or
-   * another process has taken its deliveries.
+   * Call after a scan, once its claims are added. A handler that hasn't used its room loses it, because something else
+   * holds it back, or another process has taken its deliveries.
+   *
    * @returns whether the others may have more room now
    */
   scanned(visits: readonly Visit[]): boolean {
@@ -99,7 +105,10 @@ export class TurnWaiters {
     );
   }
 
-  /** The same for deliveries that no scan has found. Only scans share a rate or seats, and new deliveries must not pass waiting ones. */
+  /**
+   * The same for deliveries that no scan has found. Only scans share a rate or seats, and new deliveries must not pass
+   * waiting ones.
+   */
   roomWithoutScan(handler: string): number {
     return this.rates.has(handler) || this.mostSeats.has(handler) || this.queued.has(handler)
       ? 0

@@ -34,15 +34,15 @@ export function updateLaneHold(
   } else if (isSilent) {
     holds.hold(lane, 'timeouts', longestHold, probeIn, delivery.id);
   } else if (inHeldLane && times && !waitedLong && !settlement.attempt.error.startsWith('timeout') && !stopping) {
-    // Otherwise, deliveries that the receiver rejects would delay all others by one probe each. A timeout can come early,
-    // for example at the delivery's deadline.
+    // Otherwise, deliveries that the receiver rejects would delay all others by one probe each. A timeout can come
+    // early, for example at the delivery's deadline.
     holds.end(lane, 'timeouts');
   }
 }
 
 /**
- * From when an attempt without a response counts as hanging, in ms. DNS and connecting have shorter time limits than the send, and a
- * host that drops packets reaches only those.
+ * From when an attempt without a response counts as hanging, in ms. DNS and connecting have shorter time limits than
+ * the send, and a host that drops packets reaches only those.
  */
 const longWait = ({ sendTimeout }: Channel, error: string): number =>
   Math.min(sendTimeout / 2, /^timeout:(connect|resolve)$/.test(error) ? 1_000 : Infinity);

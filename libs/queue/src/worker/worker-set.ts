@@ -26,7 +26,10 @@ const inOneWorker = (channel: Channel): Channel => ({
   concurrency: channel.workers * channel.concurrency,
 });
 
-/** The workers of some channels. The service runs one set until the shutdown, and each drain its own until nothing is due. */
+/**
+ * The workers of some channels. The service runs one set until the shutdown, and each drain its own until nothing is
+ * due.
+ */
 export class WorkerSet {
   readonly runner: AttemptRunner;
   private readonly shutdown = new Shutdown();
@@ -89,7 +92,10 @@ export class WorkerSet {
     await Promise.all(this.of().map((worker) => worker.stop()));
   }
 
-  /** Resolves when no send is in flight. Prolonged attempts can last minutes, so it gives them up after `limit` has aborted. */
+  /**
+   * Resolves when no send is in flight. Prolonged attempts can last minutes, so it gives them up after `limit` has
+   * aborted.
+   */
   async finish(limit: AbortSignal): Promise<void> {
     const returned = this.runner.returned().then(() => true);
     while (!(await within(100, returned))) {
@@ -97,7 +103,10 @@ export class WorkerSet {
     }
   }
 
-  /** Stops claiming, waits for running sends, aborts those that take longer than `grace` ms, and waits until their outcomes are written. */
+  /**
+   * Stops claiming, waits for running sends, aborts those that take longer than `grace` ms, and waits until their
+   * outcomes are written.
+   */
   async stop(grace: number): Promise<void> {
     // Runs at the same time as the sends, so that a claim that hangs doesn't use up their grace period.
     const claimsEnded = this.stopClaiming();

@@ -28,9 +28,9 @@ const cases = {
 } satisfies Record<ContractRule, (stage: ContractStage) => Promise<void>>;
 
 /**
- * Returns the rules that every channel must follow, as cases for a test runner. Each case records deliveries and calls the
- * channel directly, with a signal and a deadline like a worker's. Afterwards it cancels the deliveries, which stay in the
- * database.
+ * Returns the rules that every channel must follow, as cases for a test runner. Each case records deliveries and calls
+ * the channel directly, with a signal and a deadline like a worker's. Afterwards it cancels the deliveries, which stay
+ * in the database.
  *
  * ```ts
  * for (const { name, run } of channelContract(subject)) test(name, run);

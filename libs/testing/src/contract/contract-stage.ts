@@ -15,6 +15,7 @@ import type { ReceivedRequest, ScriptedReceiver } from '../scripted-receiver';
 
 /**
  * Creates an attempt like a worker's, whose claim is never lost.
+ *
  * @param deadline in ms
  * @param abort ends the attempt; it aborts automatically at the deadline
  */
@@ -78,13 +79,15 @@ export class ContractStage {
   async delivery(): Promise<Delivery> {
     const { tester, subject } = this;
     const [first] = await this.causedBy(() => tester.recorder.transaction((tx) => subject.record(tx, tester)));
-    if (!first)
+    if (!first) {
       this.broken('recorded no delivery. Let deliveries() return a draft for the event that record() records.');
+    }
     return asSent(first);
   }
 
   /**
    * Calls the channel like a worker, with a deadline, a signal, and one second to finish after an abort.
+   *
    * @param number of the attempt
    */
   async send(delivery: Delivery, number = 1, abort = new AbortController()): Promise<Answered> {
@@ -98,10 +101,11 @@ export class ContractStage {
     };
     try {
       const answered = await Promise.race([call, tooLate().catch(() => new Promise<undefined>(() => undefined))]);
-      if (!answered)
+      if (!answered) {
         this.broken(
           `did not return from send() within a second after its signal was aborted. Pass attempt.signal to the request.`,
         );
+      }
       return answered;
     } finally {
       late.abort();
@@ -134,7 +138,8 @@ export class ContractStage {
   }
 
   private async call(delivery: Delivery, attempt: Parameters<ChannelHandler['send']>[1]): Promise<Answered> {
-    // Don't use structuredClone(): under Jest, its result belongs to another realm, and is never equal to objects of a test.
+    // Don't use structuredClone(): under Jest, its result belongs to another realm, and is never equal to objects of a
+    // test.
     const given = { ...delivery, payload: copyOf(delivery.payload), recipient: copyOf(delivery.recipient) };
     const before = JSON.stringify(given);
     try {
@@ -199,6 +204,7 @@ const explanation = 'We are sorry: please do ask again, <ada@example.org>.';
 
 /**
  * Adapts a scripted receiver to the contract: 204, 503, 400 or no response.
+ *
  * @param receiver a function, since cases are listed before the receiver has started
  * @param idOf returns the message id of a request
  */
@@ -215,12 +221,15 @@ export const httpReceiver = (
 
 /** The channel to test. */
 export interface ChannelSubject {
-  /** Returns the tester of an application that has the channel, in manual mode and with its own database. Called in each case. */
+  /**
+   * Returns the tester of an application that has the channel, in manual mode and with its own database. Called in each
+   * case.
+   */
   readonly tester: () => DeliveriesTester | Promise<DeliveriesTester>;
   readonly channel: Type<ChannelHandler<any, any, any>>;
   /**
-   * Does in a transaction what makes the channel send, as the application would: writes rows and records an event. Each call must
-   * record a different delivery.
+   * Does in a transaction what makes the channel send, as the application would: writes rows and records an event. Each
+   * call must record a different delivery.
    */
   record<Client extends 'typeorm' = any>(tx: CallbackTransaction<Client>, tester: DeliveriesTester): Promise<unknown>;
   readonly receiver: ContractReceiver;

@@ -7,11 +7,13 @@ export async function succeeds(stage: ContractStage): Promise<void> {
   receiver.accept();
   const before = receiver.received().length;
   const outcome = stage.outcome(await stage.send(await stage.delivery()));
-  if (outcome.type !== 'succeeded')
+  if (outcome.type !== 'succeeded') {
     stage.broken(`returned ${inWords(outcome)} for a message that the receiver accepted. Return succeeded().`);
+  }
   const arrived = receiver.received().length - before;
-  if (arrived !== 1)
+  if (arrived !== 1) {
     stage.broken(`returned "succeeded", but ${arrived} messages arrived. Send one, and wait for the response.`);
+  }
 }
 
 export async function sameId(stage: ContractStage): Promise<void> {
@@ -27,22 +29,26 @@ export async function sameId(stage: ContractStage): Promise<void> {
   const advice = 'Send delivery.id, or an id derived only from it.';
   if (ids.length !== 3) stage.broken(`sent ${ids.length} messages in 3 attempts.`);
   if (ids.includes('')) stage.broken(`sent a message without an id. ${advice}`);
-  if (ids[0] !== ids[1])
+  if (ids[0] !== ids[1]) {
     stage.broken(`sent another id on the second attempt, so receivers cannot detect duplicates. ${advice}`);
-  if (ids[1] === ids[2])
+  }
+  if (ids[1] === ids[2]) {
     stage.broken(`sent the same id for two deliveries, so the second one looks like a duplicate. ${advice}`);
+  }
 }
 
 export async function triesAgain(stage: ContractStage): Promise<void> {
   const outcome = await outcomeOf(stage, 'failForNow');
-  if (outcome.type !== 'retry')
+  if (outcome.type !== 'retry') {
     stage.broken(`returned ${inWords(outcome)} for a temporary failure. Return retry(kind), or throw.`);
+  }
 }
 
 export async function givesUp(stage: ContractStage): Promise<void> {
   const outcome = await outcomeOf(stage, 'refuse');
-  if (outcome.type !== 'failed')
+  if (outcome.type !== 'failed') {
     stage.broken(`returned ${inWords(outcome)} for a permanent error. Return failed(kind).`);
+  }
 }
 
 export async function kindsOnly(stage: ContractStage): Promise<void> {

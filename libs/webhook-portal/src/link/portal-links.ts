@@ -37,8 +37,8 @@ export const linkSegments = 4;
 export const linkRoute = ':a/:b/:c/:d';
 
 /**
- * Links that carry the visit, encrypted, so that they need neither a table nor a cookie: browsers block cookies of embedded pages.
- * They are short-lived, because paths end up in access logs.
+ * Links that carry the visit, encrypted, so that they need neither a table nor a cookie: browsers block cookies of
+ * embedded pages. They are short-lived, because paths end up in access logs.
  */
 export class PortalLinks {
   constructor(private readonly keyring: WebhookKeyring) {}
@@ -67,7 +67,10 @@ export class PortalLinks {
     }
   }
 
-  /** Whether a page should continue with a new link: in the second half of its lifetime, up to a day after the first one. */
+  /**
+   * Whether a page should continue with a new link: in the second half of its lifetime, up to a day after the first
+   * one.
+   */
   isDue({ openedAt, endsAt }: LinkedVisit): boolean {
     return endsAt - Date.now() < lifetime / 2 && endsAt < openedAt + longestVisit;
   }

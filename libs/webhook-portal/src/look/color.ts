@@ -16,13 +16,15 @@ export function contrast(one: Color, other: Color): number {
   return (light + 0.05) / (dark + 0.05);
 }
 
-/** Mixes two colors. @param share of the second one, from 0 to 1 */
+/**
+ * Mixes two colors.
+ *
+ * @param share of the second one, from 0 to 1
+ */
 export const mix = (from: Color, to: Color, share: number): Color =>
   from.map((part, at) => part + (to[at]! - part) * share) as unknown as Color;
 
-/**
- * The first mix on the way from one color to another that has enough contrast to all of `against`, or the last one.
- */
+/** The first mix on the way from one color to another that has enough contrast to all of `against`, or the last one. */
 export function readable(from: Color, to: Color, against: readonly Color[], ratio: number): Color {
   for (let share = 0; share < 1; share += 0.02) {
     // Rounded like the color that is written.

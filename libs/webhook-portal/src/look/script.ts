@@ -1,8 +1,8 @@
 import { bodyScript } from '../../../pages/src';
 
 /**
- * Copies, asks for the browser's time zone, keeps the link alive, shows results without a reload, and tells a surrounding page the
- * height. Everything else works without.
+ * Copies, asks for the browser's time zone, keeps the link alive, shows results without a reload, and tells a
+ * surrounding page the height. Everything else works without.
  */
 export const script = `'use strict';
 const page = document.querySelector('main');

@@ -40,7 +40,9 @@ const white: Color = [255, 255, 255];
 const black: Color = [0, 0, 0];
 
 /**
- * Overrides the variables of the shared style sheet. Colors that the theme doesn't set are derived, so that text on them stays readable.
+ * Overrides the variables of the shared style sheet. Colors that the theme doesn't set are derived, so that text on
+ * them stays readable.
+ *
  * @throws if a color has too little contrast
  */
 export function themeCss(theme: ResolvedTheme, at: OptionPath): string {
@@ -59,7 +61,11 @@ ${dark === false ? '  color-scheme: light;\n' : ''}${radius ? `  --radius: ${rad
 `;
 }
 
-/** All colors of a mode. @param mode 0 light, 1 dark */
+/**
+ * All colors of a mode.
+ *
+ * @param mode 0 light, 1 dark
+ */
 function complete(
   given: Colors,
   mode: 0 | 1,

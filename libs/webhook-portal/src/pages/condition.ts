@@ -29,6 +29,7 @@ export function causeLines(view: View, { condition: { label, lastFailure, reject
 
 /**
  * What is wrong with the endpoint, and what to do about it.
+ *
  * @param hasTest whether the page shows the result of a test, which is newer than the last failure
  */
 export function conditionNotice(view: View, endpoint: EndpointSummary, hasTest: boolean): HtmlValue {

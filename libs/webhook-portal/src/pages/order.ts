@@ -45,7 +45,11 @@ export function orderOf(
   return blocks !== undefined && view.t('blocks', { count: blocks, subject: given(subject) });
 }
 
-/** Resend, and Skip for a message that blocks others. @param fields more fields for Resend */
+/**
+ * Resend, and Skip for a message that blocks others.
+ *
+ * @param fields more fields for Resend
+ */
 export function messageActions(
   view: View,
   id: string,

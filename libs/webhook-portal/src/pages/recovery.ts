@@ -55,7 +55,11 @@ const countsOf = ({ t }: View, { accepted, failed, left, skipped }: Recovery): H
     skipped > 0 && t('skippedCount', { count: skipped }),
   ]);
 
-/** The same for the failed messages of a time span. A stop is shown for a day. @param wasAsked whether the visitor has just started it */
+/**
+ * The same for the failed messages of a time span. A stop is shown for a day.
+ *
+ * @param wasAsked whether the visitor has just started it
+ */
 export function resendNotice({ t }: View, progress: ResendProgress | undefined, wasAsked: boolean): HtmlValue {
   if (!progress) return false;
   const { state, count, left, endedAt } = progress;

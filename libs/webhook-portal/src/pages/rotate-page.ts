@@ -4,7 +4,10 @@ import { option } from './field';
 import { endpointLink } from './names';
 import { button, form, hidden, notice, type Page, time, type View } from './view';
 
-/** Whether the endpoint's format signs its requests. That uses one secret, while Standard Webhooks signs with all valid ones. */
+/**
+ * Whether the endpoint's format signs its requests. That uses one secret, while Standard Webhooks signs with all valid
+ * ones.
+ */
 export const hasOwnSignature = ({ schemes }: WebhookEndpoint): boolean => schemes.length === 0;
 
 /** How requests are signed until the overlap of a rotation ends. Undefined without an overlap. */
@@ -23,7 +26,11 @@ export const revokeButton = (view: View, endpoint: WebhookEndpoint): Html =>
     'danger',
   );
 
-/** Replaces the secret, or ends earlier ones. @param hasRevoked whether the visitor has just ended them */
+/**
+ * Replaces the secret, or ends earlier ones.
+ *
+ * @param hasRevoked whether the visitor has just ended them
+ */
 export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: boolean): Page {
   const { t, root } = view;
   const { id, secretId, oldSecretsExpireAt } = endpoint;

@@ -71,8 +71,9 @@ function charts({ t, times }: View, { buckets, stepMs, successRate, medianMs }: 
     texts,
   });
   // An empty chart would still have an axis with durations.
-  if (medianMs === undefined)
+  if (medianMs === undefined) {
     return html`<div class="columns charts">${success}<p class="dim">${t('responseTime')}: ${t('noAnswersInPeriod')}</p></div>`;
+  }
   const latency = timeChart({
     title: t.plain('responseTime'),
     summary: t.plain('medianIs', { duration: times.duration(medianMs) }),

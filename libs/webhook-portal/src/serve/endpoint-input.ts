@@ -37,12 +37,17 @@ export function enteredInput(form: URLSearchParams): EndpointInput {
     // Not trimmed, so that errors name the right line.
     headers: form.get('headers') ?? '',
     perSecond: value('perSecond'),
-    // Not trimmed, because receivers sign with each character of a text secret. The API cleans one that begins with `whsec_`.
+    // Not trimmed, because receivers sign with each character of a text secret. The API cleans one that begins with
+    // `whsec_`.
     secret: value('secret') && (form.get('secret') ?? ''),
   };
 }
 
-/** The settings as the API takes them. @throws WebhookInputError */
+/**
+ * The settings as the API takes them.
+ *
+ * @throws WebhookInputError
+ */
 export function settingsOf({
   url,
   description,
@@ -64,12 +69,17 @@ export function settingsOf({
 const headersOf = (text: string): NonNullable<EndpointChanges['headers']> =>
   Object.fromEntries(headerLinesIn(text).map(([name, value]) => [name, value === hidden || value]));
 
-/** The form again, with what was entered and what is wrong with it. @throws the error if it isn't about a field */
+/**
+ * The form again, with what was entered and what is wrong with it.
+ *
+ * @throws the error if it isn't about a field
+ */
 export function withErrors(view: View, input: EndpointInput, error: unknown): Pick<EndpointForm, 'input' | 'errors'> {
   if (!(error instanceof WebhookInputError)) throw error;
   const field = error.field as EndpointField;
   if (!(field in input)) throw error;
-  if (field === 'eventTypes' && input.eventTypes.length === 0)
+  if (field === 'eventTypes' && input.eventTypes.length === 0) {
     return { input, errors: { eventTypes: view.t('chooseOne') } };
+  }
   return { input, errors: { [field]: causeOf(view, error) } };
 }

@@ -14,12 +14,14 @@ const argument = new RegExp(String.raw`(?:-H|--header)[\s=]*(${quoted}|[^\s'"‘
 
 /**
  * Reads one header per line, also as they are copied from a curl command or from JSON.
+ *
  * @throws WebhookInputError with the number of the line
  */
 export function headerLinesIn(text: string): Header[] {
   // Bounds the work below. The API checks the exact size.
-  if (text.length > 10_000)
+  if (text.length > 10_000) {
     throw new WebhookInputError('headers', 'at most 4 KiB in all', 'headers', { reason: 'too-long' });
+  }
   const headers: Header[] = [];
   for (const [index, written] of text.split(/\r\n?|\n/).entries()) {
     const line = index + 1;

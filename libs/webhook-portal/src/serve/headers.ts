@@ -1,5 +1,6 @@
 /**
  * Headers of all pages. They are set in the handler, so that they replace those of Helmet.
+ *
  * @param ancestors origins that may embed the pages
  */
 export const pageHeaders = (ancestors: readonly string[]): Readonly<Record<string, string>> => ({

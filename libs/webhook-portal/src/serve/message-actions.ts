@@ -41,7 +41,10 @@ export async function exportMessages(visit: Visit): Promise<Download | GoTo> {
   return { file: csvFile(await visit.webhooks.exportMessages(filter)) };
 }
 
-/** The parameter `pending` has the endpoint, when the previous attempt by hand began, and when the visitor asked for the next. */
+/**
+ * The parameter `pending` has the endpoint, when the previous attempt by hand began, and when the visitor asked for the
+ * next.
+ */
 export async function showMessage({ view, webhooks, query }: Visit, id: string): Promise<Page> {
   const endpoints = await allEndpoints(webhooks);
   // A link may name an endpoint that has been removed since.

@@ -22,7 +22,11 @@ const parameters = ['search', 'q', 'type', 'endpoint', 'state', 'day', 'before',
 
 const choices = [...(Object.keys(states) as MessageState[]), 'blocking'] as const;
 
-/** Reads the filter of the list of messages. @param endpoints the ids of the visitor's endpoints */
+/**
+ * Reads the filter of the list of messages.
+ *
+ * @param endpoints the ids of the visitor's endpoints
+ */
 export function readMessageQuery({ view, query, catalog }: Visit, endpoints: readonly string[]): MessageQuery {
   const { t, times } = view;
   const errors = new FieldErrors<keyof FilterInput>(view);

@@ -13,7 +13,8 @@ export const attemptsAt = ({ endpoints }: MessageDetail, endpointId: string): re
 /**
  * Waits up to two seconds for an attempt by hand, so that the next page usually has its result.
  *
- * It always takes two seconds if no connection was made: otherwise, the time would tell refused addresses from silent ones.
+ * It always takes two seconds if no connection was made: otherwise, the time would tell refused addresses from silent
+ * ones.
  *
  * @param after when the previous one began
  * @returns whether the attempt has ended

@@ -1,6 +1,6 @@
 /**
- * The texts of 1.0.0-rc.1; new ones go into `later.ts`. `{name}` is replaced; texts with a count have a form for each plural category
- * of the language.
+ * The texts of 1.0.0-rc.1; new ones go into `later.ts`. `{name}` is replaced; texts with a count have a form for each
+ * plural category of the language.
  */
 export const english = {
   // Every page

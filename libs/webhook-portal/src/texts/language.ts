@@ -18,6 +18,7 @@ export function canonicalTag(given: string): string | undefined {
 
 /**
  * Chooses the language of the link, or the first one of the browser that has texts. English always has them.
+ *
  * @param accepted the header `Accept-Language`
  */
 export function languageOf(linked: string | undefined, accepted: string | undefined, given: Translations): Language {

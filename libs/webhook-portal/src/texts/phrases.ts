@@ -18,6 +18,7 @@ export type PortalTranslation = {
 
 /**
  * The texts of 1.0.0-rc.1. It gets no new ones, so that `Required<PortalTexts>` keeps compiling.
+ *
  * @deprecated Use {@link PortalTranslation}, which has all texts.
  */
 export type PortalTexts = Pick<PortalTranslation, keyof typeof first>;
@@ -57,7 +58,10 @@ const placeholder = /\{(\w+)\}/;
 
 const englishPlurals = new Intl.PluralRules('en');
 
-/** Unicode's isolates keep the direction of a text from reordering what is around it. Unlike `bdi`, they work in attributes. */
+/**
+ * Unicode's isolates keep the direction of a text from reordering what is around it. Unlike `bdi`, they work in
+ * attributes.
+ */
 const [open, close] = [raw('\u2068'), raw('\u2069')];
 
 export function phrasesOf({ texts, locale, direction }: Language): Phrases {

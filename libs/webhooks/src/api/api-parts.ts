@@ -13,7 +13,9 @@ import type { ResolvedTenantApi } from './api-options';
 import { TenantApiController, tenantApiToken } from './tenant-api.controller';
 
 /**
- * The controller of the JSON API. It is a new class, because applications in the same process can have different guards and paths.
+ * The controller of the JSON API. It is a new class, because applications in the same process can have different guards
+ * and paths.
+ *
  * @throws WebhookConfigurationError
  */
 export function apiParts(

@@ -26,8 +26,8 @@ export interface EventType<Data> extends About<Data> {
 }
 
 /**
- * Declares an event type. The type of `data` comes from a schema, or from a type argument: `eventType<OrderPaid>({ … })`. The example
- * is checked against the schema at startup.
+ * Declares an event type. The type of `data` comes from a schema, or from a type argument: `eventType<OrderPaid>({ …
+ * })`. The example is checked against the schema at startup.
  */
 export function eventType<S extends StandardSchema>(
   given: About<InputOf<S>> & { readonly schema: S },
@@ -54,8 +54,8 @@ type Content<Data> =
 /**
  * A message for a tenant's endpoints.
  *
- * It is a union of all types. With a type parameter for `type`, a variable that holds one of two types would accept the data of either.
- * `publish` also takes integers as `Id`, which stand for their digits.
+ * It is a union of all types. With a type parameter for `type`, a variable that holds one of two types would accept the
+ * data of either. `publish` also takes integers as `Id`, which stand for their digits.
  */
 export type Message<C extends Catalog, Id = string> = {
   [Type in keyof C & string]: {
@@ -63,7 +63,10 @@ export type Message<C extends Catalog, Id = string> = {
     readonly type: Type;
     /** Idempotency key: while the message is stored, publishing the same key again sends nothing. 1 to 255 characters. */
     readonly key?: Id;
-    /** What the message is about, such as `ord_123`, to find it again. It is stored unencrypted, and not sent. 1 to 255 characters. */
+    /**
+     * What the message is about, such as `ord_123`, to find it again. It is stored unencrypted, and not sent. 1 to 255
+     * characters.
+     */
     readonly subject?: Id;
   } & Content<DataOf<C[Type]>>;
 }[keyof C & string];

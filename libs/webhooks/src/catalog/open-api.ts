@@ -10,7 +10,10 @@ export interface ExampleRequest {
   /** Undefined if the format sends the usual envelope, and null if it fails for the example. */
   readonly body: string | null | undefined;
   readonly contentType: string;
-  /** The names of the format's headers, except `Content-Type` and `User-Agent`. Undefined if requests have our signature. */
+  /**
+   * The names of the format's headers, except `Content-Type` and `User-Agent`. Undefined if requests have our
+   * signature.
+   */
   readonly headerNames: readonly string[] | undefined;
 }
 
@@ -68,7 +71,11 @@ const envelopeMedia = ({ type, example, schema = {} }: CatalogEntry): object => 
   example: { type, timestamp: '2026-01-31T12:00:00.000Z', data: example },
 });
 
-/** The body of a format has no schema, because the catalogue only describes `data`. @param body null if there is no example */
+/**
+ * The body of a format has no schema, because the catalogue only describes `data`.
+ *
+ * @param body null if there is no example
+ */
 function ownMedia(body: string | null): object {
   if (body === null) return {};
   try {

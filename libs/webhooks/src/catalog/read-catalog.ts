@@ -9,7 +9,10 @@ export interface CatalogEntry {
   readonly description: string;
   /** An example of `data`. */
   readonly example: unknown;
-  /** The example as `endpoints.defaultFormat` sends it. Missing if that has no `body`, and null if it fails for the example. */
+  /**
+   * The example as `endpoints.defaultFormat` sends it. Missing if that has no `body`, and null if it fails for the
+   * example.
+   */
   readonly exampleBody?: string | null;
   readonly schema: JsonSchema | undefined;
   readonly deprecated: boolean;
@@ -20,6 +23,7 @@ export const testType = 'webhook.test';
 
 /**
  * Checks the option `eventTypes`.
+ *
  * @throws WebhookConfigurationError
  */
 export async function readCatalog(eventTypes: Catalog): Promise<readonly CatalogEntry[]> {

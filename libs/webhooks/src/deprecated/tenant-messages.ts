@@ -25,6 +25,7 @@ export interface TenantMessage {
 
 /**
  * Maps a recorded event to the messages that it triggers. Read only through `tx`.
+ *
  * @deprecated Call `Webhooks.publish` where you record the event.
  */
 export type MessagesOf = (
@@ -64,7 +65,8 @@ interface Purged {
 }
 
 /**
- * Deliveries of `Webhooks.publish` have no recipient. Their ordering keys belong to one endpoint, so they are deleted whole.
+ * Deliveries of `Webhooks.publish` have no recipient. Their ordering keys belong to one endpoint, so they are deleted
+ * whole.
  *
  * $2 channel · $3 tenant or null · $4 endpoint or null
  */
@@ -85,8 +87,8 @@ const purgeDeliveries = (schema: string): GuardedStatement =>
   );
 
 /**
- * Deletes attempts, and the messages that no other endpoint was sent.
- * $2 tenant · $3 endpoint or null · $4 messages of the deliveries that were just deleted
+ * Deletes attempts, and the messages that no other endpoint was sent. $2 tenant · $3 endpoint or null · $4 messages of
+ * the deliveries that were just deleted
  */
 const purgeMessages = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -181,6 +183,7 @@ export class TenantMessages {
 
   /**
    * Deletes the deliveries, messages and attempts of a tenant or an endpoint.
+   *
    * @returns the number of deliveries
    */
   async purge(joined: CallerTransaction, channel: string, recipient: unknown): Promise<number> {

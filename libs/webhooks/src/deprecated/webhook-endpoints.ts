@@ -56,6 +56,7 @@ export interface RegisteredEndpoint {
 
 /**
  * Selects failed deliveries by the time of their creation.
+ *
  * @deprecated Use `TimeSpan`, which selects by the time of the failure.
  */
 export interface FailedRange {
@@ -71,6 +72,7 @@ const pageSize = 100;
 
 /**
  * Endpoints of tenants, without a catalogue and without limits on their number or their ports.
+ *
  * @deprecated Use `Webhooks.publish` and `Webhooks.of(tenant)`.
  */
 export class WebhookEndpoints {
@@ -83,7 +85,10 @@ export class WebhookEndpoints {
     private readonly keyring: WebhookKeyring,
   ) {}
 
-  /** @returns the endpoint, and its secrets, which can't be read again @throws WebhookInputError */
+  /**
+   * @returns the endpoint, and its secrets, which can't be read again
+   * @throws WebhookInputError
+   */
   async register({
     tenant,
     url,
@@ -99,7 +104,11 @@ export class WebhookEndpoints {
     return { endpoint: endpointOf(await this.rowOf(tenant, endpoint.id)), secrets };
   }
 
-  /** Lists 100 endpoints at a time. @param after the last id of the previous page */
+  /**
+   * Lists 100 endpoints at a time.
+   *
+   * @param after the last id of the previous page
+   */
   async list(tenant: string, after: string = NIL): Promise<RegisteredEndpoint[]> {
     checkTenant(tenant);
     if (!validate(after)) throw new WebhookNotFoundError('such endpoint');
@@ -112,14 +121,20 @@ export class WebhookEndpoints {
     return { ...endpointOf(row), url: openContent(this.keyring, row).url };
   }
 
-  /** Waiting messages are sent to the new URL. @throws WebhookNotFoundError, WebhookInputError */
+  /**
+   * Waiting messages are sent to the new URL.
+   *
+   * @throws WebhookNotFoundError, WebhookInputError
+   */
   async update(tenant: string, id: string, changes: { url?: string; kinds?: readonly string[] }): Promise<void> {
     const { url, kinds } = changes;
     await this.of(tenant, kinds === undefined ? [] : checkKinds(kinds)).update(id, { url, eventTypes: kinds });
   }
 
   /**
-   * Creates a new secret. `overlap` is how long the old secrets stay valid, in ms: at most 30 days, and by default one day.
+   * Creates a new secret. `overlap` is how long the old secrets stay valid, in ms: at most 30 days, and by default one
+   * day.
+   *
    * @throws WebhookNotFoundError, WebhookInputError, WebhookStateError
    */
   async rotateSecret(tenant: string, id: string, { overlap = 86_400_000 } = {}): Promise<ShownSecrets> {
@@ -143,6 +158,7 @@ export class WebhookEndpoints {
 
   /**
    * Records a message for each of the tenant's endpoints that subscribe to its kind, in the caller's transaction.
+   *
    * @returns the ids of the messages
    * @throws WebhookInputError, TransactionRequiredError; the transaction stays usable
    */
@@ -156,6 +172,7 @@ export class WebhookEndpoints {
 
   /**
    * Sends a signed message of the kind `webhook.test`.
+   *
    * @returns the message's id
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint
    */
@@ -168,7 +185,11 @@ export class WebhookEndpoints {
     return messageIdOf(draft.id!);
   }
 
-  /** Counts the deliveries that {@link retryFailed} would send again. @throws WebhookNotFoundError, WebhookInputError */
+  /**
+   * Counts the deliveries that {@link retryFailed} would send again.
+   *
+   * @throws WebhookNotFoundError, WebhookInputError
+   */
   async countFailed(tenant: string, id: string, range: FailedRange = {}): Promise<BulkCount> {
     const row = await this.rowOf(tenant, id);
     return asInput(() => this.parts.failed.operations.countMatching('retry', conditionsOf(row, range)));
@@ -176,6 +197,7 @@ export class WebhookEndpoints {
 
   /**
    * Sends the failed deliveries of an endpoint again.
+   *
    * @param options needs the `asOf` of {@link countFailed}. Only the deliveries that were counted are sent
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint
    */

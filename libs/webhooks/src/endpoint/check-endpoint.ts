@@ -28,7 +28,11 @@ export function checkSchemes(given: unknown): readonly EndpointScheme[] {
     : refuse('list of schemes', `one or more of ${schemes.join(', ')}`, 'schemes');
 }
 
-/** Lists begin after the nil UUID, so an endpoint with that id would be hidden. @throws WebhookInputError */
+/**
+ * Lists begin after the nil UUID, so an endpoint with that id would be hidden.
+ *
+ * @throws WebhookInputError
+ */
 export function checkNewId(given: unknown): string {
   const id = uuidIn(given);
   return id !== undefined && id !== NIL && validate(id) ? id : refuse('id', 'a new UUID', 'id');
@@ -36,6 +40,7 @@ export function checkNewId(given: unknown): string {
 
 /**
  * Reads the settings that are given, which may come unchecked from a request.
+ *
  * @returns the same settings, in their clean spelling
  * @throws WebhookInputError
  */

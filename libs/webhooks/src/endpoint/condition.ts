@@ -4,6 +4,7 @@ import type { WebhookAttempt } from '../message/message-views';
 
 /**
  * The first of these that applies:
+ *
  * - `disabled`
  * - `failing`: its requests fail, and not only those of rejected types
  * - `rejecting`: it accepts some event types, but not those in `rejected`

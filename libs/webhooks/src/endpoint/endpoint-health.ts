@@ -27,13 +27,19 @@ interface Current {
   readonly now: number;
 }
 
-/** Why a request is made: by the retry schedule, by that of a message which a person sent again, because a person asked for this attempt, or as a test. */
+/**
+ * Why a request is made: by the retry schedule, by that of a message which a person sent again, because a person asked
+ * for this attempt, or as a test.
+ */
 export type Trigger = 'schedule' | 'resent' | 'person' | 'test';
 
 /** An endpoint with its health before a request. */
 type Seen = EndpointName & { readonly health: Health };
 
-/** Counts how this process's overlapping requests to an endpoint have ended. A success writes nothing that would tell their order. */
+/**
+ * Counts how this process's overlapping requests to an endpoint have ended. A success writes nothing that would tell
+ * their order.
+ */
 interface Overlap {
   inFlight: number;
   accepted: number;
@@ -43,7 +49,10 @@ interface Overlap {
 /** Errors caused by this application, which say nothing about the endpoint. */
 const ours = new Set(['withdrawn', 'aborted']);
 
-/** Decides what the result of a request means for its endpoint and its message. Errors of the database are logged and affect neither. */
+/**
+ * Decides what the result of a request means for its endpoint and its message. Errors of the database are logged and
+ * affect neither.
+ */
 export class EndpointHealth {
   private readonly logger = new Logger('Webhooks');
   private readonly current = new BatchLoader((ids: readonly string[]) => this.read(ids));
@@ -57,7 +66,11 @@ export class EndpointHealth {
     private readonly disableAfterMs: number,
   ) {}
 
-  /** Makes the request. @returns the outcome of the delivery */
+  /**
+   * Makes the request.
+   *
+   * @returns the outcome of the delivery
+   */
   async judge(endpoint: Seen, trigger: Trigger, attempt: Attempt, request: () => Promise<Outcome>): Promise<Outcome> {
     const overlap = this.overlaps.get(endpoint.id) ?? { inFlight: 0, accepted: 0, failed: 0 };
     this.overlaps.set(endpoint.id, overlap);
@@ -144,7 +157,11 @@ export class EndpointHealth {
     });
   }
 
-  /** Records the event for the application's channels in the same transaction. @returns false if another process was faster */
+  /**
+   * Records the event for the application's channels in the same transaction.
+   *
+   * @returns false if another process was faster
+   */
   private async write(endpoint: EndpointName, before: Health, after: Health): Promise<boolean> {
     const text = changeHealthSql(this.seam.schema);
     const values = [endpoint.id, JSON.stringify(before), JSON.stringify(after)];

@@ -28,7 +28,10 @@ function urlOf(keyring: WebhookKeyring, row: Row): URL | undefined {
   }
 }
 
-/** The endpoints at a host (exact) or at its subdomains. URLs are only stored encrypted, so this decrypts one endpoint after the other. */
+/**
+ * The endpoints at a host (exact) or at its subdomains. URLs are only stored encrypted, so this decrypts one endpoint
+ * after the other.
+ */
 export async function endpointsAt(
   { database, schema }: Pick<QueueSeam, 'schema' | 'database'>,
   keyring: WebhookKeyring,

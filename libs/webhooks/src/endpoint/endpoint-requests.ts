@@ -91,7 +91,8 @@ export class EndpointRequests {
     const headers = callApplication('legacyHeaders', () => this.legacyHeaders?.(signature));
     const error = errorIfPromise('legacyHeaders', headers);
     if (!error) return headers;
-    // Receivers that verify the standard signature accept such requests, so holding them back would stop an application that works.
+    // Receivers that verify the standard signature accept such requests, so holding them back would stop an application
+    // that works.
     this.errorLog.add(
       error,
       { type: signature.type, endpointId: endpoint.id },

@@ -53,12 +53,15 @@ export interface EndpointContent {
 export type EndpointName = Pick<EndpointRow, 'id' | 'tenant'>;
 
 /**
- * The version in the seal of an endpoint with a format. Releases up to 1.3.0 can't open it. So they retry its messages instead of sending
- * them without the format, and can't drop the format by changing the endpoint.
+ * The version in the seal of an endpoint with a format. Releases up to 1.3.0 can't open it. So they retry its messages
+ * instead of sending them without the format, and can't drop the format by changing the endpoint.
  */
 const sealVersionWithFormat = 2;
 
-/** The context that the content is bound to. It differs with a format, so that changing the version in the row opens nothing. */
+/**
+ * The context that the content is bound to. It differs with a format, so that changing the version in the row opens
+ * nothing.
+ */
 const sealContext = ({ id, tenant }: EndpointName, hasFormat: boolean): string[] =>
   hasFormat ? ['endpoint', id, tenant, 'format'] : ['endpoint', id, tenant];
 
@@ -117,7 +120,10 @@ const columns = `e.id, e.tenant, to_jsonb(e.event_types) AS event_types, to_json
 /** Serializes registrations of a tenant, so that its endpoints can be counted. $1 tenant */
 const lockTenantSql = `SELECT pg_advisory_xact_lock(hashtextextended('webhook endpoints of ' || $1, 0))`;
 
-/** `used`: another tenant's endpoint had this id, and its attempts or the operators' record of it remain. $1 tenant · $2 id */
+/**
+ * `used`: another tenant's endpoint had this id, and its attempts or the operators' record of it remain. $1 tenant · $2
+ * id
+ */
 const countSql = (schema: string): string => `
 SELECT count(*)::integer AS count,
        (SELECT NOT EXISTS (SELECT FROM ${schema}.webhook_messages m WHERE m.tenant = $1 AND m.id = a.message_id)
@@ -126,7 +132,10 @@ SELECT count(*)::integer AS count,
                    WHERE r.channel = '${endpointChannel}' AND r.lane = $2::uuid::text AND r.tenant NOT IN ('', $1)) AS used
   FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1`;
 
-/** $1 id · $2 tenant · $3 event types · $4 schemes · $5 description · $6 metadata · $7 rate · $8 sealed content · $9 ordered */
+/**
+ * $1 id · $2 tenant · $3 event types · $4 schemes · $5 description · $6 metadata · $7 rate · $8 sealed content · $9
+ * ordered
+ */
 const insertSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_endpoints AS e
        (id, tenant, event_types, schemes, description, metadata, per_second, sealed, ordered, created_at)
@@ -237,6 +246,7 @@ export class EndpointStore {
 
   /**
    * Changes an endpoint, which stays locked until the transaction commits.
+   *
    * @throws WebhookNotFoundError; SealBrokenError if its content can't be opened
    */
   async update(
@@ -261,7 +271,11 @@ export class EndpointStore {
     return after;
   }
 
-  /** Enables or disables an endpoint. @throws WebhookNotFoundError */
+  /**
+   * Enables or disables an endpoint.
+   *
+   * @throws WebhookNotFoundError
+   */
   async switch(tenant: string, id: string, type: 'enabled' | 'disabled'): Promise<void> {
     const [before, after] = await this.locked(
       tenant,

@@ -16,7 +16,10 @@ const today = `a.started_at > clock_timestamp() - interval '1 day'`;
 /** A failure of the application's format must not lower the success rate that the customer sees. */
 const isNotFormatFailure = `a.cause IS DISTINCT FROM 'format_failed'`;
 
-/** Types are looked up only if the endpoint `e` has both accepted and rejected something. Unsubscribing from a type ends its rejection. */
+/**
+ * Types are looked up only if the endpoint `e` has both accepted and rejected something. Unsubscribing from a type ends
+ * its rejection.
+ */
 const attemptsSql = (schema: string): string => `
    WITH newest AS MATERIALIZED (
      SELECT * FROM ${schema}.webhook_attempts a WHERE a.endpoint_id = wanted.id ORDER BY a.message_id DESC, a.started_at DESC LIMIT ${mostAttempts}

@@ -5,6 +5,7 @@ import type { EndpointScheme } from './secrets';
 
 /**
  * Why an endpoint is disabled:
+ *
  * - `manual`: by a call of `disable`
  * - `gone`: it answered 410
  * - `failing`: no request succeeded for five days, or as long as the option `endpoints.disableAfter` says
@@ -78,8 +79,8 @@ export interface NewEndpoint extends EndpointSettings, Repeatable {
   /** A new UUID. Repeating the call with the same id creates nothing. Default: generated. */
   readonly id?: string;
   /**
-   * An existing secret that receivers already know: `whsec_…`. If the format has `headers`, it is any text of up to 1,024
-   * characters, and `''` for none. Default: generated.
+   * An existing secret that receivers already know: `whsec_…`. If the format has `headers`, it is any text of up to
+   * 1,024 characters, and `''` for none. Default: generated.
    */
   readonly secret?: string;
   /** Default: `['standard']`. Leave it out if the format has `headers`. */
@@ -95,8 +96,8 @@ export interface EndpointChanges extends Partial<
   /** `null` removes it. */
   readonly description?: string | null;
   /**
-   * Replaces all headers. `true` keeps the value of one, since values can't be read. If `url` changes to another host, all values must be
-   * given again.
+   * Replaces all headers. `true` keeps the value of one, since values can't be read. If `url` changes to another host,
+   * all values must be given again.
    */
   readonly headers?: Readonly<Record<string, string | true>>;
   /** `null` removes the limit. */
@@ -105,7 +106,10 @@ export interface EndpointChanges extends Partial<
 
 export interface CreatedEndpoint {
   readonly endpoint: WebhookEndpoint;
-  /** Can't be read again. Empty if the endpoint existed, unless the call repeats an `idempotencyKey` of the last ten minutes. */
+  /**
+   * Can't be read again. Empty if the endpoint existed, unless the call repeats an `idempotencyKey` of the last ten
+   * minutes.
+   */
   readonly secrets: ShownSecrets;
   /** Whether an earlier call created it. */
   readonly existed: boolean;
@@ -113,8 +117,8 @@ export interface CreatedEndpoint {
 
 export interface Repeatable {
   /**
-   * A random text of 1 to 255 characters, such as a UUID in a hidden field of a form. Calls with the same key act as one, in all
-   * processes, for at least a day.
+   * A random text of 1 to 255 characters, such as a UUID in a hidden field of a form. Calls with the same key act as
+   * one, in all processes, for at least a day.
    */
   readonly idempotencyKey?: string | undefined;
 }

@@ -42,8 +42,8 @@ import { OpenedEndpoints } from './opened-endpoints';
 import { type Shipment, shipmentOfDeliverySql, shipmentsSql } from './shipment.sql';
 
 /**
- * A claim is checked again before the request only if it is older than this, in ms. Its lease can't have expired by then, and a cancel
- * could as well have come just after the check.
+ * A claim is checked again before the request only if it is older than this, in ms. Its lease can't have expired by
+ * then, and a cancel could as well have come just after the check.
  */
 const freshClaim = 250;
 
@@ -64,7 +64,10 @@ export const senderOptions: DeliveryChannelOptions = {
   concurrency: 50,
 };
 
-/** Sends messages to the endpoints of tenants. URL and secrets are read at each attempt, so changes apply to waiting messages too. */
+/**
+ * Sends messages to the endpoints of tenants. URL and secrets are read at each attempt, so changes apply to waiting
+ * messages too.
+ */
 export class EndpointSender {
   /** @internal */
   readonly [tuning]: Tuning = { reads: { name: 'shipments', sql: shipmentOfDeliverySql }, successesWait, filteredKind };
@@ -132,7 +135,8 @@ export class EndpointSender {
       return trigger === 'test' && outcome.kind === formatFailed ? cancelled('test_failed') : outcome;
     };
     const stored = { ...shipment, type: shipment.type, uuid: delivery.payload.message };
-    // The filter comes first, so that a filtered message neither fails at a disabled endpoint nor uses up its rate limit.
+    // The filter comes first, so that a filtered message neither fails at a disabled endpoint nor uses up its rate
+    // limit.
     const wanted = trigger !== 'test' && this.hasFilter(shipment) ? await this.filter(stored, attempt) : undefined;
     if (wanted && 'type' in wanted) return notSent(wanted);
     // Fail instead of waiting: after enabling the endpoint, its failed messages can be sent again.
@@ -169,8 +173,9 @@ export class EndpointSender {
       const took = Math.round(performance.now() - began);
       // Without the claim, nothing was sent. Another worker may log its own attempt.
       const isWithdrawn = result.type === 'unreachable' && result.kind === 'withdrawn';
-      if (!isWithdrawn)
+      if (!isWithdrawn) {
         await log(await this.log.resultOf(shipment.id, delivery.payload.message, request, result, took));
+      }
       return endpointOutcome(result, shipment.now + took);
     });
   }
@@ -205,7 +210,10 @@ export class EndpointSender {
     }));
   }
 
-  /** Turns an error that is the application's fault into a retry. The code or key may be repaired, or another process may have it. */
+  /**
+   * Turns an error that is the application's fault into a retry. The code or key may be repaired, or another process
+   * may have it.
+   */
   private orRetry<T>({ id, type }: Shipment, work: () => T): T | Outcome {
     try {
       return work();

@@ -35,8 +35,9 @@ interface MessageRow {
 /**
  * Cancels the waiting messages of an endpoint that its format filters, in batches.
  *
- * Workers filter one message per attempt. That is too slow where attempts are scarce: a held endpoint gets one probe at a time, and a
- * recovery sends 25 messages per second. Thousands of filtered messages would then delay the few that the endpoint wants.
+ * Workers filter one message per attempt. That is too slow where attempts are scarce: a held endpoint gets one probe at
+ * a time, and a recovery sends 25 messages per second. Thousands of filtered messages would then delay the few that the
+ * endpoint wants.
  */
 export class FilteredBacklog {
   constructor(
@@ -56,7 +57,10 @@ export class FilteredBacklog {
     }
   }
 
-  /** @param endsAt by `performance.now()` @returns how many filtered deliveries it couldn't cancel */
+  /**
+   * @param endsAt by `performance.now()`
+   * @returns how many filtered deliveries it couldn't cancel
+   */
   private async runPass(endpoint: FormatTarget, endsAt: number): Promise<number> {
     let skipped = 0;
     const pending = await this.lanes.pending(laneOf(endpoint), maxDeliveries);
@@ -75,7 +79,10 @@ export class FilteredBacklog {
     return skipped;
   }
 
-  /** Call it when the probe of a held endpoint was filtered. The next probe is due at once, and is a message that the endpoint wants. */
+  /**
+   * Call it when the probe of a held endpoint was filtered. The next probe is due at once, and is a message that the
+   * endpoint wants.
+   */
   async replaceProbe(endpoint: FormatTarget): Promise<void> {
     try {
       await this.discard(endpoint, maxProbeDurationMs);

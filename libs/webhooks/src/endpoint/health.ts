@@ -2,7 +2,10 @@ import type { DisabledReason } from './endpoint-views';
 
 const day = 86_400_000;
 
-/** When the tenant is warned, in ms since the first failure: after one day, after three, and a day before the endpoint is disabled. */
+/**
+ * When the tenant is warned, in ms since the first failure: after one day, after three, and a day before the endpoint
+ * is disabled.
+ */
 const warningTimesMs = (disableAfterMs: number): number[] => [1 * day, 3 * day, disableAfterMs - day];
 
 /** What is known about an endpoint. It is working, failing (`failingSince` is set) or disabled (`disabledFor` is set). */
@@ -32,7 +35,9 @@ export interface Result {
 /**
  * All changes of an endpoint's health. Returns `health` itself if nothing changes.
  *
- * Days count instead of failures: a busy endpoint that is down for an hour fails more often than a quiet one that is gone.
+ * Days count instead of failures: a busy endpoint that is down for an hour fails more often than a quiet one that is
+ * gone.
+ *
  * @param now in ms since 1970
  */
 export function nextHealth(health: Health, event: Action | Result, now: number): Health {
@@ -66,6 +71,9 @@ export function nextHealth(health: Health, event: Action | Result, now: number):
   }
 }
 
-/** Whether the change ends the hold and the backoff of what waits. At a disabled endpoint, that would only fail it sooner. */
+/**
+ * Whether the change ends the hold and the backoff of what waits. At a disabled endpoint, that would only fail it
+ * sooner.
+ */
 export const isRepair = (before: Health, after: Health): boolean =>
   after.version !== before.version && after.disabledFor === null;

@@ -4,7 +4,9 @@ import type { EndpointChanges } from './endpoint-views';
 import { readHeaders } from './read-headers';
 
 /**
- * Fills in the values to keep. They are never sent to another host: a user who can't read the values could receive them by changing the URL.
+ * Fills in the values to keep. They are never sent to another host: a user who can't read the values could receive them
+ * by changing the URL.
+ *
  * @throws WebhookInputError
  */
 export function headersAfter(

@@ -20,7 +20,10 @@ interface Opened extends OpenedEndpoint {
 /** Enough for the endpoints in use at a time. Each takes about 2 KB. */
 const mostOpened = 5_000;
 
-/** Decrypts endpoints, and keeps their URLs and keys in memory until their rows change. `#byId` hides them from `inspect`. */
+/**
+ * Decrypts endpoints, and keeps their URLs and keys in memory until their rows change. `#byId` hides them from
+ * `inspect`.
+ */
 export class OpenedEndpoints {
   readonly #byId = new Map<string, Opened>();
 

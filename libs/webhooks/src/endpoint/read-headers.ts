@@ -10,6 +10,7 @@ const limits = 'an object with at most 20 texts, and 4 KiB in all';
 
 /**
  * Returns custom headers without white space and invisible characters around their names and values.
+ *
  * @param canKeep whether `true` may stand for a stored value
  * @throws WebhookInputError
  */

@@ -27,7 +27,11 @@ const refusals: Readonly<Record<string, Refusal>> = {
   'single-label': ['private', 'must be a public HTTPS address, with a whole host name such as example.com'],
 };
 
-/** Returns an endpoint's URL without what came along when it was pasted. @throws WebhookInputError */
+/**
+ * Returns an endpoint's URL without what came along when it was pasted.
+ *
+ * @throws WebhookInputError
+ */
 export function readUrl(given: unknown, { http, ports }: UrlRules): string {
   if (typeof given !== 'string') return refuse(refusals.malformed!);
   // The HTTP client accepts an international host name only in its composed, lower-case form.

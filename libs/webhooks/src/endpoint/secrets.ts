@@ -32,7 +32,10 @@ export interface Origin {
 /** How long the repeat of a call gets its secret again, in ms. */
 export const shownAgainFor = 600_000;
 
-/** What a tenant needs to verify requests. Returned only by the call that creates the secret, and by its repeats for ten minutes. */
+/**
+ * What a tenant needs to verify requests. Returned only by the call that creates the secret, and by its repeats for ten
+ * minutes.
+ */
 export interface ShownSecrets {
   /** For `standard`: `whsec_…`. For a format with `headers`: the text that it signs with. */
   readonly secret?: string;
@@ -86,7 +89,11 @@ export function newSecret(
   return { ...generated, shared };
 }
 
-/** The text is never trimmed, because receivers sign with each of its characters. @throws WebhookInputError */
+/**
+ * The text is never trimmed, because receivers sign with each of its characters.
+ *
+ * @throws WebhookInputError
+ */
 function checkSecretText(given: unknown, isFromCustomer: boolean): string {
   const minLength = isFromCustomer ? minCustomerTextLength : 0;
   const isText = typeof given === 'string' && !/\p{Surrogate}/u.test(given);
@@ -97,13 +104,18 @@ function checkSecretText(given: unknown, isFromCustomer: boolean): string {
   throw new WebhookInputError('secret', rule, 'secret');
 }
 
-/** The secrets that have not expired. @param secrets newest first @param now in ms since 1970 */
+/**
+ * The secrets that have not expired.
+ *
+ * @param secrets newest first
+ * @param now in ms since 1970
+ */
 const liveSecrets = (secrets: readonly StoredSecret[], now: number): StoredSecret[] =>
   secrets.filter(({ expiresAt }) => expiresAt === undefined || expiresAt > now);
 
 /**
- * Adds the secret `next`. None of the old ones outlives the new overlap: an overlap of 0 disables a leaked secret immediately, even if an
- * earlier rotation gave it longer.
+ * Adds the secret `next`. None of the old ones outlives the new overlap: an overlap of 0 disables a leaked secret
+ * immediately, even if an earlier rotation gave it longer.
  *
  * @param secrets newest first
  * @param now in ms since 1970
@@ -129,6 +141,7 @@ export function rotated(
 
 /**
  * The secret that an earlier rotation by this call made.
+ *
  * @param now in ms since 1970
  * @throws WebhookStateError if it may no longer be shown
  */
@@ -142,7 +155,11 @@ export function rotatedBefore(
   throw new WebhookStateError('This request has rotated the secret already. Rotate again to get a new one.');
 }
 
-/** When the last of the earlier secrets stops signing. @param now in ms since 1970 */
+/**
+ * When the last of the earlier secrets stops signing.
+ *
+ * @param now in ms since 1970
+ */
 export function endOfOverlap(secrets: readonly StoredSecret[], now: number): Date | undefined {
   const ends = liveSecrets(secrets, now).flatMap(({ expiresAt }) => expiresAt ?? []);
   return ends.length === 0 ? undefined : new Date(Math.max(...ends));
@@ -157,8 +174,8 @@ export interface EndpointKeys extends SigningKeys {
 }
 
 /**
- * The keys that sign now. Standard Webhooks sends a signature for each valid secret. `rullst-v1` sends only one: during an
- * overlap it uses the oldest secret, so receivers have until the end of the overlap to add the new one.
+ * The keys that sign now. Standard Webhooks sends a signature for each valid secret. `rullst-v1` sends only one: during
+ * an overlap it uses the oldest secret, so receivers have until the end of the overlap to add the new one.
  *
  * @param secrets newest first
  * @param now in ms since 1970

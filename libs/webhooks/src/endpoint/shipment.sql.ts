@@ -16,8 +16,9 @@ export interface Shipment extends TargetRow, Pick<CurrentRow, 'per_second' | 'he
 }
 
 /**
- * The tenant comes from the endpoint's row, so that a delivery whose lane was changed finds no message. LIMIT keeps the lookup whole: as a
- * plain join among many small tenants, it is planned by the tenant alone, and reads all messages of a large one.
+ * The tenant comes from the endpoint's row, so that a delivery whose lane was changed finds no message. LIMIT keeps the
+ * lookup whole: as a plain join among many small tenants, it is planned by the tenant alone, and reads all messages of
+ * a large one.
  */
 const shipmentSql = (schema: string, endpoint: string, message: string): string => `
 SELECT e.id, e.tenant, to_json(e.schemes)::text AS schemes, e.per_second::float8 AS per_second,

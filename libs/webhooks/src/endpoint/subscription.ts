@@ -34,7 +34,10 @@ export function shownSubscription(stored: readonly string[]): '*' | readonly str
   return stored.filter((entry) => isPattern(entry) || !patternsFor(entry).some((pattern) => entries.has(pattern)));
 }
 
-/** Locks in the order of ids, since processes start together. $1 patterns and $2 types that they match · $3 distinct patterns */
+/**
+ * Locks in the order of ids, since processes start together. $1 patterns and $2 types that they match · $3 distinct
+ * patterns
+ */
 const expandSql = (schema: string): string => {
   const missing = `ARRAY (SELECT DISTINCT m.type FROM unnest($1::text[], $2::text[]) AS m (pattern, type)
                            WHERE m.pattern = ANY (e.event_types) AND m.type <> ALL (e.event_types))`;

@@ -21,7 +21,11 @@ export class FormatError extends Error {
   }
 }
 
-/** Runs a function of the application. @throws FormatError if it throws */
+/**
+ * Runs a function of the application.
+ *
+ * @throws FormatError if it throws
+ */
 export function callApplication<T>(option: string, call: () => T): T {
   try {
     return call();

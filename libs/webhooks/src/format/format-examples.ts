@@ -17,7 +17,10 @@ const exampleEndpoint = { id: exampleUuid, tenant: 'example', url: 'https://exam
 /** Over a second, so that a body with the current time differs even if it counts whole seconds. */
 const secondRenderingDelayMs = 1_100;
 
-/** Renders the catalogue's examples with the application's formats: for the documentation of events, and as a check after the start. */
+/**
+ * Renders the catalogue's examples with the application's formats: for the documentation of events, and as a check
+ * after the start.
+ */
 export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
   private timer: NodeJS.Timeout | undefined;
 

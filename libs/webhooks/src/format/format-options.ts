@@ -7,12 +7,16 @@ const aFunction = like((value) => typeof value === 'function', 'must be a functi
 
 const functions = { filter: aFunction, body: aFunction, headers: aFunction };
 
-/** The rule for the option `endpoints.formats`. It keeps the given objects, because a format may be an instance with methods. */
+/**
+ * The rule for the option `endpoints.formats`. It keeps the given objects, because a format may be an instance with
+ * methods.
+ */
 export const formatsRule: Rule<FormatsByName, FormatsByName> = {
   read(value, at) {
     const formats = object<FormatsByName>('Write formats: { acme: { body, headers } }').read(value, at);
     for (const [name, format] of Object.entries(formats)) {
-      // In an object literal, another key is a misspelt function. An instance of a class has fields that aren't options.
+      // In an object literal, another key is a misspelt function. An instance of a class has fields that aren't
+      // options.
       const fields = isObject(format) && !isPlainObject(format) ? Object.keys(format) : [];
       at.at(name).read(functions, format, undefined, fields);
     }

@@ -42,6 +42,7 @@ export class Formats {
 
   /**
    * Reads the `format` of a new endpoint.
+   *
    * @returns undefined for none
    * @throws WebhookInputError
    */
@@ -55,6 +56,7 @@ export class Formats {
 
   /**
    * Applies an endpoint's format to a message.
+   *
    * @returns undefined if the endpoint has no format
    * @throws FormatError if this process lacks the format
    */
@@ -62,8 +64,9 @@ export class Formats {
     if (!endpoint.format) return undefined;
     const { name, metadata } = endpoint.format;
     const format = this.byName.get(name);
-    if (!format)
+    if (!format) {
       throw new FormatError(`formats.${name}`, 'is missing in this process, but an endpoint has that format');
+    }
     return new FormattedMessage(name, format, {
       uuid: message.uuid,
       tenant: endpoint.tenant,
@@ -73,7 +76,11 @@ export class Formats {
     });
   }
 
-  /** The body that an endpoint gets, for pages. @returns undefined if its format fails */
+  /**
+   * The body that an endpoint gets, for pages.
+   *
+   * @returns undefined if its format fails
+   */
   bodyFor(endpoint: FormatTarget, message: IdentifiedMessage): string | undefined {
     try {
       return this.apply(endpoint, message)?.body() ?? message.body.toString();

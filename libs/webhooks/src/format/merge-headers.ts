@@ -9,8 +9,8 @@ const reasons: Readonly<Record<string, string>> = {
 };
 
 /**
- * Combines sets of headers. A later set overrides an earlier one, regardless of the case of the names. Numbers become text, and
- * `undefined` is left out.
+ * Combines sets of headers. A later set overrides an earlier one, regardless of the case of the names. Numbers become
+ * text, and `undefined` is left out.
  *
  * @param option the function of the application that made one of the sets. The other sets are known to be valid
  * @throws FormatError if a header can't be sent

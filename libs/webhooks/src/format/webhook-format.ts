@@ -58,17 +58,24 @@ export interface SigningContext {
 /**
  * The application's own form of a webhook: who gets it, its body and its signature. Register it in `endpoints.formats`.
  *
- * The functions are synchronous, and run again for each attempt. If one throws, nothing is sent, and the message is retried.
+ * The functions are synchronous, and run again for each attempt. If one throws, nothing is sent, and the message is
+ * retried.
  */
 export interface WebhookFormat<C extends Catalog = any> {
   /**
-   * Whether the endpoint gets this message. Tests aren't filtered. Customers can change `metadata` and may see `data`, so only the
-   * tenant keeps data from them.
+   * Whether the endpoint gets this message. Tests aren't filtered. Customers can change `metadata` and may see `data`,
+   * so only the tenant keeps data from them.
    */
   filter?(this: void, message: MessageContext & CatalogEvent<C>): boolean;
-  /** The body of the request. Default: JSON with `type`, `timestamp` and `data`. A message published as `body` bypasses it. */
+  /**
+   * The body of the request. Default: JSON with `type`, `timestamp` and `data`. A message published as `body` bypasses
+   * it.
+   */
   body?(this: void, message: MessageContext & (CatalogEvent<C> | TestEvent<C>)): string;
-  /** The headers of the request, instead of the Standard Webhooks signature. With it, an endpoint's secret can be any text. */
+  /**
+   * The headers of the request, instead of the Standard Webhooks signature. With it, an endpoint's secret can be any
+   * text.
+   */
   headers?(
     this: void,
     message: MessageContext & SigningContext & (CatalogEvent<C> | TestEvent<C>),

@@ -15,7 +15,10 @@ import type { WebhookReceivers } from '../receive/webhook-receivers';
 import type { WebhookVerifier } from '../receive/webhook-verifier';
 import type { WebhookInbox } from './webhook-inbox';
 
-/** Between two tries to connect or to store, in ms. Up to as much again is added, since replicas lose their broker together. */
+/**
+ * Between two tries to connect or to store, in ms. Up to as much again is added, since replicas lose their broker
+ * together.
+ */
 const retryAfter = 500;
 /** How long a shutdown waits for the message that is being stored, in ms. Without its acknowledgement, it arrives again. */
 const stopPatience = 5_000;
@@ -92,7 +95,10 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
     });
   }
 
-  /** Holds the message until it has a place. Returning it to the broker would use up its deliveries, and could change the order. */
+  /**
+   * Holds the message until it has a place. Returning it to the broker would use up its deliveries, and could change
+   * the order.
+   */
   private async take(
     { source, limit }: WebhookVerifier,
     ...[message, setAside, lost]: Parameters<MessageSink['take']>

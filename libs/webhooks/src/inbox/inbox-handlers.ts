@@ -20,7 +20,10 @@ interface Reference {
   readonly stored: string;
   readonly id: string;
   readonly kind?: string | undefined;
-  /** One of the handler's functions failed when the message was stored, so the delivery lacks its key, tenant, priority or time. */
+  /**
+   * One of the handler's functions failed when the message was stored, so the delivery lacks its key, tenant, priority
+   * or time.
+   */
   readonly isUnkeyed?: true;
   /** Set if the kind could not be read. Each attempt tries again. */
   readonly unreadField?: CheckedMessage['unreadField'];
@@ -28,7 +31,11 @@ interface Reference {
   readonly selectedBy?: string | undefined;
 }
 
-/** The deliveries of the handlers that select a message. @param stored id of its row */
+/**
+ * The deliveries of the handlers that select a message.
+ *
+ * @param stored id of its row
+ */
 export function draftsFor(handlers: readonly Handler[], message: CheckedMessage, stored: string): DeliveryDraft[] {
   const { id, unreadField } = message;
   return handlers.flatMap((handler) => {

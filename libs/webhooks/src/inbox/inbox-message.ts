@@ -13,7 +13,10 @@ export interface InboxMessage {
   /** What handlers select by. Default: the field `type` of a JSON body. */
   readonly kind?: string | undefined;
   readonly body: Uint8Array;
-  /** Each handler gets messages with the same key in the order in which they were stored. A handler's own `orderingKey` replaces it. */
+  /**
+   * Each handler gets messages with the same key in the order in which they were stored. A handler's own `orderingKey`
+   * replaces it.
+   */
   readonly orderingKey?: string | undefined;
   /** Values that handlers get as `message.headers`. They are stored encrypted. */
   readonly headers?: Readonly<Record<string, string | undefined>> | undefined;
@@ -27,7 +30,10 @@ export interface CheckedMessage extends InboxMessage {
   readonly unreadField: 'type' | 'action' | undefined;
 }
 
-/** @param limit of the body, in bytes @throws WebhookInboxError */
+/**
+ * @param limit of the body, in bytes
+ * @throws WebhookInboxError
+ */
 export function checkMessage(message: InboxMessage, limit: number): CheckedMessage {
   const { source, id, orderingKey, scheme } = message as InboxMessage & { readonly scheme?: string };
   const refuse = (field: string, rule: string): never => {

@@ -11,8 +11,9 @@ import type { WebhookVerifier } from '../receive/webhook-verifier';
 import { WebhookInbox } from './webhook-inbox';
 
 /**
- * Serves the senders that have a `path`, and has the bodies of all webhooks read before the application's parsers. The routes belong to no
- * controller: a factory supplies their paths too late for one, and a global guard or filter would change their answers.
+ * Serves the senders that have a `path`, and has the bodies of all webhooks read before the application's parsers. The
+ * routes belong to no controller: a factory supplies their paths too late for one, and a global guard or filter would
+ * change their answers.
  */
 @Injectable()
 export class InboxRoutes {
@@ -27,7 +28,11 @@ export class InboxRoutes {
     private readonly inbox: WebhookInbox,
   ) {}
 
-  /** Call it before Nest adds the routes of controllers, so that none with a wildcard takes ours. @throws WebhookConfigurationError */
+  /**
+   * Call it before Nest adds the routes of controllers, so that none with a wildcard takes ours.
+   *
+   * @throws WebhookConfigurationError
+   */
   beforeControllers(): void {
     const adapter = this.host.httpAdapter;
     const senders = this.receivers.all().filter(({ path }) => path);
@@ -37,8 +42,9 @@ export class InboxRoutes {
     if (adapter.getType() === 'fastify') readFastifyBodies(adapter.getInstance());
     requireDistinctPaths(senders);
     // Express takes the first route that matches, so `hooks/stripe` must come before `hooks/:tenant`.
-    for (const sender of senders.toSorted((a, b) => (patternOf(a) < patternOf(b) ? -1 : 1)))
+    for (const sender of senders.toSorted((a, b) => (patternOf(a) < patternOf(b) ? -1 : 1))) {
       this.serve(adapter, sender);
+    }
   }
 
   /** @throws WebhookConfigurationError */

@@ -8,7 +8,8 @@ export const headersPlace = (source: string, id: string): string[] => ['inbox he
 /**
  * Stores a message with its receipt. Returns no row for a duplicate.
  *
- * $2 to $6 as for {@link acceptSql} · $7 id · $8 ids of its deliveries · $9 id of the storage key · $10 sealed body · $11 sealed headers, or null
+ * $2 to $6 as for {@link acceptSql} · $7 id · $8 ids of its deliveries · $9 id of the storage key · $10 sealed body ·
+ * $11 sealed headers, or null
  */
 export const storeOnce = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -31,8 +32,8 @@ export const bodySql = (schema: string): string =>
 const batchSize = 1_000;
 
 /**
- * Deletes messages whose deliveries have all succeeded or were deleted, since no handler can run for them again. The others are looked at
- * again after a quarter of their age, so that a large backlog isn't read in every pass.
+ * Deletes messages whose deliveries have all succeeded or were deleted, since no handler can run for them again. The
+ * others are looked at again after a quarter of their age, so that a large backlog isn't read in every pass.
  */
 const messagesSql = (schema: string): string => `
 WITH due AS MATERIALIZED (

@@ -4,7 +4,10 @@ import { like, OptionPath } from '../../../options/src';
 import { WebhookConfigurationError } from '../errors';
 
 export interface ReceivedOptions<Payload> {
-  /** Turns the body into the handler's payload. If it throws, the delivery fails with `invalid_body`. Default: parses JSON. */
+  /**
+   * Turns the body into the handler's payload. If it throws, the delivery fails with `invalid_body`. Default: parses
+   * JSON.
+   */
   readonly parse?: (body: Buffer) => Payload;
 }
 
@@ -14,12 +17,12 @@ const parseJson = (body: Buffer): unknown => JSON.parse(new TextDecoder().decode
 
 /**
  * Selects messages of the inbox for `@DeliveryHandler`.
- * @example
- * @DeliveryHandler(received<Stripe.InvoicePaidEvent>('stripe', 'invoice.paid'), { name: 'credits' })
+ *
  * @param source a sender in the option `receive`
- * @param kind default: all messages of the sender. For GitHub, an event such as `issues`, or one of its actions: `issues.opened`.
- *   Between dots, `*` matches one word, `#` any number of words, and a last `>` at least one
+ * @param kind default: all messages of the sender. For GitHub, an event such as `issues`, or one of its actions:
+ *   `issues.opened`. Between dots, `*` matches one word, `#` any number of words, and a last `>` at least one
  * @throws WebhookConfigurationError
+ * @DeliveryHandler(received<Stripe.InvoicePaidEvent>('stripe', 'invoice.paid'), { name: 'credits' })
  */
 export function received<Payload = unknown>(
   source: string,

@@ -14,7 +14,10 @@ export interface Selected {
   readonly isUncertain?: true;
 }
 
-/** The first of a handler's selections that wants a message. If its kind is in a body that is not JSON, their parsers get to read it. */
+/**
+ * The first of a handler's selections that wants a message. If its kind is in a body that is not JSON, their parsers
+ * get to read it.
+ */
 export function select(
   selections: readonly InboxSelection[],
   { kind, kinds, unreadField, body }: Pick<CheckedMessage, 'kind' | 'kinds' | 'unreadField' | 'body'>,

@@ -7,7 +7,10 @@ import type { Noted } from '../receive/sender-log';
 const writeAfter = 2_000;
 const retryAfter = 30_000;
 
-/** $1 JSON: a list of {@link Noted}, with `age` in ms, so that the times are by the database's clock. Sorted against deadlocks. */
+/**
+ * $1 JSON: a list of {@link Noted}, with `age` in ms, so that the times are by the database's clock. Sorted against
+ * deadlocks.
+ */
 const writeSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_senders AS s (source, outcome, reason, kind, count, first_at, last_at, streak, streak_since, problem)
 SELECT n.source, n.outcome, n.reason, n.kind, n.count, t.at, t.at, n.count, t.at, n.problem
@@ -22,7 +25,10 @@ SELECT n.source, n.outcome, n.reason, n.kind, n.count, t.at, t.at, n.count, t.at
            FROM (SELECT s.streak IS NOT NULL AND s.last_at > excluded.last_at - ${longestGap} AND NOT EXISTS (
                    SELECT FROM ${schema}.webhook_senders a WHERE ${endsStreak} AND a.last_at >= s.streak_since) AS goes_on) run)`;
 
-/** Writes the results of each sender's requests to `webhook_senders`, where all processes can see it. A crash loses the last seconds. */
+/**
+ * Writes the results of each sender's requests to `webhook_senders`, where all processes can see it. A crash loses the
+ * last seconds.
+ */
 export class SenderStates {
   private readonly unwritten = new Map<string, Noted>();
   private readonly loop = new Loop(() => this.write());

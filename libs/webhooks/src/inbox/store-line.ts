@@ -4,8 +4,8 @@ import { RequestTimeoutError } from '../../../queue/src';
 const [patience, patienceInOutage] = [60_000, 5_000];
 
 /**
- * The line in front of the inbox's connections. In the pool's own, a burst of large messages would time out although PostgreSQL works, and
- * GitHub doesn't send a message again.
+ * The line in front of the inbox's connections. In the pool's own, a burst of large messages would time out although
+ * PostgreSQL works, and GitHub doesn't send a message again.
  */
 export class StoreLine {
   private readonly waiting: (() => void)[] = [];

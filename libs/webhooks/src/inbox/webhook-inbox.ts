@@ -77,8 +77,9 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
   }
 
   /**
-   * Stores a message in a separate transaction, and resolves after the commit. The options `path` and `from` call it. In a route or
-   * consumer of your own, wait for it before you answer or acknowledge.
+   * Stores a message in a separate transaction, and resolves after the commit. The options `path` and `from` call it.
+   * In a route or consumer of your own, wait for it before you answer or acknowledge.
+   *
    * @throws WebhookInboxError, WebhookConfigurationError. Nest answers both with 500, so that the sender tries again
    */
   async store(message: InboxMessage): Promise<StoredMessage> {
@@ -140,7 +141,11 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     );
   }
 
-  /** Found on first use, since a consumer may start before this module's hook has run. @throws WebhookConfigurationError */
+  /**
+   * Found on first use, since a consumer may start before this module's hook has run.
+   *
+   * @throws WebhookConfigurationError
+   */
   private senders(): ReadonlyMap<string, readonly Handler[]> {
     if (this.bySender) return this.bySender;
     const { handlers, receivers, keyring } = this.parts;

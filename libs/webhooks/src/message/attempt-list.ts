@@ -23,7 +23,10 @@ SELECT a.message_id, a.started_at FROM ${schema}.webhook_attempts a
  WHERE a.endpoint_id = $1 AND (a.message_id, a.started_at) < ($2::uuid, $3::timestamptz)
  ORDER BY a.message_id DESC, a.started_at DESC OFFSET $4::integer - 1 LIMIT 1`;
 
-/** $1 tenant · $2 endpoint · $3 only failed · $4 $5 start and $6 $7 end of the window · $8 $9 last attempt of the previous page */
+/**
+ * $1 tenant · $2 endpoint · $3 only failed · $4 $5 start and $6 $7 end of the window · $8 $9 last attempt of the
+ * previous page
+ */
 const pageSql = (schema: string): string => `
 SELECT a.message_id, m.type, m.subject, a.started_at, ${attemptJson} AS attempt
   FROM (SELECT * FROM ${schema}.webhook_attempts a
@@ -44,8 +47,8 @@ interface Row {
 }
 
 /**
- * Lists the attempts of an endpoint by time. The only index is by message, since another one would slow down every send. So the list
- * takes windows of that index, those of the newest messages first, and sorts each of them.
+ * Lists the attempts of an endpoint by time. The only index is by message, since another one would slow down every
+ * send. So the list takes windows of that index, those of the newest messages first, and sorts each of them.
  */
 export class AttemptList {
   constructor(
@@ -53,7 +56,10 @@ export class AttemptList {
     private readonly details: AttemptDetails,
   ) {}
 
-  /** @param endpoint of the same tenant. @throws WebhookInputError */
+  /**
+   * @param endpoint of the same tenant.
+   * @throws WebhookInputError
+   */
   async page(
     tenant: string,
     endpoint: string,

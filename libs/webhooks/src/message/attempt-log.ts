@@ -47,8 +47,8 @@ export interface LoggedAttempt {
 export type ShownResult = Pick<LoggedAttempt, 'duration' | 'status' | 'error' | 'cause' | 'detail'>;
 
 /**
- * Writes attempts for tenants, successes included, in batches. If the process crashes, the last batch is missing in the log. The
- * state of the deliveries doesn't depend on it.
+ * Writes attempts for tenants, successes included, in batches. If the process crashes, the last batch is missing in the
+ * log. The state of the deliveries doesn't depend on it.
  */
 export class AttemptLog implements BeforeApplicationShutdown {
   private readonly logger = new Logger('Webhooks');
@@ -67,16 +67,23 @@ export class AttemptLog implements BeforeApplicationShutdown {
     seam.afterDrain(() => this.flush());
   }
 
-  /** Resolves immediately. During a shutdown, it resolves when the attempt is written, and workers wait for that before they stop. */
+  /**
+   * Resolves immediately. During a shutdown, it resolves when the attempt is written, and workers wait for that before
+   * they stop.
+   */
   async add(attempt: LoggedAttempt): Promise<void> {
     this.waiting.push(attempt);
     if (this.stopping) return this.flush();
     const isQuiet = !attempt.manual && attempt.status !== null && isAccepted(attempt.status);
-    if (performance.now() >= this.restsUntil)
+    if (performance.now() >= this.restsUntil) {
       this.loop.wake(isQuiet && this.waiting.length < maxBatch ? successesWait : gatherFor);
+    }
   }
 
-  /** What is logged of a request. A failed connection has no duration, which would tell a closed port from an unknown host. */
+  /**
+   * What is logged of a request. A failed connection has no duration, which would tell a closed port from an unknown
+   * host.
+   */
   resultOf(
     endpoint: string,
     message: string,

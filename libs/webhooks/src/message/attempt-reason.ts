@@ -21,7 +21,10 @@ export function tlsProblemOf(error: string): TlsProblem | undefined {
   return cause === 'tls' ? detail : undefined;
 }
 
-/** What tenants see of a cause. Everything that prevented a connection is one reason, so that endpoints can't be used to look for internal hosts. */
+/**
+ * What tenants see of a cause. Everything that prevented a connection is one reason, so that endpoints can't be used to
+ * look for internal hosts.
+ */
 export function reasonOf(error: string): Exclude<AttemptReason, 'answered'> {
   const { cause, detail } = readFailure(error);
   return cause === 'tls' ? 'certificate' : cause === 'answer' ? 'not_connected' : detail;

@@ -40,7 +40,10 @@ const mostAttempts = 10_000;
 /** SQL: an attempt `a` was a request whose result says something about the endpoint. */
 export const isRequestSql = `coalesce(a.error, '') NOT IN ('disabled', 'interrupted')`;
 
-/** A row for each bucket with requests, and one with a null `step` for all. Times in ms. $1 endpoint · $2 step · $3 steps */
+/**
+ * A row for each bucket with requests, and one with a null `step` for all. Times in ms. $1 endpoint · $2 step · $3
+ * steps
+ */
 const statisticsSql = (schema: string): string => `
 WITH newest AS MATERIALIZED (
   SELECT date_part('epoch', a.started_at) * 1000 AS at, a.duration, a.status, a.error FROM ${schema}.webhook_attempts a
@@ -65,7 +68,11 @@ interface Row {
   readonly p95: number | null;
 }
 
-/** The caller checks whose endpoint it is. @throws WebhookInputError */
+/**
+ * The caller checks whose endpoint it is.
+ *
+ * @throws WebhookInputError
+ */
 export async function attemptStatistics(
   { schema, database }: TenantTables,
   endpoint: string,

@@ -26,7 +26,11 @@ export interface CheckedMessage {
   readonly content: CheckedContent;
 }
 
-/** A message that a list repeats under the same key is the same object in the result. @throws WebhookInputError */
+/**
+ * A message that a list repeats under the same key is the same object in the result.
+ *
+ * @throws WebhookInputError
+ */
 export function checkMessages(given: readonly unknown[], rules: MessageRules): CheckedMessage[] {
   const refuse = (limit: string): never => {
     throw new WebhookInputError('list of messages', `at most ${limit}; publish it in parts`, 'messages');
@@ -52,7 +56,10 @@ export function checkMessages(given: readonly unknown[], rules: MessageRules): C
   });
 }
 
-/** @param path begins the names in errors. @throws WebhookInputError */
+/**
+ * @param path begins the names in errors.
+ * @throws WebhookInputError
+ */
 export function checkMessage(given: unknown, { eventTypes, maxSize }: MessageRules, path = ''): CheckedMessage {
   if (!isObject(given)) throw new WebhookInputError(path.slice(0, -1) || 'message', 'an object', 'message');
   const { tenant, type, key, subject, data, body } = given as Content & Record<'tenant' | 'key' | 'subject', unknown>;
@@ -72,7 +79,11 @@ function unknownTypeRule(given: unknown, known: ReadonlySet<string>): string {
   return `in the catalogue (${Array.isArray(type) ? 'a list' : shown(type)} is not${nearest})`;
 }
 
-/** Checks a key or a subject. @throws WebhookInputError */
+/**
+ * Checks a key or a subject.
+ *
+ * @throws WebhookInputError
+ */
 export function optionalName(given: unknown, field: 'key' | 'subject', path = ''): string | undefined {
   if (given === undefined || given === null) return undefined;
   const value = integerAsText(given);

@@ -6,8 +6,8 @@ import { byIndexes, firstAttempt, lastOfAttemptsSql } from './batches';
 const batchSize = 1_000;
 
 /**
- * Deletes old messages whose deliveries have been deleted. It walks along the primary key, tenant by tenant, and needs no further
- * index. Returns the last message of a full batch. $1 age in ms · $2 after this tenant · $3 and message
+ * Deletes old messages whose deliveries have been deleted. It walks along the primary key, tenant by tenant, and needs
+ * no further index. Returns the last message of a full batch. $1 age in ms · $2 after this tenant · $3 and message
  */
 const messagesSql = (schema: string): string => `
 WITH RECURSIVE t AS (
@@ -32,8 +32,8 @@ WITH RECURSIVE t AS (
 SELECT tenant, id FROM old ORDER BY tenant, id OFFSET ${batchSize - 1}`;
 
 /**
- * Deletes old attempts, and those of endpoints that were removed. Returns the last attempt of a full batch. $1 age in ms · $2 after this
- * endpoint, $3 message · $4 and time
+ * Deletes old attempts, and those of endpoints that were removed. Returns the last attempt of a full batch. $1 age in
+ * ms · $2 after this endpoint, $3 message · $4 and time
  */
 const attemptsSql = (schema: string): string => `
 WITH RECURSIVE e AS (
@@ -66,15 +66,18 @@ WITH old AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count FROM deleted`;
 
-/** SQL for the smallest UUID of version 7 of a time, which is given as an age in ms. As a subquery, it can bound an index scan. */
+/**
+ * SQL for the smallest UUID of version 7 of a time, which is given as an age in ms. As a subquery, it can bound an
+ * index scan.
+ */
 function idBefore(age: string): string {
   const ms = `(date_part('epoch', clock_timestamp()) * 1000 - ${age}::float8)::bigint`;
   return `(SELECT rpad(lpad(to_hex(${ms}), 12, '0') || '70008', 32, '0')::uuid)`;
 }
 
 /**
- * Runs a statement batch by batch. Each continues after the row that the last one returned, so that rows which stay, and deleted ones in
- * the index, are read once per pass.
+ * Runs a statement batch by batch. Each continues after the row that the last one returned, so that rows which stay,
+ * and deleted ones in the index, are read once per pass.
  */
 function walk(text: string, keep: number, start: object): CleanUpBatch {
   let after = start;
@@ -86,7 +89,11 @@ function walk(text: string, keep: number, start: object): CleanUpBatch {
   };
 }
 
-/** The clean-up of messages, attempts and limits. @param keep age of messages and attempts, in ms */
+/**
+ * The clean-up of messages, attempts and limits.
+ *
+ * @param keep age of messages and attempts, in ms
+ */
 export const cleanUpOf = (schema: string, keep: number): CleanUpBatch[] => [
   walk(messagesSql(schema), keep, { tenant: '', id: NIL }),
   walk(attemptsSql(schema), keep, firstAttempt),

@@ -20,7 +20,11 @@ export interface CheckedContent {
   readonly size: number;
   /** Whether it is the application's own body, and could be taken for an envelope. */
   readonly mimicsEnvelope: boolean;
-  /** The bytes that every endpoint without a format gets, in every attempt. @param time in ms since 1970 */
+  /**
+   * The bytes that every endpoint without a format gets, in every attempt.
+   *
+   * @param time in ms since 1970
+   */
   bodyAt(time: number): Buffer;
   /** Whether another body has the same content. The envelopes of equal data differ in their timestamp. */
   isSameAs(other: Buffer): boolean;
@@ -41,8 +45,9 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
     refuse(path + field, `small enough for a body of ${limit} bytes (the option endpoints.maxMessageSize)`);
   if (body !== undefined) {
     if (body instanceof Uint8Array && body.length > limit) tooLarge();
-    if (!(body instanceof Uint8Array && isJson(body)))
+    if (!(body instanceof Uint8Array && isJson(body))) {
       refuse(`${path}body`, 'the bytes of one valid JSON text in UTF-8');
+    }
     const bytes = Buffer.from(body);
     return {
       type,

@@ -5,8 +5,8 @@ import { v7 as uuidv7 } from 'uuid';
 const smallCorrection = 1_000;
 
 /**
- * The database's time, as far as its answers have told. A message needs its time before it is stored, since the id and the sealed
- * body contain it. `webhook_publish` refuses a time that is off.
+ * The database's time, as far as its answers have told. A message needs its time before it is stored, since the id and
+ * the sealed body contain it. `webhook_publish` refuses a time that is off.
  */
 export class DatabaseClock {
   /** From `performance.now()` to the database's time. */
@@ -22,8 +22,8 @@ export class DatabaseClock {
   }
 
   /**
-   * A UUID of version 7 with the time that {@link now} returned last. `v7()` alone never goes back: after the clock of the process was
-   * ahead once, all further ids would be.
+   * A UUID of version 7 with the time that {@link now} returned last. `v7()` alone never goes back: after the clock of
+   * the process was ahead once, all further ids would be.
    */
   newId(): string {
     return uuidv7({ msecs: this.last, seq: (this.sequence += 1) });
@@ -31,6 +31,7 @@ export class DatabaseClock {
 
   /**
    * Moves the clock as little as possible, so that it showed `time` between question and answer.
+   *
    * @param askedAt by `performance.now()`
    */
   correct(time: number, askedAt: number): void {

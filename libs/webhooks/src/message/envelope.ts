@@ -12,7 +12,10 @@ const maxStartBytes = 256;
 /** Replaces the last 32 bits of an id, which are random otherwise. */
 const ownBodyMark = 'b0d1b0d1';
 
-/** @param time in ms since 1970 @param json the data as JSON */
+/**
+ * @param time in ms since 1970
+ * @param json the data as JSON
+ */
 export const envelopeOf = (type: string, time: number, test: true | undefined, json: string): string =>
   `${JSON.stringify({ type, timestamp: new Date(time), test }).slice(0, -1)},"data":${json}}`;
 

@@ -28,8 +28,8 @@ SELECT count(*) FROM (
    ORDER BY d.id FOR UPDATE) locked`;
 
 /**
- * Deletes messages with their deliveries, and returns the endpoints that they were sent to. The outcome of an attempt in flight is
- * dropped. $1 tenant · $2 after this message
+ * Deletes messages with their deliveries, and returns the endpoints that they were sent to. The outcome of an attempt
+ * in flight is dropped. $1 tenant · $2 after this message
  */
 const messagesSql = (schema: string): string => `
 WITH gone AS MATERIALIZED (${nextMessagesSql(schema)} FOR UPDATE
@@ -41,7 +41,10 @@ WITH gone AS MATERIALIZED (${nextMessagesSql(schema)} FOR UPDATE
 SELECT (SELECT id FROM gone ORDER BY id OFFSET ${batchSize - 1}) AS last,
        to_jsonb(ARRAY (SELECT lane FROM deliveries UNION SELECT o.value->>0 FROM gone, jsonb_each(gone.outcomes) o)) AS lanes`;
 
-/** What the queue knows about the tenant's endpoints as receivers, including removed ones. Only 1.0.0-rc.1 names the tenant in a hold. $1 tenant */
+/**
+ * What the queue knows about the tenant's endpoints as receivers, including removed ones. Only 1.0.0-rc.1 names the
+ * tenant in a hold. $1 tenant
+ */
 const receiversSql = (schema: string): string => `
 WITH lanes AS (DELETE FROM ${schema}.delivery_lanes WHERE channel = 'webhooks' AND tenant = $1 RETURNING lane),
      receivers AS (DELETE FROM ${schema}.delivery_receivers WHERE channel = 'webhooks' AND tenant = $1 RETURNING lane)
@@ -79,8 +82,9 @@ UPDATE ${schema}.events e SET payload = e.payload - 'tenant'
  WHERE starts_with(e.type, 'webhook_endpoint_') AND e.payload->>'tenant' = $1`;
 
 /**
- * Deletes everything that is stored for a tenant, in short transactions that read only its own rows. Each batch continues where the
- * last one ended, since deleted rows stay in an index until VACUUM. Clean-up deletes the attempts that end just now.
+ * Deletes everything that is stored for a tenant, in short transactions that read only its own rows. Each batch
+ * continues where the last one ended, since deleted rows stay in an index until VACUUM. Clean-up deletes the attempts
+ * that end just now.
  */
 export async function forgetTenant({ database, schema }: TenantTables, tenant: string): Promise<void> {
   const transaction = <T>(work: (run: WorkerStatement) => Promise<T>): Promise<T> =>

@@ -13,8 +13,8 @@ export const bodySql = (schema: string): string =>
   `SELECT m.body FROM ${schema}.webhook_messages m WHERE m.tenant = $1 AND m.id = $2::uuid`;
 
 /**
- * Reads large bodies one at a time. In a batch, a hundred of 1 MiB would be 200 MB of text on the heap, and the small messages of other
- * tenants would wait for all of them.
+ * Reads large bodies one at a time. In a batch, a hundred of 1 MiB would be 200 MB of text on the heap, and the small
+ * messages of other tenants would wait for all of them.
  */
 export class LargeBodies {
   private readonly turns = new Turns();

@@ -13,8 +13,8 @@ const columns = [
 ];
 
 /**
- * Where a spreadsheet would begin a formula: at the start of a cell, also with full-width signs. Where the separator of lists is a
- * semicolon or a tab, it ignores our quotes, and begins cells within ours.
+ * Where a spreadsheet would begin a formula: at the start of a cell, also with full-width signs. Where the separator of
+ * lists is a semicolon or a tab, it ignores our quotes, and begins cells within ours.
  */
 const formulaStart = /(?<=^|[;\t\r\n])(?=[\s"\p{Cc}\p{Cf}]*[=+\-@＝＋－＠])|^(?=[\t\r\n])/gu;
 
@@ -29,8 +29,9 @@ const lineOf = (cells: readonly string[]): string => `${cells.map(cellOf).join('
 const timeOf = (at: Date | undefined): string => at?.toISOString().slice(0, 19).replace('T', ' ') ?? '';
 
 /**
- * A line for each message at each endpoint, as in RFC 4180. It reads a page whenever the last one has been taken, and holds no
- * connection in between.
+ * A line for each message at each endpoint, as in RFC 4180. It reads a page whenever the last one has been taken, and
+ * holds no connection in between.
+ *
  * @param descriptions by endpoint
  */
 export async function* messagesAsCsv(

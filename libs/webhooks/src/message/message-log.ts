@@ -11,12 +11,16 @@ import { findMessages, type Matches } from './message-search';
 import type { TenantTables } from './tenant-tables';
 import type { MessageDetail, MessageFilter, MessageState, MessageSummary, WebhookPage } from './message-views';
 
-/** Rows to look through for a page, if not all of them match. A state that never occurs would otherwise take as long as the table. */
+/**
+ * Rows to look through for a page, if not all of them match. A state that never occurs would otherwise take as long as
+ * the table.
+ */
 const mostLooked = 1_000;
 
 /**
- * The state of a message at each endpoint is that of its newest delivery. When a delivery is deleted, a trigger stores its outcome with
- * the message. The log of attempts may have gaps; it only speaks for deliveries that were deleted before the trigger existed.
+ * The state of a message at each endpoint is that of its newest delivery. When a delivery is deleted, a trigger stores
+ * its outcome with the message. The log of attempts may have gaps; it only speaks for deliveries that were deleted
+ * before the trigger existed.
  */
 const statesSql = (schema: string): string => `
   SELECT coalesce(jsonb_agg(jsonb_build_object('endpointId', e.id, 'dueAt', d.due_at, 'state',
@@ -44,8 +48,9 @@ const ownSql = (schema: string): string => `
 own AS MATERIALIZED (SELECT e.id FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND ($2::uuid IS NULL OR e.id = $2))`;
 
 /**
- * Newest first. $3 before this id · $4 from this id · $5 rows to look through · $6 type or null · $7 JSON that the states contain, or
- * null · $8 limit · $9 subject or null · $10 only these ids, or null
+ * Newest first. $3 before this id · $4 from this id · $5 rows to look through · $6 type or null · $7 JSON that the
+ * states contain, or null · $8 limit · $9 subject or null · $10 only these ids, or null
+ *
  * @param and a further condition on `m`
  */
 const listSql = (schema: string, and: string): string => `
@@ -62,8 +67,8 @@ SELECT m.id, m.type, m.subject, m.key, states.endpoints
  LIMIT $8`;
 
 /**
- * The last row that {@link listSql} looked at, if there may be more. $1 tenant · $2 before this id · $3 from this id · $4 rows · $5 subject or
- * null
+ * The last row that {@link listSql} looked at, if there may be more. $1 tenant · $2 before this id · $3 from this id ·
+ * $4 rows · $5 subject or null
  */
 const lookedSql = (schema: string): string => `
 SELECT m.id FROM ${schema}.webhook_messages m
@@ -128,7 +133,10 @@ export class MessageLog {
     private readonly details: AttemptDetails,
   ) {}
 
-  /** @param endpoint of the same tenant. @throws WebhookInputError */
+  /**
+   * @param endpoint of the same tenant.
+   * @throws WebhookInputError
+   */
   async list(
     tenant: string,
     endpoint: string | undefined,

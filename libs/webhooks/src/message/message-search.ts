@@ -10,6 +10,7 @@ const longestSearch = 1_000;
 
 /**
  * What a search text may mean. Keys and subjects are compared exactly, with and without what surrounds a pasted text.
+ *
  * @returns undefined for an empty text
  * @throws WebhookInputError
  */
@@ -37,7 +38,10 @@ export interface MessageRange {
   readonly limit: number | null;
 }
 
-/** The ids of the newest messages that match. One branch per index: with OR, PostgreSQL would read all matches, or all messages. */
+/**
+ * The ids of the newest messages that match. One branch per index: with OR, PostgreSQL would read all matches, or all
+ * messages.
+ */
 export async function findMessages(
   run: WorkerStatement,
   schema: string,

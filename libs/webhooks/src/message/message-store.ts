@@ -63,7 +63,10 @@ interface Statements {
   readonly one: GuardedStatement;
 }
 
-/** A call is repeated if the clock was off, without its duplicates, and if a key became free. Only races cause more than three. */
+/**
+ * A call is repeated if the clock was off, without its duplicates, and if a key became free. Only races cause more than
+ * three.
+ */
 const mostCalls = 20;
 
 /** Stores messages with their deliveries. Only one statement writes, so a COMMIT can't fall between the two. */
@@ -127,8 +130,9 @@ export class MessageStore {
       }
       const open = [...call.messages.values()].filter((message) => !results.has(message));
       if (open.length === 0) return results;
-      if (calls === mostCalls)
+      if (calls === mostCalls) {
         throw new WebhookStateError('Other transactions keep changing the messages with these keys. Try again.');
+      }
       // The clock has just been set. A slow statement of the caller in between must not look like a wrong one.
       call = this.callOf(open, false);
       text = await callIn(tx, call);

@@ -7,10 +7,11 @@ export interface WebhookPage<T> {
 
 /**
  * The result of an attempt, as tenants may see it:
+ *
  * - `answered`: with `status`
  * - `no_answer`: connected, but no response in time
- * - `not_connected`: the address is unknown, refused the connection or may not be used. The duration is withheld, since it would
- *   tell these apart
+ * - `not_connected`: the address is unknown, refused the connection or may not be used. The duration is withheld, since
+ *   it would tell these apart
  * - `certificate`: TLS failed; see `tls`
  * - `closed`: the connection was closed during the request
  * - `disabled`: not sent, because the endpoint was disabled
@@ -27,6 +28,7 @@ export type AttemptReason =
 
 /**
  * Why TLS failed:
+ *
  * - `expired`, `not_yet_valid`, `self_signed`: the certificate
  * - `wrong_name`: the certificate is for another host
  * - `incomplete_chain`: the server sent no intermediate certificate that leads to a public authority
@@ -119,7 +121,10 @@ export interface MessageSummary {
 }
 
 export interface MessageDetail extends MessageSummary {
-  /** The exact text that is sent. `undefined` if its storage key is missing from the keyring, or the endpoint's format fails. */
+  /**
+   * The exact text that is sent. `undefined` if its storage key is missing from the keyring, or the endpoint's format
+   * fails.
+   */
   readonly body: string | undefined;
   readonly endpoints: readonly (MessageAtEndpoint & {
     /** Newest first. */
@@ -135,7 +140,10 @@ export interface MessageFilter extends TimeSpan {
   readonly type?: string;
   /** Compared exactly. */
   readonly subject?: string;
-  /** At one of the endpoints, or at `endpoint`. `blocking`: an attempt has failed, and others with the same subject wait for it. */
+  /**
+   * At one of the endpoints, or at `endpoint`. `blocking`: an attempt has failed, and others with the same subject wait
+   * for it.
+   */
   readonly state?: MessageState | 'blocking';
   /** The `next` of the previous page. */
   readonly before?: string;

@@ -18,7 +18,11 @@ interface StoredMessage {
   readonly body: Buffer | string;
 }
 
-/** Opens a message in either format, since workers start before the old ones are converted. @throws SealBrokenError */
+/**
+ * Opens a message in either format, since workers start before the old ones are converted.
+ *
+ * @throws SealBrokenError
+ */
 export function openStoredMessage(keyring: WebhookKeyring, { tenant, id, type, body }: StoredMessage): Message {
   const bytes = typeof body === 'string' ? bytesOf(body) : body;
   if (type !== '') return { kind: type, body: openBody(keyring, tenant, id, bytes) };
@@ -40,7 +44,10 @@ export const storageKeySql = `CASE WHEN type = '' THEN substring(encode(substrin
 /** A body has at most 64 KiB. */
 const batchSize = 200;
 
-/** A role may only publish, or have its rights from before `webhook_reseals` existed. Another process then converts. $1 schema */
+/**
+ * A role may only publish, or have its rights from before `webhook_reseals` existed. Another process then converts. $1
+ * schema
+ */
 const mayResealSql = `
 SELECT bool_and(has_table_privilege($1::text || '.' || name, privilege)) AS allowed
   FROM (VALUES ('webhook_reseals', 'SELECT'), ('webhook_reseals', 'DELETE'), ('webhook_messages', 'SELECT'), ('webhook_messages', 'UPDATE'))

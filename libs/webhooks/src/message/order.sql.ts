@@ -4,7 +4,8 @@ const ofKey = (alias: string, key: string): string =>
   `${alias}.channel = 'webhooks' AND ${alias}.ordering_key = ${key} AND ${unfinished(alias)}`;
 
 /**
- * The newest delivery of messages to each endpoint, if it was skipped or has a place in an order. $1 tenant · $2 messages
+ * The newest delivery of messages to each endpoint, if it was skipped or has a place in an order. $1 tenant · $2
+ * messages
  */
 export const placesSql = (schema: string): string => `
 SELECT m.id AS message, d.lane AS endpoint, d.id AS delivery, head.id IS NULL AS is_skipped,
@@ -27,8 +28,8 @@ SELECT m.id AS message, d.lane AS endpoint, d.id AS delivery, head.id IS NULL AS
    AND (head.id IS NOT NULL OR (d.status = 'cancelled' AND d.last_error = '${skippedError}'))`;
 
 /**
- * SQL for a message `m` that is first in its key, has failed at least once, and has others behind it. It reads the index entries of all
- * that waits in order at the endpoints `own`.
+ * SQL for a message `m` that is first in its key, has failed at least once, and has others behind it. It reads the
+ * index entries of all that waits in order at the endpoints `own`.
  */
 export const isBlocking = (schema: string): string => `m.id = ANY (ARRAY (
   SELECT (head.payload->>'message')::uuid
@@ -46,9 +47,10 @@ export const existsSql = (schema: string): string =>
   `SELECT FROM ${schema}.webhook_messages m WHERE m.tenant = $1 AND m.id = $2`;
 
 /**
- * Deletes failed deliveries that are past their retention, so that those behind them are sent. It cancels only those that had waited as
- * long before the failure: at an endpoint that stays disabled, a key would otherwise grow for ever. Like all of clean-up, it waits for no
- * delivery. `coalesce` rules out the index of unfinished deliveries, which holds all that wait behind the failures.
+ * Deletes failed deliveries that are past their retention, so that those behind them are sent. It cancels only those
+ * that had waited as long before the failure: at an endpoint that stays disabled, a key would otherwise grow for ever.
+ * Like all of clean-up, it waits for no delivery. `coalesce` rules out the index of unfinished deliveries, which holds
+ * all that wait behind the failures.
  *
  * $1 retention in ms · $2 maximum number of failures
  */

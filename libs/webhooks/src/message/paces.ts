@@ -2,8 +2,8 @@ import { WebhookLimitError } from '../errors';
 import type { TenantTables, Turns } from './tenant-tables';
 
 /**
- * Takes a permit, if one is free, for all processes. `next_at` is when the permits that were taken have been earned, minus the burst.
- * $1 what is limited · $2 interval in ms · $3 burst in ms
+ * Takes a permit, if one is free, for all processes. `next_at` is when the permits that were taken have been earned,
+ * minus the burst. $1 what is limited · $2 interval in ms · $3 burst in ms
  */
 const takeSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_paces AS p (id, next_at)
@@ -34,7 +34,9 @@ export class TenantPaces {
   ) {}
 
   /**
-   * Takes a permit in the tenant's turn. A refusal also applies to the calls that wait behind it, which then need no statement.
+   * Takes a permit in the tenant's turn. A refusal also applies to the calls that wait behind it, which then need no
+   * statement.
+   *
    * @param check runs first; if it throws, no permit is used
    * @throws WebhookLimitError
    */

@@ -70,23 +70,30 @@ export class Publisher {
 
   /**
    * Not `async`, since another promise around the result would lose the handling of a forgotten `await`.
+   *
    * @param given a message or a list
    */
   publish(tx: Transaction, given: unknown): Promise<Published | Published[]> {
     try {
-      if (Array.isArray(given))
+      if (Array.isArray(given)) {
         return this.messages.store(
           tx,
           checkedForApplication(() => checkMessages(given, this.rules)),
           (all) => all,
         );
+      }
       return this.messages.store(tx, [checkedForApplication(() => checkMessage(given, this.rules))], ([only]) => only!);
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  /** Sends a new message to one endpoint, even if it does not subscribe to the type. @param as its UUID @returns the message's id */
+  /**
+   * Sends a new message to one endpoint, even if it does not subscribe to the type.
+   *
+   * @param as its UUID
+   * @returns the message's id
+   */
   async sendTo(endpoint: string, tenant: string, content: Content, as?: string): Promise<string> {
     const checked = checkContent(content, this.rules.maxSize);
     return this.transaction(async (joined) => {
@@ -99,7 +106,11 @@ export class Publisher {
     });
   }
 
-  /** Sends a stored message to one endpoint again. @returns the id of the delivery; undefined if the message was deleted */
+  /**
+   * Sends a stored message to one endpoint again.
+   *
+   * @returns the id of the delivery; undefined if the message was deleted
+   */
   sendAgain(endpoint: string, tenant: string, id: string, isTest: boolean): Promise<string | undefined> {
     return this.transaction(async (joined) => {
       const { id: delivery } = await this.newId(joined);

@@ -24,8 +24,8 @@ interface Newest {
 }
 
 /**
- * Maximum number of deliveries of a message, of which `publish` creates up to 1,000. Each one rewrites the list of all: a customer who
- * resends a message every second would write gigabytes after some days.
+ * Maximum number of deliveries of a message, of which `publish` creates up to 1,000. Each one rewrites the list of all:
+ * a customer who resends a message every second would write gigabytes after some days.
  */
 const mostDeliveries = 2_000;
 
@@ -48,8 +48,9 @@ export class Resender {
   }
 
   /**
-   * A waiting delivery gets an extra attempt, and a failed one is retried: then it no longer counts as failed. An accepted one keeps its history
-   * and its retention, so it gets a successor.
+   * A waiting delivery gets an extra attempt, and a failed one is retried: then it no longer counts as failed. An
+   * accepted one keeps its history and its retention, so it gets a successor.
+   *
    * @throws WebhookNotFoundError
    */
   async resend(tenant: string, endpoint: string, messageId: string): Promise<void> {

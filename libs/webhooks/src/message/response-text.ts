@@ -17,6 +17,7 @@ interface Response {
 
 /**
  * The first KiB of a response as plain text: decompressed, decoded, and without control characters.
+ *
  * @param secrets values that a receiver may echo
  * @returns undefined for an empty body
  */
@@ -41,7 +42,10 @@ export function masked(text: string, secrets: readonly string[]): string {
     .reduce((rest, value) => rest.replaceAll(value, '[hidden]'), text);
 }
 
-/** Requests don't ask for compression, but some servers use it anyway. Stops at the limit, however much the bytes would expand to. */
+/**
+ * Requests don't ask for compression, but some servers use it anyway. Stops at the limit, however much the bytes would
+ * expand to.
+ */
 async function decompressed({ headers, body }: Response): Promise<Buffer> {
   const encoding = String(headers['content-encoding']).toLowerCase();
   if (!['gzip', 'x-gzip', 'deflate', 'br'].includes(encoding)) return body;

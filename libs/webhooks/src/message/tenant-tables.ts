@@ -1,8 +1,8 @@
 import type { QueueSeam } from '../../../queue/src';
 
 /**
- * The tables, on connections that only customers' requests use: many of them at once must not keep operators, metrics and workers from
- * the database.
+ * The tables, on connections that only customers' requests use: many of them at once must not keep operators, metrics
+ * and workers from the database.
  */
 export type TenantTables = Pick<QueueSeam, 'schema' | 'database'>;
 

@@ -20,7 +20,11 @@ interface SealedEndpoint {
   readonly sealed: unknown;
 }
 
-/** Returns the body that an endpoint gets, or undefined if its format fails. @throws SealBrokenError */
+/**
+ * Returns the body that an endpoint gets, or undefined if its format fails.
+ *
+ * @throws SealBrokenError
+ */
 export type BodyInFormat = (
   endpoint: SealedEndpoint,
   message: Message & { readonly uuid: string },
@@ -40,7 +44,9 @@ interface MessageRow {
 }
 
 /**
- * Describes and finds customers' webhooks for operators. It needs only the tables, so `npx nest-deliveries` uses it too.
+ * Describes and finds customers' webhooks for operators. It needs only the tables, so `npx nest-deliveries` uses it
+ * too.
+ *
  * @internal
  */
 export class EndpointDescriber implements ChannelDescriber {

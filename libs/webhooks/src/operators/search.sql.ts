@@ -16,9 +16,9 @@ const distinct = (schema: string, name: string, column: string, where: string): 
 )`;
 
 /**
- * The newest messages with an id, subject, key, type or tenant. Each part follows an index and stops after $5 entries. Indexes that begin
- * with another column are probed once for each of its values: types for an id, and the tenants that use a subject.
- * With an equality on the tenant, the planner could walk the primary key in search of a rare type.
+ * The newest messages with an id, subject, key, type or tenant. Each part follows an index and stops after $5 entries.
+ * Indexes that begin with another column are probed once for each of its values: types for an id, and the tenants that
+ * use a subject. With an equality on the tenant, the planner could walk the primary key in search of a rare type.
  *
  * $1 text · $2 the text as an id, or null · $3 tenant, null for all · $4 before this id · $5 limit
  */
@@ -46,7 +46,10 @@ SELECT ${withDeliveries}
  ORDER BY m.id DESC`;
 };
 
-/** The customer and the description, but not the URL. Endpoints that would have the same name also get the end of their id. */
+/**
+ * The customer and the description, but not the URL. Endpoints that would have the same name also get the end of their
+ * id.
+ */
 const nameSql = (schema: string): string => `concat_ws(': ', e.tenant, e.description) || CASE WHEN EXISTS (
          SELECT FROM ${schema}.webhook_endpoints o
           WHERE o.tenant = e.tenant AND o.id <> e.id AND o.description IS NOT DISTINCT FROM e.description OFFSET 0)

@@ -29,7 +29,11 @@ export class MessageOrder {
     private readonly operations: DeliveryOperations,
   ) {}
 
-  /** Adds `blocks`, `waitsFor` and `skipped`. @param messages of the tenant */
+  /**
+   * Adds `blocks`, `waitsFor` and `skipped`.
+   *
+   * @param messages of the tenant
+   */
   async describe<M extends MessageSummary>(tenant: string, messages: readonly M[]): Promise<readonly M[]> {
     const open = messages.filter(
       ({ subject, endpoints }) => subject !== undefined && endpoints.some(({ state }) => state !== 'accepted'),
@@ -98,7 +102,11 @@ function shownOf(place: MessagePosition | undefined): Partial<MessageAtEndpoint>
 /** Failures per transaction. Each may have many deliveries behind it. */
 const batchSize = 200;
 
-/** The clean-up of failed deliveries to ordered endpoints. @param retention returns that of the channel's failures, in ms */
+/**
+ * The clean-up of failed deliveries to ordered endpoints.
+ *
+ * @param retention returns that of the channel's failures, in ms
+ */
 export const cleanUpOfOrder =
   (schema: string, retention: () => number | 'manual'): CleanUpBatch =>
   async (run) => {

@@ -49,7 +49,8 @@ export class NamespaceChannel implements RuntimeHandler {
     } catch (error) {
       if (!(error instanceof SealBrokenError)) throw error;
       if (error.reason === 'unknown_key') return retry('storage_key_missing');
-      // The namespace's control record proves the primary key, so this row was changed. An older key may be the wrong one.
+      // The namespace's control record proves the primary key, so this row was changed. An older key may be the wrong
+      // one.
       return Object(payload).key === this.keyring.primary.id ? failed('seal_broken') : retry('seal_broken');
     }
   }

@@ -12,8 +12,8 @@ INSERT INTO ${schema}.webhook_namespaces (namespace, control, created_at) VALUES
 ON CONFLICT (namespace) DO NOTHING`;
 
 /**
- * Spreads the quota over 32 counters, unless the namespace has them. Counts existing events too: the namespace may be from release
- * 0.1.0, or its control record was deleted by hand. $1 namespace · $2 quota · $3 channel
+ * Spreads the quota over 32 counters, unless the namespace has them. Counts existing events too: the namespace may be
+ * from release 0.1.0, or its control record was deleted by hand. $1 namespace · $2 quota · $3 channel
  */
 const insertCountersSql = (schema: string): string => `
 WITH counter AS (
@@ -33,9 +33,9 @@ const resealSql = (schema: string): string =>
   `UPDATE ${schema}.webhook_namespaces SET control = $2::jsonb WHERE namespace = $1`;
 
 /**
- * Records an event in the caller's transaction, which stays usable in every case. $2 namespace · $3 channel · $4 tag of the event
- * key · $5 tag of the content · $6 delivery id · $7 event id · $8 sealed message · $9 window in ms · $10 event and $11 delivery of the
- * handler that calls, or null
+ * Records an event in the caller's transaction, which stays usable in every case. $2 namespace · $3 channel · $4 tag of
+ * the event key · $5 tag of the content · $6 delivery id · $7 event id · $8 sealed message · $9 window in ms · $10
+ * event and $11 delivery of the handler that calls, or null
  */
 const enqueue = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -64,9 +64,9 @@ SELECT d.id, d.payload, d.attempts, d.last_error, d.settled_at
 const isPastWindowSql = `SELECT $1::timestamptz <= clock_timestamp() - $2::float8 * interval '1 ms' AS past`;
 
 /**
- * Deletes ended events that were created before a given time, and frees their quota. Skips rows and counters that are locked by
- * other transactions: waiting for one counter would block enqueues on the counters already locked here. $1 channel · $2 time · $3
- * limit · $4 namespace
+ * Deletes ended events that were created before a given time, and frees their quota. Skips rows and counters that are
+ * locked by other transactions: waiting for one counter would block enqueues on the counters already locked here. $1
+ * channel · $2 time · $3 limit · $4 namespace
  */
 const purgeTerminalSql = (schema: string): string => `
 WITH counter AS MATERIALIZED (
@@ -111,7 +111,8 @@ interface NewEvent {
 
 /**
  * - `inserted`
- * - `duplicate`, `conflict`: the event key exists with the same or with other content; `id` is the delivery recorded under it
+ * - `duplicate`, `conflict`: the event key exists with the same or with other content; `id` is the delivery recorded
+ *   under it
  * - `full`: the quota is used up
  * - `busy`: concurrent transactions held locks for too long
  * - `unknown`: the control record is missing
@@ -144,6 +145,7 @@ export class NamespaceStore {
 
   /**
    * Locks the control record, and creates it if it is missing.
+   *
    * @param first the control record to create
    * @param quota maximum number of retained events
    * @param check throws if the existing record doesn't match; may return a replacement

@@ -23,6 +23,7 @@ export class WebhookDestination extends Redacted {
 
   /**
    * An HTTPS URL that you have approved. Never pass a URL from a request.
+   *
    * @throws WebhookConfigurationError for URLs that can be rejected without a DNS lookup
    */
   static approvedHttps(url: string): WebhookDestination {
@@ -35,6 +36,7 @@ export class WebhookDestination extends Redacted {
 
   /**
    * A test receiver on this machine: a literal loopback address, over HTTPS or HTTP. Rejected in production.
+   *
    * @param ca PEM certificate to trust in addition to the public roots
    * @throws WebhookConfigurationError
    */
@@ -78,9 +80,9 @@ function isCertificate(text: string): boolean {
 export const attemptsInWindow = 10;
 
 /**
- * Bounds of the backoff. The bound doubles with each attempt, so the nine waits between ten attempts add up to at most 511 times
- * the first bound, and half of that on average. With a first bound of 1/512 of the window, ten attempts always fit, and are
- * spread over half of the window on average.
+ * Bounds of the backoff. The bound doubles with each attempt, so the nine waits between ten attempts add up to at most
+ * 511 times the first bound, and half of that on average. With a first bound of 1/512 of the window, ten attempts
+ * always fit, and are spread over half of the window on average.
  */
 export const backoffOver = (window: number): { first: number; max: number } => ({
   first: window / 2 ** (attemptsInWindow - 1),
@@ -128,9 +130,9 @@ const options = {
 export interface WebhookConfigOptions extends Given<typeof options> {}
 
 /**
- * The settings of a namespace. They are fixed, together with the signing key, when the namespace is first opened. Opening it with
- * other settings fails, so that old events are never sent to a new receiver or signed differently. To change them, create a new
- * namespace.
+ * The settings of a namespace. They are fixed, together with the signing key, when the namespace is first opened.
+ * Opening it with other settings fails, so that old events are never sent to a new receiver or signed differently. To
+ * change them, create a new namespace.
  */
 export class WebhookConfig extends Redacted {
   readonly namespace: string;
@@ -141,7 +143,8 @@ export class WebhookConfig extends Redacted {
   readonly schemes: readonly WebhookScheme[];
   readonly standardKeys: readonly StandardSigner[];
   /**
-   * Rejects test destinations and offline signing keys. True when `NODE_ENV` is `production`, or after {@link requireProduction}.
+   * Rejects test destinations and offline signing keys. True when `NODE_ENV` is `production`, or after
+   * {@link requireProduction}.
    */
   readonly production: boolean;
   readonly #options: WebhookConfigOptions;
@@ -179,8 +182,9 @@ export class WebhookConfig extends Redacted {
   }
 
   /**
-   * Returns the same configuration for production only, regardless of `NODE_ENV`: it rejects test destinations, offline signing
-   * keys, and a module whose `http.allow` permits requests to internal addresses.
+   * Returns the same configuration for production only, regardless of `NODE_ENV`: it rejects test destinations, offline
+   * signing keys, and a module whose `http.allow` permits requests to internal addresses.
+   *
    * @throws WebhookConfigurationError
    */
   requireProduction(): WebhookConfig {

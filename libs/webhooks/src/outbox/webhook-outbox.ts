@@ -93,6 +93,7 @@ interface GivenEvent {
 
 /**
  * Records an event in the caller's transaction, under its key and within the quota.
+ *
  * @throws the errors of `WebhookOutbox.enqueue`. The transaction stays usable
  */
 async function recordEvent(parts: RecordParts, tx: CallerTransaction, event: GivenEvent): Promise<Enqueued> {
@@ -150,8 +151,8 @@ interface OutboxParts extends RecordParts {
 const mostRows = 100;
 
 /**
- * The outbox of one namespace. Events for one receiver are recorded in the caller's transaction, stored encrypted, and sent
- * signed, at least once, within a time window.
+ * The outbox of one namespace. Events for one receiver are recorded in the caller's transaction, stored encrypted, and
+ * sent signed, at least once, within a time window.
  *
  * It doesn't check permissions: authorize callers before they publish, cancel or read.
  */
@@ -177,12 +178,13 @@ export class WebhookOutbox extends Redacted {
    * Records an event in the caller's transaction. It is sent after the transaction commits.
    *
    * @param tx the `EntityManager` or `QueryRunner` of an open transaction
-   * @param eventKey the application's idempotency key, such as `completion/42/v1`: 1 to 255 of `A-Z a-z 0-9 . _ : / -`. Enqueuing
-   * the same key, kind and body again records nothing and returns the first id. Only an HMAC of the key is stored
+   * @param eventKey the application's idempotency key, such as `completion/42/v1`: 1 to 255 of `A-Z a-z 0-9 . _ : / -`.
+   *   Enqueuing the same key, kind and body again records nothing and returns the first id. Only an HMAC of the key is
+   *   stored
    * @param kind 1 to 128 of `A-Z a-z 0-9 . _ : -`
    * @param bytes valid JSON in UTF-8, at most 65,536 bytes. Sent unchanged
    * @throws WebhookInputError, WebhookConflictError, WebhookCapacityError, WebhookBusyError, WebhookClosedError,
-   * TransactionRequiredError. The transaction stays usable
+   *   TransactionRequiredError. The transaction stays usable
    */
   enqueue(tx: Transaction, eventKey: string, kind: string, bytes: Uint8Array): Promise<Enqueued> {
     return this.#parts.store.joinTransaction(tx, async (joined) =>
@@ -191,12 +193,12 @@ export class WebhookOutbox extends Redacted {
   }
 
   /**
-   * Sends one event without the workers: claims it for 30 seconds, resolves the destination, checks that the claim still holds,
-   * sends the event and stores the outcome.
+   * Sends one event without the workers: claims it for 30 seconds, resolves the destination, checks that the claim
+   * still holds, sends the event and stores the outcome.
    *
    * @param worker identifies the caller in errors: 1 to 128 of `A-Z a-z 0-9 . _ : -`
-   * @throws WebhookAcknowledgementError, WebhookClaimLostError, WebhookInputError, WebhookClosedError; the driver's error when
-   * claiming fails
+   * @throws WebhookAcknowledgementError, WebhookClaimLostError, WebhookInputError, WebhookClosedError; the driver's
+   *   error when claiming fails
    */
   async dispatchNext(worker: string): Promise<Dispatched> {
     const { channel, handler } = this.#open();
@@ -206,7 +208,8 @@ export class WebhookOutbox extends Redacted {
   }
 
   /**
-   * Cancels a pending, running or failed event permanently. A running attempt can't be stopped, but its outcome is ignored.
+   * Cancels a pending, running or failed event permanently. A running attempt can't be stopped, but its outcome is
+   * ignored.
    *
    * @param options.actor recorded in the audit trail. Default `webhooks`
    * @throws WebhookNotFoundError, WebhookStateError, WebhookInputError, WebhookClosedError
@@ -216,8 +219,8 @@ export class WebhookOutbox extends Redacted {
   }
 
   /**
-   * Retries a failed event with a new set of attempts. It keeps its id and its original deadline. Events that were cancelled,
-   * accepted or purged, or whose window is over, can't be retried.
+   * Retries a failed event with a new set of attempts. It keeps its id and its original deadline. Events that were
+   * cancelled, accepted or purged, or whose window is over, can't be retried.
    *
    * @param options.actor recorded in the audit trail. Default `webhooks`
    * @throws WebhookNotFoundError, WebhookStateError, WebhookInputError, WebhookClosedError
@@ -228,6 +231,7 @@ export class WebhookOutbox extends Redacted {
 
   /**
    * Lists failed events, newest first, without payloads and destinations.
+   *
    * @param limit 1 to 100
    * @throws WebhookInputError, WebhookClosedError
    */

@@ -65,8 +65,8 @@ export class WebhookOutboxes implements OnApplicationShutdown {
    * Creates or opens a namespace, and starts its workers in this process.
    *
    * @param keyring default: the module's keyring
-   * @throws WebhookConfigurationError when the settings differ from those of the existing namespace, its control record can't be
-   * opened, or the settings contradict each other. Nothing is sent then
+   * @throws WebhookConfigurationError when the settings differ from those of the existing namespace, its control record
+   *   can't be opened, or the settings contradict each other. Nothing is sent then
    */
   async open(
     config: WebhookConfig,
@@ -102,7 +102,11 @@ export class WebhookOutboxes implements OnApplicationShutdown {
     }
   }
 
-  /** Returns an outbox that is open in this process. @throws WebhookConfigurationError */
+  /**
+   * Returns an outbox that is open in this process.
+   *
+   * @throws WebhookConfigurationError
+   */
   get(namespace: string): WebhookOutbox {
     const outbox = this.byNamespace.get(namespace);
     if (outbox) return outbox;

@@ -23,7 +23,10 @@ export interface RoutedRequest extends UnverifiedRequest {
 
 /** What a function for a scheme returns for a valid request. */
 export interface VerifiedRequest {
-  /** The same on every attempt of the sender, 1 to 255 characters. If each tenant has its own secret, include the tenant. */
+  /**
+   * The same on every attempt of the sender, 1 to 255 characters. If each tenant has its own secret, include the
+   * tenant.
+   */
   readonly id: string;
   /** What handlers select by. Default: the field `type` of a JSON body. */
   readonly kind?: string | undefined;
@@ -31,13 +34,16 @@ export interface VerifiedRequest {
   readonly signedAt?: number | undefined;
   /** Values that handlers get as `message.headers`, under any names. They are stored encrypted. */
   readonly headers?: Readonly<Record<string, string | undefined>> | undefined;
-  /** What the module's route answers with its 200, for senders that expect a challenge or XML. `type` is the content type. */
+  /**
+   * What the module's route answers with its 200, for senders that expect a challenge or XML. `type` is the content
+   * type.
+   */
   readonly reply?: { readonly type: string; readonly body: string } | undefined;
 }
 
 /**
- * Verifies the requests of any scheme. For an invalid one, it returns nothing or throws. To make the sender try again, it throws Nest's
- * `ServiceUnavailableException`.
+ * Verifies the requests of any scheme. For an invalid one, it returns nothing or throws. To make the sender try again,
+ * it throws Nest's `ServiceUnavailableException`.
  */
 export type VerifyRequest<Request = UnverifiedRequest> = (
   request: Request,
@@ -54,7 +60,11 @@ function isOutage(error: unknown): boolean {
   return name === 'TimeoutError' || [error, cause].some((each) => outageCodes.test(codeOf(each)));
 }
 
-/** Calls the application's function for a sender. @throws Refusal; WebhookConfigurationError if the function returns no id */
+/**
+ * Calls the application's function for a sender.
+ *
+ * @throws Refusal; WebhookConfigurationError if the function returns no id
+ */
 export async function verifyCustom(
   source: string,
   verify: VerifyRequest<RoutedRequest>,

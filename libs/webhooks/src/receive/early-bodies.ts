@@ -12,7 +12,10 @@ export interface EarlyRoute {
   readonly isOwn: boolean;
 }
 
-/** The key of `@RouteConfig`. Nest copies it from a method to the route's handler, and on Fastify to the route's `config`. */
+/**
+ * The key of `@RouteConfig`. Nest copies it from a method to the route's handler, and on Fastify to the route's
+ * `config`.
+ */
 const configKey = '__fastify_route_config__';
 const field = 'nestDeliveriesWebhook';
 

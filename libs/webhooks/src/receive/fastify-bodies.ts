@@ -80,7 +80,10 @@ function readFirst(request: FastifyRequest, reply: FastifyReply, done: (error?: 
   else done();
 }
 
-/** Hooks get an empty body in place of a refused one. The request must agree with that, or their error would replace the refusal. */
+/**
+ * Hooks get an empty body in place of a refused one. The request must agree with that, or their error would replace the
+ * refusal.
+ */
 async function readOrEmpty(request: IncomingMessage, response: ServerResponse, route: EarlyRoute): Promise<void> {
   if (!((await readEarly(request, response, route)) instanceof Refusal)) return;
   request.headers['content-length'] = '0';

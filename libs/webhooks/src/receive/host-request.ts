@@ -16,6 +16,7 @@ export function rawHeadersOf({ rawHeaders, headers }: IncomingMessage): string[]
 
 /**
  * The body from the stream, or from where the code that has read the stream left it.
+ *
  * @param limit in bytes
  * @param rawBody as Nest's option of that name and some hosts set it
  * @returns an error that says what is left, if the bytes are gone

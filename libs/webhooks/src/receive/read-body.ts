@@ -29,8 +29,10 @@ const decoderOf = ({ headers }: BodyStream): (() => Transform) | undefined =>
 export const isCompressed = (request: IncomingMessage): boolean => decoderOf(request) !== undefined;
 
 /**
- * Reads and decompresses a body. Gives up as soon as it exceeds the limit, and discards the rest, so that the answer reaches the sender.
- * An accepted body is put back, so that the application's middleware and parsers can read the stream.
+ * Reads and decompresses a body. Gives up as soon as it exceeds the limit, and discards the rest, so that the answer
+ * reaches the sender. An accepted body is put back, so that the application's middleware and parsers can read the
+ * stream.
+ *
  * @param limit in bytes
  */
 export function readBody(request: BodyStream, limit: number): Promise<Body | Refusal> {

@@ -5,8 +5,9 @@ import { equivalentIds } from './vendor-signatures';
 const removedAtOnce = 10;
 
 /**
- * Common table expressions that add a receipt: `accepted` has a row if the message is new. Only then do they lock and delete expired
- * receipts, so they hold none while they wait for another request with the same message. $2 to $6 {@link receiptValues}
+ * Common table expressions that add a receipt: `accepted` has a row if the message is new. Only then do they lock and
+ * delete expired receipts, so they hold none while they wait for another request with the same message. $2 to $6
+ * {@link receiptValues}
  */
 export const acceptSql = (schema: string): string => `accepted AS (
   INSERT INTO ${schema}.webhook_receipts (source, message_id, forget_at)

@@ -4,8 +4,9 @@ import { Readable } from 'node:stream';
 type Listener = (...given: unknown[]) => void;
 
 /**
- * Gives a copy of the body to each reader that comes when the stream has no more. It would otherwise wait for `end` forever. The stream
- * can't serve it if the body was refused, or if the host or another middleware has read it.
+ * Gives a copy of the body to each reader that comes when the stream has no more. It would otherwise wait for `end`
+ * forever. The stream can't serve it if the body was refused, or if the host or another middleware has read it.
+ *
  * @param wire undefined for a refused body, whose rest may still be arriving. Readers then get an empty one
  */
 export function replayBody(request: IncomingMessage, response: ServerResponse, wire: Buffer | undefined): void {

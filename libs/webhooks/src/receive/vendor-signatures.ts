@@ -12,7 +12,11 @@ interface Verified {
   readonly timestamp: number;
 }
 
-/** Checks every pair, even after a match, so that the timing doesn't reveal which one matched. @throws WebhookSignatureError */
+/**
+ * Checks every pair, even after a match, so that the timing doesn't reveal which one matched.
+ *
+ * @throws WebhookSignatureError
+ */
 function requireHmac(
   secrets: readonly string[],
   signatures: readonly string[],
@@ -31,6 +35,7 @@ const digestOf = (body: Uint8Array): string => createHash('sha256').update(body)
 
 /**
  * `Stripe-Signature: t=…,v1=…`, with a `v1` for each active secret. Id and type are in the signed body.
+ *
  * @param now in ms since 1970
  * @param tolerance in seconds
  */
@@ -54,7 +59,9 @@ export function verifyStripe(
 }
 
 /**
- * GitHub signs only the body, and different events can have the same one. The id is its digest, followed by `X-GitHub-Delivery`.
+ * GitHub signs only the body, and different events can have the same one. The id is its digest, followed by
+ * `X-GitHub-Delivery`.
+ *
  * @param now in ms since 1970
  * @param usesDelivery false leaves the header out, under which a recorded request could be replayed any number of times
  */
@@ -75,8 +82,8 @@ export function verifyGitHub(
 }
 
 /**
- * The range of other ids that make a message of GitHub a duplicate. A digest alone, as in the receipts of earlier releases, stands for
- * every delivery of its body.
+ * The range of other ids that make a message of GitHub a duplicate. A digest alone, as in the receipts of earlier
+ * releases, stands for every delivery of its body.
  */
 export function equivalentIds(id: string): readonly [from: string, to: string] | undefined {
   const [, digest, hasDelivery] = /^([0-9a-f]{64})(?:$|(:github:))/.exec(id) ?? [];

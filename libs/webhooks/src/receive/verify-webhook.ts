@@ -18,8 +18,8 @@ const sourceKey = 'nest-deliveries:verify-webhook';
 const verified = new WeakMap<object, ReceivedMessage>();
 
 /**
- * Accepts requests that are signed by a known sender. Responds with 413 to a body over the limit, and with the same 401 to every
- * invalid signature. It doesn't authorize the sender or detect duplicates; see `WebhookInbox`.
+ * Accepts requests that are signed by a known sender. Responds with 413 to a body over the limit, and with the same 401
+ * to every invalid signature. It doesn't authorize the sender or detect duplicates; see `WebhookInbox`.
  */
 @Injectable()
 export class WebhookGuard implements CanActivate {
@@ -37,7 +37,9 @@ export class WebhookGuard implements CanActivate {
 }
 
 /**
- * Verifies the requests of a controller or route of your own. To store them in the inbox, the sender's option `path` is enough.
+ * Verifies the requests of a controller or route of your own. To store them in the inbox, the sender's option `path` is
+ * enough.
+ *
  * @param source a name from the module's `receive` option
  */
 export const VerifyWebhook = (source: string): ClassDecorator & MethodDecorator =>
@@ -51,8 +53,8 @@ export const Received = createParamDecorator((_: unknown, context: ExecutionCont
 });
 
 /**
- * The senders that each method of a controller receives from. Controllers can inherit the same method; undefined stands for one without
- * `@VerifyWebhook`.
+ * The senders that each method of a controller receives from. Controllers can inherit the same method; undefined stands
+ * for one without `@VerifyWebhook`.
  */
 export function sourcesByMethod(discovery: DiscoveryService): Map<object, (string | undefined)[]> {
   const scanner = new MetadataScanner();

@@ -18,11 +18,12 @@ export class WebhookReceipts {
   }
 
   /**
-   * Checks whether a message is new. A concurrent request with the same message waits until this transaction ends: it is a
-   * duplicate if this transaction commits, and new if it rolls back.
+   * Checks whether a message is new. A concurrent request with the same message waits until this transaction ends: it
+   * is a duplicate if this transaction commits, and new if it rolls back.
    *
    * @param tx the transaction in which the message is handled
-   * @param options.keepFor in ms, at least ten minutes (twice the longest tolerance). Default: 8 days, longer than senders retry
+   * @param options.keepFor in ms, at least ten minutes (twice the longest tolerance). Default: 8 days, longer than
+   *   senders retry
    * @throws TransactionRequiredError, WebhookInputError
    */
   isFirst(

@@ -19,8 +19,8 @@ export interface PlatformRequest extends IncomingMessage {
 }
 
 /**
- * In bytes. Larger bodies are verified one per turn of the event loop. Parsing a burst of them at once would keep the process from reading
- * PostgreSQL's answers until their timeouts.
+ * In bytes. Larger bodies are verified one per turn of the event loop. Parsing a burst of them at once would keep the
+ * process from reading PostgreSQL's answers until their timeouts.
  */
 const largeBody = 65_536;
 

@@ -28,7 +28,10 @@ const secrets = (pattern: RegExp, rule: string): Rule<readonly (string | undefin
   );
 
 export const verifierOptions = {
-  /** Serves a route that verifies and stores the sender's requests, below the global prefix: `'hooks/stripe'`, `'hooks/:tenant'`. */
+  /**
+   * Serves a route that verifies and stores the sender's requests, below the global prefix: `'hooks/stripe'`,
+   * `'hooks/:tenant'`.
+   */
   path: text(
     /^\/?([\w.~-]+|:[A-Za-z]\w*)(\/([\w.~-]+|:[A-Za-z]\w*))*\/?$/,
     'must be plain segments or parameters, separated by slashes',
@@ -56,18 +59,24 @@ export const verifierOptions = {
   stripe: byDefault([], secrets(/^whsec_\S+$/, 'must be a list of signing secrets that begin with whsec_')),
   /** Secrets of GitHub webhooks. */
   github: byDefault([], secrets(/^\S(.*\S)?$/, 'must be a list of secrets')),
-  /** `'body'` takes equal bodies from GitHub for duplicates. That stops replays of a recorded request, but drops some real events. */
+  /**
+   * `'body'` takes equal bodies from GitHub for duplicates. That stops replays of a recorded request, but drops some
+   * real events.
+   */
   githubIds: byDefault('delivery', oneOf('delivery', 'body')),
   /**
-   * For any other scheme: `({ method, url, params, headers, body }) => ({ id, kind })`, which may be async. It returns nothing for an
-   * invalid request.
+   * For any other scheme: `({ method, url, params, headers, body }) => ({ id, kind })`, which may be async. It returns
+   * nothing for an invalid request.
    */
   verify: like<VerifyRequest<RoutedRequest>>(
     (value) => typeof value === 'function',
     'must be a function',
     'Write verify: ({ headers, body }) => …',
   ),
-  /** Consumes a broker: `rabbitMq({ url, queue })` or `jetStream({ url, stream, consumer })` from `nest-deliveries/brokers`. */
+  /**
+   * Consumes a broker: `rabbitMq({ url, queue })` or `jetStream({ url, stream, consumer })` from
+   * `nest-deliveries/brokers`.
+   */
   from: secretLike<{ readonly name: string; readonly address: string }>(
     (broker) => messageSourceOf(broker) !== undefined,
     'must be rabbitMq({ url, queue }) or jetStream({ url, stream, consumer })',
@@ -95,7 +104,10 @@ export interface ReceivedMessage<Scheme extends ReceivedScheme = 'rullst-v1' | '
   /** The sender's name in the `receive` option. */
   readonly source: string;
   readonly scheme: Scheme;
-  /** The same on every attempt: use it to detect duplicates. For GitHub, the SHA-256 of the body and `X-GitHub-Delivery`. */
+  /**
+   * The same on every attempt: use it to detect duplicates. For GitHub, the SHA-256 of the body and
+   * `X-GitHub-Delivery`.
+   */
   readonly id: string;
   /** Undefined for Standard Webhooks, which has no header for it. */
   readonly kind?: string;
@@ -174,6 +186,7 @@ export class WebhookVerifier extends Redacted {
 
   /**
    * Verifies with the keys, not with the option `verify`.
+   *
    * @param rawHeaders Node's `request.rawHeaders`
    * @param body the raw bytes, at most `limit`
    * @param now in ms since 1970
@@ -199,16 +212,21 @@ export class WebhookVerifier extends Redacted {
     return this.message('standard', verifyStandard(this.#standard, headers, body, now, this.tolerance), body);
   }
 
-  /** Like {@link verify}, but a request that no key verifies goes to the option `verify`. @throws Refusal @internal */
+  /**
+   * Like {@link verify}, but a request that no key verifies goes to the option `verify`.
+   *
+   * @throws Refusal @internal
+   */
   async verifyAny(rawHeaders: readonly string[], request: RoutedRequest): Promise<Verification> {
     try {
       return { message: this.verify(rawHeaders, request.body) };
     } catch (error) {
       if (!(error instanceof WebhookSignatureError)) throw error;
-      if (!this.#custom)
+      if (!this.#custom) {
         throw Refusal.unauthorized(
           staleErrors.has(error) ? 'timestamp' : isSigned(rawHeaders) ? 'signature' : 'unsigned',
         );
+      }
     }
     const { id, kind, signedAt, headers, reply } = await verifyCustom(this.source, this.#custom, request);
     const now = Math.floor(Date.now() / 1_000);

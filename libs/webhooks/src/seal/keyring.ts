@@ -66,7 +66,8 @@ const keyringRule = 'id:base64 pairs, the primary key first, each with 32 random
 /**
  * The storage keys of an application. The primary key seals new values; older keys only open existing ones.
  *
- * Random 96-bit nonces are safe for 2^32 values per key (NIST SP 800-38D, section 8.3). Rotate the primary key before that.
+ * Random 96-bit nonces are safe for 2^32 values per key (NIST SP 800-38D, section 8.3). Rotate the primary key before
+ * that.
  */
 export class WebhookKeyring extends Redacted {
   readonly #keys: ReadonlyMap<string, WebhookStorageKey>;
@@ -90,8 +91,9 @@ export class WebhookKeyring extends Redacted {
   }
 
   /**
-   * Reads the keys from an environment variable: `id:base64` pairs, separated by commas or spaces, the primary key first. Create the
-   * 32 bytes of a key with `openssl rand -base64 32`.
+   * Reads the keys from an environment variable: `id:base64` pairs, separated by commas or spaces, the primary key
+   * first. Create the 32 bytes of a key with `openssl rand -base64 32`.
+   *
    * @throws WebhookInputError
    */
   static from(text: string | undefined): WebhookKeyring {
@@ -128,7 +130,10 @@ export class WebhookKeyring extends Redacted {
     return this.#decrypt(place, key, iv, bytes);
   }
 
-  /** Like {@link seal}, but a third smaller: the length and the text of the key's id, the nonce, and the ciphertext with its tag. */
+  /**
+   * Like {@link seal}, but a third smaller: the length and the text of the key's id, the nonce, and the ciphertext with
+   * its tag.
+   */
   sealBytes(place: readonly string[], plain: Uint8Array): Buffer {
     const { nonce, data } = this.#encrypt(place, plain);
     const { id } = this.primary;

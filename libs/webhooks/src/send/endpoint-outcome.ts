@@ -7,9 +7,9 @@ import { webhookOutcome } from './post-webhook';
 const longestAsked = 3_600_000;
 
 /**
- * Retries everything that a repaired receiver would accept: a broken deployment may answer 401 or 404 for an hour. Only a 410, which
- * disables the endpoint, ends a message. A refused address is retried like an unknown name. Otherwise, tenants could tell which names
- * exist in the internal network.
+ * Retries everything that a repaired receiver would accept: a broken deployment may answer 401 or 404 for an hour. Only
+ * a 410, which disables the endpoint, ends a message. A refused address is retried like an unknown name. Otherwise,
+ * tenants could tell which names exist in the internal network.
  *
  * @param now in ms since 1970, for a `Retry-After` that is a date
  */

@@ -7,8 +7,9 @@ import { signStandard, type StandardSigner } from '../sign/standard';
 const connectTimeout = 3_000;
 
 /**
- * Makes one attempt: resolves the host, checks every address against the strict profile, checks in the database that the claim
- * still holds, connects and sends. Discards the body of the response, unless `keepOfFailure` is set.
+ * Makes one attempt: resolves the host, checks every address against the strict profile, checks in the database that
+ * the claim still holds, connects and sends. Discards the body of the response, unless `keepOfFailure` is set.
+ *
  * @param trustedUntil until this `performance.now()`, the claim is not checked
  */
 export function postWebhook(
@@ -48,7 +49,9 @@ export interface SigningKeys {
 
 /**
  * The headers of one attempt.
- * @param now in ms since 1970. Each attempt gets a new timestamp and signature, so that receivers don't reject retries as too old
+ *
+ * @param now in ms since 1970. Each attempt gets a new timestamp and signature, so that receivers don't reject retries
+ *   as too old
  */
 export function signedHeaders(
   { rullst, standard }: SigningKeys,
@@ -67,8 +70,8 @@ export function signedHeaders(
 const longestAsked = 3_600;
 
 /**
- * Maps a result to an outcome. A 2xx succeeds. 408, 425, 429, 5xx and missing responses are retried. Redirects, all other
- * statuses and refused destinations fail.
+ * Maps a result to an outcome. A 2xx succeeds. 408, 425, 429, 5xx and missing responses are retried. Redirects, all
+ * other statuses and refused destinations fail.
  */
 export function webhookOutcome(result: OutboundResult): Outcome {
   switch (result.type) {

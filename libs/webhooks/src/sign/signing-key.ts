@@ -14,8 +14,8 @@ import {
 } from './values';
 
 /**
- * Concatenates fields, each preceded by its length as eight bytes, big-endian. Different lists of fields therefore never give the
- * same bytes.
+ * Concatenates fields, each preceded by its length as eight bytes, big-endian. Different lists of fields therefore
+ * never give the same bytes.
  */
 export function framed(...fields: readonly (string | Uint8Array)[]): Buffer {
   const lengths = fields.map((field) => Buffer.byteLength(field));
@@ -32,7 +32,8 @@ export function framed(...fields: readonly (string | Uint8Array)[]): Buffer {
 }
 
 /**
- * Reads headers that must occur exactly once, in any case. Uses Node's `rawHeaders`, since `headers` joins or drops duplicates.
+ * Reads headers that must occur exactly once, in any case. Uses Node's `rawHeaders`, since `headers` joins or drops
+ * duplicates.
  *
  * @param rawHeaders alternating names and values, as received
  * @throws WebhookSignatureError when a header is missing or duplicated
@@ -133,8 +134,9 @@ export interface SignedMessage {
 /**
  * A key of the scheme `rullst-v1`: HMAC-SHA256 over the fields of a message, each preceded by its length.
  *
- * The encoded key is the canonical unpadded base64url of 32 random bytes. An empty text, or one that begins with `mock_` (at most
- * 128 characters), makes an offline key: its deliveries succeed without being sent, and it can't verify.
+ * The encoded key is the canonical unpadded base64url of 32 random bytes. An empty text, or one that begins with
+ * `mock_` (at most 128 characters), makes an offline key: its deliveries succeed without being sent, and it can't
+ * verify.
  */
 export class WebhookSigningKey extends Redacted {
   readonly id: string;

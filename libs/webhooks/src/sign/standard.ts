@@ -26,6 +26,7 @@ const idRule = '1 to 255 visible characters without a full stop';
 
 /**
  * The headers of one attempt under the Standard Webhooks specification, with a signature of each key.
+ *
  * @param timestamp seconds since 1970
  * @throws WebhookInputError for an id that would make the signed content ambiguous
  */
@@ -90,7 +91,10 @@ const versionOf = (key: StandardVerifier): string => (endpointIds.has(key) ? 'v2
 
 const signatureLengths: ReadonlyMap<string, number> = new Map(Object.entries({ v1: 32, v1a: 64, v2a: 64 }));
 
-/** Entries are separated by spaces. Unknown versions are ignored, as the specification requires, and so is `v2a` without a key for it. */
+/**
+ * Entries are separated by spaces. Unknown versions are ignored, as the specification requires, and so is `v2a` without
+ * a key for it.
+ */
 function readEntries(header: string, keys: readonly StandardVerifier[]): { version: string; signature: Buffer }[] {
   const entries = header.split(' ').filter((entry) => entry !== '');
   if (entries.length === 0 || entries.length > maxEntries) throw new WebhookSignatureError();
@@ -132,7 +136,10 @@ export const isVerifier = (key: unknown): key is StandardVerifier =>
   typeof (Object(key) as Partial<StandardVerifier>).verify === 'function' &&
   ['v1', 'v1a'].includes((key as StandardVerifier).version);
 
-/** A symmetric secret (`v1`): `whsec_` and the canonical base64 of 24 to 75 bytes: the specification says 64, Svix allows 75. */
+/**
+ * A symmetric secret (`v1`): `whsec_` and the canonical base64 of 24 to 75 bytes: the specification says 64, Svix
+ * allows 75.
+ */
 export class StandardSecret extends Redacted implements StandardSigner, StandardVerifier {
   static readonly rule = 'whsec_ and the padded base64 of 24 to 75 bytes';
   readonly version = 'v1';
@@ -222,8 +229,8 @@ export class StandardPublicKey implements StandardVerifier {
   readonly #key: KeyObject;
 
   /**
-   * @param options.endpointId the id that a sender of `v2a` signatures has given your endpoint. The key then refuses `v1a`, whose
-   *   signatures would also be valid for the sender's other customers
+   * @param options.endpointId the id that a sender of `v2a` signatures has given your endpoint. The key then refuses
+   *   `v1a`, whose signatures would also be valid for the sender's other customers
    * @throws WebhookInputError
    */
   constructor(

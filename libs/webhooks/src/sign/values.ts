@@ -46,7 +46,11 @@ export const checkTenant = (value: unknown, subject = 'tenant'): string =>
 /** Converts a delivery's UUID to its message id. */
 export const messageIdOf = (deliveryId: string): string => `msg_${deliveryId.replaceAll('-', '')}`;
 
-/** Converts a message id to the delivery's UUID. @throws WebhookInputError */
+/**
+ * Converts a message id to the delivery's UUID.
+ *
+ * @throws WebhookInputError
+ */
 export function deliveryIdOf(messageId: unknown): string {
   return uuidOf(checked(messageId, messageIdPattern, 'message id', 'msg_ and 32 hexadecimal digits'));
 }
@@ -66,8 +70,8 @@ function checked(value: unknown, pattern: RegExp, subject: string, rule: string,
 }
 
 /**
- * Accepts only canonical base64url. Node's decoder skips unknown characters and ignores leftover bits, so the result is encoded
- * again and compared.
+ * Accepts only canonical base64url. Node's decoder skips unknown characters and ignores leftover bits, so the result is
+ * encoded again and compared.
  */
 export const decodeBase64url = (text: string): Buffer | undefined => canonical(text, 'base64url');
 
@@ -84,7 +88,11 @@ const lastTimestamp = 253_402_300_799;
 /** The latest valid clock: a delivery window of seven days, the longest, must end before the year 10000. */
 const lastClock = lastTimestamp - 7 * 86_400;
 
-/** Parses seconds since 1970 from a header, in canonical form only. @returns undefined for anything else */
+/**
+ * Parses seconds since 1970 from a header, in canonical form only.
+ *
+ * @returns undefined for anything else
+ */
 export function readTimestamp(text: string): number | undefined {
   if (!/^(0|[1-9][0-9]{0,11})$/.test(text)) return undefined;
   const seconds = Number(text);
@@ -111,7 +119,10 @@ export function requireFresh(timestamp: number, now: number, maxSkew: number): v
   throw error;
 }
 
-/** The errors that a timestamp caused, for operators. They have no field for it, since applications may send them to the forger. */
+/**
+ * The errors that a timestamp caused, for operators. They have no field for it, since applications may send them to the
+ * forger.
+ */
 export const staleErrors = new WeakSet<WebhookSignatureError>();
 
 /** 64 KiB. */
@@ -122,6 +133,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
  * Checks that the bytes are JSON in UTF-8, and returns them unchanged.
+ *
  * @throws WebhookInputError
  */
 export function checkBody(bytes: unknown): Buffer {

@@ -18,8 +18,10 @@ SELECT has_table_privilege($1::text, 'SELECT') AS reads,
 const takeTurnSql = `SELECT pg_advisory_xact_lock(hashtextextended('keys in ' || $1, 0))`;
 
 /**
- * Checks that each key is the one that this database knows under its id, and remembers new ones. A key is accepted if it is remembered, if
- * it decrypts a stored row, or if nothing has its id. So a database that already has two keys under one id accepts both.
+ * Checks that each key is the one that this database knows under its id, and remembers new ones. A key is accepted if
+ * it is remembered, if it decrypts a stored row, or if nothing has its id. So a database that already has two keys
+ * under one id accepts both.
+ *
  * @throws WebhookConfigurationError that names the id
  */
 export function recognizeKeys({ database, schema }: QueueSeam, keyring: WebhookKeyring): Promise<void> {
@@ -36,8 +38,9 @@ export function recognizeKeys({ database, schema }: QueueSeam, keyring: WebhookK
       if (failsSome) new Logger('Webhooks').warn(sharedId(key.id));
       // An older key may have rows that weren't searched, so only the key that encrypts is learned without proof.
       const isProven = opensSome || (isUnused && key === keyring.primary);
-      if (isProven && rights!.learns)
+      if (isProven && rights!.learns) {
         await run(`INSERT INTO ${table} (id, digest) VALUES ($1, $2) ON CONFLICT DO NOTHING`, [key.id, digestOf(key)]);
+      }
     }
   }, timeout);
 }

@@ -75,7 +75,10 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   throw new WebhookStateError(`There are ${parts.maxPerTenant} endpoints, which is the limit. Remove one first.`);
 }
 
-/** @param hasOwnSignature whether the endpoint's format has `headers` @throws WebhookInputError */
+/**
+ * @param hasOwnSignature whether the endpoint's format has `headers`
+ * @throws WebhookInputError
+ */
 function schemesOf({ schemes }: NewEndpoint, hasOwnSignature: boolean): readonly EndpointScheme[] {
   if (!hasOwnSignature) return checkSchemes(schemes ?? ['standard']);
   // An empty list is what such an endpoint shows, so a copy of one has it.
@@ -149,8 +152,9 @@ export async function rotateSecret(
   options: Repeatable & Pick<NewEndpoint, 'secret'>,
 ): Promise<ShownSecrets> {
   const ms = read.duration(overlap, 'overlap');
-  if (ms > longestOverlap)
+  if (ms > longestOverlap) {
     throw new WebhookInputError('overlap', "a duration of at most 30 days, such as '1d'", 'overlap');
+  }
   const { secret } = options;
   const call = callOf(options, scope.tenant, 'rotate', ms, ...(secret === undefined ? [] : [secret]));
   await scope.limit('changes');

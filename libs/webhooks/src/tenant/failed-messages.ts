@@ -24,7 +24,10 @@ export class FailedMessages {
     return { count, capped, asOf };
   }
 
-  /** @returns the number of messages @throws WebhookInputError */
+  /**
+   * @returns the number of messages
+   * @throws WebhookInputError
+   */
   async resend(endpoint: EndpointName, span: TimeSpan, asOf: Date, over: Duration | undefined): Promise<number> {
     // Without the tenant's name, which would stay after it is erased.
     const options: BeginOptions = { actor: 'tenant', asOf, ...(over !== undefined && { over }) };

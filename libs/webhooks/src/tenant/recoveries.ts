@@ -13,7 +13,8 @@ export interface Recovery {
   /**
    * - `sending`
    * - `done`: every message was sent. `failed` says how many of them were not accepted
-   * - `stopped`: some were not sent, because the endpoint keeps failing, an earlier message blocks them, or an operator intervened
+   * - `stopped`: some were not sent, because the endpoint keeps failing, an earlier message blocks them, or an operator
+   *   intervened
    */
   readonly state: 'sending' | 'done' | 'stopped';
   readonly count: number;
@@ -44,8 +45,8 @@ const noteSql = (schema: string): string =>
   `UPDATE ${schema}.webhook_endpoints SET last_recovery = $3::uuid[] WHERE tenant = $1 AND id = $2`;
 
 /**
- * An operation only queues messages, so their deliveries tell the result. It reads each of them, and ends a day after the operations did,
- * so that pages don't pay for that for ever. $1 tenant · $2 endpoint
+ * An operation only queues messages, so their deliveries tell the result. It reads each of them, and ends a day after
+ * the operations did, so that pages don't pay for that for ever. $1 tenant · $2 endpoint
  */
 const progressSql = (schema: string): string => `
 WITH whole AS MATERIALIZED (
@@ -102,7 +103,11 @@ export class Recoveries {
     private readonly operations: DeliveryOperations,
   ) {}
 
-  /** Does nothing while an earlier one is sending. @throws WebhookInputError */
+  /**
+   * Does nothing while an earlier one is sending.
+   *
+   * @throws WebhookInputError
+   */
   async begin(endpoint: EndpointName, { from, until, spreadOver }: RecoveryOptions): Promise<Recovery> {
     const earlier = await this.progress(endpoint);
     if (earlier?.state === 'sending') return earlier;
@@ -124,9 +129,11 @@ export class Recoveries {
         spreadOver ?? Math.min(longestByDefault, ((await count(parts[0])) + (await count(parts[1]))) * msPerMessage);
       const begun: string[] = [];
       for (const part of parts) {
-        // Counted again, since a waiting message may have failed meanwhile. The tenant's name would stay after it is erased.
-        if ((await count(part)) > 0)
+        // Counted again, since a waiting message may have failed meanwhile. The tenant's name would stay after it is
+        // erased.
+        if ((await count(part)) > 0) {
           begun.push((await this.operations.begin(part[0], part[1], { actor: 'tenant', over })).id);
+        }
       }
       return begun;
     });

@@ -9,6 +9,7 @@ export const digestOf = (...values: readonly unknown[]): string =>
 
 /**
  * Identifies a call, without revealing its tenant or key.
+ *
  * @param what the action and its target
  * @returns undefined without a key
  * @throws WebhookInputError
@@ -56,6 +57,7 @@ export class Repeats {
 
   /**
    * Does the work unless an earlier call has. If it fails, a repeat tries again.
+   *
    * @param work gets the id of the {@link claim}, or undefined without a call
    * @returns that id
    */

@@ -71,7 +71,11 @@ export class TenantScope {
     return this.limited ? this.parts.turns.take(this.tenant, work) : work();
   }
 
-  /** Takes a permit if `check` passes. @throws WebhookLimitError */
+  /**
+   * Takes a permit if `check` passes.
+   *
+   * @throws WebhookLimitError
+   */
   admit<T>(what: Limit, check: () => Promise<T>): Promise<T> {
     return this.limited ? this.parts.paces.take(this.tenant, what, check) : check();
   }

@@ -38,8 +38,8 @@ const pageSize = 100;
 const [messagesPerPage, messagesPerChunk] = [50, 500];
 
 /**
- * The endpoints and messages of one tenant. Ids of other tenants don't exist here: they throw `WebhookNotFoundError`, like ids that
- * never existed.
+ * The endpoints and messages of one tenant. Ids of other tenants don't exist here: they throw `WebhookNotFoundError`,
+ * like ids that never existed.
  */
 export class TenantWebhooks {
   private readonly scope: TenantScope;
@@ -52,7 +52,11 @@ export class TenantWebhooks {
     this.scope = new TenantScope(parts, tenant, limited);
   }
 
-  /** Lists the endpoints, oldest first, with their attempts of the last 24 hours. @param after the `next` of the previous page */
+  /**
+   * Lists the endpoints, oldest first, with their attempts of the last 24 hours.
+   *
+   * @param after the `next` of the previous page
+   */
   async endpoints(after: string = NIL): Promise<WebhookPage<EndpointSummary>> {
     return this.scope.inTurn(async () => {
       const start = after === NIL ? NIL : checkNewId(after);
@@ -69,6 +73,7 @@ export class TenantWebhooks {
 
   /**
    * An endpoint's success rate and latency over time. The default `period` is `'24h'`.
+   *
    * @throws WebhookNotFoundError, WebhookInputError
    */
   async statistics(
@@ -80,6 +85,7 @@ export class TenantWebhooks {
 
   /**
    * Registers an endpoint.
+   *
    * @throws WebhookInputError; WebhookStateError when the tenant has reached `endpoints.maxPerTenant`
    */
   async create(given: NewEndpoint): Promise<CreatedEndpoint> {
@@ -88,6 +94,7 @@ export class TenantWebhooks {
 
   /**
    * Changes the given settings. After a change of the URL or the headers, waiting messages are sent at once.
+   *
    * @throws WebhookNotFoundError, WebhookInputError
    */
   async update(id: string, changes: EndpointChanges): Promise<WebhookEndpoint> {
@@ -95,7 +102,9 @@ export class TenantWebhooks {
   }
 
   /**
-   * Waiting messages are sent at once. Those that failed while the endpoint was disabled are not; see {@link resendFailed}.
+   * Waiting messages are sent at once. Those that failed while the endpoint was disabled are not; see
+   * {@link resendFailed}.
+   *
    * @throws WebhookNotFoundError
    */
   async enable(id: string): Promise<void> {
@@ -103,26 +112,35 @@ export class TenantWebhooks {
     await this.scope.inTurn(() => this.parts.store.switch(this.tenant, id, 'enabled'));
   }
 
-  /** Messages that become due while the endpoint is disabled fail. @throws WebhookNotFoundError */
+  /**
+   * Messages that become due while the endpoint is disabled fail.
+   *
+   * @throws WebhookNotFoundError
+   */
   async disable(id: string): Promise<void> {
     await this.scope.limit('changes');
     await this.scope.inTurn(() => this.parts.store.switch(this.tenant, id, 'disabled'));
   }
 
-  /** Waiting messages fail. @throws WebhookNotFoundError */
+  /**
+   * Waiting messages fail.
+   *
+   * @throws WebhookNotFoundError
+   */
   async remove(id: string): Promise<void> {
     await this.scope.limit('changes');
     await this.scope.inTurn(() => this.parts.store.remove(this.tenant, id));
   }
 
   /**
-   * Creates a new secret. Earlier secrets stay valid until the overlap ends, at the latest. Until then, Standard Webhooks
-   * requests carry a signature for each secret; `rullst-v1` requests carry only one, made with the oldest secret. The `headers`
-   * of a format get the oldest secret too.
+   * Creates a new secret. Earlier secrets stay valid until the overlap ends, at the latest. Until then, Standard
+   * Webhooks requests carry a signature for each secret; `rullst-v1` requests carry only one, made with the oldest
+   * secret. The `headers` of a format get the oldest secret too.
    *
    * - `secret`: the new secret, in the same form as for {@link create}. Default: generated
    * - `overlap`: at most 30 days. Default: one day. Use 0 for a leaked secret
-   * - `replaces`: the `secretId` of the endpoint. If it has changed, the call throws, so that a repeated request rotates once
+   * - `replaces`: the `secretId` of the endpoint. If it has changed, the call throws, so that a repeated request rotates
+   *   once
    * - `idempotencyKey`: a repeat within ten minutes returns the same secrets, also with `replaces`
    *
    * @returns the new secrets, which can't be read again
@@ -139,7 +157,11 @@ export class TenantWebhooks {
     return rotateSecret(this.scope, id, overlap, replaces, options);
   }
 
-  /** Ends the overlap of rotations now: only the current secret signs. @throws WebhookNotFoundError */
+  /**
+   * Ends the overlap of rotations now: only the current secret signs.
+   *
+   * @throws WebhookNotFoundError
+   */
   async revokeOldSecrets(id: string): Promise<void> {
     await this.scope.limit('changes');
     await this.scope.change(id, (row, content) => ({
@@ -149,8 +171,9 @@ export class TenantWebhooks {
   }
 
   /**
-   * Sends a signed message with the example of an event type and `"test": true`, once. A failure changes nothing. If the
-   * endpoint accepts it, its waiting messages are sent at once.
+   * Sends a signed message with the example of an event type and `"test": true`, once. A failure changes nothing. If
+   * the endpoint accepts it, its waiting messages are sent at once.
+   *
    * @param type default: `webhook.test`, which is not in the catalogue
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint
    */
@@ -174,6 +197,7 @@ export class TenantWebhooks {
 
   /**
    * Lists the attempts of an endpoint, newest first. Retries of messages that are over 1,000 attempts old come later.
+   *
    * @param filter.before the `next` of the previous page. With `failed`, a page may be empty and still have a `next`
    * @throws WebhookNotFoundError, WebhookInputError
    */
@@ -185,8 +209,9 @@ export class TenantWebhooks {
   }
 
   /**
-   * Lists messages, newest first. With `state`, `endpoint` or several filters, each page looks through a limited number of messages: it may be empty and still have a
-   * `next`.
+   * Lists messages, newest first. With `state`, `endpoint` or several filters, each page looks through a limited number
+   * of messages: it may be empty and still have a `next`.
+   *
    * @throws WebhookNotFoundError for an unknown endpoint; WebhookInputError
    */
   async messages(filter: MessageFilter = {}): Promise<WebhookPage<MessageSummary>> {
@@ -194,7 +219,9 @@ export class TenantWebhooks {
   }
 
   /**
-   * All messages that match, newest first, as CSV with a line for each endpoint. No cell can become a formula in a spreadsheet.
+   * All messages that match, newest first, as CSV with a line for each endpoint. No cell can become a formula in a
+   * spreadsheet.
+   *
    * @returns parts of the file, which are read as you take them
    * @throws WebhookNotFoundError for an unknown endpoint; WebhookInputError
    */
@@ -224,6 +251,7 @@ export class TenantWebhooks {
 
   /**
    * Returns a message with its body and attempts.
+   *
    * @param options.endpoint whose format the body has. Default: the message's first endpoint
    * @throws WebhookNotFoundError
    */
@@ -235,7 +263,11 @@ export class TenantWebhooks {
     });
   }
 
-  /** The body that an endpoint gets. @throws WebhookNotFoundError for a chosen endpoint that doesn't exist */
+  /**
+   * The body that an endpoint gets.
+   *
+   * @throws WebhookNotFoundError for a chosen endpoint that doesn't exist
+   */
   private async bodyAt(message: MessageDetail, chosenId: string | undefined): Promise<string | undefined> {
     const { store, formats } = this.parts;
     const firstId = formats.isEmpty ? undefined : message.endpoints[0]?.endpointId;
@@ -250,7 +282,9 @@ export class TenantWebhooks {
   /**
    * Sends a message to an endpoint again, with the same id, even if it was accepted. A waiting message gets an extra
    * attempt, which leaves its schedule as it is; then the call waits up to three seconds for the outcome.
-   * @throws WebhookNotFoundError; WebhookStateError for a disabled endpoint, and for a message that waits for another one
+   *
+   * @throws WebhookNotFoundError; WebhookStateError for a disabled endpoint, and for a message that waits for another
+   *   one
    */
   async resend(messageId: string, endpointId: string, options?: Repeatable): Promise<void> {
     const { row } = await this.scope.admit('resends', () => this.scope.requireEnabled(endpointId));
@@ -260,7 +294,9 @@ export class TenantWebhooks {
   }
 
   /**
-   * Gives up a waiting or failed message at an ordered endpoint, so that those behind it are sent. Its state becomes `not_sent`.
+   * Gives up a waiting or failed message at an ordered endpoint, so that those behind it are sent. Its state becomes
+   * `not_sent`.
+   *
    * @throws WebhookNotFoundError; WebhookStateError if it was accepted, or is not sent in order
    */
   async skip(messageId: string, endpointId: string): Promise<void> {
@@ -269,8 +305,10 @@ export class TenantWebhooks {
   }
 
   /**
-   * Sends everything that an endpoint has missed, in the background: its waiting and its failed messages. It tries one of each first,
-   * and stops if the endpoint keeps failing. While an earlier call is still sending, it only returns its progress.
+   * Sends everything that an endpoint has missed, in the background: its waiting and its failed messages. It tries one
+   * of each first, and stops if the endpoint keeps failing. While an earlier call is still sending, it only returns its
+   * progress.
+   *
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint
    */
   async recover(endpointId: string, options: RecoveryOptions = {}): Promise<Recovery> {
@@ -288,6 +326,7 @@ export class TenantWebhooks {
 
   /**
    * The progress or the result of the last {@link recover} that had something to send.
+   *
    * @returns `undefined` if there was none in the last day
    * @throws WebhookNotFoundError
    */
@@ -297,6 +336,7 @@ export class TenantWebhooks {
 
   /**
    * Counts the messages that {@link resendFailed} would send again.
+   *
    * @param span by when they failed
    * @throws WebhookNotFoundError, WebhookInputError
    */
@@ -306,14 +346,15 @@ export class TenantWebhooks {
   }
 
   /**
-   * Sends the failed messages of an endpoint again, in the background. It stops if the endpoint keeps failing, but not for messages
-   * that it rejects; see {@link resendProgress}.
+   * Sends the failed messages of an endpoint again, in the background. It stops if the endpoint keeps failing, but not
+   * for messages that it rejects; see {@link resendProgress}.
    *
-   * Pass the `asOf` of {@link countFailed}: only the messages that were counted are sent. `spreadOver` avoids overloading a receiver that
-   * has just recovered.
+   * Pass the `asOf` of {@link countFailed}: only the messages that were counted are sent. `spreadOver` avoids
+   * overloading a receiver that has just recovered.
+   *
    * @returns the number of messages
-   * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint, and for customers while an earlier call
-   *   is still sending
+   * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint, and for customers while
+   *   an earlier call is still sending
    */
   async resendFailed(
     endpointId: string,
@@ -338,6 +379,7 @@ export class TenantWebhooks {
 
   /**
    * Shows how far the last {@link resendFailed} of an endpoint has come.
+   *
    * @returns `undefined` if there was none
    * @throws WebhookNotFoundError
    */

@@ -30,7 +30,11 @@ export interface DashboardApp {
   readonly letters: LettersChannel;
   readonly parcels: ParcelsChannel;
   readonly partners: PartnersChannel;
-  /** Records an event that causes these deliveries. @returns Their ids */
+  /**
+   * Records an event that causes these deliveries.
+   *
+   * @returns Their ids
+   */
   record(
     channel: 'letters' | 'parcels' | 'partners',
     drafts: Partial<DeliveryDraft<Letter>>[],

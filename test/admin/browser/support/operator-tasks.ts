@@ -160,8 +160,9 @@ export const jobs: Readonly<Record<string, Job>> = {
     await operator.sees(/Paused until/, 2);
     const [pause] = await stage.app.operations.pauses();
     const hours = (pause!.until!.getTime() - pause!.since.getTime()) / 3_600_000;
-    if (pause!.lane !== 'hooli' || Math.round(hours) !== 2)
+    if (pause!.lane !== 'hooli' || Math.round(hours) !== 2) {
       throw new Error(`Paused ${pause!.lane} for ${hours} hours.`);
+    }
   },
   'retries exactly what failed in an outage': async (operator, stage) => {
     stage.app.partners.manners.set('Initech', '422');

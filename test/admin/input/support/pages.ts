@@ -98,7 +98,11 @@ const linkTo = (url: URL): Found => ({
   fields: [...url.searchParams].map(([name, value]) => ({ name, sent: value, valid: value })),
 });
 
-/** Follows every link and search form below the root. @returns a target for each route, with all fields that a page gives it */
+/**
+ * Follows every link and search form below the root.
+ *
+ * @returns a target for each route, with all fields that a page gives it
+ */
 export async function targetsOfPages(stage: Stage, root: string, starts: readonly string[]): Promise<Target[]> {
   const samples = samplesOf(stage);
   const targets: Target[] = [];

@@ -26,7 +26,10 @@ export async function call(method: string, url: string, body?: unknown, headers:
   return { status, text, fault: faultIn(text) ?? (isVague ? `no cause in ${text.slice(0, 200)}` : undefined) };
 }
 
-/** A target for each route below the root. Its fields are those in OpenAPI, and those that it lists when it gets an unknown one. */
+/**
+ * A target for each route below the root. Its fields are those in OpenAPI, and those that it lists when it gets an
+ * unknown one.
+ */
 export async function targetsOfApi(stage: Stage, root: string): Promise<Target[]> {
   const { paths, components } = SwaggerModule.createDocument(stage.app, new DocumentBuilder().build());
   const namesIn = (schema: Schema = {}): string[] => {

@@ -17,7 +17,10 @@ const eventTypes = {
   'order.refunded': eventType<object>({ description: 'An order was refunded.', example: {} }),
 };
 
-/** An application with the dashboard, the portal, both APIs and the commands, and one tenant with messages in every state. */
+/**
+ * An application with the dashboard, the portal, both APIs and the commands, and one tenant with messages in every
+ * state.
+ */
 export interface Stage {
   readonly app: INestApplication;
   readonly database: TestDatabase;
@@ -27,7 +30,10 @@ export interface Stage {
   readonly receiver: TestReceiver;
   /** The roots, each with a slash at its end. */
   readonly urls: Readonly<Record<'dashboard' | 'adminApi' | 'portal' | 'tenantApi', string>>;
-  /** `endpoint` works. `failing` is ordered and answers 500; `waiting` blocks another message to it. `failed` went to an endpoint that answered 410. */
+  /**
+   * `endpoint` works. `failing` is ordered and answers 500; `waiting` blocks another message to it. `failed` went to an
+   * endpoint that answered 410.
+   */
   readonly ids: Readonly<Record<'endpoint' | 'failing' | 'message' | 'waiting' | 'failed' | 'operation', string>>;
   /** Errors that the application has logged. */
   readonly logged: string[];

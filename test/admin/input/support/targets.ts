@@ -61,7 +61,11 @@ const all = (names: string, value: unknown): Values =>
 
 export const choiceNames = new Set(['channel', 'kind', 'status', 'state', 'type', 'period']);
 
-/** Sends spellings and garbage to each field of a target. @returns what went wrong */
+/**
+ * Sends spellings and garbage to each field of a target.
+ *
+ * @returns what went wrong
+ */
 export async function faultsOf(stage: Stage, target: Target, known: ReadonlySet<string>): Promise<string[]> {
   const faults: string[] = [];
   const send = async (name: string, value: unknown, fault?: (reply: Reply) => string | undefined): Promise<Reply> => {

@@ -20,8 +20,8 @@ interface Progress {
 }
 
 /**
- * An announcement sent by replicas that are killed one after the other. The test's own service sends nothing; it only serves the operators'
- * requests.
+ * An announcement sent by replicas that are killed one after the other. The test's own service sends nothing; it only
+ * serves the operators' requests.
  */
 export class AnnouncementRun {
   kills = 0;

@@ -116,7 +116,8 @@ export class Service {
   }
 
   /**
-   * Adds an address and follows its link once the email has arrived; verifying earlier would cancel the email. @returns The address's id
+   * Adds an address and follows its link once the email has arrived; verifying earlier would cancel the email. @returns
+   * The address's id
    */
   async verifiedAddress(person: Person, email: string): Promise<string> {
     const { id } = await this.must<{ id: string }>('POST', '/account/addresses', {

@@ -47,8 +47,8 @@ export interface ApplicationOptions {
 class BenchModule {}
 
 /**
- * Starts the module as a user would: a Nest application with default options and a production log level, which omits the `debug` line of
- * each successful attempt.
+ * Starts the module as a user would: a Nest application with default options and a production log level, which omits
+ * the `debug` line of each successful attempt.
  */
 export function startApplication(
   url: string,

@@ -4,8 +4,8 @@ import { Client } from 'pg';
 const dayMs = 86_400_000;
 
 /**
- * Cleans up as if every retention of this many days were over, by passing 0 to the statements that delete. Moving the stored
- * times instead would rewrite the rows, and `endpoints.keep` can't be set below a day.
+ * Cleans up as if every retention of this many days were over, by passing 0 to the statements that delete. Moving the
+ * stored times instead would rewrite the rows, and `endpoints.keep` can't be set below a day.
  */
 export async function cleanUpAfter(days: number, cleaner: DeliveryCleaner): Promise<void> {
   const query = Reflect.get(Client.prototype, 'query') as (...given: unknown[]) => unknown;

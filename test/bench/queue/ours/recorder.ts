@@ -3,7 +3,10 @@ import type { PoolClient } from 'pg';
 import { DataSource, type EntityManager } from 'typeorm';
 import { monotonic, type Kind, type Recorder } from '../contender';
 
-/** The application's own change. It bypasses TypeORM, which doesn't prepare statements, so that only the cost of recording differs. */
+/**
+ * The application's own change. It bypasses TypeORM, which doesn't prepare statements, so that only the cost of
+ * recording differs.
+ */
 async function writeBusinessRow({ queryRunner }: EntityManager, n: number): Promise<void> {
   const client = (await queryRunner!.connect()) as PoolClient;
   await client.query({ name: 'business', text: 'INSERT INTO business (note) VALUES ($1)', values: [`note ${n}`] });

@@ -9,7 +9,10 @@ import { waitForTurn } from '../turn';
 import { analyze, tail, type Turn } from './orders';
 import type { Setting } from './scenario';
 
-/** An application whose processes store orders and run a handler for each. This process only directs them. The contenders run side by side. */
+/**
+ * An application whose processes store orders and run a handler for each. This process only directs them. The
+ * contenders run side by side.
+ */
 export interface Fleet {
   readonly kind: 'fleet';
   readonly processes: Processes;
@@ -125,8 +128,9 @@ export async function fleet(setting: Setting, { processes, options, warmUp, turn
 function figuresOf(count: number, activities: readonly Activity[], postgres: number): Figures {
   const handled = activities.flatMap((each) => each.handled);
   const distinct = new Set(handled.map(([n]) => n)).size;
-  if (distinct !== count || handled.length !== count)
+  if (distinct !== count || handled.length !== count) {
     throw new Error(`Expected one run for each of ${count} jobs; got ${handled.length} runs of ${distinct} jobs.`);
+  }
   const delays = new Delays();
   for (const [n, at] of activities.flatMap((each) => each.recorded)) delays.onRecorded(n, 1, at);
   delays.onHandled(handled);

@@ -14,8 +14,8 @@ export interface Idle {
 }
 
 /**
- * In ms. The first clean-up runs within 30 seconds, and the next after ten minutes, so half a minute with it would count it twenty times.
- * A pool of `pg` closes its connections ten seconds later.
+ * In ms. The first clean-up runs within 30 seconds, and the next after ten minutes, so half a minute with it would
+ * count it twenty times. A pool of `pg` closes its connections ten seconds later.
  */
 const afterStart = 42_000;
 

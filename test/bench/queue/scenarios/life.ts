@@ -35,8 +35,8 @@ interface Cost {
 }
 
 /**
- * The phases are days apart in production, so each starts after a checkpoint. PostgreSQL then writes each page that the phase
- * changes into the WAL as a whole.
+ * The phases are days apart in production, so each starts after a checkpoint. PostgreSQL then writes each page that the
+ * phase changes into the WAL as a whole.
  */
 async function costOf(query: Query, phases: readonly (() => Promise<unknown>)[]): Promise<Cost> {
   const cpu = await cpuMeter(query);

@@ -10,7 +10,10 @@ import { waitForTurn } from '../turn';
 import { newReceiver, startReceiver } from '../webhooks/receiver';
 import type { Setting } from './scenario';
 
-/** One process stores orders, each with a webhook or a handler call, and sends them meanwhile. The contenders run side by side. */
+/**
+ * One process stores orders, each with a webhook or a handler call, and sends them meanwhile. The contenders run side
+ * by side.
+ */
 export interface Orders {
   readonly kind: 'orders';
   readonly work: Work['kind'];
@@ -77,7 +80,11 @@ export async function orders(setting: Setting, scenario: Orders): Promise<Figure
     if (scenario.withoutTransaction || !shop.publish) await shop.emit!(tenant, n);
   };
 
-  /** Ends when everything has arrived and its outcome is stored. @returns when it began */
+  /**
+   * Ends when everything has arrived and its outcome is stored.
+   *
+   * @returns when it began
+   */
   const run = async ({ count, rate }: Turn, seed = 1): Promise<number> => {
     delays = new Delays();
     const began = monotonic();

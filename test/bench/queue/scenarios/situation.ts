@@ -21,8 +21,9 @@ export async function situationReads({ url }: Setting, { waiting, reads }: Situa
     const began = monotonic();
     const situation = await app.get(DeliveryOperations).situation();
     times.push(monotonic() - began);
-    if (![situation, ...situation.further].some((each) => each.waiting === waiting))
+    if (![situation, ...situation.further].some((each) => each.waiting === waiting)) {
       throw new Error(`The situation does not report ${waiting} waiting deliveries: ${JSON.stringify(situation)}`);
+    }
   }
   await app.close();
   return { time: medianOf(times) };

@@ -3,7 +3,10 @@ import type { Figures } from '../../part';
 import type { Contender } from '../contender';
 import type { Setting } from './scenario';
 
-/** Drains the backlogs of several databases in short turns, because the speed of a shared machine changes within seconds. */
+/**
+ * Drains the backlogs of several databases in short turns, because the speed of a shared machine changes within
+ * seconds.
+ */
 export interface Turns {
   readonly kind: 'turns';
   /** Databases by name, each with a backlog of {@link backlogOfTurns}. */

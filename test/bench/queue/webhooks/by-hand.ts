@@ -50,7 +50,10 @@ export interface Sender extends Poster {
   endpointsOf(tenants: readonly string[]): Promise<Map<string, Endpoint>>;
 }
 
-/** The part of a webhook service that a job queue leaves to the application. It has no encryption and no log of attempts. */
+/**
+ * The part of a webhook service that a job queue leaves to the application. It has no encryption and no log of
+ * attempts.
+ */
 export async function senderByHand(url: string, receiver: Receiver, tenants: readonly string[]): Promise<Sender> {
   // The connections outlast the turns of other contenders. Without tenants, the process is idle and needs none.
   const pool = new Pool({ connectionString: url, max: 8, idleTimeoutMillis: tenants.length > 0 ? 0 : 1_000 });

@@ -67,8 +67,9 @@ function privateNetworks(): BlockList {
 }
 
 /**
- * A webhook service on a job queue that does what this package does for a success. It stores the message encrypted, matches
- * subscriptions, checks the address, has a timeout and logs the attempt. Each step is one prepared statement.
+ * A webhook service on a job queue that does what this package does for a success. It stores the message encrypted,
+ * matches subscriptions, checks the address, has a timeout and logs the attempt. Each step is one prepared statement.
+ *
  * @param addJobSql returns an SQL expression that adds a job with this JSON
  */
 export async function carefulSender(

@@ -53,7 +53,10 @@ class Publisher {
   }
 }
 
-/** Webhooks to tenants' endpoints: each message is stored encrypted, signed, and posted to the receiver. Lanes are tenants. */
+/**
+ * Webhooks to tenants' endpoints: each message is stored encrypted, signed, and posted to the receiver. Lanes are
+ * tenants.
+ */
 const webhooksTo = (hostOf?: HostOf, format?: WebhookFormat): Contender => ({
   async setUp(url) {
     await setUpReceiver(url);

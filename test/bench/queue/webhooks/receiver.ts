@@ -13,7 +13,10 @@ export const behaviours = ['ok', 'dead', 'slow', 'limited'] as const;
 /** How an endpoint responds: the first part of its path. */
 export type Behaviour = (typeof behaviours)[number];
 
-/** The address and the certificates of the receiver. They are stored in the database, since endpoints are registered there. */
+/**
+ * The address and the certificates of the receiver. They are stored in the database, since endpoints are registered
+ * there.
+ */
 export interface Receiver extends ReceiverOrder {
   readonly ca: string;
 }

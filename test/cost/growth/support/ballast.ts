@@ -23,7 +23,10 @@ export const retrying: Columns = {
   due_at: `now() + interval '1 hour' + n * interval '1 ms'`,
 };
 
-/** Inserts the deliveries from `from` to before `to`, ten minutes old, with their attempts. As after retries, the table has them in no order. */
+/**
+ * Inserts the deliveries from `from` to before `to`, ten minutes old, with their attempts. As after retries, the table
+ * has them in no order.
+ */
 export async function addBallast(database: TestDatabase, given: Columns, from: number, to: number): Promise<void> {
   const columns = {
     id: 'gen_random_uuid()',

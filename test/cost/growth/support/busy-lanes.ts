@@ -55,7 +55,10 @@ interface Pages {
 /** The number of deliveries over which pages are counted. */
 const sample = 500;
 
-/** Counts pages on a separate server without autovacuum, because a long transaction in any database keeps old rows alive. */
+/**
+ * Counts pages on a separate server without autovacuum, because a long transaction in any database keeps old rows
+ * alive.
+ */
 export function useBacklogs() {
   let server: Postgres;
   let client: Client;
@@ -106,8 +109,9 @@ export function useBacklogs() {
       await app.close();
     }
     const [first, later] = samples as [Pages, Pages];
-    if (process.env.TEST_LONG)
+    if (process.env.TEST_LONG) {
       process.stdout.write(`${expect.getState().currentTestName}: ${JSON.stringify({ first, later })}\n`);
+    }
     return { first, later };
   };
 }

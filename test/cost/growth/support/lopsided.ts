@@ -1,8 +1,9 @@
 import type { TestDatabase } from '../../../support/test-database';
 
 /**
- * Adds the rows `from` to `to` of each kind: as many for one large tenant, lane, key or sender as for small ones with two rows each.
- * Nothing of it is due or past its retention.
+ * Adds the rows `from` to `to` of each kind: as many for one large tenant, lane, key or sender as for small ones with
+ * two rows each. Nothing of it is due or past its retention.
+ *
  * @param endpoint of the tenant `large`
  */
 export async function addLopsidedRows(

@@ -30,8 +30,9 @@ const scansIn = (step: Step): Step[] => [
 type Watch<Result> = (work: () => Promise<unknown>) => Promise<Result>;
 
 /**
- * Collects the plans that statements really get, also prepared ones. `auto_explain` sends them as notices to the connections that are
- * opened from now on.
+ * Collects the plans that statements really get, also prepared ones. `auto_explain` sends them as notices to the
+ * connections that are opened from now on.
+ *
  * @param nested also those in functions and triggers
  */
 async function watchPlans(database: TestDatabase, nested: boolean): Promise<Watch<[statement: string, Step][]>> {
@@ -45,8 +46,9 @@ async function watchPlans(database: TestDatabase, nested: boolean): Promise<Watc
     level: 'info',
   };
   await database.query(`ALTER DATABASE ${database.name} SET session_preload_libraries = auto_explain`);
-  for (const [name, value] of Object.entries(explain))
+  for (const [name, value] of Object.entries(explain)) {
     await database.query(`ALTER DATABASE ${database.name} SET auto_explain.log_${name} = '${value}'`);
+  }
 
   return async (work) => {
     const plans: [string, Step][] = [];

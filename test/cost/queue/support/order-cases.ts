@@ -19,8 +19,8 @@ type Fill = (meter: Meter) => Promise<void>;
 const buffersForAKey = 8;
 
 /**
- * The cost of a claim depends on what is due, not on the size of the table: per row, at most twice the buffers needed in a table that
- * contains nothing else.
+ * The cost of a claim depends on what is due, not on the size of the table: per row, at most twice the buffers needed
+ * in a table that contains nothing else.
  */
 export function testCosts({ waiting, keys, behindFailed, scheduled }: Sizes): void {
   let alone: Meter;
@@ -152,8 +152,9 @@ export function testCosts({ waiting, keys, behindFailed, scheduled }: Sizes): vo
     ];
     // With the plans for an empty table, and with statistics.
     for (const analyzes of [false, true]) {
-      if (analyzes)
+      if (analyzes) {
         await Promise.all([alone, crowded].map(({ database }) => database.query('ANALYZE deliveries.deliveries')));
+      }
       for (const statement of statements) {
         const [single, beside] = [await statement(alone), await statement(crowded)];
         expect(beside.rows).toBe(single.rows);

@@ -21,8 +21,8 @@ interface Plan {
 }
 
 /**
- * A worker's connection with its prepared statements, so that the measured statements and plans are the real ones. Each measurement is
- * rolled back.
+ * A worker's connection with its prepared statements, so that the measured statements and plans are the real ones. Each
+ * measurement is rolled back.
  */
 export interface Meter {
   readonly database: TestDatabase;

@@ -67,9 +67,11 @@ export function differences(steps: readonly Step[], steady: Tables, deployed: Ta
     reminders: (ids) => ids.filter((id, nth) => !overtaken.has(id) || ids.indexOf(id) !== nth),
   };
   const found: string[] = [];
-  for (const [setUp, { reminders }] of Object.entries({ steady, deployed }))
-    for (const { id } of reminders)
+  for (const [setUp, { reminders }] of Object.entries({ steady, deployed })) {
+    for (const { id } of reminders) {
       if (calledOff.has(id)) found.push(`${setUp}: reminder ${id} was called off in time, but sent`);
+    }
+  }
   for (const name of handlerNames) {
     for (const key of new Set([...steady[name], ...deployed[name]].map((row) => row.key))) {
       const [expected, actual] = [steady, deployed].map((tables) =>

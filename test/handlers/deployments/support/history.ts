@@ -149,8 +149,9 @@ export class History {
   }
 
   private trade(): void {
-    for (let left = 2 + this.below(2); left > 0; left -= 1)
+    for (let left = 2 + this.below(2); left > 0; left -= 1) {
       this.record(Array.from({ length: 1 + this.below(5) }, () => this.event(this.oneOf(this.types))));
+    }
   }
 
   private meanwhile(): void {

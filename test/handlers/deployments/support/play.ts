@@ -118,7 +118,9 @@ class SetUp {
 }
 
 /**
- * Returns a function that plays the history of a seed with and without its deployments, and lists what ended differently.
+ * Returns a function that plays the history of a seed with and without its deployments, and lists what ended
+ * differently.
+ *
  * @param release default: today's code
  */
 export function useSetUps(release?: Release): (seed: number) => Promise<string[]> {

@@ -17,7 +17,10 @@ class OperatorGuard implements CanActivate {
   }
 }
 
-/** An application whose handlers are retried in an hour, and whose channel `post` is not retried. Only Grace may see payloads. */
+/**
+ * An application whose handlers are retried in an hour, and whose channel `post` is not retried. Only Grace may see
+ * payloads.
+ */
 export function useFailures() {
   const stage = {
     database: undefined as unknown as TestDatabase,
@@ -28,7 +31,11 @@ export function useFailures() {
       ServedPage.open(`${stage.url}/admin/deliveries/${path}`, `operator=${operator}`),
     command: (...args: string[]) => runCommand(args, stage.database.url, Commands),
     ownCommand: (...args: string[]) => runCommand(args, stage.database.url, OwnCommands),
-    /** Resolves when each delivery has been attempted. @returns their ids */
+    /**
+     * Resolves when each delivery has been attempted.
+     *
+     * @returns their ids
+     */
     record: async (...events: DeliveryEvent[]): Promise<string[]> => {
       const recorder = stage.app.get(DeliveryRecorder);
       await recorder.transaction((tx) => recorder.record(tx, events));
@@ -72,8 +79,9 @@ export function useFailures() {
   });
   afterEach(async () => {
     crm.isRepaired = false;
-    for (const table of ['deliveries', 'delivery_operations', 'delivery_lanes', 'delivery_receivers'])
+    for (const table of ['deliveries', 'delivery_operations', 'delivery_lanes', 'delivery_receivers']) {
       await stage.database.query(`DELETE FROM deliveries.${table}`);
+    }
   });
   afterAll(async () => {
     await stage.app?.close();

@@ -104,7 +104,10 @@ class Importer {
     return (await this.dataSource.query<unknown[]>(sql, [importId, step])).length > 0;
   }
 
-  /** Kills this process the first time that an import with this fault gets here. The note commits outside the handler's transaction. */
+  /**
+   * Kills this process the first time that an import with this fault gets here. The note commits outside the handler's
+   * transaction.
+   */
   private async dieOnce(job: Import, fault: Fault): Promise<void> {
     if (job.fault === fault && !(await this.hasNote(job, 'kill'))) {
       await this.dataSource.query(noteSql, [job.importId, 'kill', null]);

@@ -29,7 +29,10 @@ export const nest12 = (modules: Combination['modules']): Combination => ({
   locked: true,
 });
 
-/** The peer ranges of package.json. Change them here, too, after `peers.long.spec.ts` and `nest-10.long.spec.ts` have passed with them. */
+/**
+ * The peer ranges of package.json. Change them here, too, after `peers.long.spec.ts` and `nest-10.long.spec.ts` have
+ * passed with them.
+ */
 export const testedPeers = {
   '@nats-io/jetstream': '>=3.0.0',
   '@nats-io/transport-node': '>=3.0.0',
@@ -54,7 +57,10 @@ export const testedPeers = {
 /** The lowest version that a range allows, which is the first one in it. */
 export const lowest = (range: string): string => /\d+\.\d+\.\d+/.exec(range)![0];
 
-/** Each peer at its lowest version beside NestJS 11, which `@nestjs/mail` needs. `nest-10.long.spec.ts` has the lower ones. */
+/**
+ * Each peer at its lowest version beside NestJS 11, which `@nestjs/mail` needs. `nest-10.long.spec.ts` has the lower
+ * ones.
+ */
 export const lowestOf11: Readonly<Record<string, string>> = {
   ...Object.fromEntries(Object.entries(testedPeers).map(([name, range]) => [name, lowest(range)])),
   '@nestjs-modules/mailer': '1.11.0',

@@ -7,6 +7,7 @@ const run = promisify(execFile);
 
 /**
  * Installs another version of Node from the npm package `node`, which includes the binary for this platform.
+ *
  * @returns The path of the binary
  */
 export async function installNode(folder: string, major: string): Promise<string> {

@@ -31,6 +31,7 @@ const npm: Installer = async (cwd, source) => {
 
 /**
  * Installs the package into a new application in its own folder and compiles it.
+ *
  * @param tarball its path, or a git URL
  */
 export async function makeApplication(

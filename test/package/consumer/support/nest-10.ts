@@ -38,7 +38,10 @@ const compilerOptions = {
   outDir: 'dist',
 };
 
-/** Installs the tarball, runs `nest add`, turns on the dashboard, and compiles. Without an own Nest CLI, it uses this repository's. */
+/**
+ * Installs the tarball, runs `nest add`, turns on the dashboard, and compiles. Without an own Nest CLI, it uses this
+ * repository's.
+ */
 export async function makeNest10Application(folder: string, tarball: string, dependencies: Versions): Promise<void> {
   const run = (command: string, ...args: string[]): Promise<unknown> =>
     promisify(execFile)(command, args, { cwd: folder }).catch((error: Error & { stdout: string }) => {

@@ -20,8 +20,8 @@ const run = promisify(execFile);
 const made = ['.data', '.git', 'build', 'coverage', 'dist', 'node_modules'];
 
 /**
- * Compiles and packs the files that `npm publish` would upload into `folder`. Works in a copy of this repository, since another test may do
- * the same. Takes about 10 s.
+ * Compiles and packs the files that `npm publish` would upload into `folder`. Works in a copy of this repository, since
+ * another test may do the same. Takes about 10 s.
  */
 export async function packPackage(folder: string): Promise<Tarball> {
   const source = join(folder, 'repository');

@@ -1,8 +1,9 @@
 import { Logger, type LoggerService } from '@nestjs/common';
 
 /**
- * Collects the output of Nest's loggers instead of printing it. Call it after starting the application, because a testing module sets its
- * own logger.
+ * Collects the output of Nest's loggers instead of printing it. Call it after starting the application, because a
+ * testing module sets its own logger.
+ *
  * @param errors the list for lines of level `error`; default: that of all lines
  */
 export function captureLog(errors?: string[]): string[] {

@@ -8,8 +8,9 @@ export interface Line extends TcpProxy {
   /** Value of the option `connection` that sends only the workers' connections through the proxy, not the host's. */
   readonly connection: NonNullable<DeliveriesOptions['connection']>;
   /**
-   * Freezes the proxy at the server's first response after a client has sent a message that contains `text`: the statement has run, but the
-   * client doesn't know its result. Every execution of a prepared statement contains the statement's name.
+   * Freezes the proxy at the server's first response after a client has sent a message that contains `text`: the
+   * statement has run, but the client doesn't know its result. Every execution of a prepared statement contains the
+   * statement's name.
    */
   freezeReplyTo(text: string): Promise<void>;
   /** Starts counting the clients' messages that contain `text`. */

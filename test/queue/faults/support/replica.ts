@@ -36,8 +36,8 @@ export interface Replica {
   readonly ended: Promise<number | NodeJS.Signals>;
   tally(): Promise<Record<CountedOutcome, number>>;
   /**
-   * Results of the host's transactions between the messages `record` and `rest`: an id if committed, undefined if failed, and `rested` at
-   * the end.
+   * Results of the host's transactions between the messages `record` and `rest`: an id if committed, undefined if
+   * failed, and `rested` at the end.
    */
   readonly committed: readonly (string | undefined)[];
   /** Resolves when the workers have started. */
@@ -53,8 +53,9 @@ export function startReplica(order: ReplicaOrder): Replica {
     env: { NODE_OPTIONS: '--unhandled-rejections=strict', NO_COLOR: '1' },
   });
   let output = '';
-  for (const stream of [child.stdout!, child.stderr!])
+  for (const stream of [child.stdout!, child.stderr!]) {
     stream.setEncoding('utf8').on('data', (text: string) => (output += text));
+  }
   let last: number | NodeJS.Signals | undefined;
   const ended = once(child, 'close').then(([code, signal]) => (last = (code ?? signal) as number | NodeJS.Signals));
   let ready = false;

@@ -13,7 +13,10 @@ const account = isRoot ? nobody : {};
 /** Linux only, and some distributions forbid it. */
 export const canMount = spawnSync('unshare', [...inNamespace, 'true'], { ...account, cwd: '/' }).status === 0;
 
-/** A file system of 24 MB in memory. It is mounted in the namespace of a child process, so it disappears when the test ends in any way. */
+/**
+ * A file system of 24 MB in memory. It is mounted in the namespace of a child process, so it disappears when the test
+ * ends in any way.
+ */
 export async function mountSmallDisk() {
   const mountPoint = mkdtempSync(join(tmpdir(), 'small-disk-'));
   chmodSync(mountPoint, 0o755);

@@ -35,8 +35,8 @@ export interface Arrival extends Parcel {
 export type Answer = (delivery: Delivery<Parcel>, attempt: Attempt) => Outcome | Promise<Outcome>;
 
 /**
- * A receiver for all replicas of a test, with the channel that sends to it. Its log shows what arrived in which order, and how many
- * deliveries of a key were in flight at the same time.
+ * A receiver for all replicas of a test, with the channel that sends to it. Its log shows what arrived in which order,
+ * and how many deliveries of a key were in flight at the same time.
  */
 export interface Receiver {
   readonly channel: Type<ChannelHandler<Parcel>>;
@@ -146,8 +146,8 @@ export async function arrived(to: Receiver, key: string, ...ns: number[]): Promi
 let probes = 0;
 
 /**
- * Resolves when the workers have checked every key since the call. It sends a parcel with the last key of all, twice; any due key before it
- * would have been sent first.
+ * Resolves when the workers have checked every key since the call. It sends a parcel with the last key of all, twice;
+ * any due key before it would have been sent first.
  */
 export async function everyKeyWasLookedAt(app: DeliveriesApp, to: Receiver): Promise<void> {
   for (let round = 0; round < 2; round += 1) {

@@ -12,8 +12,8 @@ export interface SettleBlock {
 const lock = 4_711;
 
 /**
- * Blocks the settle of one delivery in the middle of its statement: before the row is written, a trigger waits for an advisory lock that
- * the test holds. The statement's snapshot is older than that.
+ * Blocks the settle of one delivery in the middle of its statement: before the row is written, a trigger waits for an
+ * advisory lock that the test holds. The statement's snapshot is older than that.
  */
 export async function blockSettles(database: TestDatabase, id: string): Promise<SettleBlock> {
   await database.query(`CREATE OR REPLACE FUNCTION hold_settle() RETURNS trigger LANGUAGE plpgsql AS $$

@@ -72,6 +72,7 @@ export class Backend {
 
   /**
    * Waits in real time until the server has stopped, and schedules what follows.
+   *
    * @returns false if the statement waits for a lock
    */
   async awaitProgress(): Promise<boolean> {

@@ -15,7 +15,10 @@ const replaceFunction = (name: string, parameters: string, definition: string): 
 const replaceClock = (name: string, setting: string, volatility: string): string =>
   replaceFunction(name, '', `timestamptz LANGUAGE sql ${volatility} RETURN current_setting('${setting}')::timestamptz`);
 
-/** Makes a database follow virtual time. Run it before the migrations, because a column's default keeps the function that it finds. */
+/**
+ * Makes a database follow virtual time. Run it before the migrations, because a column's default keeps the function
+ * that it finds.
+ */
 export const virtualTimeSql = `
   CREATE SEQUENCE public.random_numbers;
   CREATE SEQUENCE public.sleeps;

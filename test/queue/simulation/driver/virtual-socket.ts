@@ -7,7 +7,10 @@ import { outside, world } from './world';
 
 const connectMs = 2;
 
-/** The socket that `pg` gets. It carries whole requests to a {@link Backend}, and replies back, with the network's latency. */
+/**
+ * The socket that `pg` gets. It carries whole requests to a {@link Backend}, and replies back, with the network's
+ * latency.
+ */
 export class VirtualSocket extends EventEmitter {
   writable = true;
   readonly owner = world.current;

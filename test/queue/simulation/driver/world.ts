@@ -75,7 +75,10 @@ export class World {
     });
   }
 
-  /** Runs events until `work` has ended. Each runs alone, with all the promises that it resolves, so `current` is always right. */
+  /**
+   * Runs events until `work` has ended. Each runs alone, with all the promises that it resolves, so `current` is always
+   * right.
+   */
   async simulate<T>(work: () => Promise<T>): Promise<T> {
     const state = { hasEnded: false };
     const result = this.runIn(outside, work).finally(() => (state.hasEnded = true));

@@ -13,7 +13,10 @@ export interface Job {
   /** When the application saw the commit. A worker may start the job before that. */
   committedAt: number;
   dueAt: number;
-  /** `blocked`: it waits in `handlers.around`, which takes a slot. `replaced`: a newer job with its `latestOnly` key has started. */
+  /**
+   * `blocked`: it waits in `handlers.around`, which takes a slot. `replaced`: a newer job with its `latestOnly` key has
+   * started.
+   */
   state: 'recording' | 'pending' | 'blocked' | 'running' | 'done' | 'replaced';
   attempts: number;
   firstStartAt?: number;
@@ -174,7 +177,11 @@ export class Ledger {
     }
   }
 
-  /** The process has died, or has stopped. @param recoveryMs how long its claims may still be leased */
+  /**
+   * The process has died, or has stopped.
+   *
+   * @param recoveryMs how long its claims may still be leased
+   */
   lost(process: Process, recoveryMs: number): void {
     process.isUp = false;
     this.recoveringUntil = Math.max(this.recoveringUntil, this.now + recoveryMs);

@@ -103,7 +103,10 @@ export function promptWakeUps(ledger: Ledger): Rule {
   });
 }
 
-/** Each second, workers may send a few statements for each recorded job and each attempt, and a few more for polls and timers. */
+/**
+ * Each second, workers may send a few statements for each recorded job and each attempt, and a few more for polls and
+ * timers.
+ */
 export const noWastedStatements = (ledger: Ledger): Rule => ({
   atEnd(statementTimes) {
     const workers = Math.max(1, ledger.plan.workers);

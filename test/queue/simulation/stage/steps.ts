@@ -6,7 +6,11 @@ import type { Stage } from './stage';
 /** A pause is stored a moment after the call, so its end is only known this well. */
 const pauseSlackMs = 300;
 
-/** Carries out a step. Nothing happens if its worker is down. @returns its result, if it has one */
+/**
+ * Carries out a step. Nothing happens if its worker is down.
+ *
+ * @returns its result, if it has one
+ */
 export async function takeStep(stage: Stage, step: Step): Promise<string | undefined> {
   const process = stage.plan.workers > 0 ? stage.findWorker(step.worker ?? 0) : stage.recorders[0];
   if (!process) {

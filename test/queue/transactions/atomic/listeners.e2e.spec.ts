@@ -18,7 +18,10 @@ const count = Number(process.env.TEST_PROGRAMS ?? (process.env.TEST_LONG ? 50 : 
 const failsInTransaction = ({ listeners }: ListenerProgram): boolean =>
   listeners.some(({ job, at }) => at === 'at once' && (job === 'caughtDuplicate' || job === 'failingMethod'));
 
-/** Only these go to the oracles. The others must store nothing, and 1.0.0 can stall a handler whose listener aborts its transaction. */
+/**
+ * Only these go to the oracles. The others must store nothing, and 1.0.0 can stall a handler whose listener aborts its
+ * transaction.
+ */
 const mustCommit = (program: ListenerProgram): boolean => program.ending === 'commit' && !failsInTransaction(program);
 
 /** Where today's code stores less than an oracle may. The upgrade guide lists each under the same words. */
@@ -52,8 +55,9 @@ function faultOf(program: ListenerProgram, seen: Observed, oracles: Observed[]):
   const commits = mustCommit(program);
   if (lostIn(program, seen, oracles).length > 0) return 'stores less than an oracle';
   if (lostIn(program, seen).length > 0) return 'loses the work of a listener';
-  if (commits !== (seen.result === 'resolved'))
+  if (commits !== (seen.result === 'resolved')) {
     return commits ? 'rejects without a cause' : 'resolves without a commit';
+  }
   if (!commits && seen.listeners.some(({ rows }) => rows > 0)) return 'stores rows without a commit';
   return seen.leavesTransactionOpen ? 'leaves a transaction open' : undefined;
 }

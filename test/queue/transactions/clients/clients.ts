@@ -16,6 +16,7 @@ type Name =
 
 /**
  * Opens each client on a pool of one connection. Packages are loaded when needed.
+ *
  * @param load `require` of the folder with the packages
  */
 export const openers = (

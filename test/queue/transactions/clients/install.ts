@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 
 /**
  * Installs the packages of a folder beside this file under `.data`, and returns the `require` that loads them.
+ *
  * @param name of the copy. Each spec needs its own, because specs run in parallel
  */
 export function installOtherVersions(name: string, source = 'other-versions'): (name: string) => unknown {

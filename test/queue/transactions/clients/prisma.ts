@@ -2,8 +2,9 @@
 export type AnyPrisma = any;
 
 /**
- * A `PrismaClient` as `prisma generate` writes it, for a model `Account` with the columns `id` and `handle`. The command itself
- * is a large download.
+ * A `PrismaClient` as `prisma generate` writes it, for a model `Account` with the columns `id` and `handle`. The
+ * command itself is a large download.
+ *
  * @param load `require` of the folder with the packages
  * @param compiler the name of the query compiler in this version
  * @param max connections

@@ -5,7 +5,9 @@ import type { Job } from './ledger';
 import type { Running, Stage } from './stage';
 
 /**
- * Something that happens while an attempt runs. It ends that attempt. To mix in another one, add it to {@link disturbances}.
+ * Something that happens while an attempt runs. It ends that attempt. To mix in another one, add it to
+ * {@link disturbances}.
+ *
  * @returns what ends the disturbance. That is called some starts later, or when nothing else can start
  */
 type Disturbance = (stage: Stage, running: Running) => Promise<(() => Promise<void>) | void>;
@@ -17,7 +19,11 @@ export function succeed(stage: Stage, running: Running): void {
   running.end(succeeded());
 }
 
-/** Ends an attempt so that its job waits for a later time, or for an operator. @returns the id of its delivery */
+/**
+ * Ends an attempt so that its job waits for a later time, or for an operator.
+ *
+ * @returns the id of its delivery
+ */
 async function putOff(stage: Stage, { job, end }: Running, outcome: Outcome): Promise<string> {
   stage.ledger.failed(job);
   end(outcome);

@@ -13,7 +13,10 @@ export interface Job {
 }
 
 export interface Violation {
-  /** `queue`: later deliveries of its queue have passed it. `priority`: less urgent ones have. Otherwise the level at which it got no turn. */
+  /**
+   * `queue`: later deliveries of its queue have passed it. `priority`: less urgent ones have. Otherwise the level at
+   * which it got no turn.
+   */
   readonly of: 'queue' | 'priority' | Level;
   readonly name: string;
   readonly count: number;
@@ -39,8 +42,8 @@ interface Entry {
 }
 
 /**
- * Counts how often each waiting delivery is overtaken, and compares that with the bound in `docs/guarantees.md`. It checks at every start,
- * so it also finds what never starts.
+ * Counts how often each waiting delivery is overtaken, and compares that with the bound in `docs/guarantees.md`. It
+ * checks at every start, so it also finds what never starts.
  */
 export class Ledger {
   readonly violations: Violation[] = [];
@@ -69,15 +72,17 @@ export class Ledger {
 
   /** Call before the commit, because a job can start before its recorder has the reply. */
   recording(jobs: readonly Job[]): void {
-    for (const job of jobs)
+    for (const job of jobs) {
       this.entries.set(job.n, { job, state: 'later', dueAt: Infinity, passed: 0, outranked: 0, after: 'its commit' });
+    }
   }
 
   /** These jobs became due at the same time. */
   due(numbers: readonly number[]): void {
     this.moment += 1;
-    for (const entry of numbers.map((n) => this.entries.get(n)))
+    for (const entry of numbers.map((n) => this.entries.get(n))) {
       if (entry?.state === 'later') Object.assign(entry, { state: 'due', dueAt: this.moment, passed: 0, outranked: 0 });
+    }
   }
 
   /** Names the cause in later violations. */
@@ -96,10 +101,12 @@ export class Ledger {
     const waiting = this.waiting();
     const { processes, slots } = this.size;
     for (const other of waiting) {
-      if (other.job.key === undefined && other.job.member === entry.job.member && other.dueAt < entry.dueAt)
+      if (other.job.key === undefined && other.job.member === entry.job.member && other.dueAt < entry.dueAt) {
         this.check('queue', other, (other.passed += 1), 2 * slots * processes);
-      if ((this.priorityOf(other.job) ?? Infinity) < (this.priorityOf(entry.job) ?? 0))
+      }
+      if ((this.priorityOf(other.job) ?? Infinity) < (this.priorityOf(entry.job) ?? 0)) {
         this.check('priority', other, (other.outranked += 1), 2 * slots * processes);
+      }
     }
     const isTurn = !this.chained.delete(n);
     const waited = new Map<string, number>();

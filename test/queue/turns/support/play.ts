@@ -9,7 +9,10 @@ const lasts = 8;
 
 export type Result = Pick<Ledger, 'violations' | 'worst'>;
 
-/** Plays a plan on an empty queue. Each start records another job, so the backlog stands. `Simulator.playBacklog` calls it in virtual time. */
+/**
+ * Plays a plan on an empty queue. Each start records another job, so the backlog stands. `Simulator.playBacklog` calls
+ * it in virtual time.
+ */
 export async function play(plan: Plan, url: string): Promise<Result> {
   const stage = new Stage(plan, url);
   const { ledger, running } = stage;

@@ -30,8 +30,8 @@ const events = { first: deliveryEvent<Job>('first'), second: deliveryEvent<Job>(
 const inAnHour = (): Date => new Date(Date.now() + 3_600_000);
 
 /**
- * The applications of a plan, which stand for processes. It uses only the public API and no test runner, so it also runs on a release.
- * Nothing becomes due by itself: retries, delays and holds last an hour, unless SQL shortens them.
+ * The applications of a plan, which stand for processes. It uses only the public API and no test runner, so it also
+ * runs on a release. Nothing becomes due by itself: retries, delays and holds last an hour, unless SQL shortens them.
  */
 export class Stage {
   readonly ledger: Ledger;
@@ -151,8 +151,9 @@ export class Stage {
 
   private handlers(process: number): Type[] {
     const attempt = (job: Job, { signal, delivery }: Handling): Promise<Outcome> => {
-      for (const name of this.plan.traits)
+      for (const name of this.plan.traits) {
         traits[name].starts?.(this.modules[process]!, delivery, this.plan, this.random);
+      }
       return this.attempt(job, process, signal);
     };
     const { members, keys } = this.plan;

@@ -23,8 +23,8 @@ const kinds = [
 const sureSlots = 15;
 
 /**
- * Records events and ends runs at random, in one to four recorders and workers that never poll. After each step, every delivery must
- * start for which some process has room.
+ * Records events and ends runs at random, in one to four recorders and workers that never poll. After each step, every
+ * delivery must start for which some process has room.
  */
 export function testRoom(seeds: number[], steps: number): void {
   const { stage, startWorker, startWebServer } = useReplicas();
@@ -50,8 +50,9 @@ export function testRoom(seeds: number[], steps: number): void {
       workers.push(await startWorker('worker', providersOf(process), { handlers: { byName } }));
     }
     const recorders = [];
-    for (const _ of range(1 + random(4)))
+    for (const _ of range(1 + random(4))) {
       recorders.push(random(3) > 0 ? oneOf(random, workers) : await startWebServer(providersOf(-1)));
+    }
     const endAll = () => {
       isOver = true;
       for (const { end } of running.splice(0)) end();

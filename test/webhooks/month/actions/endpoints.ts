@@ -11,13 +11,14 @@ const isInTrouble = ({ endpoint }: Turn): boolean => endpoint.failingSince !== u
 
 function subscription(dice: Dice): Settings['eventTypes'] {
   if (dice.chance(0.3)) return '*';
-  if (dice.chance(0.4))
+  if (dice.chance(0.4)) {
     return dice.pick([
       ['order.*'],
       ['order.*', 'order.paid'],
       ['order.item.*', 'invoice.*'],
       ['order.*', 'invoice.sent'],
     ]);
+  }
   return [...new Set([dice.pick(publishedTypes), ...publishedTypes.filter(() => dice.chance(0.6))])];
 }
 

@@ -36,8 +36,9 @@ const loseLog: Operation = {
     // A killed process loses the attempts that it has not logged yet. The gap is much wider here, so that it affects many messages.
     const since = new Date(world.clock.now - 24 * hour);
     await world.database.query('DELETE FROM deliveries.webhook_attempts WHERE started_at > $1', [since]);
-    for (const { exchanges } of world.model.customers.flatMap(({ endpoints }) => endpoints))
+    for (const { exchanges } of world.model.customers.flatMap(({ endpoints }) => endpoints)) {
       for (const exchange of exchanges) exchange.isLost ||= exchange.startedAt > since.getTime();
+    }
     await world.startApplication();
   },
 };

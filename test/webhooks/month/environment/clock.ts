@@ -13,10 +13,11 @@ const timeFunctions = {
 let lastStart = Date.UTC(2040, 0, 1);
 
 /**
- * One clock for PostgreSQL and this process, which stands still until it is moved. How fast the machine is therefore changes nothing.
+ * One clock for PostgreSQL and this process, which stands still until it is moved. How fast the machine is therefore
+ * changes nothing.
  *
- * It replaces the time functions of one test database, and `Date`. `TestClock` moves stored times instead, and can't reach those inside
- * ids and sealed secrets, on which the clean-up of messages and the end of an overlap depend.
+ * It replaces the time functions of one test database, and `Date`. `TestClock` moves stored times instead, and can't
+ * reach those inside ids and sealed secrets, on which the clean-up of messages and the end of an overlap depend.
  */
 export class Clock {
   readonly start = (lastStart += 2 * 364 * day);

@@ -62,8 +62,9 @@ export class Traffic {
   async sendDue(): Promise<Outlook> {
     const { world } = this;
     const outlook = await this.sendAll();
-    for (const customer of world.model.followed())
+    for (const customer of world.model.followed()) {
       world.check(customer, () => customer.checkNothingIsLate(world.clock.now));
+    }
     return outlook;
   }
 
@@ -107,6 +108,7 @@ export class Traffic {
 
   /**
    * Sends what is due, and holds back the answer to the first request that this receiver gets.
+   *
    * @returns the function that answers, if there was a request
    */
   async sendDueAndHold(receiver: Receiver): Promise<((answer: Answer) => Promise<void>) | undefined> {

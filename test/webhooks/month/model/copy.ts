@@ -35,7 +35,10 @@ interface Asked {
   readonly isExtra: boolean | 'if held';
 }
 
-/** What the product did after an attempt. It decides only where the model can't know: by a random delay, or by a hold that may have ended. */
+/**
+ * What the product did after an attempt. It decides only where the model can't know: by a random delay, or by a hold
+ * that may have ended.
+ */
 export interface Decision {
   readonly gaveUp: boolean;
   readonly isDueAgain: boolean;
@@ -48,7 +51,10 @@ export class Copy {
   earliest = 0;
   latest = 0;
   endedAt = Infinity;
-  /** Whether it counts among the failed messages. A test doesn't, nor a message of a type that the customer no longer wanted. */
+  /**
+   * Whether it counts among the failed messages. A test doesn't, nor a message of a type that the customer no longer
+   * wanted.
+   */
   isMissed = false;
   inFlight = false;
   /** Whether `resendFailed` has yet to come to it. */

@@ -79,13 +79,14 @@ async function checkReceiver(endpoint: Endpoint, operations: DeliveryOperations,
   mustCountFailed(`The failed messages of ${name} in the dashboard`, shown.failed, copies, now);
   const lastAccepted = counted(endpoint).findLast(wasAccepted)?.endedAt ?? -Infinity;
   const last = counted(endpoint).at(-1);
-  if (shown.failingSince)
+  if (shown.failingSince) {
     must(lastAccepted < shown.failingSince.getTime() + blur, `The dashboard says that ${name} fails.`);
-  else must(!last || last.endedAt < lastAccepted + blur, `The dashboard says that ${name} works.`);
+  } else must(!last || last.endedAt < lastAccepted + blur, `The dashboard says that ${name} works.`);
 }
 
 /**
  * Compares the label and the counts of each endpoint, as its customer and operators see them.
+ *
  * @returns the labels
  */
 export async function checkEndpoints(

@@ -72,7 +72,11 @@ function statNote(view: View, handlers: readonly HandlerView[], state: Counted):
   return tick ? html`${note} ${tick}` : note;
 }
 
-/** A key figure for each state. @param of selects the deliveries of exactly these handlers */
+/**
+ * A key figure for each state.
+ *
+ * @param of selects the deliveries of exactly these handlers
+ */
 export const stateStats = (view: View, handlers: readonly HandlerView[], of: DeliveryConditions): Stat[] =>
   counted.map((state) => ({
     label: labels[state],

@@ -49,7 +49,7 @@ export function handlersPage(view: View, facts: HandlersFacts): PageContent {
 }
 
 function list(view: View, { handlers, name, event }: HandlersFacts): Html {
-  if (handlers.length === 0)
+  if (handlers.length === 0) {
     return card(
       { isFlush: true },
       empty(
@@ -57,6 +57,7 @@ function list(view: View, { handlers, name, event }: HandlersFacts): Html {
         link(view, handlersPath, 'Show all handlers'),
       ),
     );
+  }
   const groups = handlerChannels
     .filter((channel) => handlers.some((each) => each.channel === channel))
     .map(

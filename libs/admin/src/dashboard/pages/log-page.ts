@@ -123,8 +123,9 @@ function ofMany(view: View, { operation, deliveries, conditions }: Record<string
 
 function ofHandler(view: View, type: string, about: Record<string, unknown>): Html {
   const [name, events] = [String(about.handler), eventsText(Number(about.events))];
-  if (type === 'handler_unsubscribed')
+  if (type === 'handler_unsubscribed') {
     return link(view, 'processes', `Unsubscribed ${name}, and cancelled ${deliveriesText(Number(about.cancelled))}`);
+  }
   const text =
     type === 'replay_stopped'
       ? `Stopped the replay for ${name} after ${events}`
@@ -134,13 +135,15 @@ function ofHandler(view: View, type: string, about: Record<string, unknown>): Ht
 }
 
 function ofOne(view: View, { type, actor, deliveryId, payload }: AuditEvent, receiver?: Receiver): Html {
-  if (['events_replayed', 'replay_stopped', 'handler_unsubscribed'].includes(type))
+  if (['events_replayed', 'replay_stopped', 'handler_unsubscribed'].includes(type)) {
     return ofHandler(view, type, Object(payload));
+  }
   if (type === 'handler_run_now') return link(view, messageHref(deliveryId!), `Ran ${Object(payload).handler} now`);
   // A customer can cancel a message only by skipping it.
   const what = type === 'delivery_cancelled' && actor === 'tenant' ? 'Skipped a delivery' : (types[type] ?? type);
-  if (deliveryId)
+  if (deliveryId) {
     return html`${link(view, messageHref(deliveryId), what)} <span class="dim">${receiver?.channel}</span>`;
+  }
   if (!receiver) return html`${what}`;
   if (receiver.channel === everyChannel) return html`${what} everything`;
   return link(view, receiverHref(receiver), isolated(`${what} ${receiver.name}`));

@@ -141,8 +141,9 @@ function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, 
 
 function whyNotAgain(delivery: DeliveryDetail): string | undefined {
   if (!hasHandlers(delivery.channel)) return undefined;
-  if (isTick(delivery))
+  if (isTick(delivery)) {
     return 'A scheduled run can’t be repeated, but you can start an extra one for the current time.';
+  }
   if (inboxSenderOf(delivery.destination) !== undefined) return 'A message of the inbox can’t be replayed.';
   return hasLatestOnlyKey(delivery)
     ? 'With latestOnly, an event can’t be replayed: it could replace a newer one.'

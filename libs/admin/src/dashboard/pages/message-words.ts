@@ -57,11 +57,13 @@ export function stateOf(delivery: Progress, hindrances: Hindrances): State {
       : { tone: 'plain', label: 'Skipped', detail };
   }
   if (status === 'failed') return { tone: 'bad', label: 'Failed', detail };
-  if (status === 'cancelled')
+  if (status === 'cancelled') {
     return { tone: 'plain', label: wasSkipped(delivery) ? 'Skipped' : 'Cancelled', detail: [] };
+  }
   if (state === 'running') return { tone: 'info', label: 'Running', detail: [] };
-  if (state === 'scheduled')
+  if (state === 'scheduled') {
     return { tone: 'plain', label: 'Scheduled', detail: scheduledFor ? ['runs at ', scheduledFor] : [] };
+  }
   if (isBlocked) return { tone: 'warn', label: 'Blocked', detail: ['by an earlier delivery'] };
   if (isPaused) return { tone: 'plain', label: 'Paused', detail };
   if (postponedUntil && !isHeld) return { tone: 'plain', label: 'Postponed', detail: ['until ', postponedUntil] };
@@ -100,6 +102,7 @@ const handlerWords = ({ lastError, startedAt, state, dueAt }: DeliveryDetail, na
 
 /**
  * The state of a message, and what happens next. The first part is the answer; the second explains it.
+ *
  * @param name the receiver, as operators know it
  * @param paused the paused channel or receiver that keeps it from being sent
  */
@@ -154,8 +157,9 @@ export function answerOf(
   if (lastError !== null) {
     return { headline: [threw ?? words.erred], details: ['The next attempt is at ', dueAt, '.'] };
   }
-  if (state === 'due' && dueAt > now)
+  if (state === 'due' && dueAt > now) {
     return { headline: ['This delivery is postponed until ', dueAt], details: ['Waiting uses up no attempt.'] };
+  }
   return {
     headline: [words.waits],
     details: [dueAt > now ? 'The first attempt is at ' : 'It has been due since ', dueAt, '.'],

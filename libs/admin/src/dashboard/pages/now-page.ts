@@ -62,8 +62,9 @@ function numbers(view: View, { chart, window, channels, handlers }: NowFacts): H
   if (!chart || channels.length === 0) return false;
   const { succeeded, attempts, rate } = totalsOf(chart);
   const successes = { label: 'Succeeded', value: numberText(succeeded), note: `in the ${lastText(window)}` };
-  if (handlers && channels.every(({ channel }) => hasHandlers(channel)))
+  if (handlers && channels.every(({ channel }) => hasHandlers(channel))) {
     return stats([...stateStats(view, handlers, {}), successes]);
+  }
   const sum = (of: 'waiting' | 'failed' | 'scheduled'): number => channels.reduce((total, each) => total + each[of], 0);
   const href = (status: 'pending' | 'failed'): string =>
     view.root + messagesHref(status === 'pending' ? waitingOnes : { status });

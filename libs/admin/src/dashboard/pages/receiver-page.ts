@@ -208,8 +208,9 @@ function healthOfAll(others: readonly ReceiverHealth[]): Sentence {
 
 function healthText({ failingSince, lastError, sameError, lastSuccessAt, cause }: ReceiverHealth): Sentence {
   if (cause === 'disabled') return ['It is turned off, so nothing is sent to it.'];
-  if (failingSince === null)
+  if (failingSince === null) {
     return lastSuccessAt ? ['The last delivery succeeded at ', lastSuccessAt, '.'] : ['No delivery has succeeded yet.'];
+  }
   if (lastError === null) return ['It has accepted nothing since ', failingSince, '.'];
   if (sameError && causeOf(lastError) === 'answer') return [`It has answered ${lastError} since `, failingSince, '.'];
   return ['It has accepted nothing since ', failingSince, `. Last error: ${errorInWords(lastError)}.`];

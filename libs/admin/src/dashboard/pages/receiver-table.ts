@@ -21,20 +21,22 @@ export function healthOf(receiver: ReceiverHealth, situation: Situation): State 
   const lost = problemsOf(receiver, situation).find(({ harm, blocked }) => harm === 'lost' && !blocked);
   if (lost) return { tone: 'warn', label: 'Gave up', detail: [lost.error ?? ''] };
   const rejects = problem('receiver_rejects');
-  if (rejects)
+  if (rejects) {
     return { tone: 'warn', label: 'Rejects some', detail: [[rejects.title, rejects.error].filter(Boolean).join(': ')] };
+  }
   const stuck = problem('stuck') ?? problem('failed');
   if (stuck) return { tone: 'warn', label: 'Stuck', detail: [stuck.error ?? ''] };
   if (problem('not_sending')) return { tone: 'bad', label: 'Not running', detail: [] };
   if (failingSince && receiver.channel === 'webhooks' && lastError === 'format_failed') {
     return { tone: 'warn', label: 'Not sent', detail: ['your format fails since ', failingSince] };
   }
-  if (failingSince)
+  if (failingSince) {
     return {
       tone: 'bad',
       label: 'Failing',
       detail: [lastError === null ? 'since ' : `${lastError} since `, failingSince],
     };
+  }
   if (problem('obstacle')) return { tone: 'warn', label: 'Warning', detail: [] };
   if (problem('behind')) return { tone: 'warn', label: 'Behind', detail: [] };
   if (problem('answers_again')) return { tone: 'info', label: 'Answers again', detail: [] };

@@ -98,7 +98,10 @@ function messagesOf({ messages, harm, handler }: Situation): Situation['messages
   return { ...ofReceiver({ channel: messages.channel, lane: null }), ...messages };
 }
 
-/** No condition means "stuck", "due, also for a retry", "behind a retry" or "of these five handlers". Links and buttons then promise no number. */
+/**
+ * No condition means "stuck", "due, also for a retry", "behind a retry" or "of these five handlers". Links and buttons
+ * then promise no number.
+ */
 function selectsMore({ messages, receiver, receivers, handler, kind }: Situation): boolean {
   if (messages === null || messages.ids) return false;
   const isAboutOne = Boolean(receiver ?? handler);

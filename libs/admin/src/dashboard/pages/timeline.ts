@@ -39,17 +39,20 @@ function momentsOf(delivery: DeliveryDetail): Moment[] {
   const tried = attemptRows.slice(-mostAttempts).map((attempt): Moment => {
     const { startedAt, endedAt, outcome, error, place, message } = attempt;
     const took = endedAt.getTime() - startedAt.getTime();
-    if (outcome === 'skipped' && error.startsWith(replacedByPrefix))
+    if (outcome === 'skipped' && error.startsWith(replacedByPrefix)) {
       return { at: startedAt, text: `Replaced by the delivery ${error.slice(replacedByPrefix.length)}` };
+    }
     if (outcome === 'skipped') return { at: startedAt, text: `Skipped: ${error}`, took };
-    if (outcome === 'crashed')
+    if (outcome === 'crashed') {
       return { at: startedAt, text: `The process died, or lost the database, while ${doing} it`, tone: 'bad' };
-    if (outcome === 'cancelled')
+    }
+    if (outcome === 'cancelled') {
       return {
         at: startedAt,
         text: `${wasSkipped(delivery) ? 'Skipped' : 'Cancelled'} while it was ${interrupted}`,
         took,
       };
+    }
     const text = place === undefined ? attemptText(error, ofHandler) : `Threw ${errorName(attempt)} in ${place}`;
     return { at: startedAt, text, said: message, tone: outcome === 'failed' ? 'bad' : 'warn', took };
   });

@@ -28,6 +28,7 @@ export class Clock {
 
   /**
    * `06:12`, or `21 Dec 06:12` on another day.
+   *
    * @param reader the day that the reader has in mind
    */
   text(at: Date, reader: Date = this.now): string {

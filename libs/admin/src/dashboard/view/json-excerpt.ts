@@ -2,8 +2,8 @@
 export const mostShown = 20_000;
 
 /**
- * Formats JSON with indentation and truncates it. The cost depends only on the length of the output, not on the size or depth of
- * the value.
+ * Formats JSON with indentation and truncates it. The cost depends only on the length of the output, not on the size or
+ * depth of the value.
  */
 export function jsonExcerpt(value: unknown): string {
   const parts: string[] = [];

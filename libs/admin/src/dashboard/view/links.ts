@@ -22,7 +22,10 @@ export const messagesHref = (conditions: DeliveryConditions, more: Readonly<Reco
 /** The deliveries that count as waiting: all pending ones but the scheduled. */
 export const waitingOnes = { state: ['running', 'due', 'retrying'] } as const;
 
-/** Selects the deliveries of one receiver. Those without a lane are a receiver too, which may share its channel with others. */
+/**
+ * Selects the deliveries of one receiver. Those without a lane are a receiver too, which may share its channel with
+ * others.
+ */
 export const ofReceiver = ({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): DeliveryConditions =>
   lane === null && handlerChannels.includes(channel) ? { channel } : { channel, lane: lane ?? '' };
 

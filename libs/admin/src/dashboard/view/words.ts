@@ -28,7 +28,11 @@ const channelTexts = new Map([
 /** A whole channel in a sentence, such as `all of webhooks`. */
 export const channelText = (channel: string): string => channelTexts.get(channel) ?? `all of ${channel}`;
 
-/** Rounds down, so that only a rate without any failure is `100%`. @param percent 0 to 100 */
+/**
+ * Rounds down, so that only a rate without any failure is `100%`.
+ *
+ * @param percent 0 to 100
+ */
 export const percentText = (percent: number): string => `${Math.floor(percent * 10 + 1e-9) / 10}%`;
 
 /** The blocks of Unicode that are written from right to left. */

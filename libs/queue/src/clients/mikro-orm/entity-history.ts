@@ -55,8 +55,9 @@ export class EntityHistory {
     // A copy, because the checks read entities too.
     const entities = new Set(this.uses.entities);
     for (const [entity, hasChanged] of this.unseen) if (hasChanged()) entities.add(entity);
-    if (this.uses.hasFlushed)
+    if (this.uses.hasFlushed) {
       for (const [entity, state] of this.latest) if (!state.isCascaded && hasChanges(state)) entities.add(entity);
+    }
     return entities;
   }
 

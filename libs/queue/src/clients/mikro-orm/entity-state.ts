@@ -4,7 +4,10 @@ import type { Collection, Columns, Entity, EntityManager, Helper, Meta, UnitOfWo
 export interface CollectionState {
   readonly items: readonly object[];
   readonly isLoaded: boolean;
-  /** What the next flush would write to a pivot table. Both sides of a relation use the same words, because either can write it. */
+  /**
+   * What the next flush would write to a pivot table. Both sides of a relation use the same words, because either can
+   * write it.
+   */
   readonly links: readonly string[];
   readonly isUnflushed: boolean;
 }
@@ -116,8 +119,9 @@ function collectionStateOf(collection: Collection): CollectionState {
 function linksToWrite(collection: Collection, items: readonly object[]): string[] {
   const { name, kind, mappedBy, fixedOrder } = collection.property;
   const [own, stored]: [number, object[] | undefined] = [numberOf(collection.owner), collection.getSnapshot()];
-  if (!stored || (fixedOrder && !mappedBy && !isSameList(items, stored)))
+  if (!stored || (fixedOrder && !mappedBy && !isSameList(items, stored))) {
     return [`${own}.${name} = ${items.map(numberOf).join()}`];
+  }
   if (kind !== 'm:n') return [];
   const link = (sign: string, item: object): string =>
     mappedBy ? `${numberOf(item)}.${mappedBy} ${sign} ${own}` : `${own}.${name} ${sign} ${numberOf(item)}`;

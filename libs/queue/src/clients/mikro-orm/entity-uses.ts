@@ -5,8 +5,9 @@ const watchers = new WeakMap<object, EntityUses>();
 const ownGetters = new WeakSet<object>();
 
 /**
- * Collects the entities that may have changed, because MikroORM only finds changes by comparing all of them. It misses a new property, and
- * a change inside an object that was read from the entity before the last {@link reset}; `unseenChanges` finds those.
+ * Collects the entities that may have changed, because MikroORM only finds changes by comparing all of them. It misses
+ * a new property, and a change inside an object that was read from the entity before the last {@link reset};
+ * `unseenChanges` finds those.
  */
 export class EntityUses {
   readonly entities = new Set<object>();

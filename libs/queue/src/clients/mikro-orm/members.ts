@@ -1,5 +1,6 @@
-// The members of MikroORM that this folder uses, all of which versions 6 and 7 share. Its public API can neither tell what the next flush would
-// write without changing anything, nor reload an entity without discarding the caller's unflushed changes. That is what the private ones are for.
+// The members of MikroORM that this folder uses, all of which versions 6 and 7 share. Its public API can neither tell
+// what the next flush would write without changing anything, nor reload an entity without discarding the caller's
+// unflushed changes. That is what the private ones are for.
 import type { TransactionHandle } from '../adapter';
 
 export type Columns = Record<string, unknown>;

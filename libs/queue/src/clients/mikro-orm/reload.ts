@@ -28,7 +28,10 @@ interface Suspect {
 
 type Existing = Suspect & { readonly copy: Entity };
 
-/** A caller that doesn't await the failed call has changed an entity while its row was read. That change must not be overwritten. */
+/**
+ * A caller that doesn't await the failed call has changed an entity while its row was read. That change must not be
+ * overwritten.
+ */
 export class ChangedMeanwhile extends Error {}
 
 const keyOf = (entity: object): string => helperOf(entity).getSerializedPrimaryKey();
@@ -36,8 +39,10 @@ const keyOf = (entity: object): string => helperOf(entity).getSerializedPrimaryK
 const reading = { filters: false, flushMode: 'commit', cache: false };
 
 /**
- * Makes the entities agree with their rows after a rollback to a savepoint. Otherwise, MikroORM would skip a later write of the same values.
- * `em.refresh` would also discard the caller's unflushed changes, so the rows are read through a fork.
+ * Makes the entities agree with their rows after a rollback to a savepoint. Otherwise, MikroORM would skip a later
+ * write of the same values. `em.refresh` would also discard the caller's unflushed changes, so the rows are read
+ * through a fork.
+ *
  * @param mayHaveWritten false if the failed call has only read
  * @returns whether there was anything to read
  * @throws ChangedMeanwhile
@@ -102,8 +107,9 @@ function isSuspect(suspect: Suspect): boolean {
   const { entity, before, now } = suspect;
   if (!now.stored) return before?.stored !== undefined;
   if (changedCollections(suspect).length > 0) return true;
-  if (before)
+  if (before) {
     return !isDeepStrictEqual([before.stored, before.columns, before.version], [now.stored, now.columns, now.version]);
+  }
   return helperOf(entity).isInitialized() || Object.keys(now.columns).length > metaOf(entity).primaryKeys.length;
 }
 
@@ -150,20 +156,24 @@ async function readCopies(fork: EntityManager, group: readonly Suspect[]): Promi
       owners.filter((each) => isSelectionKnown(each, name) === isKnown).map(({ copy }) => copy!);
     await fork.populate(copiesWith(true), [name], { schema, filters: false });
     await fork.populate(copiesWith(false), [name], { schema }).catch((error: unknown) => {
-      // An error without a code is that of a filter whose argument only the failed call knew. The copies then lack the collection.
+      // An error without a code is that of a filter whose argument only the failed call knew. The copies then lack the
+      // collection.
       if (propertyOf(error, 'code') !== undefined) throw error;
     });
   }
 }
 
 /**
- * Whether the items that the application has selected are still known, whichever conditions and filters it used. Otherwise the failed call
- * has loaded the collection and may have removed some.
+ * Whether the items that the application has selected are still known, whichever conditions and filters it used.
+ * Otherwise the failed call has loaded the collection and may have removed some.
  */
 const isSelectionKnown = ({ entity, before, mayHaveWritten }: Suspect, name: string): boolean =>
   !mayHaveWritten || before?.collections[name]?.isLoaded === true || entity[name].isPartial?.() === true;
 
-/** The properties with a column that the role may not read; embeddables count as a whole. A refused SELECT would abort the caller's transaction. */
+/**
+ * The properties with a column that the role may not read; embeddables count as a whole. A refused SELECT would abort
+ * the caller's transaction.
+ */
 async function unreadableOf(fork: EntityManager, meta: Meta, schema: string | undefined): Promise<string[]> {
   const rows = await fork.execute<{ attname: string }>(
     `SELECT attname FROM pg_attribute
@@ -202,8 +212,9 @@ function restoreColumns(em: EntityManager, { entity, before, now, copy, unreadab
   for (const name of unread) if (stored[name] === undefined) entity[rootOf(meta, name)] = undefined;
   if (unread.length > 0) hydrate(Object.fromEntries(unread.map((name) => [name, stored[name]])), true);
   // The caller has based its work on the earlier version, so an optimistic lock must compare that one.
-  if (now.version !== undefined)
+  if (now.version !== undefined) {
     hydrate({ [meta.versionProperty]: before?.version ?? copy[meta.versionProperty] }, false);
+  }
   helper['__originalEntityData'] = { ...now.stored, ...stored };
 }
 

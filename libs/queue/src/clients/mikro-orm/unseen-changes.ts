@@ -5,8 +5,9 @@ import type { Entity, EntityManager } from './members';
 export type HasChanged = () => boolean;
 
 /**
- * Finds the changes since `state` that no accessor sees: a new property, and a change inside an object that the application has kept.
- * It takes a snapshot only if the entity holds an instance of an unknown class, such as an embeddable.
+ * Finds the changes since `state` that no accessor sees: a new property, and a change inside an object that the
+ * application has kept. It takes a snapshot only if the entity holds an instance of an unknown class, such as an
+ * embeddable.
  */
 export function unseenChanges(em: EntityManager, entity: Entity, state: EntityState): HasChanged {
   const checks: HasChanged[] = [];

@@ -18,12 +18,16 @@ interface TransactionHost {
   readonly tx: TransactionHandle;
   isTransactionActive(): boolean;
   withTransaction<T>(propagation: 'REQUIRES_NEW', options: object, work: () => Promise<T>): Promise<T>;
-  // Private in its types. They are the only way to give it a transaction that is already open, and to keep that after a rollback.
+  // Private in its types. They are the only way to give it a transaction that is already open, and to keep that after a
+  // rollback.
   readonly cls: { run<T>(options: { readonly ifNested: 'inherit' }, work: () => T): T; get(): object };
   setTxInstance(tx: TransactionHandle | undefined): void;
 }
 
-/** Lends the module's transactions to each `TransactionHost` of the same client. Without a `DataSource`, a host may open them too. */
+/**
+ * Lends the module's transactions to each `TransactionHost` of the same client. Without a `DataSource`, a host may open
+ * them too.
+ */
 export class NestjsCls implements TransactionPackage {
   private foundHosts: readonly TransactionHost[] | undefined;
   private opener: Promise<TransactionHost | undefined> | undefined;
@@ -104,7 +108,11 @@ const findHosts = (discovery: DiscoveryService): TransactionHost[] => [
 const marksOf = (client: unknown): readonly unknown[] =>
   askAdapters(client, (adapter, given) => adapter.marksOf?.(given)) ?? [];
 
-/** Undefined if the module doesn't open its transactions with a host of this client. @param timeout in ms */
+/**
+ * Undefined if the module doesn't open its transactions with a host of this client.
+ *
+ * @param timeout in ms
+ */
 const optionsFor = (client: unknown, timeout = 86_400_000): object | undefined =>
   askAdapters(client, (adapter, given) => adapter.hostOptions?.(given, timeout));
 
@@ -122,8 +130,8 @@ function usesClientOf(host: TransactionHost, tx: TransactionHandle): boolean {
 const committedIn = new WeakMap<object, TransactionHandle>();
 
 /**
- * Runs `work` with `tx` as the host's transaction. After a rollback it stays there, so that work that goes on fails instead of
- * writing through the pool.
+ * Runs `work` with `tx` as the host's transaction. After a rollback it stays there, so that work that goes on fails
+ * instead of writing through the pool.
  */
 function lend<T>(host: TransactionHost, tx: TransactionHandle, kept: Promise<boolean>, work: () => T): T {
   if (!Object.hasOwn(host, 'tx')) divertLateWork(host);
@@ -138,7 +146,10 @@ function lend<T>(host: TransactionHost, tx: TransactionHandle, kept: Promise<boo
   });
 }
 
-/** Changes the host instead of its store, because each `@Transactional()` method and `cls.run` works with a copy of the store. */
+/**
+ * Changes the host instead of its store, because each `@Transactional()` method and `cls.run` works with a copy of the
+ * store.
+ */
 function divertLateWork(host: TransactionHost): void {
   const lender = (): Scope | undefined =>
     Scope.all().find(({ tx, isRolledBack, statements }) => {

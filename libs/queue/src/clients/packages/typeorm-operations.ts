@@ -8,8 +8,9 @@ import { committing } from '../../transaction/refusals';
 import type { Scope } from '../../transaction/scope';
 import { replaceMethod } from '../watch';
 
-// An operation such as `save` awaits the application's subscribers between its statements, so the commit can overtake it. The transaction can't
-// wait for it, because a subscriber may await the commit. If it was called through a transaction package, it finishes on another connection.
+// An operation such as `save` awaits the application's subscribers between its statements, so the commit can overtake
+// it. The transaction can't wait for it, because a subscriber may await the commit. If it was called through a
+// transaction package, it finishes on another connection.
 
 const operations = [
   'save',
@@ -26,8 +27,8 @@ const operations = [
 ];
 
 /**
- * The scope whose manager a package has just returned. That is the same object as the callback's `tx`, so a call counts as the package's only
- * if it is the next one, with no `await` in between.
+ * The scope whose manager a package has just returned. That is the same object as the callback's `tx`, so a call counts
+ * as the package's only if it is the next one, with no `await` in between.
  */
 let handedOut: Scope | undefined;
 const followed = new WeakSet<object>();

@@ -47,8 +47,9 @@ export class TypeOrmTransactional implements TransactionPackage {
   }
 
   prepare(): void {
-    if (this.name !== undefined)
+    if (this.name !== undefined) {
       this.restorers ??= [separateStores(this.module.scope), ...this.divertLateWork(this.module.queue.dataSource!)];
+    }
   }
 
   open<T>(
@@ -77,7 +78,8 @@ export class TypeOrmTransactional implements TransactionPackage {
   }
 
   leave<T>(work: () => T): T {
-    // Loading the package loads cls-hooked, which replaces `process.namespaces`. Without that, the application hasn't loaded it.
+    // Loading the package loads cls-hooked, which replaces `process.namespaces`. Without that, the application hasn't
+    // loaded it.
     return this.name !== undefined || 'namespaces' in process ? withoutTransactions(work) : work();
   }
 
@@ -93,6 +95,7 @@ export class TypeOrmTransactional implements TransactionPackage {
 
   /**
    * Gives late work the pool, as the package does after its own callbacks, and makes it wait there for the commit.
+   *
    * @returns the functions that end this
    */
   private divertLateWork(dataSource: DataSource): (() => void)[] {
@@ -149,8 +152,9 @@ function load(): Package {
 }
 
 /**
- * Where the package keeps the current transactions: in an `AsyncLocalStorage`, or in a namespace of cls-hooked. It is private, as is the
- * file `dist/common` that has it. Nothing public leaves a transaction for good, or takes it from late work.
+ * Where the package keeps the current transactions: in an `AsyncLocalStorage`, or in a namespace of cls-hooked. It is
+ * private, as is the file `dist/common` that has it. Nothing public leaves a transaction for good, or takes it from
+ * late work.
  */
 type Storage =
   | AsyncLocalStorage<{ readonly storage?: Map<string, unknown> } | undefined>
@@ -172,8 +176,8 @@ function storage(): Storage | undefined {
 }
 
 /**
- * The package's `NOT_SUPPORTED` won't do: it gives the transaction back to timers once its callback has returned, and until then it can
- * take it from the caller.
+ * The package's `NOT_SUPPORTED` won't do: it gives the transaction back to timers once its callback has returned, and
+ * until then it can take it from the caller.
  */
 function withoutTransactions<T>(work: () => T): T {
   const found = storage();
@@ -186,7 +190,9 @@ function withoutTransactions<T>(work: () => T): T {
 }
 
 /**
- * With `AsyncLocalStorage`, all that one transaction starts shares a mutable store, where concurrent transactions would find each other.
+ * With `AsyncLocalStorage`, all that one transaction starts shares a mutable store, where concurrent transactions would
+ * find each other.
+ *
  * @param isEnding whether the transaction of a manager takes no more statements
  */
 function withOwnStore<T>(work: () => T, isEnding?: (manager: unknown) => boolean): T {
@@ -206,8 +212,9 @@ function withOwnStore<T>(work: () => T, isEnding?: (manager: unknown) => boolean
 }
 
 /**
- * Gives each `@Transactional()` inside the module's transactions its own store. A `REQUIRES_NEW` method would otherwise take over the
- * statements of all that runs beside it.
+ * Gives each `@Transactional()` inside the module's transactions its own store. A `REQUIRES_NEW` method would otherwise
+ * take over the statements of all that runs beside it.
+ *
  * @returns the function that ends this
  */
 function separateStores(current: () => Scope | undefined): (() => void) | undefined {

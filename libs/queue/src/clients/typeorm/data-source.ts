@@ -10,8 +10,8 @@ import { type ConnectionState, type Level, TransactionLevels } from './transacti
 const followed = new WeakMap<DataSource, TransactionLevels>();
 
 /**
- * Starts tracking the transactions of a DataSource. The subscriber stays after this module has closed, because other modules
- * may still record during shutdown.
+ * Starts tracking the transactions of a DataSource. The subscriber stays after this module has closed, because other
+ * modules may still record during shutdown.
  */
 export function followTransactions(dataSource: DataSource): TransactionLevels {
   let levels = followed.get(dataSource);

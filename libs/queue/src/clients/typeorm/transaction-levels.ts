@@ -26,10 +26,11 @@ export interface ConnectionState {
 }
 
 /**
- * Tracks the transactions and savepoints of a DataSource, however they are opened and ended. TypeORM's own flags are not
- * enough: they still say "active" while a ROLLBACK is running, and don't cover savepoints.
+ * Tracks the transactions and savepoints of a DataSource, however they are opened and ended. TypeORM's own flags are
+ * not enough: they still say "active" while a ROLLBACK is running, and don't cover savepoints.
  *
- * A commit waits for running calls in its transaction, so that a forgotten `await` loses nothing. A rollback doesn't wait.
+ * A commit waits for running calls in its transaction, so that a forgotten `await` loses nothing. A rollback doesn't
+ * wait.
  */
 export class TransactionLevels implements EntitySubscriberInterface {
   private readonly connections = new WeakMap<QueryRunner, ConnectionState>();
@@ -102,8 +103,8 @@ function levelsAfter(levels: Level[], { does, savepoint }: TransactionControl): 
     case 'release':
       return outer();
     case 'rollback to':
-      // The savepoint stays open in PostgreSQL. TypeORM never rolls back to one of its savepoints again, so later statements
-      // belong to the outer level.
+      // The savepoint stays open in PostgreSQL. TypeORM never rolls back to one of its savepoints again, so later
+      // statements belong to the outer level.
       return /^typeorm_\d+$/.test(savepoint) ? outer() : [...outer(), { savepoint }];
     default:
       return [];

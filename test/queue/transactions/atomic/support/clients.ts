@@ -230,7 +230,10 @@ export const clients = {
   },
 } satisfies Record<string, Open>;
 
-/** Adds nestjs-cls to a client that has the option `transaction`, with an adapter that opens transactions in the same way. */
+/**
+ * Adds nestjs-cls to a client that has the option `transaction`, with an adapter that opens transactions in the same
+ * way.
+ */
 function withOwnAdapter(setup: Setup): Setup {
   const optionsFactory = (root: unknown): object => ({
     getFallbackInstance: () => root,

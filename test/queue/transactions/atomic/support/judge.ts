@@ -35,7 +35,10 @@ const isKept = ({ result, within }: Call): boolean => result === 'resolved' && (
 export const describeCall = ({ name, kind, result, error }: Call): string =>
   `${name} ${kind} ${result ?? 'is running'}${error ? ` (${String(Object(error).message).trim().split('\n').at(-1)!.slice(0, 90)})` : ''}`;
 
-/** Otherwise, rejecting everything would pass. Races, timeouts, a spoiled commit and an SQL error that was swallowed are causes. */
+/**
+ * Otherwise, rejecting everything would pass. Races, timeouts, a spoiled commit and an SQL error that was swallowed are
+ * causes.
+ */
 function rejectedWithoutCause(program: Program, calls: readonly Call[]): Call | undefined {
   const hasCause = stepsOf(program.body).some(
     ({ kind, manner }) =>

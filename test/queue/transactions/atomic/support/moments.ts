@@ -7,7 +7,10 @@ import { accountTable } from './clients';
 import { taken } from './execute';
 import { removeRows } from './judge';
 
-/** In their order. At `closing`, the callback has returned and the module runs its last statements. At `committing`, COMMIT is running. */
+/**
+ * In their order. At `closing`, the callback has returned and the module runs its last statements. At `committing`,
+ * COMMIT is running.
+ */
 export const moments = ['at once', 'closing', 'committing', 'ended'] as const;
 export type Moment = (typeof moments)[number];
 export type Moments = Record<Moment, Promise<void>>;
@@ -52,6 +55,7 @@ export const takeWritten = async (observer: Client): Promise<string[]> =>
 
 /**
  * Runs `work` last in the callback of a transaction. A moment that the transaction skips comes with the next one.
+ *
  * @returns `resolved`, or the error's message
  */
 export async function throughMoments(

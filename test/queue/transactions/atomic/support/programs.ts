@@ -16,7 +16,10 @@ const actions = {
   spoilCommit: 1,
 };
 const blocks = { nest: 12, outside: 3, requiresNew: 6 };
-/** How the code treats a step's promise. `later` starts the step, like a timer, after the transactions around it have ended. */
+/**
+ * How the code treats a step's promise. `later` starts the step, like a timer, after the transactions around it have
+ * ended.
+ */
 const manners = { await: 5, catch: 3, void: 3, later: 1 };
 
 export type Kind = keyof typeof actions | keyof typeof blocks;

@@ -35,7 +35,11 @@ export class Runs {
     return this;
   }
 
-  /** Call when no transaction is open. @returns the difference, unless exactly the stored deliveries have run, each in one attempt */
+  /**
+   * Call when no transaction is open.
+   *
+   * @returns the difference, unless exactly the stored deliveries have run, each in one attempt
+   */
   async compare(observer: Client): Promise<string | undefined> {
     await this.leasesDecided();
     const text = `SELECT payload->>'name' AS name, status, attempts FROM deliveries.deliveries WHERE lane IN ('runs', 'personal')`;

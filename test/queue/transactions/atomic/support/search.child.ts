@@ -100,8 +100,9 @@ async function search({ client, mode, seed, count, without = [], only, toHandler
   });
   if (failed && !counterexample) throw errorInstance;
   // Pools don't close while a connection is checked out.
-  if (!(await endsWithin(patience.hang, app.stop())))
+  if (!(await endsWithin(patience.hang, app.stop()))) {
     counterexample ??= { rule: 'hangs', detail: 'at shutdown', program: '', calls: [] };
+  }
   return { ran: numRuns, fromMemory: app.runs?.fromMemory, counterexample };
 }
 
