@@ -158,7 +158,7 @@ export const mutants = [
   },
   {
     rule: 'A claim that arrives after its lease ended is not sent',
-    file: 'libs/queue/src/worker/attempt-runner.ts',
+    file: 'libs/queue/src/attempt/attempt-runner.ts',
     test: 'test/queue/races/settle.slow.spec.ts',
     changes: [['if (left <= 0)', 'if (left <= -60_000)']],
   },

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { OwnDatabase } from '../../libs/queue/src/database/own-database';
 import { mergeReceiversSql } from '../../libs/monitoring/src/receiver-reports.sql';
 import type { Queue } from '../../libs/queue/src/queue';
-import type { AttemptObserver } from '../../libs/queue/src/worker/attempt-observer';
+import type { AttemptObserver } from '../../libs/queue/src/attempt/attempt-observer';
 import { ReceiverReports, reportsOf } from '../../libs/monitoring/src/receiver-reports';
 import { ReceiverTally } from '../../libs/monitoring/src/receiver-tally';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';

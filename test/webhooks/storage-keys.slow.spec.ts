@@ -1,5 +1,5 @@
 import { Injectable, Logger, type OnModuleInit, type Type } from '@nestjs/common';
-import { firstLine, plainLine } from '../../libs/operations/src/situation/first-line';
+import { firstLine, plainLine } from '../../libs/operations/src/situation/text/first-line';
 import { DeliveryDrainer, DeliveryWorkers } from 'nest-deliveries';
 import {
   received,

@@ -12,7 +12,7 @@ import {
   Queue,
 } from '../../queue/src';
 import { OperationRunner } from './background/operation-runner';
-import { QueueWatch } from './situation/queue-watch';
+import { QueueWatch } from './situation/facts/queue-watch';
 
 const drainOptions = {
   /**

@@ -81,7 +81,7 @@ export {
   unlistedWords,
 } from './story/story-words';
 export { causeOf, type ErrorCause, errorCauses, errorInWords, type Failure, readFailure } from '../../monitoring/src';
-export { checksOmitted } from './situation/finding';
+export { checksOmitted } from './situation/rules/finding';
 export {
   databaseTrouble,
   explain,
@@ -90,7 +90,7 @@ export {
   type Line,
   pendingText,
   plainLine,
-} from './situation/first-line';
+} from './situation/text/first-line';
 export {
   type Backlog,
   type Receiver,
@@ -109,7 +109,7 @@ export type {
   DeliverySummary,
   EventView,
 } from './find/views';
-export { ReceiverNames } from './situation/receiver-names';
+export { ReceiverNames } from './situation/facts/receiver-names';
 export { operationsProviders } from './providers';
 export type {
   BulkCount,

@@ -25,17 +25,17 @@ import { ReplayPlanner } from './replay/replay-planner';
 import { ReplayTurns } from './replay/replay-turns';
 import { Replays } from './replay/replays';
 import { Schedules } from './schedule/schedules';
-import { QueueWatch } from './situation/queue-watch';
+import { QueueWatch } from './situation/facts/queue-watch';
 import { ReceiverList } from './overview/receiver-list';
 import { Search } from './find/search';
 import { SendNow } from './change/send-now';
 import { QueueState } from './situation/queue-state';
-import { ReceiverNames } from './situation/receiver-names';
+import { ReceiverNames } from './situation/facts/receiver-names';
 import { Stories } from './story/stories';
 import { StoryPlaces } from './story/story-places';
 import { SituationGauge } from './situation/situation-gauge';
 import { Situations } from './situation/situations';
-import { StuckReceivers } from './situation/stuck-receivers';
+import { StuckReceivers } from './situation/facts/stuck-receivers';
 import { Waits } from './wait/waits';
 
 /** `exported` are those that applications can inject. */

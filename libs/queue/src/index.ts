@@ -299,8 +299,8 @@ export {
   EndedAttempt,
   type EndedSend,
   type SendSubscriber,
-} from './worker/attempt-observer';
-export type { DeliveredByHand } from './worker/attempt-runner';
+} from './attempt/attempt-observer';
+export type { DeliveredByHand } from './attempt/attempt-runner';
 export { DeliveryWorkers, type WorkerPulse } from './worker/delivery-workers';
 export { queueProviders } from './providers';
 export { purgeHook } from './channel/channel.decorator';

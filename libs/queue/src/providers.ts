@@ -26,7 +26,7 @@ import { RuntimeChannels } from './seam/runtime-channels';
 import { TransactionalSends } from './transaction/transactional-sends';
 import { SurroundingTransaction } from './transaction/surrounding-transaction';
 import { WakeUps } from './wake-up/wake-ups';
-import { AttemptObserver, AttemptTally } from './worker/attempt-observer';
+import { AttemptObserver, AttemptTally } from './attempt/attempt-observer';
 import { DeliveryWorkers } from './worker/delivery-workers';
 
 /** `exported` are those that applications can inject. */

@@ -1,7 +1,7 @@
 import type { DeliveryOperations } from 'nest-deliveries';
 import { OwnDatabase } from '../../../libs/queue/src/database/own-database';
-import { failingSql } from '../../../libs/operations/src/situation/facts.sql';
-import { firstLine, plainLine } from '../../../libs/operations/src/situation/first-line';
+import { failingSql } from '../../../libs/operations/src/situation/facts/facts.sql';
+import { firstLine, plainLine } from '../../../libs/operations/src/situation/text/first-line';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { quiet } from '../../admin/support/table';
 import { workOf } from '../../admin/support/work';

@@ -1,4 +1,4 @@
-import { backlogOf } from '../../../libs/operations/src/situation/backlog';
+import { backlogOf } from '../../../libs/operations/src/situation/rules/backlog';
 
 const now = new Date('2026-03-01T12:00:50Z');
 

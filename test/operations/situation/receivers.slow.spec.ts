@@ -2,7 +2,7 @@ import { Client } from 'pg';
 import { DeliveryChannel, failed, Obstacles, QueueCounter, retry, type Situation, succeeded } from 'nest-deliveries';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
-import { firstLine, plainLine } from '../../../libs/operations/src/situation/first-line';
+import { firstLine, plainLine } from '../../../libs/operations/src/situation/text/first-line';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy';

@@ -4,7 +4,7 @@ import { Registry } from 'prom-client';
 import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { plainLine } from '../../../libs/operations/src';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
-import { QueueWatch } from '../../../libs/operations/src/situation/queue-watch';
+import { QueueWatch } from '../../../libs/operations/src/situation/facts/queue-watch';
 import { ProbedPause, ProcessReports } from '../../../libs/queue/src';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';

@@ -4,7 +4,7 @@ import { noLimits } from '../../../libs/queue/src/claim/limits';
 import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
 import type { Claim, ScanPath } from '../../../libs/queue/src/delivery/row';
-import { probingOf } from '../../../libs/queue/src/worker/probing';
+import { probingOf } from '../../../libs/queue/src/limits/probing';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { buffersOf, watchStatements } from '../wake-up/statements';
 

@@ -1,5 +1,5 @@
 import type { Claim } from '../../../libs/queue/src/delivery/row';
-import { Shares } from '../../../libs/queue/src/worker/shares';
+import { FairShareAllocator } from '../../../libs/queue/src/fairness/fair-share-allocator';
 
 let now: number;
 
@@ -11,7 +11,7 @@ beforeEach(() => {
 afterEach(() => jest.restoreAllMocks());
 
 function sharesOf(slots: number) {
-  const shares = new Shares(slots, 0.5);
+  const shares = new FairShareAllocator(slots, 0.5);
   now += 2_000;
   return {
     limits: () => shares.limits([]),

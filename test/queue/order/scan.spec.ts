@@ -2,7 +2,7 @@ import { failed, succeeded } from 'nest-deliveries';
 import { Claimer } from '../../../libs/queue/src/claim/claimer';
 import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
-import { probingOf } from '../../../libs/queue/src/worker/probing';
+import { probingOf } from '../../../libs/queue/src/limits/probing';
 import { gate, until } from '../../support/until';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';

@@ -18,7 +18,7 @@ import { reserveSql } from '../../../libs/queue/src/pause/pacer';
 import { settleRunsSql, settleSql, settleSuccessesSql } from '../../../libs/queue/src/settle/settle.sql';
 import { statusSql } from '../../../libs/queue/src/wake-up/commit-watch';
 import { notifySql } from '../../../libs/queue/src/wake-up/wake-ups';
-import { takeSeatSql } from '../../../libs/queue/src/worker/seats.sql';
+import { takeSeatSql } from '../../../libs/queue/src/limits/seats.sql';
 import { currentSql } from '../../../libs/webhooks/src/endpoint/endpoint-health';
 import { shipmentOfDeliverySql, shipmentsSql } from '../../../libs/webhooks/src/endpoint/shipment.sql';
 import { bodySql as inboxBodySql } from '../../../libs/webhooks/src/inbox/inbox.sql';

@@ -1,5 +1,5 @@
 import type { DueWork } from '../../../libs/queue/src/delivery/due-work';
-import { Contest } from '../../../libs/queue/src/worker/contest';
+import { ClaimBackoff } from '../../../libs/queue/src/worker/claim-backoff';
 
 const work = (event: string, path: DueWork['path'] = 'lane'): DueWork => ({
   channel: 'a',
@@ -11,13 +11,13 @@ const work = (event: string, path: DueWork['path'] = 'lane'): DueWork => ({
 beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());
 
-function lose(contest: Contest, ...events: string[]): void {
+function lose(contest: ClaimBackoff, ...events: string[]): void {
   for (const event of events) contest.ended(work(event), true);
 }
 
 it('a process that came too late three times in a row scans once a second for what it skips', () => {
   const scan = jest.fn();
-  const contest = new Contest(scan);
+  const contest = new ClaimBackoff(scan);
   for (const wasLate of [true, true, false, true, true]) contest.ended(work('a'), wasLate);
   expect(contest.skips(work('first'))).toBe(false);
   lose(contest, 'first');
@@ -33,7 +33,7 @@ it('a process that came too late three times in a row scans once a second for wh
 
 it('a delivery that it claims ends the rest, and it scans at once for what it skipped', () => {
   const scan = jest.fn();
-  const contest = new Contest(scan);
+  const contest = new ClaimBackoff(scan);
   lose(contest, 'a', 'b', 'c');
   expect(contest.skips(work('d', 'ordered'))).toBe(true);
   contest.took('e');
@@ -43,7 +43,7 @@ it('a delivery that it claims ends the rest, and it scans at once for what it sk
 });
 
 it('is not late for the last thousand events that it took, and forgets older ones', () => {
-  const contest = new Contest(jest.fn());
+  const contest = new ClaimBackoff(jest.fn());
   for (let n = 0; n <= 2_000; n += 1) contest.took(String(n));
   lose(contest, '1000', '1001', '1002');
   expect(contest.skips(work('next'))).toBe(false);

@@ -2,11 +2,11 @@ import type { Channel } from '../../../libs/queue/src/channel/channel-registry';
 import type { Claimer } from '../../../libs/queue/src/claim/claimer';
 import { Floors } from '../../../libs/queue/src/claim/floors';
 import { ChannelWorker } from '../../../libs/queue/src/worker/channel-worker';
-import type { AttemptRunner } from '../../../libs/queue/src/worker/attempt-runner';
+import type { AttemptRunner } from '../../../libs/queue/src/attempt/attempt-runner';
 import type { LaneScheduler } from '../../../libs/queue/src/worker/lane-scheduler';
-import { Contest } from '../../../libs/queue/src/worker/contest';
-import { SoloGate } from '../../../libs/queue/src/worker/solo-gate';
-import { Turns } from '../../../libs/queue/src/worker/turns';
+import { ClaimBackoff } from '../../../libs/queue/src/worker/claim-backoff';
+import { SoloGate } from '../../../libs/queue/src/limits/solo-gate';
+import { Turns } from '../../../libs/queue/src/fairness/turns';
 
 afterEach(() => jest.useRealTimers());
 
@@ -40,7 +40,7 @@ function workerOf(takes: () => number, lookups = 1_000): { worker: ChannelWorker
     claimer as Claimer,
     {} as AttemptRunner,
     lanes as LaneScheduler,
-    new Contest(nothing),
+    new ClaimBackoff(nothing),
     new SoloGate(nothing),
     () => Promise.resolve(),
     nothing,

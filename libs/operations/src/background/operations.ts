@@ -14,7 +14,7 @@ import {
 import { RevivableChannels } from '../change/revivable-channels';
 import { DeliveryFinder } from '../find/delivery-finder';
 import { Selection } from '../find/selection';
-import { ReceiverNames } from '../situation/receiver-names';
+import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Statement } from './change.sql';
 import type {
   BeginOptions,

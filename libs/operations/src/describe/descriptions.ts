@@ -23,7 +23,7 @@ import { isUuid } from '../find/conditions';
 import { shownChannelSql } from '../find/incoming.sql';
 import { type StoredSubject, subjectSql } from '../find/subject.sql';
 import { type DeliveryDetail, type DeliverySummary, summaryColumns } from '../find/views';
-import { ReceiverNames } from '../situation/receiver-names';
+import { ReceiverNames } from '../situation/facts/receiver-names';
 import { contentOf } from './body';
 import type { MessageDelivery, MessageView } from './messages';
 import { previewOf } from './payload-preview';

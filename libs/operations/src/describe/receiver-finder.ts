@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { pasted, uuidIn } from '../../../options/src';
 import { ChannelRegistry, inOwnContext, InvalidRequestError, OwnDatabase, Queue, waits } from '../../../queue/src';
-import { ReceiverNames } from '../situation/receiver-names';
+import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Receiver } from '../situation/situation';
 
 /** Maximum number of receivers whose names are compared. */

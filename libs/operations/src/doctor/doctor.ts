@@ -25,13 +25,19 @@ import {
   WorkerDatabase,
 } from '../../../queue/src';
 import { overdueSql } from '../../../monitoring/src';
-import type { OwnPauseFacts } from '../situation/facts';
-import { ownPausesSql } from '../situation/facts.sql';
-import { firstLine, plainLine } from '../situation/first-line';
-import { checksOmitted } from '../situation/finding';
-import { judge } from '../situation/judge';
+import type { OwnPauseFacts } from '../situation/facts/facts';
+import { ownPausesSql } from '../situation/facts/facts.sql';
+import { firstLine, plainLine } from '../situation/text/first-line';
+import { checksOmitted } from '../situation/rules/finding';
+import { judge } from '../situation/rules/judge';
 import { QueueState } from '../situation/queue-state';
-import { pausedObstacle, type PauseRow, pausesOfSql, unknownAfter, unknownChannelsSql } from '../situation/queue-watch';
+import {
+  pausedObstacle,
+  type PauseRow,
+  pausesOfSql,
+  unknownAfter,
+  unknownChannelsSql,
+} from '../situation/facts/queue-watch';
 import type { Situation } from '../situation/situation';
 import { connectionProblem, messageOf } from './connection-problem';
 import { type Finding, note, ok, orOk, problem, type Topic, type Verdict } from './finding';

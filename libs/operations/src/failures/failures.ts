@@ -9,7 +9,7 @@ import {
   optionalText,
   refuseUnknownKeys,
 } from '../find/conditions';
-import { ReceiverNames } from '../situation/receiver-names';
+import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Receiver } from '../situation/situation';
 import { failuresSql } from './failures.sql';
 

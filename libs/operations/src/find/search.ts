@@ -6,7 +6,7 @@ import type { MessageView } from '../describe/messages';
 import { type FoundReceiver, ReceiverFinder } from '../describe/receiver-finder';
 import { OneDelivery } from '../change/one-delivery';
 import { ChannelList } from '../overview/channel-list';
-import { ReceiverNames } from '../situation/receiver-names';
+import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Receiver } from '../situation/situation';
 import { type DeliveryConditions, isUuid, optionalFlag, optionalText, refuseUnknownKeys } from './conditions';
 import { DeliveryFinder } from './delivery-finder';

@@ -1,5 +1,5 @@
 import { isHold } from '../../../queue/src';
-import { tickSkipped } from '../situation/judge-ticks';
+import { tickSkipped } from '../situation/rules/ticks';
 import type { Severity, Situation } from '../situation/situation';
 import type { HandlerView } from './handler';
 

@@ -12,7 +12,7 @@ import { readPauses } from '../change/pauses';
 import { optionalText, refuseUnknownKeys } from '../find/conditions';
 import { handlersSql, lacksLane, type ListedHandler } from '../processes/handler-list';
 import { readSchedules } from '../schedule/schedules.sql';
-import { usuallyLateAfter } from '../situation/finding';
+import { usuallyLateAfter } from '../situation/rules/finding';
 import { QueueState } from '../situation/queue-state';
 import { Situations } from '../situation/situations';
 import type { HandlerFilter, HandlerSettings, HandlerView } from './handler';

@@ -5,7 +5,7 @@ import { isDown } from '../../../monitoring/src';
 import { Cached } from '../cached';
 import { optionalText, refuseUnknownKeys } from '../find/conditions';
 import { ReceiverFinder } from '../describe/receiver-finder';
-import { ReceiverNames } from '../situation/receiver-names';
+import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Receiver } from '../situation/situation';
 
 /** Options of `chart`. */

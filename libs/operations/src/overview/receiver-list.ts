@@ -8,7 +8,7 @@ import { Pauses, type PauseTarget } from '../change/pauses';
 import type { ReceiverFilter, ReceiverHealth } from './receivers';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import { QueueState } from '../situation/queue-state';
-import { ReceiverNames } from '../situation/receiver-names';
+import { ReceiverNames } from '../situation/facts/receiver-names';
 
 /** The incoming deliveries of the receiver `r`. Their ordering key is the name of their handler. */
 function incomingSql(schema: string): string {

@@ -3,11 +3,11 @@ import { ChannelRegistry, Obstacles, OwnDatabase, Queue } from '../../../queue/s
 import { Cached } from '../cached';
 import type { HandlerFacts } from '../handlers/handler-health';
 import type { ReceiverHealth } from '../overview/receivers';
-import type { Facts } from './facts';
-import { type Counted, FactsReading } from './facts-reading';
-import { isSame } from './finding';
-import { ReceiverNames } from './receiver-names';
-import { StuckReceivers } from './stuck-receivers';
+import type { Facts } from './facts/facts';
+import { type Counted, FactsReading } from './facts/facts-reading';
+import { isSame } from './rules/finding';
+import { ReceiverNames } from './facts/receiver-names';
+import { StuckReceivers } from './facts/stuck-receivers';
 
 /** In ms. Longer than a page takes to load its parts, but shorter than the time between two clicks. */
 const fresh = 2_000;

@@ -1,8 +1,8 @@
 import { type BeforeApplicationShutdown, Injectable, type OnModuleInit } from '@nestjs/common';
 import { DeliveriesMetrics, type MetricDefinition, QueueCounter } from '../../../monitoring/src';
 import { ChannelRegistry, Loop, within } from '../../../queue/src';
-import { sumOf } from './finding';
-import { judge } from './judge';
+import { sumOf } from './rules/finding';
+import { judge } from './rules/judge';
 import { QueueState } from './queue-state';
 import type { Situation } from './situation';
 

@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import { codeOf, isUnreachable, RequestTimeoutError, shortageOf } from '../../../queue/src';
-import { judge, nothing } from './judge';
+import { judge, nothing } from './rules/judge';
 import { QueueState } from './queue-state';
-import { ReceiverNames } from './receiver-names';
+import { ReceiverNames } from './facts/receiver-names';
 import type { Situation } from './situation';
 
 /** Says how the queue is doing. */

@@ -34,7 +34,7 @@ import {
   textOf,
   type Variant,
 } from './statements';
-import type { Position } from './walks';
+import type { Position } from './round-robin-positions';
 
 /** Result of a scan of the lanes or the ordering keys. */
 export interface Scanned extends ScanReport, Turn {

@@ -1,5 +1,5 @@
 import { handlersFirst, type ScanLayout } from './scan-layout.sql';
-import { byBytes } from './walks';
+import { byBytes } from './round-robin-positions';
 
 /** A lane in an index on `(channel, tenant, lane, …)`, by its stored columns. */
 export interface Place {

@@ -1,4 +1,4 @@
-import { type Position, Walks } from './walks';
+import { type Position, RoundRobinPositions } from './round-robin-positions';
 
 /** What a scan did in one member of a group; see `ScanLayout`. */
 export interface Visit {
@@ -76,9 +76,9 @@ export interface Turn extends Pick<ScanReport, 'now'> {
  * the same reason, a position is a name that such a step has found.
  */
 export class ScanCursor {
-  private readonly groups = new Walks();
-  private readonly members = new Walks();
-  private readonly keys = new Walks();
+  private readonly groups = new RoundRobinPositions();
+  private readonly members = new RoundRobinPositions();
+  private readonly keys = new RoundRobinPositions();
   private change = 0;
   private scans = 0;
   /** The change after which all groups were seen. */

@@ -15,7 +15,7 @@ import { CommitWatch } from '../wake-up/commit-watch';
 import { OwnTransaction } from '../transaction/own-transaction';
 import { DeliveryRecorder } from '../record/delivery-recorder';
 import { Queue } from '../queue';
-import { AttemptObserver } from '../worker/attempt-observer';
+import { AttemptObserver } from '../attempt/attempt-observer';
 import { DeliveryWorkers } from '../worker/delivery-workers';
 import { type RuntimeHandler, RuntimeChannel } from './runtime-channel';
 

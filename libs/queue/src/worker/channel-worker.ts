@@ -3,12 +3,12 @@ import type { DueWork } from '../delivery/due-work';
 import { type Claimer, DueBound } from '../claim/claimer';
 import type { Channel } from '../channel/channel-registry';
 import { within } from '../process/within';
-import { type AttemptRunner } from './attempt-runner';
+import { type AttemptRunner } from '../attempt/attempt-runner';
 import { ClaimSchedule, longScan } from './claim-schedule';
-import type { Contest } from './contest';
-import { InFlightCount } from './in-flight-count';
+import type { ClaimBackoff } from './claim-backoff';
+import { InFlightCount } from '../attempt/in-flight-count';
 import type { LaneScheduler } from './lane-scheduler';
-import type { SoloGate } from './solo-gate';
+import type { SoloGate } from '../limits/solo-gate';
 
 /** A delivery with at least this many crashes is sent alone. */
 const soloFromCrashes = 3;
@@ -49,7 +49,7 @@ export class ChannelWorker {
     private readonly claimer: Claimer,
     private readonly runner: AttemptRunner,
     readonly lanes: LaneScheduler,
-    private readonly contest: Contest,
+    private readonly contest: ClaimBackoff,
     private readonly gate: SoloGate,
     private readonly roomToSettle: () => Promise<void>,
     /** Called when this worker has no free slot and more deliveries may be waiting on these paths. */

@@ -4,7 +4,7 @@ import { ScanCursor } from '../claim/scan-cursor';
 import type { Claim } from '../delivery/row';
 import type { LaneHolds } from '../pause/lane-holds';
 import { doChores } from './chores';
-import { probingOf } from './probing';
+import { probingOf } from '../limits/probing';
 
 /** Claims one delivery at a time, for callers that send without workers. */
 export class ClaimByHand {

@@ -13,21 +13,21 @@ import { LaneHolds } from '../pause/lane-holds';
 import { ClaimByHand } from './claim-by-hand';
 import { WorkerDatabase } from '../database/worker-database';
 import { Queue } from '../queue';
-import { AttemptObserver, type AttemptTally } from './attempt-observer';
+import { AttemptObserver, type AttemptTally } from '../attempt/attempt-observer';
 import { inOwnContext } from '../process/own-context';
 import { Ticker } from '../schedule/ticker';
 import { Settler } from '../settle/settler';
 import { WakeUps } from '../wake-up/wake-ups';
-import type { DeliveredByHand } from './attempt-runner';
+import type { DeliveredByHand } from '../attempt/attempt-runner';
 import { Drain, type DrainLimits } from './drain';
 import { LeaseSlots } from './lease-slots';
 import { Polls } from './polls';
-import { SoloGate } from './solo-gate';
-import type { Turns } from './turns';
+import { SoloGate } from '../limits/solo-gate';
+import type { Turns } from '../fairness/turns';
 import { type WorkerParts, WorkerSet } from './worker-set';
 import { tuning } from '../channel/tuning';
-import { HandlerRates } from './handler-rates';
-import { HandlerSeats } from './handler-seats';
+import { HandlerRates } from '../limits/handler-rates';
+import { HandlerSeats } from '../limits/handler-seats';
 
 /** Delay before the check for a copied database is retried after an error, in ms. */
 const checkAgainAfter = 1_000;

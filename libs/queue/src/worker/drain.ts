@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Channel } from '../channel/channel-registry';
 import type { Preparer } from '../incoming/preparer';
-import { type AttemptObserver, AttemptTally } from './attempt-observer';
-import type { HandlerSeats } from './handler-seats';
-import { Turns } from './turns';
+import { type AttemptObserver, AttemptTally } from '../attempt/attempt-observer';
+import type { HandlerSeats } from '../limits/handler-seats';
+import { Turns } from '../fairness/turns';
 import { type WorkerParts, WorkerSet } from './worker-set';
 
 /** How often a drain checks whether its workers are idle, in ms. This sends no statement. */

@@ -8,15 +8,15 @@ import type { DueWork } from '../delivery/due-work';
 import { type Claim, type ScanPath, scanPaths } from '../delivery/row';
 import type { LaneHolds } from '../pause/lane-holds';
 import { doChores } from './chores';
-import type { HandlerSeats } from './handler-seats';
+import type { HandlerSeats } from '../limits/handler-seats';
 import { Overflows } from './overflows';
-import { LevelOrder, PriorityShares } from './priorities';
-import { probingOf } from './probing';
-import { hasRoom, memberOf, type Rooms, scanRoom, Shares } from './shares';
-import type { SlowLine } from './slow-line';
-import { SlowStart } from './slow-start';
-import { TurnWaiters } from './turn-waiters';
-import type { ScanTurns, Turns } from './turns';
+import { LevelOrder, PriorityShares } from '../fairness/priorities';
+import { probingOf } from '../limits/probing';
+import { hasRoom, memberOf, type Rooms, scanRoom, FairShareAllocator } from '../fairness/fair-share-allocator';
+import type { SlowLaneQueue } from '../fairness/slow-lane-queue';
+import { SlowStart } from '../limits/slow-start';
+import { TurnWaiters } from '../limits/turn-waiters';
+import type { ScanTurns, Turns } from '../fairness/turns';
 
 /** How long to wait before parked deliveries are woken again, if enough of them were ready the last time, in ms. */
 const wakeRest = 100;
@@ -50,7 +50,7 @@ const nothingDone: ChoresDone = { claims: [], readied: [] };
 /** The scans of one path. */
 class Scans {
   readonly cursor: ScanCursor;
-  readonly line: SlowLine;
+  readonly line: SlowLaneQueue;
   readonly levels: LevelOrder;
   readonly overflows = new Overflows();
   /** Deliveries wait for a send to end. */
@@ -70,12 +70,12 @@ class Scans {
 }
 
 /**
- * Claims the deliveries of a channel that have a lane or an ordering key, within the {@link Shares} of their tenants and
- * lanes.
+ * Claims the deliveries of a channel that have a lane or an ordering key, within the {@link FairShareAllocator} of their
+ * tenants and lanes.
  */
 export class LaneScheduler {
   readonly floors = new Floors((busy) => this.claimer.measureFloors(this.channel.name, busy));
-  private readonly shares: Shares;
+  private readonly shares: FairShareAllocator;
   private readonly waiters: TurnWaiters;
   private readonly slowStart = new SlowStart(() => this.announceRoom());
   private readonly isOfHandlers: boolean;
@@ -110,7 +110,8 @@ export class LaneScheduler {
     this.waiters = new TurnWaiters(handlers, seats);
     // Each handler is a group; see `ScanLayout`.
     const settings = [channel.workers * channel.concurrency, channel.lane.share, channel.caps] as const;
-    this.shares = prioritized.size > 0 ? new PriorityShares(prioritized, ...settings) : new Shares(...settings);
+    this.shares =
+      prioritized.size > 0 ? new PriorityShares(prioritized, ...settings) : new FairShareAllocator(...settings);
   }
 
   /** Deliveries may have become due anywhere on this path. */
@@ -225,7 +226,7 @@ export class LaneScheduler {
     this.lastClaim = this.lastClaim.then(() => new Promise((done) => setImmediate(() => done(work()))));
   }
 
-  private started(...[claims, visits = []]: Parameters<Shares['started']>): void {
+  private started(...[claims, visits = []]: Parameters<FairShareAllocator['started']>): void {
     this.waiters.add(claims);
     this.slowStart.started(claims);
     // A lane that waits for its turn has no use for more slots, so the others needn't keep to their shares.

@@ -4,12 +4,12 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import { within } from '../process/within';
 import { abortGrace, Shutdown } from '../send/send';
 import type { WakeUps } from '../wake-up/wake-ups';
-import { AttemptRunner, type RunnerParts } from './attempt-runner';
+import { AttemptRunner, type RunnerParts } from '../attempt/attempt-runner';
 import { ChannelWorker } from './channel-worker';
-import { Contest } from './contest';
+import { ClaimBackoff } from './claim-backoff';
 import { LaneScheduler } from './lane-scheduler';
-import type { SoloGate } from './solo-gate';
-import { Turns } from './turns';
+import type { SoloGate } from '../limits/solo-gate';
+import { Turns } from '../fairness/turns';
 
 /** How long a shutdown waits until outcomes and returned claims are written if PostgreSQL is slow or down, in ms. */
 const writePatience = 5_000;
@@ -48,7 +48,7 @@ export class WorkerSet {
     const lanes = new LaneScheduler(channel, claimer, holds, seats, turns);
     lanes.onOverflow = (path) => this.others?.overflow(channel.name, [path]);
     lanes.onRoom = (paths) => this.idlest(channel.name)?.scan(paths);
-    const contest = new Contest((paths) => this.idlest(channel.name)?.scan(paths));
+    const contest = new ClaimBackoff((paths) => this.idlest(channel.name)?.scan(paths));
     const onFull = (paths: readonly ClaimPath[]): void => {
       const free = this.of(channel.name).filter((worker) => worker.freeSlots > 0);
       for (const worker of free) worker.scan(paths);

@@ -2,7 +2,7 @@ import { giveBackSql } from '../../../../libs/queue/src/claim/claim.sql';
 import { Claimer } from '../../../../libs/queue/src/claim/claimer';
 import { ScanCursor } from '../../../../libs/queue/src/claim/scan-cursor';
 import { WorkerDatabase } from '../../../../libs/queue/src/database/worker-database';
-import { probingOf } from '../../../../libs/queue/src/worker/probing';
+import { probingOf } from '../../../../libs/queue/src/limits/probing';
 import { type OutcomeToWrite, Settler } from '../../../../libs/queue/src/settle/settler';
 import { settled } from '../../../support/settled';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';

@@ -1,0 +1,348 @@
+import {
+  inEachIndex,
+  inHeldHandler,
+  handlerChannels,
+  incomingOf,
+  isOwnPause,
+  isWaiting,
+  mayReadProcesses,
+  waits,
+} from '../../../../queue/src';
+import {
+  blockedSql,
+  handlerPlansSql,
+  isDown,
+  isFaultOf,
+  mayReadSenders,
+  mostCounted,
+  withWaiting,
+} from '../../../../monitoring/src';
+import { pausesSql } from '../../change/pauses';
+import { allChannelsSql, tenantOfLaneSql } from '../../find/pairs.sql';
+import { hasDueTicks } from '../../schedule/schedules.sql';
+
+const withHandlers = `'{${[...handlerChannels, ...handlerChannels.map(incomingOf)].join()}}'`;
+
+const failedLately = `(count(*) FILTER (WHERE d.settled_at >= now() - interval '1 day'))::integer`;
+
+// In the next three fragments, `channel` is a row of `allChannelsSql`.
+
+const pendingRowsSql = (schema: string): string =>
+  inEachIndex(
+    ({ where, dueSince }) => `
+      SELECT d.waiting_since,
+             CASE WHEN ${where === waits.inLane.where ? inHeldHandler(schema, 'channel.name') : 'false'} THEN NULL ELSE ${dueSince} END AS due_since,
+             ${where === waits.ordered.where} AS is_ordered
+        FROM ${schema}.deliveries d
+       WHERE ${where}
+         AND d.channel = channel.name
+       LIMIT ${mostCounted}`,
+  );
+
+const firstLookSql = (schema: string): string =>
+  `SELECT min(h.look_at) FROM ${schema}.delivery_lanes h WHERE h.channel = channel.name`;
+
+const plansSql = (schema: string): string => `
+  SELECT coalesce(jsonb_agg(h), '[]')
+    FROM (${handlerPlansSql(schema, 'channel.name')}) h
+   WHERE p.pending > 0
+     AND channel.name = ANY (${withHandlers})`;
+
+/**
+ * The pending and failed deliveries of the given channels and of all channels that have some. `waiting` leaves out what
+ * is scheduled for later. `due` counts all whose time has come, also the running and the blocked ones.
+ *
+ * $1 channels of this process
+ */
+const channelsSql = (schema: string): string => `
+WITH RECURSIVE ${allChannelsSql(schema)}
+SELECT channel.name AS channel,
+       p.pending,
+       p.waiting,
+       p.oldest,
+       p.due,
+       p.due_since AS "dueSince",
+       p.has_ordered AS "hasOrdered",
+       failed.*,
+       p.pending > 0 AND EXISTS (SELECT FROM ${schema}.failure_streaks(channel.name, 1)) AS "hasStreaks",
+       (${plansSql(schema)}) AS plans,
+       p.pending = 0 AND channel.name NOT IN (SELECT channel FROM ended WHERE channel IS NOT NULL) AS "isEmpty"
+  FROM channel
+ CROSS JOIN LATERAL (
+   SELECT count(*)::integer AS pending,
+          count(*) FILTER (WHERE ${isWaiting})::integer AS waiting,
+          min(waiting_since) FILTER (WHERE ${isWaiting}) AS oldest,
+          count(*) FILTER (WHERE due_since <= now())::integer AS due,
+          bool_or(is_ordered AND ${isWaiting}) IS TRUE AS has_ordered,
+          least(min(due_since) FILTER (WHERE due_since <= now()), (${firstLookSql(schema)})) AS due_since
+     FROM (${pendingRowsSql(schema)}) d) p
+ CROSS JOIN LATERAL (
+   SELECT count(*)::integer AS failed,
+          ${failedLately} AS "failedLately"
+     FROM ${schema}.deliveries d
+    WHERE d.status = 'failed'
+      AND d.channel = channel.name) failed`;
+
+function hasPending(schema: string, count: number): string {
+  const pending = inEachIndex(({ where }) => `SELECT FROM ${schema}.deliveries d WHERE ${where}`);
+  return `EXISTS (${pending} OFFSET ${count - 1})`;
+}
+
+/**
+ * The channels, each with the same columns that say what else there is to read. Without channels, it returns those
+ * alone.
+ *
+ * $1 channels of this process · $2 the table of senders
+ *
+ * @param large with this many pending deliveries, it says `isLarge` and leaves out the channels
+ */
+export const overviewSql = (schema: string, large?: number): string => `
+WITH backlog AS MATERIALIZED (SELECT ${large === undefined ? 'false' : hasPending(schema, large)} AS is_large)
+SELECT c.*,
+       backlog.is_large AS "isLarge",
+       statement_timestamp() AS at,
+       EXISTS (${pausesSql(schema)}) OR EXISTS (${ownPausesSql(schema)}) AS "hasPauses",
+       EXISTS (SELECT FROM ${schema}.delivery_receivers r WHERE r.failing_since IS NOT NULL) AS "hasFailing",
+       ${hasDueTicks(schema)} AS "hasDueTicks",
+       ${mayReadProcesses(schema)} AS "mayReadProcesses",
+       ${mayReadSenders('$2')} AS "mayReadSenders"
+  FROM backlog
+  LEFT JOIN (${channelsSql(schema)} WHERE NOT (SELECT is_large FROM backlog)) c ON true
+ ORDER BY c.channel`;
+
+/** The `count` of `blockedSql` for each channel, in their order. $1 channels */
+export const blockedInChannelsSql = (schema: string): string => `
+SELECT (${blockedSql(schema, 'c.name')})
+  FROM unnest($1::text[]) WITH ORDINALITY AS c (name, nth)
+ ORDER BY c.nth`;
+
+/**
+ * Whether a channel is sending: a delivery is in flight or has ended lately. In each index, the first rows are those
+ * that are claimed first.
+ *
+ * $1 channel · $2 how long ago is lately, in ms
+ */
+export function isSendingSql(schema: string): string {
+  const ended = (status: string): string => `EXISTS (
+    SELECT FROM ${schema}.deliveries d
+     WHERE d.channel = $1
+       AND d.status = '${status}'
+       AND d.settled_at > now() - $2::float8 * interval '1 ms')`;
+  const first = inEachIndex(
+    ({ where, order }) => `
+      SELECT d.lease_expires_at
+        FROM ${schema}.deliveries d
+       WHERE ${where}
+         AND d.channel = $1
+       ORDER BY ${order}
+       LIMIT 1000`,
+  );
+  return `
+SELECT ${ended('succeeded')}
+    OR ${ended('failed')}
+    OR EXISTS (SELECT FROM (${first}) d WHERE d.lease_expires_at > now()) AS sending`;
+}
+
+/** Workers report times as ages, which arrive a little later than they were computed. */
+const slack = `interval '1 s'`;
+
+/**
+ * Receivers that are down, or have begun to fail in a way that won't end by itself, with what waits for them. Reads
+ * only the rows of these receivers, and of ordered deliveries those of their channels.
+ */
+export const failingSql = (schema: string): string => `
+WITH failing AS MATERIALIZED (
+  SELECT *
+    FROM ${schema}.delivery_receivers r
+   WHERE r.failing_since IS NOT NULL
+     AND (${isDown('r')} OR ${isFaultOf('either', 'r.last_error')} OR r.last_error = 'pool_timeout'
+          OR (r.channel = 'webhooks' AND r.last_error IN ('endpoint_disabled', 'format_failed')))
+)
+SELECT ${isDown('r')} AS "isDown",
+       r.channel,
+       nullif(r.lane, '') AS lane,
+       r.failing_since AS since,
+       r.last_error AS error,
+       r.errors_differ AS "errorsDiffer",
+       coalesce(r.last_retry_at < r.failing_since, true) AS refuses,
+       r.failures,
+       r.waiting,
+       r.oldest,
+       r.next,
+       r.deadline,
+       f.failed,
+       f.lately AS "failedLately",
+       r.last_success_at IS NOT NULL AS "hasWorked"
+  FROM ${withWaiting(schema, 'failing')} r
+ CROSS JOIN LATERAL (
+   SELECT count(*)::integer AS failed,
+          ${failedLately} AS lately
+     FROM ${schema}.deliveries d
+    WHERE d.status = 'failed'
+      AND d.channel = r.channel
+      AND d.lane = r.lane
+      AND d.settled_at >= r.failing_since - ${slack}) f
+ ORDER BY waiting DESC, r.failing_since`;
+
+/**
+ * Receivers whose last attempt failed, although they aren't down yet. Two, since the first line may be about one of
+ * them.
+ */
+export const stumblingSql = (schema: string): string => `
+SELECT r.channel,
+       nullif(r.lane, '') AS lane
+  FROM ${schema}.delivery_receivers r
+ WHERE r.failing_since > now() - interval '1 day'
+   AND NOT ${isDown('r')}
+ LIMIT 2`;
+
+/** The application of the runner `r` has a newer live process, which lacks the handler. */
+const isReplaced = `EXISTS (
+  SELECT FROM process n
+   WHERE n.application = r.application
+     AND n.live_until > now()
+     AND n.started_at > r.started_at
+     AND NOT n.handlers @> jsonb_build_array(jsonb_build_object('name', r.name)))`;
+
+/**
+ * Rows of `RunnerFacts`. Serverless applications start many processes a day, so only the last one of each build is
+ * read.
+ */
+export const runnersSql = (schema: string): string => `
+WITH process AS MATERIALIZED (
+  SELECT DISTINCT ON (p.application, md5(p.handlers::text)) p.*
+    FROM (SELECT * FROM ${schema}.delivery_processes p ORDER BY p.live_until DESC LIMIT 1000) p
+   ORDER BY p.application, md5(p.handlers::text), p.live_until DESC
+), runner AS (
+  SELECT DISTINCT ON (h.channel, h.name)
+         h.channel,
+         h.name,
+         p.application,
+         p.host,
+         p.started_at,
+         p.live_until,
+         p.drained_at,
+         p.stopped_at
+    FROM process p, jsonb_to_recordset(p.handlers) AS h (channel text, name text, runs boolean)
+   WHERE h.runs
+   ORDER BY h.channel, h.name, p.live_until DESC
+)
+SELECT r.channel,
+       r.name AS handler,
+       r.application,
+       r.host,
+       CASE WHEN r.live_until > now() THEN 'live'
+            WHEN ${isReplaced} THEN 'replaced'
+            WHEN r.drained_at IS NOT NULL THEN 'drained'
+            WHEN r.stopped_at IS NOT NULL THEN 'stopped'
+            ELSE 'silent' END AS state
+  FROM runner r`;
+
+/** A process reports every minute, so one that has been silent for longer, without shutting down, is dead. */
+export const dyingProcessesSql = (schema: string): string => `
+SELECT p.application
+  FROM ${schema}.delivery_processes p
+ WHERE p.stopped_at IS NULL
+   AND p.drained_at IS NULL
+   AND p.channels <> '{}'
+   AND p.started_at > now() - interval '15 minutes'
+   AND p.seen_at < least(p.started_at + interval '2 minutes', now() - interval '90 s')
+ GROUP BY p.application
+HAVING count(*) >= 3
+   AND max(p.started_at) > min(p.started_at) + interval '10 s'`;
+
+/** The channels and handlers of recent workers that had no shutdown hooks, and haven't shut down. */
+export const withoutHooksSql = (schema: string): string => `
+SELECT DISTINCT c.channel, h.name AS handler
+  FROM ${schema}.delivery_processes p
+ CROSS JOIN unnest(p.channels) AS c (channel)
+  LEFT JOIN jsonb_to_recordset(p.handlers) AS h (channel text, name text) ON h.channel = c.channel
+ WHERE p.stopped_at IS NULL
+   AND p.drained_at IS NULL
+   AND p.seen_at > now() - interval '1 hour'
+   AND p.has_shutdown_hooks IS FALSE`;
+
+/** The channels that have paused themselves. */
+export const ownPausesSql = (schema: string): string => `
+SELECT p.channel, p.reason, p.since, p.problem, p.advice
+  FROM ${schema}.delivery_pauses p
+ WHERE ${isOwnPause(schema)}
+ ORDER BY p.channel, p.reason`;
+
+/** What waits for paused lanes. $1 channels · $2 lanes */
+export const waitingInLanesSql = (schema: string): string => `
+WITH paused AS MATERIALIZED (
+  SELECT p.*,
+         ${tenantOfLaneSql(schema, 'p.channel', 'p.lane')} AS tenant
+    FROM unnest($1::text[], $2::text[]) AS p (channel, lane)
+)
+SELECT r.channel, r.lane, r.waiting FROM ${withWaiting(schema, 'paused')} r`;
+
+const lastSuccesses = `array_agg(date_part('epoch', r.last_success_at) * 1000 ORDER BY r.last_success_at DESC)
+  FILTER (WHERE r.failing_since IS NULL AND r.last_success_at IS NOT NULL)`;
+
+/**
+ * The number of receivers, and the newest last successes of those that don't fail, by channel. $1 channels · $2 number
+ * of successes
+ */
+export const activeSql = (schema: string): string => `
+SELECT r.channel,
+       count(*)::integer AS known,
+       to_jsonb((${lastSuccesses})[1:$2::integer]) AS successes
+  FROM ${schema}.delivery_receivers r
+ WHERE r.channel = ANY ($1::text[])
+ GROUP BY r.channel`;
+
+const earlierOutages = 'PARTITION BY o.channel ORDER BY o.since ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING';
+
+/**
+ * Outages that ended in the last day. Those of a channel that overlap are one: its receivers were down together.
+ * `failed` counts what failed in the channel in that time and was not retried or cancelled since.
+ */
+export const recoveredSql = (schema: string): string => `
+WITH outage AS (
+  SELECT o.*,
+         max(o.until) OVER (${earlierOutages}) AS before
+    FROM ${schema}.delivery_outages o
+    JOIN ${schema}.delivery_receivers r ON r.channel = o.channel AND r.lane = o.lane AND r.failing_since IS NULL
+   WHERE o.until > now() - interval '1 day'
+), numbered AS (
+  SELECT *,
+         count(*) FILTER (WHERE before IS NULL OR before < since) OVER (PARTITION BY channel ORDER BY since) AS nth
+    FROM outage
+), together AS (
+  SELECT channel,
+         min(since) AS since,
+         max(until) AS until,
+         count(DISTINCT lane)::integer AS receivers,
+         CASE WHEN count(DISTINCT lane) = 1 THEN nullif(min(lane), '') END AS lane,
+         (array_agg(error ORDER BY until DESC))[1] AS error,
+         count(DISTINCT error) > 1 AS "errorsDiffer"
+    FROM numbered
+   GROUP BY channel, nth
+)
+SELECT t.*, f.failed
+  FROM together t
+ CROSS JOIN LATERAL (
+   SELECT count(*)::integer AS failed
+     FROM ${schema}.deliveries d
+    WHERE d.channel = t.channel
+      AND d.status = 'failed'
+      AND d.settled_at >= t.since - ${slack}
+      AND d.settled_at <= t.until
+      AND (t.receivers > 1 OR d.lane = coalesce(t.lane, ''))) f
+ WHERE f.failed > 0
+ ORDER BY f.failed DESC
+ LIMIT 20`;
+
+/** The minutes of the last hour, by channel. $1 channels */
+export const lastHourSql = (schema: string): string => `
+SELECT c.channel, c.at, c.succeeded, c.retried, c.failed, to_jsonb(c.delays) AS delays, c.due
+  FROM unnest($1::text[]) AS known (channel)
+ CROSS JOIN LATERAL (
+   SELECT *
+     FROM ${schema}.delivery_counts c
+    WHERE c.channel = known.channel
+      AND c.lane = ''
+      AND c.at >= date_trunc('minute', now()) - interval '59 minutes') c
+ ORDER BY c.channel, c.at`;

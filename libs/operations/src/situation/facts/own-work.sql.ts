@@ -1,0 +1,221 @@
+import { fromFailingKeys, isRefusedAddressSql, mostCounted } from '../../../../monitoring/src';
+import {
+  handlerNameSql,
+  inEachIndex,
+  inTenantsOfHandler,
+  isInFlight,
+  isWaiting,
+  runningSince,
+  shutdownKind,
+  waits,
+} from '../../../../queue/src';
+import { usuallyLateAfter } from '../rules/finding';
+import { averageMsSql } from './working-receivers.sql';
+
+/** What tells the handlers of a channel apart. A channel without handlers owns only what it sends without a lane. */
+export type Grouping = 'lane' | 'destination' | 'none';
+
+/** No index of pending deliveries has the destination, so fewer of them are counted by it. */
+const mostByDestination = 50_000;
+/** Deliveries of each handler and index that are searched for a cause. Workers claim these first. */
+const mostExamined = 500;
+
+const usualPatience = `interval '${usuallyLateAfter} ms'`;
+const isOld = `waiting_since <= now() - ${usualPatience}`;
+/** Failures and repeated crashes count against a running delivery, but a deployment doesn't. */
+const runsInTime = `is_in_flight
+  AND crashes < 2
+  AND last_error IS DISTINCT FROM 'no_answer'
+  AND (due_at < waiting_since + ${usualPatience} OR last_error = '${shutdownKind}')`;
+
+const keyOf = (by: Grouping): string => (by === 'destination' ? 'd.destination' : 'd.lane');
+
+/** Rows of `LostWork`. $1 channels */
+export function lostWorkSql(schema: string, by: Grouping): string {
+  const ownOnly = by === 'none' ? `AND d.lane = ''` : '';
+  const failed = `
+    SELECT ${keyOf(by)} AS key, d.settled_at
+      FROM ${schema}.deliveries d
+     WHERE d.status = 'failed'
+       AND d.channel = c.channel
+       ${ownOnly}
+     LIMIT ${mostCounted}`;
+  const newest = `
+    SELECT d.last_error
+      FROM ${schema}.deliveries d
+     WHERE d.status = 'failed'
+       AND d.channel = c.channel
+       AND ${keyOf(by)} = w.key
+     ORDER BY d.settled_at DESC
+     LIMIT 50`;
+  return `
+SELECT c.channel, w.*, e.*
+  FROM unnest($1::text[]) AS c (channel)
+ CROSS JOIN LATERAL (
+   SELECT key,
+          count(*)::integer AS failed,
+          min(settled_at) AS since
+     FROM (${failed}) d
+    GROUP BY key) w
+ CROSS JOIN LATERAL (
+   SELECT mode() WITHIN GROUP (ORDER BY last_error) AS error,
+          count(DISTINCT last_error) <= 1 AS "sameError",
+          bool_and(${isRefusedAddressSql('c.channel', 'last_error')}) AS "areAddressesRefused"
+     FROM (${newest}) d) e`;
+}
+
+const isOwnIndex = (by: Grouping, index: object): boolean =>
+  by !== 'none' || index === waits.plain || index === waits.ordered;
+
+/**
+ * What waits for each handler, as the JSON text `counts`. A failing `latestOnly` key has waited since its first
+ * failure. $1 channels
+ */
+export function waitingCountsSql(schema: string, by: Grouping): string {
+  const most = by === 'destination' ? mostByDestination : mostCounted;
+  const counted = inEachIndex((index) => {
+    const key = index === waits.plain && by !== 'destination' ? `''` : keyOf(by);
+    const orderingKey = index === waits.ordered ? 'd.ordering_key' : 'NULL::text';
+    return `
+      SELECT ${key} AS key,
+             d.waiting_since,
+             ${orderingKey} AS ordering_key,
+             true AS counts
+        FROM ${schema}.deliveries d
+       WHERE ${isOwnIndex(by, index)}
+         AND ${index.where}
+         AND d.channel = c.channel
+         AND ${isWaiting}
+       LIMIT ${most}`;
+  });
+  const failingKeys = `SELECT ${keyOf(by)}, s.since, d.ordering_key, false ${fromFailingKeys(schema, 'c.channel')}`;
+  const ownOnly = by === 'none' ? `WHERE key = ''` : '';
+  return `
+SELECT jsonb_agg(w)::text AS counts
+  FROM unnest($1::text[]) AS c (channel)
+ CROSS JOIN LATERAL (
+   SELECT c.channel,
+          key,
+          (count(*) FILTER (WHERE counts))::integer AS waiting,
+          min(waiting_since) AS since,
+          min(ordering_key) AS first_key,
+          max(waiting_since) AS newest,
+          count(*) FILTER (WHERE ${isOld}) AS old
+     FROM (${counted} UNION ALL ${failingKeys}) d
+    ${ownOnly}
+    GROUP BY key) w`;
+}
+
+// In the fragments below, `w` is a row of `waitingCountsSql`, and `d` a delivery.
+
+const handlerName = handlerNameSql('w.key');
+
+/** The first deliveries of each index, from where those of the handler begin. */
+function frontSql(schema: string, by: Grouping): string {
+  const starts = new Map<object, string>([
+    [waits.inLane, inTenantsOfHandler(handlerName)],
+    [waits.parked, `d.lane = ${handlerName}`],
+    [waits.ordered, 'd.ordering_key >= w.first_key'],
+  ]);
+  return inEachIndex(
+    (index) => `
+      SELECT d.id,
+             ${keyOf(by)} AS key,
+             d.waiting_since,
+             d.due_at,
+             d.last_error,
+             d.crashes,
+             d.lease_expires_at,
+             d.claim_token IS NOT NULL AND d.lease_expires_at <= now() AS is_dropped,
+             ${isInFlight} AS is_in_flight,
+             ${runningSince} AS running_since
+        FROM ${schema}.deliveries d
+       WHERE ${isOwnIndex(by, index)}
+         AND ${index.where}
+         AND d.channel = w.channel
+         AND ${starts.get(index) ?? true}
+       ORDER BY ${index.order}
+       LIMIT ${mostExamined}`,
+  );
+}
+
+const hasEndedLately = (schema: string): string => `EXISTS (
+  SELECT FROM ${schema}.delivery_receivers r
+   WHERE r.channel = w.channel
+     AND r.lane IN (${handlerName}, '')
+     AND greatest(r.last_success_at, r.last_failure_at) > now() - interval '90 s')`;
+
+const hasSucceededAfterCrash = (schema: string, by: Grouping): string => `w.key IN (
+  SELECT key
+    FROM (SELECT ${keyOf(by)} AS key, d.crashes
+            FROM ${schema}.deliveries d
+           WHERE d.channel = w.channel
+             AND d.status = 'succeeded'
+             AND d.settled_at > now() - interval '1 hour'
+           ORDER BY d.settled_at DESC
+           LIMIT ${mostExamined}) s
+   WHERE s.crashes > 0)`;
+
+const lastAttemptIfCrashed = (schema: string): string => `
+  SELECT a.outcome, a.ended_at
+    FROM ${schema}.delivery_attempts a
+   WHERE d.crashes > 0
+     AND a.delivery_id = d.id
+   ORDER BY a.number DESC
+   LIMIT 1`;
+
+/**
+ * Rows of `WaitingWork`. A crash is stored by the next claim, so an expired lease counts as one more. Crashes no longer
+ * count once a later attempt has ended normally.
+ *
+ * $1 the result of {@link waitingCountsSql}
+ */
+export const waitingWorkSql = (schema: string, by: Grouping): string => `
+SELECT w.channel,
+       w.key,
+       w.waiting,
+       w.since,
+       w.newest,
+       f.*,
+       ${averageMsSql(schema, 'w.channel', handlerName)} AS "averageMs"
+  FROM jsonb_to_recordset($1::text::jsonb)
+    AS w (channel text, key text, waiting integer, since timestamptz, first_key text, newest timestamptz, old integer)
+ CROSS JOIN LATERAL (
+   SELECT (array_agg(last_error ORDER BY waiting_since))[1] AS error,
+          (array_agg(due_at ORDER BY waiting_since))[1] AS next,
+          min(due_at) AS "dueSince",
+          bool_or(is_in_flight) IS TRUE OR ${hasEndedLately(schema)} AS "isActive",
+          (count(*) FILTER (WHERE is_in_flight))::integer AS running,
+          min(running_since) AS "runningSince",
+          min(due_at) FILTER (WHERE is_in_flight) AS "runningDueSince",
+          min(due_at) FILTER (WHERE NOT is_in_flight) AS "queuedSince",
+          count(*) FILTER (WHERE ${isOld} AND ${runsInTime}) >= w.old AS "areOldOnesRunning",
+          (count(*) FILTER (WHERE is_in_flight AND last_error = 'no_answer'))::integer AS unanswered,
+          coalesce(max(crashes + is_dropped::integer) FILTER (WHERE is_dropped OR last.outcome = 'crashed'), 0)
+            AS crashes,
+          max(CASE WHEN is_dropped THEN lease_expires_at WHEN last.outcome = 'crashed' THEN last.ended_at END)
+            AS "crashedAt",
+          bool_or(is_dropped OR is_in_flight AND last.outcome = 'crashed') IS TRUE AS "isInterrupted",
+          CASE WHEN max(crashes) > 0 THEN ${hasSucceededAfterCrash(schema, by)} ELSE false END AS "hasSurvived"
+     FROM (${frontSql(schema, by)}) d
+     LEFT JOIN LATERAL (${lastAttemptIfCrashed(schema)}) last ON true
+    WHERE d.key = w.key) f`;
+
+/**
+ * Rows of `ReplayFacts`: the largest one of each handler. Its last deliveries are prepared a moment after its end. $1
+ * since when work waits
+ */
+export const replaysSql = (schema: string): string => `
+SELECT DISTINCT ON (r.channel, r.handler)
+       r.channel,
+       r.handler,
+       r.queued,
+       r.gap_ms AS gap,
+       r.started_at AS "startedAt",
+       r.ended_at AS "endedAt",
+       CASE WHEN r.ended_at IS NULL THEN greatest(0, r.expected - r.queued) ELSE 0 END AS "left",
+       r.capped AND r.ended_at IS NULL AS capped
+  FROM (SELECT * FROM ${schema}.delivery_replays r ORDER BY r.id DESC LIMIT ${mostExamined}) r
+ WHERE r.ended_at IS NULL
+    OR r.ended_at > $1::timestamptz - interval '1 minute'
+ ORDER BY r.channel, r.handler, r.ended_at IS NULL DESC, r.expected DESC`;

@@ -1,0 +1,197 @@
+import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import {
+  channelInWords,
+  ChannelRegistry,
+  DeliveryWorkers,
+  everyChannel,
+  handlerChannels,
+  handlersChannel,
+  incomingOf,
+  Loop,
+  type Obstacle,
+  Obstacles,
+  pausedAsCopy,
+  pausedByOption,
+  Queue,
+  within,
+  WorkerDatabase,
+} from '../../../../queue/src';
+import { overdueSql } from '../../../../monitoring/src';
+import { outboxPrefix } from '../../change/delete-channel.sql';
+import { waitingChannelsSql } from '../../find/pairs.sql';
+
+/**
+ * How often the tables are checked, in ms. With a longer `pollInterval`, only after polls, so that an idle database can
+ * sleep.
+ */
+const interval = 2_000;
+/** How often unknown channels are checked at most, in ms. */
+const unknownEvery = 30_000;
+/**
+ * How long a delivery of an unknown channel must be overdue before it is reported, in seconds. Longer than a
+ * deployment.
+ */
+export const unknownAfter = 60;
+/** How long shutdown waits for a check in progress, in ms. */
+const stopPatience = 1_000;
+
+export interface PauseRow {
+  readonly channel: string;
+  readonly reason: string;
+  readonly actor: string | null;
+}
+
+/** Reports paused channels and channels that no process handles as obstacles. */
+@Injectable()
+export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShutdown {
+  private readonly loop = new Loop(() => this.look());
+  /** By `performance.now()`. */
+  private lookedAt = -Infinity;
+  private unknownLookedAt = -Infinity;
+  /** Keys of the obstacles last reported by each check. */
+  private readonly reported = { pauses: [] as string[], unknown: [] as string[], late: [] as string[] };
+
+  constructor(
+    private readonly database: WorkerDatabase,
+    private readonly obstacles: Obstacles,
+    private readonly workers: DeliveryWorkers,
+    private readonly channels: ChannelRegistry,
+    private readonly queue: Queue,
+  ) {}
+
+  onApplicationBootstrap(): void {
+    if (this.queue.options.passive) return;
+    this.queue.start.afterwards(() => this.loop.start(this.queue, 'watch', interval));
+  }
+
+  async beforeApplicationShutdown(): Promise<void> {
+    await within(stopPatience, this.loop.stop());
+  }
+
+  private async look(): Promise<void> {
+    this.report('late', this.channels.lateClasses().map(lateObstacle));
+    const pulses = this.workers.pulses();
+    const now = performance.now();
+    const pollsOften = this.queue.options.pollInterval <= interval;
+    if (!pulses.some(({ sincePoll }) => pollsOften || now - sincePoll > this.lookedAt)) return;
+    const sending = pulses.map(({ channel }) => channel);
+    const isUnpaused = this.workers.sawNoPause(sending, this.lookedAt);
+    this.lookedAt = now;
+    await this.lookAt(sending, isUnpaused);
+  }
+
+  /**
+   * @param sending the channels that this process sends
+   * @param isUnpaused the polls have already found none of them paused
+   */
+  async lookAt(sending: readonly string[], isUnpaused = false): Promise<void> {
+    try {
+      const pauses = isUnpaused
+        ? []
+        : await this.database.query<PauseRow>('deliveries_watch_pauses', pausesOfSql(this.queue.schema), [sending]);
+      this.report('pauses', pauses.map(pausedObstacle));
+      if (performance.now() - this.unknownLookedAt < unknownEvery) return;
+      this.unknownLookedAt = performance.now();
+      this.report('unknown', (await this.abandonedChannels()).map(unknownObstacle));
+    } catch {
+      // The workers' claims fail as well, and report the error.
+    }
+  }
+
+  /** Channels that this process doesn't know, with overdue deliveries that no other process sends. */
+  private async abandonedChannels(): Promise<string[]> {
+    const known = [...this.channels.names(), ...handlerChannels.map(incomingOf)];
+    const rows = await this.database.query<{ channel: string }>(
+      'deliveries_unknown',
+      unknownChannelsSql(this.queue.schema),
+      [known],
+    );
+    const abandoned: string[] = [];
+    for (const { channel } of rows) {
+      const values = [channel];
+      const [row] = await this.database.query<{ overdue: number | null }>(
+        'deliveries_late',
+        overdueSql(this.queue.schema),
+        values,
+      );
+      if ((row!.overdue ?? 0) > unknownAfter) abandoned.push(channel);
+    }
+    return abandoned;
+  }
+
+  private report(look: keyof QueueWatch['reported'], found: readonly (readonly [key: string, Obstacle])[]): void {
+    const keys = found.map(([key]) => key);
+    for (const key of this.reported[look]) if (!keys.includes(key)) this.obstacles.clear(key);
+    for (const [key, obstacle] of found) this.obstacles.report(key, obstacle);
+    this.reported[look] = keys;
+  }
+}
+
+const lateObstacle = (name: string): readonly [string, Obstacle] => [
+  `late:${name}`,
+  {
+    problem: `Channel class ${name} was loaded after startup and is not used.`,
+    action: 'Import its module in the root module, not with LazyModuleLoader.',
+  },
+];
+
+const unknownObstacle = (channel: string): readonly [string, Obstacle] => [
+  `unknown:${channel}`,
+  {
+    problem: `Deliveries of ${channelInWords(channel)} are waiting, but no process ${channel === handlersChannel ? 'runs' : 'sends'} them.`,
+    action: channel.startsWith(outboxPrefix)
+      ? 'Open its outbox in a process with workers.'
+      : channel === handlersChannel
+        ? 'Start a worker that has their handlers. "npx nest-deliveries situation" names them; if one was removed, cancel its deliveries.'
+        : `Start a process that has its class; or, if it was removed, delete them with the command "delete-channel ${channel}".`,
+    solved: `No deliveries of ${channelInWords(channel)} are waiting any more.`,
+    isNote: true,
+    isStored: true,
+  },
+];
+
+export const pausedObstacle = (pause: PauseRow): readonly [string, Obstacle] => [
+  `pause:${pause.channel}:${pause.reason}`,
+  inWords(pause),
+];
+
+function inWords({ channel, reason, actor }: PauseRow): Obstacle {
+  if (channel === everyChannel) {
+    return {
+      problem: `Nothing is sent: ${whyAll[reason] ?? `all channels are paused by ${actor ?? 'an operator'}`}.`,
+      action:
+        reason === 'operator'
+          ? 'Resume them on the dashboard, or with "npx nest-deliveries resume --all".'
+          : 'If it may send to real receivers, resume on the dashboard, or with "npx nest-deliveries resume --all".',
+      solved: 'Not all channels are paused any more.',
+      isStored: true,
+    };
+  }
+  const byOperator = reason === 'operator';
+  const [subject, it] = channel === handlersChannel ? ['All handlers are', 'them'] : [`Channel "${channel}" is`, 'it'];
+  return {
+    problem: `${subject} paused ${byOperator ? `by ${actor ?? 'an operator'}` : `(${reason})`}.`,
+    action: byOperator
+      ? `Resume ${it} on the dashboard, or with "npx nest-deliveries resume ${channel}".`
+      : 'It resumes automatically when the cause is gone.',
+    solved: `${subject.replace('All', 'The')} no longer paused.`,
+    isStored: true,
+  };
+}
+
+const whyAll: Readonly<Record<string, string>> = {
+  [pausedAsCopy]: 'this database is a copy, such as a restored dump',
+  [pausedByOption]: 'the option paused is on for this database',
+};
+
+/** Current pauses of whole channels. $1 channels */
+export const pausesOfSql = (schema: string): string => `
+SELECT p.channel, p.reason, p.actor
+  FROM ${schema}.delivery_pauses p
+ WHERE (p.channel = ANY ($1::text[]) OR p.channel = '${everyChannel}') AND p.lane = '' AND (p.until IS NULL OR p.until > now())
+ ORDER BY p.channel, p.reason`;
+
+/** Other channels with unfinished deliveries. $1 known channels */
+export const unknownChannelsSql = (schema: string): string => `
+WITH RECURSIVE ${waitingChannelsSql(schema)}
+SELECT waiting.channel FROM waiting WHERE waiting.channel IS NOT NULL AND waiting.channel <> ALL ($1::text[]) LIMIT 100`;

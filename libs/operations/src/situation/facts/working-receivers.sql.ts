@@ -1,0 +1,137 @@
+import { hasKeyOf, inOrderSql, isDown, mostCounted, postponedInKeysSql, withWaiting } from '../../../../monitoring/src';
+import { awaitsItsTime, inHeldHandler, isPostponed, isWaiting, ofHandlers, waits } from '../../../../queue/src';
+import { tenantOfLaneSql } from '../../find/pairs.sql';
+import { smallestBacklog } from '../rules/finding';
+
+const attempts = 'sum(c.succeeded + c.retried + c.failed)';
+const averageMs = `round(sum(c.took_ms) / nullif(${attempts}, 0))::float8`;
+
+const fromRecentCounts = (schema: string, channel: string, lane: string): string => `
+  FROM ${schema}.delivery_counts c
+ WHERE c.channel = ${channel}
+   AND c.lane = ${lane}
+   AND c.at >= now() - interval '20 minutes'`;
+
+/** SQL for the mean duration of a lane's recent attempts, in ms. */
+export const averageMsSql = (schema: string, channel: string, lane: string): string =>
+  `(SELECT ${averageMs} ${fromRecentCounts(schema, channel, lane)})`;
+
+// The next three fragments return lanes of the channel $1, with how many deliveries could be sent, and since when.
+
+const isFaultHold = `h.reason <> 'postponed'`;
+
+const dueInLanes = (schema: string): string => `
+  SELECT d.lane, count(*) AS due, min(d.due_at) AS since
+    FROM (SELECT d.lane, d.due_at
+            FROM ${schema}.deliveries d
+           WHERE ${waits.inLane.where}
+             AND d.channel = $1
+             AND d.due_at <= now()
+             AND NOT ${inHeldHandler(schema, '$1', isFaultHold)}
+           LIMIT ${mostCounted}) d
+   GROUP BY d.lane`;
+
+const parkedForRate = (schema: string): string => `
+  SELECT l.lane, p.due, p.since
+    FROM ${schema}.delivery_lanes l
+   CROSS JOIN LATERAL (
+     SELECT count(*) AS due, min(d.waiting_since) AS since
+       FROM ${schema}.deliveries d
+      WHERE ${waits.parked.where}
+        AND d.channel = l.channel
+        AND d.lane = l.lane
+        AND ${isWaiting}) p
+   WHERE l.channel = $1
+     AND l.reason = 'postponed'`;
+
+/** For this long after a failure in a lane, its new ordered deliveries may be waiting behind a retry. */
+const afterFailure = `interval '1 hour'`;
+
+/**
+ * Handlers that have just failed are left out in the end. Skipping them here spares the search for postponed keys
+ * during an outage.
+ */
+const mayLag = (schema: string): string => `${isWaiting} AND d.lane <> ALL (ARRAY (
+  SELECT f.lane
+    FROM ${schema}.delivery_receivers f
+   WHERE ${ofHandlers('$1')}
+     AND f.channel = $1
+     AND f.last_failure_at >= now() - ${afterFailure}))`;
+
+/** Below this many waiting deliveries with a key, their own rows say which are postponed. */
+const fewInKeys = 1_000;
+
+/** The index of due times also leads to postponed deliveries, but only by way of the rows of all that are scheduled. */
+const postponedKeys = (schema: string): string => `
+  WITH few AS MATERIALIZED (
+    SELECT d.ordering_key, d.ordinal
+      FROM ${schema}.deliveries d
+     WHERE ${ofHandlers('$1')}
+       AND ${waits.ordered.where}
+       AND d.channel = $1
+       AND ${mayLag(schema)}
+     LIMIT ${fewInKeys})
+  SELECT few.ordering_key
+    FROM few
+   WHERE (SELECT count(*) FROM few) < ${fewInKeys}
+     AND (SELECT bool_or(${awaitsItsTime} AND ${isPostponed})
+            FROM ${schema}.deliveries d
+           WHERE ${waits.ordered.where}
+             AND d.channel = $1
+             AND d.ordering_key = few.ordering_key
+             AND d.ordinal = few.ordinal)
+   UNION ALL
+  SELECT ordering_key
+    FROM (${postponedInKeysSql(schema, '$1', '3650 days')}) postponed
+   WHERE (SELECT count(*) FROM few) = ${fewInKeys}`;
+
+/** `CASE` keeps PostgreSQL from looking for the keys unless a delivery may lag. */
+const isNotPostponed = (schema: string): string =>
+  `CASE WHEN ${mayLag(schema)} THEN NOT ${hasKeyOf(postponedKeys(schema))} END`;
+
+const orderedWithoutFailure = (schema: string): string => `
+  SELECT o.lane, o.waiting, o.oldest
+    FROM (${inOrderSql(schema, 'SELECT $1::text AS channel', isNotPostponed(schema))}) o
+   WHERE o.lane <> ''
+     AND NOT EXISTS (
+       SELECT FROM ${schema}.delivery_receivers f
+        WHERE f.channel = $1
+          AND f.lane = o.lane
+          AND f.last_failure_at >= o.oldest - ${afterFailure})`;
+
+/**
+ * The lanes of a channel in which at least ten deliveries could be sent, the first one for over a minute, and whose
+ * receiver is not down. That includes lanes that wait for a rate limit. Ordered deliveries count only if nothing has
+ * failed that they could be waiting for, and their key is not postponed.
+ *
+ * $1 channel
+ */
+export const laggingSql = (schema: string): string => `
+WITH due AS (
+  ${dueInLanes(schema)}
+   UNION ALL
+  ${parkedForRate(schema)}
+   UNION ALL
+  ${orderedWithoutFailure(schema)}
+), late AS (
+  SELECT lane, min(since) AS since
+    FROM due
+   WHERE NOT EXISTS (
+     SELECT FROM ${schema}.delivery_receivers f
+      WHERE f.channel = $1
+        AND f.lane = due.lane
+        AND ${isDown('f')})
+   GROUP BY lane
+  HAVING sum(due) >= ${smallestBacklog}
+     AND min(since) < now() - interval '1 minute'
+   ORDER BY sum(due) DESC
+   LIMIT 20
+), lagging AS MATERIALIZED (
+  SELECT $1::text AS channel, late.*, ${tenantOfLaneSql(schema, '$1', 'late.lane')} AS tenant FROM late
+)
+SELECT r.channel, r.lane, r.since, r.waiting, recent.*
+  FROM ${withWaiting(schema, 'lagging')} r
+ CROSS JOIN LATERAL (
+   SELECT ${averageMs} AS "averageMs",
+          coalesce(${attempts}, 0)::float8 AS attempts
+     ${fromRecentCounts(schema, 'r.channel', 'r.lane')}) recent`;

@@ -1,0 +1,103 @@
+import { missingHandlerAdvice } from '../../../../monitoring/src';
+import { handlersChannel, type Mismatch, preparedOf, tooOldToPrepare } from '../../../../queue/src';
+import type { Facts, RunnerFacts, WaitingWork } from '../facts/facts';
+import { type Finding, isPaused, minute } from './finding';
+import { aboutHandler, aboutWork, byHandler } from '../facts/own-work';
+
+// Findings from what the processes report about themselves.
+
+export const stoppedAdvice = (isForHandlers: boolean): string =>
+  `Check that the processes are running, and that one of them ${isForHandlers ? 'runs handlers (options run, workers and handlers.byName)' : 'sends this channel (options run and workers)'}.`;
+
+export const mismatchFindings = (facts: Facts): Finding[] =>
+  facts.mismatches
+    .filter((each) => each.kind !== 'missing_handler' && !isUnattendedRename(each, facts))
+    .map(({ kind, channel = null, handler = null, successors, since, problem, action }) => ({
+      kind: 'obstacle',
+      severity: 'warning',
+      harm: 'at_risk',
+      channel,
+      handler,
+      since,
+      error: kind,
+      problem: `${headlineOf(kind, handler, successors)}.\n${problem}`,
+      advice: action,
+      actions: [],
+    }));
+
+/** Once deliveries wait for the abandoned name, their critical finding mentions the rename. */
+const isUnattendedRename = ({ kind, handler }: Mismatch, facts: Facts): boolean =>
+  kind === 'renamed_handler' && unattendedFindings(facts).some(({ title }) => title === handler);
+
+function headlineOf(kind: Mismatch['kind'], handler: string | null, successors: readonly string[] = []): string {
+  if (kind === 'renamed_handler') return `${handler} seems renamed to ${successors.join(' or ')}`;
+  return kind === 'missed_events' ? `${handler} misses events` : 'Two environments share these tables';
+}
+
+/** One for each handler whose deliveries wait while no process runs it. */
+export const unattendedFindings = (facts: Facts): Finding[] =>
+  byHandler(facts.waiting).flatMap((works) => unattended(works, facts));
+
+function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
+  const [channel, handler] = [preparedOf(works[0]!.channel), works[0]!.handler!];
+  if (isPaused(facts, channel, handler)) return [];
+  const isIts = (each: RunnerFacts | Mismatch): boolean => each.channel === channel && each.handler === handler;
+  const runner = facts.runners.find(isIts);
+  const missing = facts.mismatches.filter((each) => each.kind === 'missing_handler' && isIts(each));
+  const common = {
+    kind: 'not_sending',
+    severity: 'critical',
+    ...aboutWork(works[0]!, 'pending'),
+    actions: ['see'],
+  } as const;
+  // It runs, but no longer for these events. Its other deliveries must not be selected for a cancellation.
+  if (runner?.state === 'live') {
+    return missing.map(({ destination, since, waiting, action }) => ({
+      ...common,
+      title: destination!,
+      since,
+      waiting: waiting!,
+      error: 'missing_handler',
+      advice: action,
+      messages: { ...common.messages, destination: destination! },
+    }));
+  }
+  if (missing.length === 0 && !works.some((each) => isLeft(each, facts))) return [];
+  const lane = facts.channels.find((each) => each.channel === channel)?.limits?.lanes?.get(handler);
+  // With `concurrency: 0`, the attempts of this process's other handlers silence the alert for a channel without
+  // workers.
+  const runsHere = lane !== undefined && !lane.declared?.isOff;
+  const rename = facts.mismatches.find((each) => each.kind === 'renamed_handler' && isIts(each));
+  const cause = rename ? `${headlineOf(rename.kind, 'It', rename.successors)}. ` : '';
+  const isMissing = missing.length > 0 || runner?.state === 'replaced' || (channel === handlersChannel && !runsHere);
+  return [
+    {
+      ...common,
+      ...aboutHandler(works),
+      title: handler,
+      error: isMissing ? 'missing_handler' : null,
+      advice: cause + adviceFor(runner, missing[0]),
+    },
+  ];
+}
+
+/** Processes of older releases don't report, so attempts are a sign of life too. */
+const isLeft = ({ channel, dueSince, isActive }: WaitingWork, { channels, now }: Facts): boolean =>
+  !isActive &&
+  now.getTime() - (dueSince ?? now).getTime() > minute &&
+  channels.some((each) => each.channel === channel && each.overdue > minute);
+
+/** Cancelling is only advised if the handler may be gone. */
+function adviceFor(runner: RunnerFacts | undefined, missing: Mismatch | undefined): string {
+  if (!runner) return missing?.action ?? stoppedAdvice(true);
+  const { application, host, state } = runner;
+  const worker = `Its last worker, ${application} on ${host},`;
+  if (state === 'stopped') {
+    return `${worker} was shut down. Start it again.${missing?.isIncoming ? ` ${tooOldToPrepare}` : ''}`;
+  }
+  if (state === 'silent') {
+    return `${worker} was killed, hangs or has lost the database. Look at its log, and start it again.`;
+  }
+  if (state === 'drained') return `${worker} has not drained for an hour. Check its schedule.`;
+  return `Newer processes of ${application} lack it. ${missing?.action ?? missingHandlerAdvice}`;
+}

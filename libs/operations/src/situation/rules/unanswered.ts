@@ -1,0 +1,20 @@
+import type { Facts } from '../facts/facts';
+import type { Finding } from './finding';
+import { aboutWork } from '../facts/own-work';
+
+/** Only the process that waits for these emails knows their transport. All others see the error in the table. */
+export const unansweredFindings = ({ waiting }: Facts): Finding[] =>
+  waiting
+    .filter(({ unanswered }) => unanswered > 0)
+    .map((work) => ({
+      kind: 'obstacle',
+      severity: 'warning',
+      ...aboutWork(work, 'pending'),
+      error: 'no_answer',
+      since: work.since,
+      waiting: work.waiting,
+      problem: `A transport has not answered for some emails of ${work.handler ?? work.channel} (no_answer).`,
+      advice:
+        'Check the relay or provider that the log names. The emails stay in flight, and fail after answerTimeout.',
+      actions: ['see'],
+    }));
