@@ -14,12 +14,13 @@ const folders = (from, allowed, library = 'queue') => ({
   },
 });
 
+/** Every library may import `libs/utils`. */
 const libraries = (from, allowed) => ({
   name: `libs/${from}`,
   comment: `libs/${from} may import ${allowed.length ? allowed.map((lib) => `libs/${lib}`).join(', ') : 'no other library'}.`,
   severity: 'error',
   from: { path: `^libs/${from}/` },
-  to: { path: '^(libs|scripts|src|test)/', pathNot: `^libs/(${[from, ...allowed].join('|')})/` },
+  to: { path: '^(libs|scripts|src|test)/', pathNot: `^libs/(${[from, ...allowed, 'utils'].join('|')})/` },
 });
 
 /** @type {import('dependency-cruiser').IConfiguration} */
@@ -46,6 +47,7 @@ module.exports = {
       from: { path: '^migrations/' },
       to: { path: '^(libs|scripts|src|test)/' },
     },
+    libraries('utils', []),
     libraries('options', []),
     libraries('pages', ['options']),
     libraries('queue', ['options']),

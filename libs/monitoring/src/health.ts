@@ -14,11 +14,10 @@ import {
   OwnDatabase,
   Queue,
   RequestTimeoutError,
-  shared,
   WakeUps,
-  within,
   type WorkerPulse,
 } from '../../queue/src';
+import { singleFlight, withTimeout } from '../../utils/src';
 import { countInterval, QueueCounter } from './queue-counter';
 import { missingHandlerAdvice } from './missing-handler';
 
@@ -44,7 +43,7 @@ export class DatabaseProbe implements OnApplicationShutdown {
   private readonly text: string;
   /** In ms. */
   private readonly limit: number;
-  private readonly asking = shared(() => this.question());
+  private readonly asking = singleFlight(() => this.question());
   private last: { readonly at: number; readonly answer: ProbeAnswer } | undefined;
 
   constructor({ connection, options, schema }: Queue) {
@@ -55,7 +54,7 @@ export class DatabaseProbe implements OnApplicationShutdown {
 
   async ask(): Promise<ProbeAnswer> {
     if (this.last && performance.now() - this.last.at < goodFor) return this.last.answer;
-    return (await within(this.limit, this.asking())) ?? this.tooLate();
+    return (await withTimeout(this.limit, this.asking())) ?? this.tooLate();
   }
 
   onApplicationShutdown(): Promise<void> {
@@ -175,7 +174,7 @@ export class DeliveriesHealthIndicator {
   private async waiting(): Promise<string[]> {
     const { timeout, maxPendingAge } = this.queue.options.health;
     // If metrics are on, the counts are usually recent enough.
-    await within(timeout, this.counter.atMost(countInterval + 5_000));
+    await withTimeout(timeout, this.counter.atMost(countInterval + 5_000));
     const tooOld = [...this.counter.latest].filter(
       ([, { overdue, paused }]) => !paused && overdue * 1_000 > maxPendingAge,
     );

@@ -10,8 +10,8 @@ import {
   Loop,
   OwnDatabase,
   Queue,
-  within,
 } from '../../queue/src';
+import { withTimeout } from '../../utils/src';
 import { beginSampleSql, sampleWorkloadSql } from './due.sql';
 import { addCountsSql, failingReceiversSql, mergeReceiversSql } from './receiver-reports.sql';
 import {
@@ -106,7 +106,7 @@ export class ReceiverReports implements SendSubscriber {
 
   /** Writes the rest before the connections are closed. */
   async close(): Promise<void> {
-    await within(closePatience, Promise.all([this.loop.stop(), this.flush()]));
+    await withTimeout(closePatience, Promise.all([this.loop.stop(), this.flush()]));
   }
 
   private async writeDue(): Promise<void> {

@@ -86,7 +86,7 @@ describe('the tarball', () => {
     const libraries = readdirSync(join(root, 'libs')).filter((name) =>
       existsSync(join(root, 'libs', name, 'src/index.ts')),
     );
-    const internal = ['admin', 'handlers', 'monitoring', 'operations', 'options', 'pages', 'queue'];
+    const internal = ['admin', 'handlers', 'monitoring', 'operations', 'options', 'pages', 'queue', 'utils'];
     const others = libraries.filter((name) => ![...internal, 'deliveries'].includes(name)).map((name) => `./${name}`);
     expect(doors.map(([door]) => door).toSorted()).toEqual(['.', './migrations', ...others].toSorted());
     expect(packageJson.typesVersions['*']).toEqual(

@@ -1,7 +1,8 @@
 import { Logger } from '@nestjs/common';
 import { SchedulerRegistry } from '@nestjs/schedule';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { Loop, shared } from '../../../libs/queue/src';
+import { singleFlight } from '../../../libs/utils/src';
+import { Loop } from '../../../libs/queue/src';
 import { gate } from '../../support/until';
 
 const pass = (ms: number) => jest.advanceTimersByTimeAsync(ms);
@@ -113,7 +114,9 @@ it('runs outside the async context of its caller', async () => {
 });
 
 it('shares a call until it has ended, also if it fails', async () => {
-  const call = shared((text: string) => (text === 'bad' ? Promise.reject(new Error(text)) : Promise.resolve(text)));
+  const call = singleFlight((text: string) =>
+    text === 'bad' ? Promise.reject(new Error(text)) : Promise.resolve(text),
+  );
   expect(await Promise.all([call('first'), call('second'), call.running])).toEqual(['first', 'first', 'first']);
   await expect(call('bad')).rejects.toThrow('bad');
   expect([call.running, await call('third')]).toEqual([undefined, 'third']);

@@ -1,4 +1,5 @@
-import { inOwnContext, shared, within } from '../../../queue/src';
+import { inOwnContext } from '../../../queue/src';
+import { singleFlight, withTimeout } from '../../../utils/src';
 import { BrokerUnavailableError } from '../errors';
 
 /** How long a server may take to accept a connection, or to answer a check, in ms. */
@@ -17,7 +18,7 @@ export interface Session {
  * @throws Error with the code `ETIMEDOUT`
  */
 export async function answerOf<T>(asked: Promise<T>, ms = patience): Promise<T> {
-  const answer = await within(ms, Promise.all([asked]));
+  const answer = await withTimeout(ms, Promise.all([asked]));
   if (answer) return answer[0];
   throw Object.assign(new Error(`No answer within ${ms} ms.`), { code: 'ETIMEDOUT' });
 }
@@ -28,7 +29,7 @@ export async function answerOf<T>(asked: Promise<T>, ms = patience): Promise<T> 
  */
 export class Sessions<S extends Session> {
   private session: S | undefined;
-  private readonly opened = shared(() => inOwnContext(() => this.openAny()));
+  private readonly opened = singleFlight(() => inOwnContext(() => this.openAny()));
   private turn = 0;
   private isClosed = false;
 

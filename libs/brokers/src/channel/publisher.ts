@@ -8,7 +8,8 @@ import {
   postponed,
   retry,
 } from 'nest-deliveries';
-import { currentTraceparent, ProbedPause, shared, type Trouble } from '../../../queue/src';
+import { currentTraceparent, ProbedPause, type Trouble } from '../../../queue/src';
+import { singleFlight } from '../../../utils/src';
 import type { Broker, BrokerMessage } from '../broker/broker';
 import { checkedHeaders, encodeKey, orderingKeyHeader } from '../broker/headers';
 import { answerOf, patience } from '../broker/sessions';
@@ -23,7 +24,7 @@ const checkLimit = 2 * patience;
 /** Publishes the deliveries of one channel, and pauses it while the broker is down. */
 export class Publisher {
   private readonly pause: ProbedPause;
-  private readonly check = shared(() => this.checkNow());
+  private readonly check = singleFlight(() => this.checkNow());
 
   constructor(
     readonly channel: string,

@@ -1,7 +1,7 @@
 import type * as Streams from '@nats-io/jetstream';
 import type * as Nats from '@nats-io/transport-node';
 import { failed, type Outcome, retry, succeeded } from 'nest-deliveries';
-import { shared } from '../../../queue/src';
+import { singleFlight } from '../../../utils/src';
 import type { BrokerMessage } from '../broker/broker';
 import { answerOf, patience, type Session } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
@@ -30,7 +30,7 @@ export class JetStreamSession implements Session {
    *
    * @throws BrokerUnavailableError
    */
-  private readonly usedStorage = shared(() => this.askForAccount());
+  private readonly usedStorage = singleFlight(() => this.askForAccount());
 
   private constructor(
     readonly client: NatsClient,

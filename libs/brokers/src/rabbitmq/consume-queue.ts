@@ -2,7 +2,8 @@ import { EventEmitter, on } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Channel, ConsumeMessage } from 'amqplib';
 import { v7 as uuidv7 } from 'uuid';
-import { type MessageSink, type SourcedMessage, type SourceProblem, within } from '../../../queue/src';
+import { type MessageSink, type SourcedMessage, type SourceProblem } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import { answerOf } from '../broker/sessions';
 import { NotConsumable, unlessAborted } from '../broker/source';
 import { openEnvelope } from './envelope';
@@ -47,7 +48,7 @@ export async function consumeQueue(session: RabbitMqSession, queue: string, sink
   } finally {
     // Closing only the connection could overtake the last acknowledgement.
     if (channel) {
-      await within(
+      await withTimeout(
         1_000,
         channel.close().catch(() => undefined),
       );

@@ -1,6 +1,6 @@
 import type * as Amqplib from 'amqplib';
 import { failed, type Outcome, retry, succeeded } from 'nest-deliveries';
-import { shared } from '../../../queue/src';
+import { singleFlight } from '../../../utils/src';
 import { answerOf, type Session } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
 import { Confirms, type Publication } from './confirms';
@@ -27,7 +27,7 @@ export class RabbitMqSession implements Session {
   private isBlocked = false;
   private lastError: unknown;
   private confirms: Confirms | undefined;
-  private readonly reopened = shared(async () => (this.confirms = await this.newChannel()));
+  private readonly reopened = singleFlight(async () => (this.confirms = await this.newChannel()));
   /** The end of the line of messages that are published alone. */
   private alone: Promise<unknown> = Promise.resolve();
 

@@ -1,6 +1,7 @@
 import { Logger } from '@nestjs/common';
 import { type Attempt, cancelled, type Delivery, failed, type Outcome } from 'nest-deliveries';
-import { classNameOf, noteThrown, within } from '../../../queue/src';
+import { classNameOf, noteThrown } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import type { Composer, Message } from '../compose/composer';
 import type { Email } from '../compose/email';
 import { sizeOf } from '../compose/read-extras';
@@ -112,7 +113,7 @@ export class EmailSender {
           `Delivery ${delivery.id} of channel ${delivery.channel} was sent, but onProviderId threw ${name}.`,
         );
       });
-      await within(Math.max(attempt.remaining(), 500), told);
+      await withTimeout(Math.max(attempt.remaining(), 500), told);
     });
   }
 

@@ -1,5 +1,5 @@
 import { healthResult } from '../../../options/src';
-import { shared, within } from '../../../queue/src';
+import { singleFlight, withTimeout } from '../../../utils/src';
 import type { Relay, RelayAnswer } from './relay';
 import type { TransportWatches } from './transport-watches';
 
@@ -26,7 +26,7 @@ function stateOf(answer: RelayAnswer | undefined): string {
  * unreachable relay, and messages wait in the queue.
  */
 export class EmailHealthIndicator {
-  private readonly verify = shared(async (relay: Relay) => {
+  private readonly verify = singleFlight(async (relay: Relay) => {
     const answer = await relay.verify(patience);
     this.last = { at: performance.now(), answer };
     return answer;
@@ -79,6 +79,6 @@ export class EmailHealthIndicator {
 
   private async ask(relay: Relay): Promise<RelayAnswer> {
     if (this.last && performance.now() - this.last.at < goodFor) return this.last.answer;
-    return (await within(patience, this.verify(relay))) ?? silent;
+    return (await withTimeout(patience, this.verify(relay))) ?? silent;
   }
 }

@@ -1,5 +1,5 @@
 import { EventEmitter, once } from 'node:events';
-import { within } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import { domainOf } from '../compose/address';
 import { markOf, type RefusalMark } from './refusal-marks';
 import type { TransportResult } from './transport';
@@ -146,7 +146,7 @@ export class Evidence {
     const end = performance.now() + ms;
     while (isOpen() && performance.now() < end) {
       const waited = new AbortController();
-      await within(
+      await withTimeout(
         end - performance.now(),
         once(this.ends, 'end', waited).catch(() => undefined),
       );

@@ -1,5 +1,6 @@
 import { type Obstacle, type Obstacles, type Outcome, postponed, retry } from 'nest-deliveries';
-import { ProbedPause, type Trouble, within } from '../../../queue/src';
+import { ProbedPause, type Trouble } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import type { EarlyFailures } from './early-failures';
 import { Evidence, type Letter } from './evidence';
 import { invalidSender } from './outcome-of';
@@ -189,7 +190,7 @@ export class RelayWatch {
       known ?? { ...this.troubleOf({ reached: false, refused: 'account', reason }, retryEarlier), obstacle },
     );
     if (known) return postponed(this.evidence.delay);
-    await within(1_000, retryEarlier());
+    await withTimeout(1_000, retryEarlier());
     return retry(reason);
   }
 
@@ -207,7 +208,7 @@ export class RelayWatch {
       await this.suspicion.resume();
     }
     if (known) return this.pause.written.then(() => postponed(this.evidence.delay));
-    await within(1_000, retryEarlier());
+    await withTimeout(1_000, retryEarlier());
     return retry(reason);
   }
 

@@ -11,9 +11,9 @@ import {
   Queue,
   RequestTimeoutError,
   WakeUps,
-  within,
   type WorkerStatement,
 } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import { ReplayTurns } from '../replay/replay-turns';
 import { type Changed, changeSql } from './change.sql';
 import type { OperationKind, OperationStatus } from './operation';
@@ -65,7 +65,7 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   async beforeApplicationShutdown(): Promise<void> {
-    await within(stopPatience, this.loop.stop());
+    await withTimeout(stopPatience, this.loop.stop());
   }
 
   /** Looks for work now, because this process has begun an operation. */

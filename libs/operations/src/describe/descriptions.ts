@@ -17,8 +17,8 @@ import {
   OwnDatabase,
   Queue,
   replacedBySql,
-  within,
 } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import { isUuid } from '../find/conditions';
 import { shownChannelSql } from '../find/incoming.sql';
 import { type StoredSubject, subjectSql } from '../find/subject.sql';
@@ -265,7 +265,7 @@ export class Descriptions {
         this.logger.warn(`describe of channel "${channel}" threw ${codeOf(error)}, so operators see no descriptions.`);
       }
     };
-    await within(patience, load());
+    await withTimeout(patience, load());
     return described;
   }
 }

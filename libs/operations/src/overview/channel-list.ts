@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { choiceIn, pasted } from '../../../options/src';
-import { ChannelRegistry, hasHandlers, OwnDatabase, preparedOf, Queue, within } from '../../../queue/src';
+import { ChannelRegistry, hasHandlers, OwnDatabase, preparedOf, Queue } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import { Cached } from '../cached';
 import { allChannelsSql } from '../find/pairs.sql';
 import { read } from '../find/read';
@@ -66,7 +67,7 @@ export class ChannelList {
    */
   async hasOnlyHandlers(): Promise<boolean> {
     if (!this.registry.names().every(hasHandlers)) return false;
-    const names = await within(namesPatience, this.names()).catch(() => undefined);
+    const names = await withTimeout(namesPatience, this.names()).catch(() => undefined);
     return names?.every(hasHandlers) ?? true;
   }
 

@@ -1,6 +1,7 @@
 import { type BeforeApplicationShutdown, Injectable, type OnModuleInit } from '@nestjs/common';
 import { DeliveriesMetrics, type MetricDefinition, QueueCounter } from '../../../monitoring/src';
-import { ChannelRegistry, Loop, within } from '../../../queue/src';
+import { ChannelRegistry, Loop } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import { sumOf } from './rules/finding';
 import { judge } from './rules/judge';
 import { QueueState } from './queue-state';
@@ -54,7 +55,7 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
   }
 
   async beforeApplicationShutdown(): Promise<void> {
-    await within(stopPatience, this.loop.stop());
+    await withTimeout(stopPatience, this.loop.stop());
   }
 
   /** Receivers may be customers, so they are no label. A channel that this process has closed has no metrics here. */

@@ -1,4 +1,5 @@
-import { BatchLoader, inOwnContext, type OwnDatabase, within, type WorkerDatabase } from '../../../queue/src';
+import { BatchLoader, inOwnContext, type OwnDatabase, type WorkerDatabase } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import type { JobStatus } from './job-status';
 import { statusSql } from './status.sql';
 
@@ -50,7 +51,7 @@ export class StatusReader {
 
   private async query(values: unknown[]): Promise<StatusRow[]> {
     const prepared = this.queryPrepared(values);
-    const rows = await within(fallbackDelayMs, prepared);
+    const rows = await withTimeout(fallbackDelayMs, prepared);
     if (rows) {
       return rows;
     }

@@ -11,9 +11,9 @@ import {
   Queue,
   RequestTimeoutError,
   tlsProblemOf,
-  within,
   WorkerDatabase,
 } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import { read } from '../find/read';
 import type { JobStatus, WaitOptions } from './job-status';
 import { PollTicks } from './poll-ticks';
@@ -93,7 +93,7 @@ export class Waits implements OnModuleDestroy {
   async onModuleDestroy(): Promise<void> {
     this.isClosing = true;
     this.ticks.wakeAll();
-    await within(shutdownGraceMs, Promise.allSettled(this.running));
+    await withTimeout(shutdownGraceMs, Promise.allSettled(this.running));
   }
 
   /** A timeout of 0 asks for the status, so only the signal or a shutdown cuts this read short. */
@@ -145,7 +145,7 @@ export class Waits implements OnModuleDestroy {
     const reading = this.statusOf({ eventId: wait.eventId, handler: wait.handler, isWhole });
     let status: JobStatus | undefined;
     for (let waitedMs = 0; !status && (waitedMs < graceMs || !this.isOver(wait)); waitedMs += graceStepMs) {
-      status = await within(graceStepMs, reading);
+      status = await withTimeout(graceStepMs, reading);
     }
     return status;
   }

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import { withTimeout } from '../../../utils/src';
 import { ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers, type StoredHandler } from '../channel/known-handlers';
 import { UnwantedEvents } from '../channel/unwanted-events';
@@ -13,7 +14,6 @@ import { libraryVersion, thisApplication } from '../process/application';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
 import { hasShutdownHooks } from '../process/shutdown-hooks';
-import { within } from '../process/within';
 import { Queue } from '../queue';
 import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
@@ -105,7 +105,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   async beforeApplicationShutdown(): Promise<void> {
     if (this.loop.isStopped) return;
     void this.loop.stop();
-    if (this.reportedAt > -Infinity || this.recorded.size > 0) await within(stopPatience, this.send());
+    if (this.reportedAt > -Infinity || this.recorded.size > 0) await withTimeout(stopPatience, this.send());
   }
 
   /** Lets the process report between its start and its shutdown. Called by the poll that uses {@link alongWith}. */

@@ -1,12 +1,12 @@
 import { inspect } from 'node:util';
 import { channel as diagnosticsChannel } from 'node:diagnostics_channel';
 import { Injectable, type LogLevel } from '@nestjs/common';
+import { withTimeout } from '../../../utils/src';
 import { KnownHandlers } from '../channel/known-handlers';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Delivery } from '../delivery/delivery';
 import { handlerChannels, hasLaneInEveryRelease, handlerNameOf } from '../delivery/handler-rows';
 import { shutdownKind } from '../delivery/outcome';
-import { within } from '../process/within';
 import { Queue } from '../queue';
 
 /** Upper bounds of the histogram buckets, in seconds. They range from an immediate send to the longest default backoff. */
@@ -198,7 +198,7 @@ export class AttemptObserver {
 
   /** Called after a drain, since the host may then freeze the process with its timers. */
   async flush(): Promise<void> {
-    await within(flushPatience, Promise.all(this.writers.map((write) => write())));
+    await withTimeout(flushPatience, Promise.all(this.writers.map((write) => write())));
   }
 
   /** Lets subscribers write what is left before the connections are closed. */

@@ -1,9 +1,9 @@
 import { Injectable } from '@nestjs/common';
+import { singleFlight } from '../../../utils/src';
 import { WorkerDatabase } from '../database/worker-database';
 import type { Delivery, DeliveryDraft } from '../delivery/delivery';
 import type { DueWork } from '../delivery/due-work';
 import { gaveUpType, handlerChannels, handlerNameOf, incomingOf } from '../delivery/handler-rows';
-import { shared } from '../process/shared';
 import { Queue } from '../queue';
 import type { Schedule } from '../calendar/schedule';
 import { type Channel, ChannelRegistry } from './channel-registry';
@@ -105,7 +105,7 @@ export class KnownHandlers {
   onChange: (() => void) | undefined;
 
   /** Reads the stored handlers now. */
-  readonly refresh = shared(async (): Promise<readonly StoredHandler[]> => {
+  readonly refresh = singleFlight(async (): Promise<readonly StoredHandler[]> => {
     const text = `SELECT ${this.queue.schema}.stored_handlers() AS stored`;
     const [row] = await this.database.query<{ stored: StoredHandler[] }>('deliveries_handlers', text, [], {
       mayRepeat: true,

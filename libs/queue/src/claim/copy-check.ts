@@ -1,3 +1,4 @@
+import { singleFlight } from '../../../utils/src';
 import { codeOf, isOutage } from '../database/connection-errors';
 import { channelInWords } from '../delivery/in-words';
 import {
@@ -13,7 +14,6 @@ import type { WorkerDatabase } from '../database/worker-database';
 import { everyChannel, pausedAsCopy, pausedByOption } from '../pause/channel-pauses';
 import { type Obstacle, obstacleInWords, type Obstacles } from '../database/obstacles';
 import { SchemaBehindError } from '../errors';
-import { shared } from '../process/shared';
 import { propertyOf } from '../process/thrown';
 
 /** How long a check is valid for callers that send without workers, in ms. */
@@ -39,7 +39,7 @@ export const copyObstacles = {
 export class CopyCheck {
   /** By `performance.now()`. */
   private checkedAt = -Infinity;
-  private readonly checked = shared(() => this.check());
+  private readonly checked = singleFlight(() => this.check());
   private pauses = true;
 
   constructor(

@@ -7,11 +7,11 @@ import {
   type QueryResult,
   type QueryResultRow,
 } from 'pg';
+import { withTimeout } from '../../../utils/src';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { inOwnContext } from '../process/own-context';
 import { propertyOf } from '../process/thrown';
 import { withoutNewTraces } from '../process/tracing';
-import { within } from '../process/within';
 import { codeOf, guardConnections, isConnectionLost } from './connection-errors';
 import { OwnClient } from './own-client';
 
@@ -136,7 +136,7 @@ export class ConnectionPool {
   }
 
   end(): Promise<void> {
-    return (this.ended ??= within(closePatience, this.pool.end()));
+    return (this.ended ??= withTimeout(closePatience, this.pool.end()));
   }
 
   private async take(): Promise<{ client: PoolClient; wasIdle: boolean }> {

@@ -1,4 +1,5 @@
 import { Injectable } from '@nestjs/common';
+import { withTimeout } from '../../../utils/src';
 import { ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers, type LocalHandler } from '../channel/known-handlers';
 import { codeOf, isOutage } from '../database/connection-errors';
@@ -7,7 +8,6 @@ import { DueWorkSum } from '../delivery/due-work';
 import { claimPathOf } from '../delivery/row';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
-import { within } from '../process/within';
 import { Queue } from '../queue';
 import { Reactions } from '../reactions/reactions';
 import { LoggedError } from '../send/logged-error';
@@ -78,7 +78,7 @@ export class Preparer {
   }
 
   async stop(): Promise<void> {
-    await within(stopPatience, this.loop.stop());
+    await withTimeout(stopPatience, this.loop.stop());
     this.cutOff.abort();
   }
 

@@ -1,7 +1,7 @@
+import { singleFlight } from '../../../utils/src';
 import { DeliveriesLogger } from './deliveries-logger';
 import { inOwnContext } from './own-context';
 import type { Scheduler } from './scheduler';
-import { shared } from './shared';
 import { classNameOf } from './thrown';
 
 interface Timers {
@@ -15,7 +15,7 @@ interface Timers {
  */
 export class Loop<Result = void, Arg = never> {
   /** Runs a pass now, also after `stop`, or joins the one in progress. Rejects if the pass throws. */
-  readonly runOnce = shared((arg?: Arg) => inOwnContext(async () => this.pass(arg)));
+  readonly runOnce = singleFlight((arg?: Arg) => inOwnContext(async () => this.pass(arg)));
   isStopped = false;
   private timer: NodeJS.Timeout | undefined;
   private wakesAt = Infinity;

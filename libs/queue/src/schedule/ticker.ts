@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
+import { withTimeout } from '../../../utils/src';
 import { ProcessReports } from '../applications/process-reports';
 import { ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers } from '../channel/known-handlers';
@@ -8,7 +9,6 @@ import { WorkerDatabase } from '../database/worker-database';
 import { incomingOf } from '../delivery/handler-rows';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
-import { within } from '../process/within';
 import { Queue } from '../queue';
 import { WakeUps } from '../wake-up/wake-ups';
 import { begin, decideMove, decideMoveWhileOff, type Move, type OwnSchedule } from './decide-move';
@@ -82,7 +82,7 @@ export class Ticker {
     // day.
     const off = this.running.filter(({ offBy }) => offBy);
     const lastLook = (): unknown => off.length > 0 && this.advance(off, new Map()).catch(() => undefined);
-    await within(stopPatience, this.loop.stop().then(lastLook));
+    await withTimeout(stopPatience, this.loop.stop().then(lastLook));
   }
 
   /** Call it when workers poll or are woken. Reading the cursors only then lets an idle database sleep. */

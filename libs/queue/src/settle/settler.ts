@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { withTimeout } from '../../../utils/src';
 import type { TransactionHandle } from '../clients/adapter';
 import { newClaimToken } from '../delivery/claim-token';
 import { thisProcess } from '../delivery/last-run';
@@ -15,7 +16,6 @@ import { textColumns } from '../clients/reshaped-results';
 import { inOwnContext } from '../process/own-context';
 import type { Queue } from '../queue';
 import type { FinalFailure, Reactions } from '../reactions/reactions';
-import { within } from '../process/within';
 import { UnstoredOutcomes } from './unstored-outcomes';
 
 /** An outcome to be written. */
@@ -166,7 +166,7 @@ export class Settler {
     while (this.queue.length > 0) {
       this.gathersFor = this.patience;
       if (this.gathersFor > 0) {
-        await within(this.gathersFor, new Promise<void>((resolve) => (this.stopGathering = resolve)));
+        await withTimeout(this.gathersFor, new Promise<void>((resolve) => (this.stopGathering = resolve)));
         this.stopGathering = undefined;
       }
       const share = Math.ceil(Math.max(this.unwritten, this.queue.length) / this.writers);

@@ -1,11 +1,11 @@
 import { Injectable } from '@nestjs/common';
 import type { PoolClient } from 'pg';
+import { withTimeout } from '../../../utils/src';
 import type { OpenTransaction, TransactionHandle } from '../clients/adapter';
 import type { FollowedCall } from '../clients/application-pool';
 import { saysEnded } from '../clients/errors';
 import { TransactionRequiredError } from '../errors';
 import { Queue } from '../queue';
-import { within } from '../process/within';
 import type { GuardedFunction } from '../database/guarded-function';
 import { enterColumn, type GuardedStatement, homeSql, readEntered } from '../database/guarded-statement';
 import { hostConnection, namedQuery, prepared, type PreparedStatement } from '../database/host-connection';
@@ -417,7 +417,7 @@ export class CallerTransactions {
    */
   private async requireHome(found: string): Promise<void> {
     this.isHomeCurrent = false;
-    await (this.rereading ??= within(
+    await (this.rereading ??= withTimeout(
       rereadPatience,
       this.readHome().finally(() => (this.rereading = undefined)),
     ));

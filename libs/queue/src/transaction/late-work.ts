@@ -1,5 +1,5 @@
+import { withTimeout } from '../../../utils/src';
 import { asyncValue, withAsyncValue } from '../process/async-values';
-import { within } from '../process/within';
 import { commitOverdue, committing, rolledBack } from './refusals';
 import type { Scope } from './scope';
 import { controlsIn } from '../database/transaction-control';
@@ -35,7 +35,7 @@ export async function afterCommit(scope: Scope): Promise<void> {
  * the database.
  */
 async function outcomeOf({ kept, statements }: Scope): Promise<void> {
-  do await within(patience, kept);
+  do await withTimeout(patience, kept);
   while (statements.isEnding && statements.isBusy);
 }
 

@@ -1,10 +1,10 @@
 import type { PoolClient } from 'pg';
+import { withTimeout } from '../../../utils/src';
 import type { ClientTransaction, OpenTransaction } from '../clients/adapter';
 import { enterColumn } from '../database/guarded-statement';
 import { prepared, type PreparedStatement } from '../database/host-connection';
 import { textColumns } from '../clients/reshaped-results';
 import type { WorkerDatabase } from '../database/worker-database';
-import { within } from '../process/within';
 
 /** How long to wait for each step of ending a transaction, in ms. */
 export const endPatience = 1_000;
@@ -92,7 +92,7 @@ export class TransactionGuard {
     const closes = this.connection !== undefined || this.survivesTermination;
     await this.signal(closes ? 'terminate' : 'cancel');
     let hasEnded = false;
-    await within(
+    await withTimeout(
       endPatience,
       rollBack().then(() => (hasEnded = true)),
     );
@@ -119,7 +119,7 @@ export class TransactionGuard {
   /** If the workers' role may not do that, the limits of the transaction apply. */
   private async signal(how: 'terminate' | 'cancel'): Promise<void> {
     if (this.xid === undefined) return;
-    await within(
+    await withTimeout(
       endPatience,
       this.database.query(`deliveries_${how}`, signalSql(how), [this.xid, this.era]).catch(() => undefined),
     );

@@ -1,4 +1,5 @@
 import { Injectable } from '@nestjs/common';
+import { withTimeout } from '../../../utils/src';
 import type { TransactionHandle } from '../clients/adapter';
 import type { Isolation } from '../clients/application-pool';
 import { type CallerTransaction, CallerTransactions } from './caller-transaction';
@@ -9,7 +10,6 @@ import type { Attempt } from '../delivery/delivery';
 import { storeRun, thisProcess } from '../delivery/last-run';
 import { claimLostKind, failed, type Outcome, retry, writableKind } from '../delivery/outcome';
 import { byId, stillPending } from '../delivery/row';
-import { within } from '../process/within';
 import { Queue } from '../queue';
 import { claimOfAttempt, leaseOfAttempt } from '../send/send';
 import { queryAs } from './own-role';
@@ -157,7 +157,7 @@ export class TransactionalSends {
     let result = await Promise.race([ended, aborted(signal)]);
     // Its connection may be on the way back to the pool, where it must not be closed.
     if (!result && state.isEnding) {
-      await within(
+      await withTimeout(
         endPatience,
         ended.then((late) => (result = late)),
       );

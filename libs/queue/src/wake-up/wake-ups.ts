@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
+import { withTimeout } from '../../../utils/src';
 import { codeOf } from '../database/connection-errors';
 import { inheriting, withUrlMerged } from '../database/connection-url';
 import { WorkerDatabase } from '../database/worker-database';
-import { within } from '../process/within';
 import { type DueWork, DueWorkSum } from '../delivery/due-work';
 import { type ClaimPath, claimPaths } from '../delivery/row';
 import { encodeNotification, type Notification, notificationChannel } from './notification';
@@ -229,8 +229,8 @@ export class WakeUps {
   }
 
   async stop(): Promise<void> {
-    if (this.beforeStop) await within(lastWords, this.beforeStop());
+    if (this.beforeStop) await withTimeout(lastWords, this.beforeStop());
     this.stopped = true;
-    await Promise.all([within(lastWords, this.notifier.flush()), this.listener?.stop()]);
+    await Promise.all([withTimeout(lastWords, this.notifier.flush()), this.listener?.stop()]);
   }
 }

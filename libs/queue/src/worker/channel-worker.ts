@@ -1,8 +1,8 @@
+import { withTimeout } from '../../../utils/src';
 import { type Claim, type ClaimPath, claimPaths } from '../delivery/row';
 import type { DueWork } from '../delivery/due-work';
 import { type Claimer, DueBound } from '../claim/claimer';
 import type { Channel } from '../channel/channel-registry';
-import { within } from '../process/within';
 import { type AttemptRunner } from '../attempt/attempt-runner';
 import { ClaimSchedule, longScan } from './claim-schedule';
 import type { ClaimBackoff } from './claim-backoff';
@@ -199,7 +199,7 @@ export class ChannelWorker {
 
   /** Waits briefly until half of the slots are free, to fill them with one claim instead of one claim each. */
   private async gatherSlots(): Promise<void> {
-    if (this.isBusy) await within(gatherFor, new Promise<void>((resolve) => (this.onHalfFree = resolve)));
+    if (this.isBusy) await withTimeout(gatherFor, new Promise<void>((resolve) => (this.onHalfFree = resolve)));
     this.onHalfFree = undefined;
     await nextTurn();
   }
@@ -293,7 +293,7 @@ export class ChannelWorker {
     return new Promise((decided) => {
       const deliver = async (): Promise<void> => {
         // A crash would lose the outcomes of others that are not written yet.
-        await within(1_000, this.runner.settled());
+        await withTimeout(1_000, this.runner.settled());
         if (this.stopping) return this.giveBackLater(claim);
         decided();
         return this.deliver(claim, true);

@@ -1,7 +1,7 @@
+import { withTimeout } from '../../../utils/src';
 import type { Channel } from '../channel/channel-registry';
 import type { ClaimPath } from '../delivery/row';
 import { DeliveriesLogger } from '../process/deliveries-logger';
-import { within } from '../process/within';
 import { abortGrace, Shutdown } from '../send/send';
 import type { WakeUps } from '../wake-up/wake-ups';
 import { AttemptRunner, type RunnerParts } from '../attempt/attempt-runner';
@@ -98,7 +98,7 @@ export class WorkerSet {
    */
   async finish(limit: AbortSignal): Promise<void> {
     const returned = this.runner.returned().then(() => true);
-    while (!(await within(100, returned))) {
+    while (!(await withTimeout(100, returned))) {
       if (limit.aborted && this.inFlight() === this.runner.prolonged()) this.shutdown.abort();
     }
   }
@@ -110,14 +110,14 @@ export class WorkerSet {
   async stop(grace: number): Promise<void> {
     // Runs at the same time as the sends, so that a claim that hangs doesn't use up their grace period.
     const claimsEnded = this.stopClaiming();
-    await within(grace, this.runner.returned());
+    await withTimeout(grace, this.runner.returned());
     if (this.inFlight() > 0) {
       new DeliveriesLogger().warn(
         `${this.inFlight()} ${this.inFlight() === 1 ? 'delivery is' : 'deliveries are'} still being sent at the end of the grace period, and will be aborted.`,
       );
       this.shutdown.abort();
-      await within(abortGrace + 100, this.runner.returned());
+      await withTimeout(abortGrace + 100, this.runner.returned());
     }
-    await within(writePatience, Promise.all([claimsEnded, this.runner.settled()]));
+    await withTimeout(writePatience, Promise.all([claimsEnded, this.runner.settled()]));
   }
 }

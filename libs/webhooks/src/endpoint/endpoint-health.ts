@@ -9,7 +9,8 @@ import {
   postponed,
   retry,
 } from 'nest-deliveries';
-import { BatchLoader, classNameOf, type LaneControl, type QueueSeam, within } from '../../../queue/src';
+import { BatchLoader, classNameOf, type LaneControl, type QueueSeam } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import { Turns } from '../message/tenant-tables';
 import { endpointChannel, type EndpointName } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type Result } from './health';
@@ -88,7 +89,7 @@ export class EndpointHealth {
           disableAfterMs: this.disableAfterMs,
         }));
         // Restarting a large backlog continues afterwards.
-        await within(
+        await withTimeout(
           attempt.remaining() / 2,
           changed.catch((error: unknown) => this.warn(endpoint, error)),
         );

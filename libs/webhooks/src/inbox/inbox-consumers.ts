@@ -2,14 +2,8 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import type { Obstacles } from 'nest-deliveries';
-import {
-  Loop,
-  type MessageSink,
-  type QueueSeam,
-  type SourcedMessage,
-  type SourceProblem,
-  within,
-} from '../../../queue/src';
+import { Loop, type MessageSink, type QueueSeam, type SourcedMessage, type SourceProblem } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import { WebhookInboxError } from '../errors';
 import type { WebhookReceivers } from '../receive/webhook-receivers';
 import type { WebhookVerifier } from '../receive/webhook-verifier';
@@ -55,7 +49,7 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
   /** Runs before the hook that closes the inbox's connections. */
   async onModuleDestroy(): Promise<void> {
     this.stopping.abort();
-    await within(stopPatience, Promise.all(this.loops.map((loop) => loop.stop())));
+    await withTimeout(stopPatience, Promise.all(this.loops.map((loop) => loop.stop())));
   }
 
   /** Never rejects. Its timers keep a process alive that only consumes. */

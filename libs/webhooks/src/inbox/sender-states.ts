@@ -1,6 +1,7 @@
 import { Logger } from '@nestjs/common';
 import { endsStreak, longestGap } from '../../../monitoring/src';
-import { codeOf, Loop, type OwnDatabase, within } from '../../../queue/src';
+import { codeOf, Loop, type OwnDatabase } from '../../../queue/src';
+import { withTimeout } from '../../../utils/src';
 import type { Noted } from '../receive/sender-log';
 
 /** In ms. However many requests arrive, a process writes once in this time. */
@@ -49,7 +50,7 @@ export class SenderStates {
 
   /** Writes the rest, but doesn't hold up a shutdown while PostgreSQL is down. */
   stop(): Promise<void> {
-    return within(
+    return withTimeout(
       writeAfter,
       this.loop.stop().then(() => this.loop.runOnce()),
     );

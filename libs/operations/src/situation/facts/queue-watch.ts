@@ -13,10 +13,10 @@ import {
   pausedAsCopy,
   pausedByOption,
   Queue,
-  within,
   WorkerDatabase,
 } from '../../../../queue/src';
 import { overdueSql } from '../../../../monitoring/src';
+import { withTimeout } from '../../../../utils/src';
 import { outboxPrefix } from '../../change/delete-channel.sql';
 import { waitingChannelsSql } from '../../find/pairs.sql';
 
@@ -65,7 +65,7 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
   }
 
   async beforeApplicationShutdown(): Promise<void> {
-    await within(stopPatience, this.loop.stop());
+    await withTimeout(stopPatience, this.loop.stop());
   }
 
   private async look(): Promise<void> {

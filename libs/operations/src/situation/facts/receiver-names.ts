@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import { ChannelRegistry, codeOf, DeliveriesLogger, inOwnContext, within } from '../../../../queue/src';
+import { ChannelRegistry, codeOf, DeliveriesLogger, inOwnContext } from '../../../../queue/src';
+import { withTimeout } from '../../../../utils/src';
 import type { Receiver, ReceiverKey } from '../situation';
 
 /** How long a channel may take, in ms. After that, lanes are shown without names. */
@@ -40,7 +41,7 @@ export class ReceiverNames {
       const found = await this.channels.describerOf(channel)?.removedReceivers?.([...lanes]);
       for (const lane of found ?? []) removed.add(keyOf({ channel, lane }));
     };
-    await within(patience, Promise.allSettled([...new Set(receivers.map(({ channel }) => channel))].map(ask)));
+    await withTimeout(patience, Promise.allSettled([...new Set(receivers.map(({ channel }) => channel))].map(ask)));
     return (receiver) => removed.has(keyOf(receiver));
   }
 
@@ -62,7 +63,7 @@ export class ReceiverNames {
         );
       }
     };
-    await within(patience, keep());
+    await withTimeout(patience, keep());
   }
 }
 
