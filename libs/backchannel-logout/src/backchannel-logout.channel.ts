@@ -20,20 +20,21 @@ import { logoutClaims, type LogoutSubject, signLogoutToken } from './logout-toke
 import { type SessionRevoked } from './session-revoked';
 import { defaultAlgorithm, signingKeyFor } from './signing-keys';
 
+/** Whether an event is one that `sessionRevoked` has created. */
 export const isSessionRevoked = (event: DeliveryEvent): event is SessionRevoked => event.type === 'session_revoked';
 
-/** Errors after which the client may have received the request although no response arrived. */
+/** Matches the errors after which the client may have received the request although no response arrived. */
 const answerLost = /^(crashed|timeout|timeout:response|shutdown|aborted|connection-closed|ECONNRESET|EPIPE|ETIMEDOUT)$/;
 
 /** Where to send a token, and the client's settings. */
 export interface LogoutDestination {
   readonly logoutUri: string;
-  // Optional and `any`, so that objects built without them compile, and so does code that relies on them.
-  /** A `SigningKey['alg']`. */
+  // These are optional and `any`, so that objects built without them compile, and so does code that relies on them.
+  /** The algorithm that signs the token, a `SigningKey['alg']`. */
   readonly alg?: any;
-  /** A `LogoutSubject`. */
+  /** The `sub` and `sid` for this client, a `LogoutSubject`. */
   readonly claims?: any;
-  /** `'fail'`, `'retry'` or `'replay'`. */
+  /** How to handle a 400 from the client: `'fail'`, `'retry'` or `'replay'`. */
   readonly on400?: any;
 }
 
@@ -62,6 +63,7 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
     this.options = withSigningKeys(options);
   }
 
+  /** Creates one delivery for each client of a revoked session. */
   async deliveries(
     event: DeliveryEvent,
     tx: TransactionHandle,
@@ -79,11 +81,12 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
         claims: claimsFor(client, { sub, sid }),
         on400: client.on400 ?? 'fail',
       },
-      // One lane per client, so that a client whose server is down doesn't delay the others.
+      // Each client is a lane, so that a client whose server is down doesn't delay the others.
       lane: String(client.clientId),
     }));
   }
 
+  /** Signs a fresh logout token, and posts it to the client's logout URI. */
   async send(
     { id, payload, recipient }: Delivery<LogoutDestination, LogoutRecipient>,
     attempt: Attempt,
@@ -91,10 +94,10 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
     const keys = await this.options.signingKeys();
     // Release 0.1.0 stored only the URI, and signed with its only key.
     const stored: Partial<LogoutDestination> = payload;
-    const { sub, sid } = recipient!;
+    const { clientId, sub, sid } = recipient!;
     const { alg = keys[0]?.alg ?? defaultAlgorithm, claims = { sub, sid }, on400 = 'fail' } = stored;
     const key = signingKeyFor(alg, keys);
-    const occasion = { ...claims, issuer: this.options.issuer, clientId: recipient!.clientId, deliveryId: id };
+    const occasion = { ...claims, issuer: this.options.issuer, clientId, deliveryId: id };
     const token = await signLogoutToken(logoutClaims({ ...occasion, now: Date.now() }), key);
     const result = await this.http.post(payload.logoutUri, {
       headers: { 'content-type': 'application/x-www-form-urlencoded' },
@@ -108,7 +111,8 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
     const kind = `${result.status}${errorCodeIn(result.body)}`;
     if (result.status !== 400 || on400 === 'fail') return failed(kind);
     if (on400 === 'retry') return retry(kind);
-    return attempt.number > 1 && (await this.mayHaveArrived(id)) ? succeeded() : failed(kind);
+    const isRejectedDuplicate = attempt.number > 1 && (await this.mayHaveArrived(id));
+    return isRejectedDuplicate ? succeeded() : failed(kind);
   }
 
   /** Whether the client may have received the token in an earlier attempt whose response was lost. */
@@ -119,8 +123,8 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
 }
 
 /**
- * The `error` of a response (section 2.8) after a colon, such as `:invalid_request`, or nothing. Only lowercase words
- * count as a code, so that no address, id or token is stored.
+ * Returns the `error` of a response (section 2.8) after a colon, such as `:invalid_request`, or an empty string. Only
+ * lowercase words count as a code, so that no address, id or token is stored.
  */
 function errorCodeIn(body: Uint8Array): string {
   try {
@@ -131,10 +135,12 @@ function errorCodeIn(body: Uint8Array): string {
   }
 }
 
-/** Ids from a database may be integers, but claims must be strings. */
+/** Converts an id to a claim. Ids from a database may be integers, but claims must be strings. */
 const asText = (id: string | number): string => String(id);
 
 /**
+ * Returns `sub` and `sid` for a client's token: the client's `claims`, or else those of the session.
+ *
  * @throws BackchannelLogoutOptionsError if the claims have neither `sub` nor `sid`, since clients would reject the
  *   token
  */

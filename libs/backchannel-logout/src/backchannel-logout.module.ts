@@ -19,6 +19,7 @@ import {
 } from './backchannel-logout.options';
 import { requireSigningKeys } from './signing-keys';
 
+/** The options that must be known when the module is defined, before any factory runs. */
 interface ModuleWiring extends Pick<ModuleMetadata, 'imports'> {
   /** Name of the `DeliveriesModule` that the channel belongs to. Default: the unnamed module. */
   readonly deliveries?: string;
@@ -45,14 +46,22 @@ const optionsToken = Symbol('nest-deliveries back-channel logout options');
 export class BackchannelLogoutModule implements OnModuleInit {
   constructor(@Inject(optionsToken) private readonly options: WithSigningKeys<BackchannelLogoutOptions>) {}
 
-  /** @throws BackchannelLogoutOptionsError, SigningKeyError at startup */
+  /**
+   * Adds the channel with fixed options.
+   *
+   * @throws BackchannelLogoutOptionsError, SigningKeyError at startup
+   */
   static forRoot(given: BackchannelLogoutModuleOptions): DynamicModule {
     const deliveries = readDeliveries(given);
     const { imports, deliveries: _early, ...options } = given;
     return build({ imports, deliveries }, { provide: optionsToken, useFactory: () => readOptions(options) });
   }
 
-  /** @throws BackchannelLogoutOptionsError, SigningKeyError at startup */
+  /**
+   * Adds the channel with options from a factory.
+   *
+   * @throws BackchannelLogoutOptionsError, SigningKeyError at startup
+   */
   static forRootAsync({ inject, useFactory, ...place }: BackchannelLogoutAsyncOptions): DynamicModule {
     readDeliveries(place);
     return build(place, {
@@ -62,13 +71,14 @@ export class BackchannelLogoutModule implements OnModuleInit {
     });
   }
 
-  /** Check the keys at startup instead of when the first session ends. */
+  /** Checks the signing keys at startup instead of when the first session ends. */
   async onModuleInit(): Promise<void> {
     const keys = await this.options.signingKeys();
     requireSigningKeys(keys, this.options.signingKey && keys[0]?.alg);
   }
 }
 
+/** Defines the module with its channel, for `forRoot` and `forRootAsync`. */
 function build({ imports, deliveries }: ModuleWiring, options: FactoryProvider): DynamicModule {
   const channelClass = channelIn(BackchannelLogoutChannel, deliveries);
   return {
@@ -84,12 +94,13 @@ function build({ imports, deliveries }: ModuleWiring, options: FactoryProvider):
           { token: deliveriesToken(DeliveryOperations, deliveries), optional: true },
         ],
         useFactory: (
-          http: OutboundHttp | undefined,
+          injectedHttp: OutboundHttp | undefined,
           given: BackchannelLogoutOptions,
           operations: DeliveryOperations,
         ) => {
-          requireTestMode(given.issuer, requireHttp(http));
-          return new channelClass(http!, given, operations);
+          const http = requireHttp(injectedHttp);
+          requireTestMode(given.issuer, http);
+          return new channelClass(http, given, operations);
         },
       },
     ],
@@ -97,6 +108,7 @@ function build({ imports, deliveries }: ModuleWiring, options: FactoryProvider):
   };
 }
 
+/** Returns the injected `OutboundHttp`, or throws an error that says how to import it. */
 function requireHttp(http: OutboundHttp | undefined): OutboundHttp {
   if (http) return http;
   throw new BackchannelLogoutOptionsError(

@@ -10,9 +10,9 @@ import type { GivenKey, SigningKey } from './signing-keys';
 /** A client that received tokens from the ended session, with its registered settings. */
 export interface LoggedOutClient {
   readonly clientId: string;
-  /** Its registered `backchannel_logout_uri`. Check it with `OutboundHttp.checkDestination` at registration. */
+  /** The client's `backchannel_logout_uri`. Check it with `OutboundHttp.checkDestination` at registration. */
   readonly logoutUri: string;
-  /** Its registered `id_token_signed_response_alg`. Default `RS256`. */
+  /** The client's registered `id_token_signed_response_alg`. Default `RS256`. */
   readonly alg?: SigningKey['alg'] | null;
   /**
    * `sub` and `sid` as in this client's ID tokens. Default: both, as recorded. Set another `sub` for clients with
@@ -34,6 +34,7 @@ export interface LoggedOutClient {
 /** A client as `clientsOf` may return it. An integer id is sent as text. */
 export type GivenClient = Omit<LoggedOutClient, 'clientId'> & { readonly clientId: string | number | bigint };
 
+/** Returns the rule for a required option that is a function. */
 const aFunction = <F>() =>
   required(
     like<F>(
@@ -43,7 +44,7 @@ const aFunction = <F>() =>
     ),
   );
 
-/** A method, so that `tx` can be declared with the type of the application's database client. */
+/** Declares the type of `clientsOf` as a method, so that `tx` can have the type of the application's database client. */
 interface Clients {
   of<Client extends 'typeorm' = any>(
     session: NonNullable<SessionRevoked['payload']>,
@@ -51,6 +52,7 @@ interface Clients {
   ): readonly GivenClient[] | Promise<readonly GivenClient[]>;
 }
 
+/** The rule and documentation of each option of `BackchannelLogoutModule`. */
 export const backchannelLogoutOptions = {
   /** `iss` of the tokens, exactly as in the issuer's discovery document: an https URL without query or fragment. */
   issuer: required(
@@ -74,6 +76,7 @@ export const backchannelLogoutOptions = {
   clientsOf: aFunction<Clients['of']>(),
 };
 
+/** The type of the options, as derived from their rules. */
 type Declared = Given<typeof backchannelLogoutOptions>;
 
 /** Options of `BackchannelLogoutModule`. None has a default. */
@@ -88,9 +91,14 @@ export interface BackchannelLogoutOptions
   readonly clientsOf: Clients['of'];
 }
 
+/** Reads the module's options, and throws errors that name the module and the option. */
 const place = new OptionPath('BackchannelLogoutModule', BackchannelLogoutOptionsError);
 
-/** @throws BackchannelLogoutOptionsError */
+/**
+ * Checks the module's options, and derives `signingKeys` from the deprecated `signingKey`.
+ *
+ * @throws BackchannelLogoutOptionsError
+ */
 export function readOptions(given: BackchannelLogoutOptions): Declared & DeprecatedOptions {
   const read = (options: unknown): Declared =>
     place.read(backchannelLogoutOptions, options, undefined, ['deliveries', 'imports']);
@@ -108,14 +116,21 @@ export function readOptions(given: BackchannelLogoutOptions): Declared & Depreca
 export const readDeliveries = (given: Given<typeof deliveriesOption>): string | undefined =>
   place.read(deliveriesOption, given, undefined, Object.keys(Object(given) as object)).deliveries;
 
-/** OpenID Connect Discovery 1.0, section 3: https, no query, no fragment. */
+/**
+ * Whether a value is a valid issuer: an https URL without query or fragment (OpenID Connect Discovery 1.0, section 3),
+ * or an http URL on this machine.
+ */
 function isIssuer(given: unknown): boolean {
   const url = typeof given === 'string' && URL.canParse(given) ? new URL(given) : undefined;
   const isLocal = url?.protocol === 'http:' && /^(?:(?:.+\.)?localhost|127\.[\d.]+|\[::1\])$/.test(url.hostname);
   return (url?.protocol === 'https:' || isLocal) && !/[?#\s]/.test(given as string) && !url.username && !url.password;
 }
 
-/** @throws BackchannelLogoutOptionsError for an issuer without TLS, unless `http` is in test mode */
+/**
+ * Allows an issuer without TLS only if `http` is in test mode.
+ *
+ * @throws BackchannelLogoutOptionsError
+ */
 export function requireTestMode(issuer: string, http: OutboundHttp): void {
   // Only test mode allows this destination. Nothing is sent.
   if (new URL(issuer).protocol === 'https:' || http.checkDestination('http://127.0.0.1/').allowed) return;

@@ -16,11 +16,11 @@ export interface LogoutSubject {
   readonly sid?: string;
 }
 
-/** The content of one token. */
+/** The values from which the claims of one logout token are built. */
 export interface LogoutOccasion extends LogoutSubject {
   readonly issuer: string;
   readonly clientId: string;
-  /** The same on every attempt. Used as `jti`, so that receivers can detect duplicates. */
+  /** The delivery's id, which is the same on every attempt. It becomes `jti`, so that receivers can detect duplicates. */
   readonly deliveryId: string;
   /** The time of the attempt, in ms since 1970. */
   readonly now: number;
@@ -33,13 +33,14 @@ export interface LogoutOccasion extends LogoutSubject {
 export interface LogoutClaims extends LogoutSubject {
   readonly iss: string;
   readonly aud: string;
-  /** In seconds since 1970, like `exp`. */
+  /** When the token was issued, in seconds since 1970, like `exp`. */
   readonly iat: number;
   readonly exp: number;
   readonly jti: string;
   readonly events: { readonly [logoutEvent]: Record<string, never> };
 }
 
+/** Builds the claims of a logout token that expires after {@link tokenLifetime} seconds. */
 export function logoutClaims({ issuer, clientId, sub, sid, deliveryId, now }: LogoutOccasion): LogoutClaims {
   const iat = Math.floor(now / 1_000);
   return {

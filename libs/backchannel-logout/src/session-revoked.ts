@@ -3,6 +3,7 @@ import { type DeliveryEvent } from 'nest-deliveries';
 /** A session was ended before it expired. Record one event per session, in the transaction that ends it. */
 export type SessionRevoked = DeliveryEvent<'session_revoked', EndedSession>;
 
+/** The payload of a `sessionRevoked` event, which identifies the session. */
 interface EndedSession {
   /** The subject, as in the session's ID tokens. An id, never an email address. */
   readonly sub: string;
@@ -10,7 +11,11 @@ interface EndedSession {
   readonly sid: string;
 }
 
-/** @param session `sub` and `sid` as in the session's ID tokens */
+/**
+ * Creates the event to record when a session ends before it expires.
+ *
+ * @param session `sub` and `sid` as in the session's ID tokens
+ */
 export const sessionRevoked = ({ sub, sid }: EndedSession, actor?: string): SessionRevoked => ({
   type: 'session_revoked',
   payload: { sub, sid },

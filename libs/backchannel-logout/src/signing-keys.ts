@@ -2,6 +2,7 @@ import { createHash, createPrivateKey, type JsonWebKey, KeyObject, type webcrypt
 import { cleaned } from '../../options/src';
 import { SigningKeyError } from './errors';
 
+/** The type of key that the RSA algorithms need, as error messages name it. */
 const rsa = 'RSA of 2048 bits or more';
 
 /**
@@ -22,9 +23,12 @@ const keyTypes = {
   Ed25519: 'Ed25519',
 } as const;
 
+/** A JWS algorithm that can sign logout tokens. */
 type Algorithm = keyof typeof keyTypes;
 
+/** All JWS algorithms that can sign logout tokens. */
 const algorithms = Object.keys(keyTypes) as Algorithm[];
+/** The JWK name of each elliptic curve, by its name in OpenSSL. */
 const curves: Readonly<Record<string, string>> = { prime256v1: 'P-256', secp384r1: 'P-384', secp521r1: 'P-521' };
 
 /** The most common algorithms. `SigningKey['alg']` has all. */
@@ -38,7 +42,7 @@ export type SigningAlgorithm = (typeof signingAlgorithms)[number];
 export interface SigningKey {
   readonly kid: string;
   readonly alg: Algorithm;
-  /** The text of a PEM file is also accepted, as from `ConfigService`. */
+  /** The private key. The text of a PEM file is also accepted, as from `ConfigService`. */
   readonly privateKey: KeyObject | webcrypto.CryptoKey;
 }
 
@@ -71,7 +75,11 @@ export function signingKeyFor(alg: string, keys: readonly GivenKey[]): SigningKe
   );
 }
 
-/** @throws SigningKeyError unless every key is usable and at least one is for `alg` */
+/**
+ * Checks the result of `signingKeys`.
+ *
+ * @throws SigningKeyError unless every key is usable and at least one is for `alg`
+ */
 export function requireSigningKeys(keys: readonly GivenKey[], alg: string = defaultAlgorithm): void {
   if (!Array.isArray(keys)) {
     throw new SigningKeyError('signingKeys must return a list of keys. Write [{ kid, alg, privateKey }].');
@@ -81,7 +89,8 @@ export function requireSigningKeys(keys: readonly GivenKey[], alg: string = defa
 }
 
 /**
- * A JWK without `alg` signs with every algorithm that fits it.
+ * Checks a key, and returns one signing key for each algorithm that it signs with. A JWK without `alg` signs with every
+ * algorithm that fits it, and an encryption key with none.
  *
  * @throws SigningKeyError
  */
@@ -97,13 +106,17 @@ function readKey(given: GivenKey): SigningKey[] {
 
 const isJwk = (key: unknown): key is Jwk => typeof (Object(key) as Jwk).kty === 'string';
 
-/** RFC 7638. oidc-provider publishes it as the `kid` of a key that has none. */
+/** Returns the thumbprint of a JWK (RFC 7638). oidc-provider publishes it as the `kid` of a key that has none. */
 function thumbprintOf(key: Jwk): string {
   const { crv, e, kty, n, x, y } = key as JsonWebKey;
   return createHash('sha256').update(JSON.stringify({ crv, e, kty, n, x, y })).digest('base64url');
 }
 
-/** @throws SigningKeyError for a key that relying parties could not verify, or should not trust */
+/**
+ * Checks that a key has a `kid`, a supported algorithm, and a private key that fits the algorithm.
+ *
+ * @throws SigningKeyError for a key that relying parties could not verify, or should not trust
+ */
 function requireSigningKey(given: { kid?: unknown; alg?: unknown; privateKey?: unknown }): SigningKey {
   const { kid } = given;
   if (typeof kid !== 'string' || kid === '') {
@@ -125,6 +138,7 @@ function requireSigningKey(given: { kid?: unknown; alg?: unknown; privateKey?: u
   );
 }
 
+/** Returns the type of a private key as `keyTypes` names it, or undefined if the key is unsupported or too short. */
 function typeOf(key: KeyObject | undefined): string | undefined {
   if (key?.type !== 'private') return undefined;
   const { modulusLength = 0, namedCurve = '' } = key.asymmetricKeyDetails ?? {};
@@ -132,7 +146,11 @@ function typeOf(key: KeyObject | undefined): string | undefined {
   return key.asymmetricKeyType === 'ed25519' ? 'Ed25519' : curves[namedCurve];
 }
 
-/** @throws SigningKeyError for a JWK or text that can't be read */
+/**
+ * Converts a JWK, PEM text or `CryptoKey` to a `KeyObject`. Returns undefined for other values.
+ *
+ * @throws SigningKeyError for a JWK or text that can't be read
+ */
 function privateKeyOf(key: unknown, kid: string): KeyObject | undefined {
   if (key instanceof KeyObject) return key;
   const isText = typeof key === 'string' || key instanceof Uint8Array;

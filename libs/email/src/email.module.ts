@@ -41,17 +41,25 @@ import { TransportWatches } from './relay/transport-watches';
 
 /** Options for `EmailModule.forRootAsync`: a factory and its dependencies. */
 export interface EmailAsyncOptions extends Pick<ModuleMetadata, 'imports'>, Pick<FactoryProvider, 'inject'> {
-  /** As in {@link EmailOptions}. It must be known before the factory runs, since it determines injection tokens. */
+  /**
+   * The name of the `DeliveriesModule`, as in {@link EmailOptions}. It must be known before the factory runs, since it
+   * determines injection tokens.
+   */
   readonly deliveries?: string;
   readonly useFactory: (...injected: never[]) => LateOptions | Promise<LateOptions>;
 }
 
-/** The options that the factory may return. */
+/** The options that the factory of `forRootAsync` may return. */
 type LateOptions = Omit<EmailOptions, 'deliveries'> | Omit<MailerOnlyOptions, 'deliveries'>;
 
+/** The injection token of the checked options. */
 const optionsToken = Symbol('nest-deliveries email options');
-/** The channels that are paused together. That of the handlers is added when they have been found. */
+/**
+ * The injection token of the channels that are paused together. The email handlers' channel is added once they have
+ * been found.
+ */
 const pausedToken = Symbol('nest-deliveries email channels');
+/** The injection token of the providers that come from `DeliveriesModule`. */
 const queueToken = Symbol('nest-deliveries email queue');
 
 /** The providers used from the `DeliveriesModule` that these channels belong to. */
@@ -75,12 +83,20 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
     @Optional() @Inject(Relay) private readonly relay: Relay | undefined,
   ) {}
 
-  /** @throws EmailOptionsError, EmailTemplateError at startup */
+  /**
+   * Sets up email with fixed options.
+   *
+   * @throws EmailOptionsError, EmailTemplateError at startup
+   */
   static forRoot(options: EmailOptions | MailerOnlyOptions = {}): DynamicModule {
     return build([], options?.deliveries, { provide: optionsToken, useFactory: () => resolveEmailOptions(options) });
   }
 
-  /** @throws EmailOptionsError, EmailTemplateError at startup */
+  /**
+   * Sets up email with options from a factory.
+   *
+   * @throws EmailOptionsError, EmailTemplateError at startup
+   */
   static forRootAsync({ imports, inject, deliveries, useFactory }: EmailAsyncOptions): DynamicModule {
     return build(imports, deliveries, {
       provide: optionsToken,
@@ -89,6 +105,7 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
     });
   }
 
+  /** Tells operators if no relay or transport is configured. */
   onModuleInit(): void {
     if (this.relay || this.options.transport || this.options.isMailerOnly) return;
     const channels = this.options.channels.join(', ');
@@ -100,12 +117,13 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
     });
   }
 
-  /** Runs after the hook in which workers finish their sends. */
+  /** Closes the connections to the relay. This hook runs after the one in which workers finish their sends. */
   onApplicationShutdown(): void {
     this.relay?.close();
   }
 }
 
+/** Defines the module with all its providers, for `forRoot` and `forRootAsync`. */
 function build(imports: ModuleMetadata['imports'], deliveries: string | undefined, options: Provider): DynamicModule {
   checkDeliveries(deliveries);
   return {
@@ -171,14 +189,16 @@ function build(imports: ModuleMetadata['imports'], deliveries: string | undefine
           relay?: Relay,
           mailer?: OwnMailer,
         ) => {
-          const { transport, probeInterval: interval, timeout: patience } = settings;
+          const { transport, probeInterval: probeIntervalMs, timeout: replyTimeoutMs } = settings;
           if (!relay && !transport && !mailer) return undefined;
-          const earlier = new EarlyFailures(queue.seam, queue.operations, channels);
-          const hasOnlyOne = (): boolean => (relay || transport ? 1 : 0) + (mailer?.transportCount ?? 0) === 1;
+          const earlyFailures = new EarlyFailures(queue.seam, queue.operations, channels);
+          const moduleTransportCount = relay || transport ? 1 : 0;
+          const hasOnlyOne = (): boolean => moduleTransportCount + (mailer?.transportCount ?? 0) === 1;
           return new TransportWatches((name) => {
             const pause = new TransportPause(name, queue.pauses, queue.seam, hasOnlyOne);
-            const probed = name === 'module' ? relay : undefined;
-            return new RelayWatch(probed, pause, queue.obstacles, earlier, { name, channels, interval, patience });
+            const probedRelay = name === 'module' ? relay : undefined;
+            const breakerSettings = { name, channels, probeIntervalMs, replyTimeoutMs };
+            return new RelayWatch(probedRelay, pause, queue.obstacles, earlyFailures, breakerSettings);
           }, hasOnlyOne);
         },
       },
@@ -238,13 +258,14 @@ function build(imports: ModuleMetadata['imports'], deliveries: string | undefine
   };
 }
 
+/** Marks providers as optional in the `inject` list of a factory. */
 const optional = (...tokens: Type[]) => tokens.map((token) => ({ token, optional: true }));
 
+/** Returns the error for an application that hasn't imported the `DeliveriesModule`. */
 function deliveriesMissing(deliveries: string | undefined): EmailOptionsError {
-  const [which, options] =
-    deliveries === undefined
-      ? ['DeliveriesModule', '']
-      : [`the DeliveriesModule named ${JSON.stringify(deliveries)}`, `{ name: ${JSON.stringify(deliveries)} }`];
+  const name = JSON.stringify(deliveries);
+  const which = deliveries === undefined ? 'DeliveriesModule' : `the DeliveriesModule named ${name}`;
+  const options = deliveries === undefined ? '' : `{ name: ${name} }`;
   return new EmailOptionsError(
     `EmailModule needs ${which}, which is not imported. Import DeliveriesModule.forRoot(${options}) in the root module.`,
   );

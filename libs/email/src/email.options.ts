@@ -29,6 +29,7 @@ import { readRelayUrl, type RelayAddress } from './relay/relay-url';
 import type { OAuth2Login } from './relay/session';
 import type { EmailTransport } from './relay/transport';
 
+/** Returns the rule for an option that is one email address. */
 const address = (advice: string): Rule<string, string> => ({
   read(value, at) {
     try {
@@ -40,7 +41,9 @@ const address = (advice: string): Rule<string, string> => ({
   },
 });
 
+/** The advice in errors about the option `from`. */
 const senderAdvice = "Write from: { name: 'Example', address: 'hello@example.com' }";
+/** The rules for the fields of the option `from`. */
 const sender = {
   name: required(
     text(/^(?=.*\S)[^\p{Cc}\u2028\u2029]+$/u, 'must be one line of text without control characters', senderAdvice),
@@ -48,6 +51,7 @@ const sender = {
   address: required(address(senderAdvice)),
 };
 
+/** Checks the option `kinds`: a list of message kinds with different names. */
 const kinds: Rule<readonly EmailKind[], readonly EmailKind[]> = {
   read(value, at) {
     const advice = 'Write kinds: [receipt, …] with the results of emailKind()';
@@ -66,6 +70,7 @@ const isKind = (kind: unknown): kind is EmailKind => {
   return typeof name === 'string' && typeof fields === 'object' && fields !== null;
 };
 
+/** Checks the option `ca`, and returns its certificates as clean PEM. */
 const certificates: Rule<string, string> = {
   read(value, at) {
     try {
@@ -85,16 +90,19 @@ const certificates: Rule<string, string> = {
   },
 };
 
+/** Checks the option `url`, and parses it into the relay's address and login. */
 const relayUrl: Rule<string | undefined, RelayAddress | undefined> = {
   // Treat an empty environment variable as unset.
   read: (value) => (value === '' ? undefined : readRelayUrl(value as string)),
 };
 
+/** Checks the option `language`, and returns its canonical tag. */
 const language: Rule<string, string> = {
   read: (value, at) =>
     languageTag(value) ?? at.refuse(value, 'must be a language tag', "Write language: 'de' or 'pt-BR'"),
 };
 
+/** Checks that the option `oauth2` has a user and a way to get a token. */
 const oauth2 = secretLike<OAuth2Login>(
   (login: Partial<OAuth2Login>) =>
     typeof login.user === 'string' &&
@@ -103,6 +111,7 @@ const oauth2 = secretLike<OAuth2Login>(
   'Write oauth2: { user, clientId, clientSecret, refreshToken }',
 );
 
+/** The rule, default and documentation of each option of `EmailModule`, except `deliveries`. */
 const moduleOptions = {
   /**
    * URL of the relay: `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`, without a path or query. Without
@@ -121,7 +130,7 @@ const moduleOptions = {
   ),
   /** Logs in to the relay with OAuth2 instead of a password: the OAuth2 options of nodemailer. Default: none. */
   oauth2,
-  /** The sender, `{ name, address }`. Its domain is used in the `Message-ID`. Leave it out if only your mailer sends. */
+  /** The sender, `{ name, address }`, whose domain is used in the `Message-ID`. Omit it if only your mailer sends. */
   from: required(nested(sender)),
   /** The envelope sender, which gets the bounces. Default: the address in `from`. */
   returnPath: address("Write returnPath: 'bounces@example.com'"),
@@ -185,12 +194,13 @@ const moduleOptions = {
   probeInterval: byDefault('20s', duration(100, '1h')),
 };
 
+/** The rules of all options of `EmailModule`. */
 export const emailOptions: typeof moduleOptions & typeof deliveriesOption = { ...moduleOptions, ...deliveriesOption };
 
 /** Options of `EmailModule.forRoot`. Durations are milliseconds or strings such as `'10s'`. */
 export interface EmailOptions extends Given<typeof emailOptions> {}
 
-/** The options with their defaults. Durations are in ms. */
+/** The checked options of `EmailModule`, with their defaults. Durations are in ms. */
 export interface ResolvedEmailOptions extends Omit<
   Resolved<typeof emailOptions>,
   'url' | 'deliveries' | 'requireTls' | 'ehloName'
@@ -198,13 +208,14 @@ export interface ResolvedEmailOptions extends Omit<
   readonly relay: RelayAddress | undefined;
   readonly requireTls: boolean;
   readonly ehloName: string;
-  /** Only the application's `MailerService` sends. `from` is then a placeholder. */
+  /** Whether only the application's `MailerService` sends. `from` is then a placeholder. */
   readonly isMailerOnly: boolean;
 }
 
 /** The default of each option, as you would write it. Undefined for options without a fixed default. */
 export const emailOptionDefaults = defaultsOf(emailOptions);
 
+/** Reads the options of `EmailModule`, and throws errors that name the module and the option. */
 const place = new OptionPath('EmailModule', EmailOptionsError);
 
 /** The options that apply to the application's `MailerService` too. */
@@ -222,9 +233,14 @@ const sharedOptions = [
 /** Options of `EmailModule.forRoot` if only the application's `MailerService` sends. */
 export type MailerOnlyOptions = Pick<EmailOptions, (typeof sharedOptions)[number]>;
 
+/** Placeholders for the required options `from` and `kinds`, if only the application's mailer sends. */
 const withoutKinds = { from: { name: 'None', address: 'none@localhost' }, kinds: [] };
 
-/** @throws EmailOptionsError that names the option and the rule, and says what to do */
+/**
+ * Checks the options of `EmailModule` and fills in their defaults.
+ *
+ * @throws EmailOptionsError that names the option and the rule, and says what to do
+ */
 export function resolveEmailOptions(given: EmailOptions | MailerOnlyOptions): ResolvedEmailOptions {
   const isMailerOnly =
     isObject(given) && Object.keys(given).every((name) => sharedOptions.some((each) => each === name));
@@ -261,7 +277,11 @@ export function resolveEmailOptions(given: EmailOptions | MailerOnlyOptions): Re
   };
 }
 
-/** @throws EmailOptionsError for an invalid name of a `DeliveriesModule` */
+/**
+ * Checks the option `deliveries`, which names a `DeliveriesModule`.
+ *
+ * @throws EmailOptionsError
+ */
 export function checkDeliveries(deliveries: string | undefined): void {
   place.read(deliveriesOption, { deliveries });
 }

@@ -9,126 +9,144 @@ import { SendSlots } from './send-slots';
 import { WaitingLine } from './waiting-line';
 
 /**
- * How far ahead the pacer reserves turns, in seconds. Only as many emails of a queue ask for one, so that later ones
- * can't take theirs.
+ * How far ahead the rate limiter reserves turns. Only as many emails of a queue as fit into this time ask for a turn,
+ * so that later emails can't take the turns of earlier ones.
  */
-const reservedAhead = 0.5;
-/** How often the others look whether they have moved up, in ms. */
-const looksEvery = 50;
-/** How long an email waits at least before it is returned, in ms. It is claimed and loaded again at once. */
-const leastRest = 200;
+const reservationWindowSeconds = 0.5;
+/** How often an email that waits for the rate limit checks whether it has reached the front of its queue. */
+const queuePollIntervalMs = 50;
+/** The shortest wait before a rate-limited email goes back to the queue, which claims and loads it again at once. */
+const minWaitBeforeRequeueMs = 200;
 
-interface DispatchSettings {
+/** The options of `EmailModule` that limit concurrency and rate. */
+interface DispatchLimits {
   readonly connections: number;
   readonly perSecond: number | undefined;
 }
 
-interface Handover {
+/** The callbacks that hand one email to its transport and complete its attempt. */
+interface SendCallbacks {
   readonly send: () => Promise<TransportResult>;
-  /** Runs once the transport's result has been judged. */
+  /** Reports the provider's message id, once the transport's result has been classified. Returns `outcome`. */
   readonly finish: (outcome: Outcome) => Promise<Outcome>;
 }
 
-/** Decides when a message is handed to its transport. One that has waited for too long to be sent in time is postponed. */
+/**
+ * Decides when an email is handed to its transport, given pauses, free slots and the rate limit. It postpones an email
+ * that has waited too long to be sent within its attempt.
+ */
 export class Dispatcher {
-  /** By channel and transport, so that slow announcements can't delay a recovery link. */
-  private readonly slots = new Map<string, SendSlots>();
-  private readonly forRate = new WaitingLine();
+  /** Each channel has separate slots for each transport, so that slow announcements can't delay a recovery link. */
+  private readonly slotsByChannelAndTransport = new Map<string, SendSlots>();
+  private readonly rateLimitWaiters = new WaitingLine();
 
   constructor(
     private readonly watches: TransportWatches,
-    private readonly late: LateAnswers,
+    private readonly lateAnswers: LateAnswers,
     private readonly pacer: Pacer,
-    private readonly settings: DispatchSettings,
+    private readonly limits: DispatchLimits,
   ) {}
 
-  /** @param onProviderId must not reject */
+  /**
+   * Sends or postpones an email, and returns the outcome of its attempt.
+   *
+   * @param onProviderId receives the provider's id of an accepted email. It must not reject
+   */
   async send(
     delivery: Delivery,
-    parcel: Parcel,
+    email: Parcel,
     attempt: Attempt,
     onProviderId: (id: string) => Promise<void>,
   ): Promise<Outcome> {
     const { id, channel } = delivery;
-    let isHanded = false;
+    let wasHandedToTransport = false;
     let providerId: string | undefined;
     const send = async (): Promise<TransportResult> => {
-      isHanded = true;
-      const result = await parcel.send({ id, channel, signal: attempt.signal });
+      wasHandedToTransport = true;
+      const result = await email.send({ id, channel, signal: attempt.signal });
       providerId = result.providerId;
-      return result.refused === 'sender' && parcel.hasOwnSender ? { outcome: result.outcome } : result;
+      const concernsOnlyThisEmail = result.refused === 'sender' && email.hasOwnSender;
+      return concernsOnlyThisEmail ? { outcome: result.outcome } : result;
     };
     const finish = async (outcome: Outcome): Promise<Outcome> => {
       if (providerId !== undefined) await onProviderId(providerId);
       return outcome;
     };
     try {
-      return (
-        (await this.withoutSending(delivery, parcel, attempt)) ??
-        (await this.inSlot(delivery, parcel, attempt, { send, finish }))
-      );
+      const earlyOutcome = await this.outcomeWithoutSending(delivery, email, attempt);
+      return earlyOutcome ?? (await this.sendInSlot(delivery, email, attempt, { send, finish }));
     } finally {
-      if (!isHanded) parcel.discard?.();
+      if (!wasHandedToTransport) email.discard?.();
     }
   }
 
-  /** The outcome of a message that must not be handed over now. */
-  private async withoutSending(
+  /** Returns the outcome of an email that must not be handed to its transport now, or undefined if it may be. */
+  private async outcomeWithoutSending(
     { id, channel }: Delivery,
-    parcel: Parcel,
+    email: Parcel,
     attempt: Attempt,
   ): Promise<Outcome | undefined> {
     if (attempt.signal.aborted) return retry('timeout');
-    const watch = this.watches.of(parcel.transport);
+    const watch = this.watches.of(email.transport);
     return (
-      this.late.outcomeOf(id) ??
-      (this.slotsOf(channel, parcel).isStalled ? watch.postpone(1_000) : watch.whilePaused(channel))
+      this.lateAnswers.outcomeOf(id) ??
+      (this.slotsFor(channel, email).isStalled ? watch.postpone(1_000) : watch.whilePaused(channel))
     );
   }
 
-  private async inSlot(
+  /** Waits for a send slot and the rate limit, and sends the email. An overdue email keeps its slot. */
+  private async sendInSlot(
     delivery: Delivery,
-    parcel: Parcel,
+    email: Parcel,
     attempt: Attempt,
-    { send, finish }: Handover,
+    { send, finish }: SendCallbacks,
   ): Promise<Outcome> {
-    const { bytes, to, transport } = parcel;
-    const [watch, slots] = [this.watches.of(transport), this.slotsOf(delivery.channel, parcel)];
-    const half = attempt.remaining() / 2;
-    const withoutSlot = (): Outcome => {
-      const delay = slots.delayFor(bytes);
-      return delay === undefined ? keepPlaceOf(attempt) : postponed(delay);
+    const { bytes, to, transport } = email;
+    const watch = this.watches.of(transport);
+    const slots = this.slotsFor(delivery.channel, email);
+    const halfAttemptMs = attempt.remaining() / 2;
+    const postponeWithoutSlot = (): Outcome => {
+      const delayMs = slots.delayFor(bytes);
+      return delayMs === undefined ? keepPlaceOf(attempt) : postponed(delayMs);
     };
-    const slot = await slots.take(placeInQueue(attempt), bytes, half);
-    if (!slot) return withoutSlot();
-    const letter = { id: delivery.id, to, remaining: () => attempt.remaining() };
-    let hasSlot = true;
-    let overdue: Promise<Outcome> | undefined;
+    const acquired = await slots.take(placeInQueue(attempt), bytes, halfAttemptMs);
+    if (!acquired) return postponeWithoutSlot();
+
+    const emailAttempt = { id: delivery.id, to, remaining: () => attempt.remaining() };
+    let mustReleaseSlot = true;
+    let overdueOutcome: Promise<Outcome> | undefined;
     try {
-      const outcome = await watch.guard(letter, async () => {
-        if (slot === 'waited' && attempt.remaining() < 2 * slots.slowest) return { outcome: withoutSlot() };
-        const later = await this.awaitTurn(parcel, attempt, Math.max(half, 2 * slots.slowest));
-        if (later) return { outcome: later };
+      const outcome = await watch.guard(emailAttempt, async () => {
+        const hasWaitedTooLong = acquired === 'waited' && attempt.remaining() < 2 * slots.slowest;
+        if (hasWaitedTooLong) return { outcome: postponeWithoutSlot() };
+        const reservedForSendMs = Math.max(halfAttemptMs, 2 * slots.slowest);
+        const rateLimited = await this.waitForRateLimit(email, attempt, reservedForSendMs);
+        if (rateLimited) return { outcome: rateLimited };
         if (attempt.signal.aborted) return { outcome: retry('timeout') };
-        const began = performance.now();
+
+        const startedAt = performance.now();
         const sending = send();
         const result = await unlessAborted(sending, attempt.signal);
-        hasSlot = false;
-        slots.noteDuration(performance.now() - began);
+        mustReleaseSlot = false;
+        slots.noteDuration(performance.now() - startedAt);
         if (result) {
           slots.release(bytes, result.outcome?.type === 'succeeded');
           return result;
         }
-        const answer = sending.then((late) => watch.judgeLate(letter, late)).then(finish, () => retry('timeout'));
-        const followed = this.late.follow({ delivery, attempt, watch, answer });
-        void slots.releaseAfter(bytes, followed.wait, answer);
-        overdue = followed.outcome;
-        // Ends the trial, if this message is one.
+
+        // The attempt was aborted, but the transport still has the email.
+        const answer = sending
+          .then((lateResult) => watch.judgeLate(emailAttempt, lateResult))
+          .then(finish, () => retry('timeout'));
+        const tracked = this.lateAnswers.follow({ delivery, attempt, watch, answer });
+        void slots.releaseAfter(bytes, tracked.wait, answer);
+        overdueOutcome = tracked.outcome;
+        // Returning now ends the trial, if this email is one.
         return { outcome: retry('timeout') };
       });
-      return await (overdue ?? finish(outcome));
+      return await (overdueOutcome ?? finish(outcome));
     } finally {
-      if (hasSlot) slots.release(bytes);
+      if (mustReleaseSlot) slots.release(bytes);
     }
   }
 
@@ -136,40 +154,54 @@ export class Dispatcher {
    * Waits for the rate limit in the worker's slot. Emails have no lane to hold, so postponing them at once would make
    * the workers claim the whole backlog again and again.
    *
-   * @param needed time of the attempt to keep for sending, in ms
-   * @returns undefined when the turn has come
+   * @param reservedForSendMs how much of the attempt's time must remain for sending
+   * @returns undefined when the email may be sent, and otherwise the outcome of its attempt
    */
-  private async awaitTurn(parcel: Parcel, attempt: Attempt, needed: number): Promise<Outcome | undefined> {
-    const { perSecond } = this.settings;
+  private async waitForRateLimit(
+    email: Parcel,
+    attempt: Attempt,
+    reservedForSendMs: number,
+  ): Promise<Outcome | undefined> {
+    const { perSecond } = this.limits;
     if (perSecond === undefined) return undefined;
-    const place = placeInQueue(attempt);
-    const mayAsk = (): boolean => this.forRate.isInFront(place, Math.ceil(perSecond * reservedAhead));
-    this.forRate.add(place);
+    const position = placeInQueue(attempt);
+    const reservableTurns = Math.ceil(perSecond * reservationWindowSeconds);
+    this.rateLimitWaiters.add(position);
     try {
       for (;;) {
-        const later = mayAsk() ? await this.pacer.wait('email', perSecond) : postponed(looksEvery);
-        if (later?.type !== 'postponed') return later;
-        const isTooLate = attempt.signal.aborted || attempt.remaining() - later.delay < needed;
-        // It will be loaded again. Until its turn is near, it only holds its place, and needs no open files.
-        if (isTooLate) parcel.discard?.();
-        await sleep(Math.min(Math.max(later.delay, isTooLate ? leastRest : 0), attempt.remaining() / 2));
+        const mayReserve = this.rateLimitWaiters.isInFront(position, reservableTurns);
+        const outcome = mayReserve ? await this.pacer.wait('email', perSecond) : postponed(queuePollIntervalMs);
+        if (outcome?.type !== 'postponed') return outcome;
+        const isTooLate = attempt.signal.aborted || attempt.remaining() - outcome.delay < reservedForSendMs;
+        // The email will be loaded again. Until its turn is near, it only keeps its place, and needs no open files.
+        if (isTooLate) email.discard?.();
+        const waitMs = Math.max(outcome.delay, isTooLate ? minWaitBeforeRequeueMs : 0);
+        await sleep(Math.min(waitMs, attempt.remaining() / 2));
         if (isTooLate) return keepPlaceOf(attempt);
       }
     } finally {
-      this.forRate.delete(place);
+      this.rateLimitWaiters.delete(position);
     }
   }
 
-  private slotsOf(channel: string, { transport }: Parcel): SendSlots {
+  /** Returns the send slots of a channel for the email's transport, and creates them on first use. */
+  private slotsFor(channel: string, { transport }: Parcel): SendSlots {
     const key = `${channel} ${transport}`;
-    if (!this.slots.has(key)) this.slots.set(key, new SendSlots(this.settings.connections));
-    return this.slots.get(key)!;
+    let slots = this.slotsByChannelAndTransport.get(key);
+    if (!slots) {
+      slots = new SendSlots(this.limits.connections);
+      this.slotsByChannelAndTransport.set(key, slots);
+    }
+    return slots;
   }
 }
 
-/** Resolves with undefined if `work` doesn't end as soon as the signal aborts. */
+/**
+ * Waits for `work`. Once the signal aborts, `work` has one more turn of the event loop, and then the result is
+ * undefined.
+ */
 async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
-  const ended = new AbortController();
-  const givenUp = once(signal, 'abort', { signal: ended.signal }).then(() => sleep(0, undefined));
-  return Promise.race([work, givenUp]).finally(() => ended.abort());
+  const cleanup = new AbortController();
+  const aborted = once(signal, 'abort', { signal: cleanup.signal }).then(() => sleep(0, undefined));
+  return Promise.race([work, aborted]).finally(() => cleanup.abort());
 }

@@ -30,8 +30,8 @@ export abstract class EmailChannel<
   Event extends DeliveryEvent = DeliveryEvent,
 > implements ChannelHandler<Payload, Recipient, Event> {
   /**
-   * The destination, such as `account 42`, is the customer. Emails are not rendered for operators, since their links
-   * can be secret.
+   * Describes emails to operators: the destination, such as `account 42`, is the customer. Emails are not rendered for
+   * operators, since their links can be secret.
    */
   readonly forOperators?: ChannelDescriber<Payload, Recipient> = {
     isIndexed: true,
@@ -43,8 +43,8 @@ export abstract class EmailChannel<
   }
 
   /**
-   * As in `ChannelHandler`. It runs in the caller's transaction, so check addresses in `message`, where a typo fails
-   * only the email.
+   * Returns the deliveries for an event, as in `ChannelHandler`. It runs in the caller's transaction, so check
+   * addresses in `message`, where a typo fails only the email.
    */
   abstract deliveries(
     event: Event,

@@ -3,12 +3,14 @@ import { declareHandler, type EventOrList, type HandlerKind, type PayloadOfAny }
 import { emailHandlersChannel } from '../../../queue/src';
 import type { EmailResult } from './email-sender';
 
+/** Tells the handlers library which module and channel serve `@EmailHandler` methods. */
 export const emailHandlerKind: HandlerKind = {
   decorator: 'EmailHandler',
   needs: 'EmailModule',
   channel: emailHandlersChannel,
 };
 
+/** The options of `@DeliveryHandler` that `@EmailHandler` accepts too. */
 type Options<Payload> = Pick<
   DeliveryHandlerOptions<Payload>,
   | 'name'
@@ -23,7 +25,7 @@ type Options<Payload> = Pick<
   | 'module'
 >;
 
-/** Accepts only methods whose parameters and result fit. */
+/** A method decorator that accepts only methods with the parameters and result of an email handler. */
 type Decorator<Payload> = <Method extends (payload: Payload, handling: Handling) => EmailResult | Promise<EmailResult>>(
   target: object,
   method: string | symbol,

@@ -30,13 +30,16 @@ import {
 import { emailChannel } from './email-channel';
 import { type EmailResult, type EmailSender, sendLoaded } from './email-sender';
 
+/** The options of the channel that runs `@EmailHandler` methods. */
 export const emailHandlersOptions = { ...emailChannel, name: emailHandlersChannel } as const;
 
 /** The channel of all `@EmailHandler` methods. */
 export class EmailHandlersChannel implements ChannelHandler {
   readonly [tuning]: Tuning;
   private readonly logger = new Logger('Email');
+  /** Each handler, paired with each event that it listens to. */
   private readonly sources: (readonly [Handler, Source])[];
+  /** The destinations for which a missing handler has been logged, so that each is logged once. */
   private readonly reportedMissing = new Set<string>();
 
   /** @throws HandlerDefinitionError */
@@ -59,8 +62,9 @@ export class EmailHandlersChannel implements ChannelHandler {
 
   async send(claimed: Delivery, attempt: Attempt): Promise<Outcome> {
     const { destination, payload } = claimed;
-    const [handler, source] = this.sources.find(([, each]) => each.destination === destination) ?? [];
-    if (!handler) return this.leaveToOthers(claimed);
+    const match = this.sources.find(([, candidate]) => candidate.destination === destination);
+    if (!match) return this.leaveToOthers(claimed);
+    const [handler, source] = match;
     const delivery = shownTo(handler, claimed);
     const load = async (opened: OpenedMessage): Promise<EmailResult> => {
       try {
@@ -76,12 +80,15 @@ export class EmailHandlersChannel implements ChannelHandler {
       delivery,
       attempt,
       isFinal: true,
-      open: () => ({ payload, event: { type: source!.type!, payload, isStored: true } }),
+      open: () => ({ payload, event: { type: source.type!, payload, isStored: true } }),
       work: (opened) => sendLoaded(this.sender, () => load(opened), delivery, attempt),
     });
   }
 
-  /** During a deployment, newer processes have the handler. The delay grows with the age, in case none has. */
+  /**
+   * Postpones an email whose handler this process lacks, because newer processes have it during a deployment. The delay
+   * grows with the delivery's age, in case no process has the handler.
+   */
   private leaveToOthers({ destination, createdAt }: Delivery): Outcome {
     if (!this.reportedMissing.has(destination)) {
       this.reportedMissing.add(destination);
@@ -90,11 +97,15 @@ export class EmailHandlersChannel implements ChannelHandler {
           'or renamed the handler, restore it or cancel its deliveries.',
       );
     }
-    return postponed(Math.min(30_000, Math.max(500, (Date.now() - createdAt.getTime()) / 20)));
+    const ageMs = Date.now() - createdAt.getTime();
+    return postponed(Math.min(30_000, Math.max(500, ageMs / 20)));
   }
 }
 
-/** Programs rely on `lane` and `tenant` being null in an email handler that has neither `tenant` nor `perSecond`. */
+/**
+ * Returns the delivery as the handler's method sees it. Applications rely on `lane` and `tenant` being null in an email
+ * handler that has neither `tenant` nor `perSecond`.
+ */
 function shownTo(handler: Handler, delivery: Delivery): Delivery {
   const hasOwnTenant = delivery.tenant !== delivery.lane;
   if (hasOwnTenant || hasLaneInEveryRelease(emailHandlersChannel, handler)) {
@@ -103,7 +114,7 @@ function shownTo(handler: Handler, delivery: Delivery): Delivery {
   return Object.freeze({ ...delivery, lane: null, tenant: null });
 }
 
-/** Refuses what only `@DeliveryHandler` has. */
+/** Throws if an email handler uses a feature that only `@DeliveryHandler` has. */
 function check({ place, sources, transactional, globalConcurrency, priority, lane }: Handler): void {
   const refuse = (problem: string): never => {
     throw new HandlerDefinitionError(`@EmailHandler on ${place}: ${problem}.`);

@@ -11,7 +11,7 @@ import type { Dispatcher } from './dispatcher';
 
 const logger = new Logger('Email');
 
-/** Without a relay, deliveries are cancelled. Operators can retry them once a relay is configured. */
+/** Cancels a delivery because no relay is configured. Operators can retry it once there is one. */
 const droppedWithoutRelay = (): Outcome => cancelled('no_relay');
 
 /**
@@ -26,16 +26,17 @@ function outcomeOfInvalid({ id, channel }: Delivery, attempt: Attempt, error: un
   return failed('invalid_email');
 }
 
-/** The ways to send, as far as the application has them. */
+/** The transports that the application has configured. */
 interface Routes {
-  /** For messages of a kind. */
+  /** Sends the emails that are composed from a kind. */
   readonly transport?: EmailTransport | undefined;
+  /** Whether a message has another sender than the module's default. */
   readonly hasOwnSender?: (message: Message) => boolean;
-  /** For options of `sendMail`. */
+  /** Sends the emails that are given as options of `sendMail`. */
   readonly mailer?: { parcelOf(options: MailerOptions, id: string): Parcel } | undefined;
 }
 
-/** Composes messages and sends them through the relay or transport. For custom email channels. */
+/** Composes messages and sends them through the relay or transport. Inject it into custom email channels. */
 export class EmailSender {
   constructor(
     private readonly composer: Composer,
@@ -67,7 +68,7 @@ export class EmailSender {
   }
 
   /**
-   * Like {@link compose}, for every kind.
+   * Returns the message as it would be sent. Unlike {@link compose}, it supports kinds that render asynchronously.
    *
    * @throws InvalidEmailError
    */
@@ -117,6 +118,7 @@ export class EmailSender {
     });
   }
 
+  /** Prepares a message for its transport, or returns a cancellation if the application has no transport for it. */
   private async parcelOf(delivery: Delivery, message: Email | MailerOptions): Promise<Parcel | Outcome> {
     const { transport, hasOwnSender, mailer } = this.routes;
     if (!isEmail(message)) {
@@ -138,12 +140,13 @@ export class EmailSender {
   }
 }
 
+/** Tells the result of `email(…)` from options for `sendMail`. */
 const isEmail = (message: Email | MailerOptions): message is Email => 'kind' in message && 'content' in message;
 
-/** What a channel or handler makes of a delivery. */
+/** What a channel's `message` or an email handler returns: an email to send, or an outcome that ends the attempt. */
 export type EmailResult = Email | MailerOptions | Outcome;
 
-/** Sends the message that `load` returns, or returns its outcome. */
+/** Calls `load` and sends the message that it returns. If `load` returns an outcome instead, returns that outcome. */
 export async function sendLoaded(
   sender: EmailSender,
   load: () => EmailResult | Promise<EmailResult>,

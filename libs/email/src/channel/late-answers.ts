@@ -10,89 +10,112 @@ import {
   retry,
 } from 'nest-deliveries';
 import { correctFailureSql, markUnansweredSql, prolong, type QueueSeam } from '../../../queue/src';
+import { BoundedMap, withTimeout } from '../../../utils/src';
 import { lateFactor } from '../relay/relay';
 import { noAnswer, type RelayWatch } from '../relay/relay-watch';
 
-/** Late successes to remember. */
-const mostKept = 10_000;
+/** How many outcomes of overdue emails a process remembers. */
+const maxRememberedOutcomes = 10_000;
 
 /** An email whose attempt was aborted while its transport had it. */
-interface Overdue {
+interface OverdueEmail {
   readonly delivery: Pick<Delivery, 'id'>;
   readonly attempt: Attempt;
   readonly watch: RelayWatch;
-  /** Never rejects, and may never resolve. */
+  /** The outcome that the transport eventually reports. The promise never rejects, and may never resolve. */
   readonly answer: Promise<Outcome>;
 }
 
-/** Keeps an email in flight while its transport holds it, so that no process hands it over again. */
+/** The promises that {@link LateAnswers} returns for an overdue email. */
+interface TrackedAnswer {
+  /** The outcome of the email's attempt. */
+  readonly outcome: Promise<Outcome>;
+  /** The transport's answer, or undefined after `answerTimeout`. */
+  readonly wait: Promise<Outcome | undefined>;
+}
+
+/** Keeps an overdue email in flight while its transport still has it, so that no process sends a second copy. */
 export class LateAnswers {
   private readonly logger = new Logger('Email');
-  /** By delivery id, for a further attempt in this process after the claim was lost. */
-  private readonly known = new Map<string, Outcome>();
+  /** The outcome for a further attempt in this process, in case the claim of an overdue email was lost. */
+  private readonly outcomesByDeliveryId = new BoundedMap<string, Outcome>(maxRememberedOutcomes);
 
-  /** @param limits in ms */
+  /** @param timeouts the options `timeout` and `answerTimeout`, in ms */
   constructor(
     private readonly seam: QueueSeam,
     private readonly operations: DeliveryOperations,
-    private readonly limits: { readonly timeout: number; readonly answerTimeout: number },
+    private readonly timeouts: { readonly timeout: number; readonly answerTimeout: number },
   ) {}
 
-  /** The outcome for a delivery that the transport still holds, or has accepted late. */
+  /** Returns the outcome for a delivery that the transport still has, or has accepted late. */
   outcomeOf(id: string): Outcome | undefined {
-    return this.known.get(id);
+    return this.outcomesByDeliveryId.get(id);
   }
 
-  /** @returns the outcome of the attempt, and the wait for the answer, which ends with undefined after `answerTimeout` */
-  follow(email: Overdue): { readonly outcome: Promise<Outcome>; readonly wait: Promise<Outcome | undefined> } {
-    const wait = this.wait(email);
+  /** Prolongs the attempt of an overdue email until its transport answers, or `answerTimeout` has passed. */
+  follow(email: OverdueEmail): TrackedAnswer {
+    const wait = this.waitForAnswer(email);
     if (!prolong(email.attempt, wait)) return { wait, outcome: Promise.resolve(retry('timeout')) };
-    this.mark(email, 'timeout');
-    return { wait, outcome: wait.then((outcome) => outcome ?? this.giveUp(email)) };
+    this.markUnanswered(email, 'timeout');
+    return { wait, outcome: wait.then((outcome) => outcome ?? this.failUnanswered(email)) };
   }
 
-  private async wait(email: Overdue): Promise<Outcome | undefined> {
+  /**
+   * Waits up to `answerTimeout` for the transport's answer, and reports the email to operators once the wait is
+   * unusually long. The timers don't keep a process alive that has shut down.
+   */
+  private async waitForAnswer(email: OverdueEmail): Promise<Outcome | undefined> {
     const { delivery, answer, watch } = email;
-    const { timeout, answerTimeout } = this.limits;
-    const held = postponed('1s');
-    if (this.known.set(delivery.id, held).size > mostKept) this.known.delete(this.known.keys().next().value!);
-    void answer.then((outcome) => outcome.type === 'succeeded' && this.known.set(delivery.id, outcome));
+    const { timeout, answerTimeout } = this.timeouts;
+    const outcomeWhileWaiting = postponed('1s');
+    this.outcomesByDeliveryId.set(delivery.id, outcomeWhileWaiting);
+    void answer.then((outcome) => {
+      if (outcome.type === 'succeeded') this.outcomesByDeliveryId.set(delivery.id, outcome);
+    });
 
-    const usual = Math.min(lateFactor * timeout, answerTimeout);
-    let outcome = await waitAtMost(usual, answer);
-    if (!outcome && usual < answerTimeout) {
-      const rest = waitAtMost(answerTimeout - usual, answer);
-      this.mark(email, noAnswer);
-      outcome = await (watch.isStopped ? rest : watch.reportUnanswered(rest));
+    const usualWaitMs = Math.min(lateFactor * timeout, answerTimeout);
+    let outcome = await withTimeout(usualWaitMs, answer, { ref: false });
+    if (!outcome && usualWaitMs < answerTimeout) {
+      const remainingWait = withTimeout(answerTimeout - usualWaitMs, answer, { ref: false });
+      this.markUnanswered(email, noAnswer);
+      outcome = await (watch.isStopped ? remainingWait : watch.reportUnanswered(remainingWait));
     }
-    if (this.known.get(delivery.id) === held) this.known.delete(delivery.id);
+    if (this.outcomesByDeliveryId.get(delivery.id) === outcomeWhileWaiting) {
+      this.outcomesByDeliveryId.delete(delivery.id);
+    }
     return outcome;
   }
 
-  private mark({ delivery, attempt, watch }: Overdue, error: string): void {
+  /** Stores an error code on a delivery that is still in flight, so that operators see why it takes so long. */
+  private markUnanswered({ delivery, attempt, watch }: OverdueEmail, error: string): void {
     if (watch.isStopped) return;
     const values = [delivery.id, attempt.number, error];
-    // Errors are logged elsewhere.
+    // Database errors are logged elsewhere.
     this.seam
       .queryForSend('deliveries_overdue_email', markUnansweredSql(this.seam.schema), values)
       .catch(() => undefined);
   }
 
-  /** Fails the delivery, because a retry could send a second copy. */
-  private giveUp(email: Overdue): Outcome {
+  /** Fails a delivery that got no answer within `answerTimeout`, because a retry could send a second copy. */
+  private failUnanswered(email: OverdueEmail): Outcome {
     this.logger.error(
-      `Delivery ${email.delivery.id}: the transport has not answered within answerTimeout (${this.limits.answerTimeout} ms). ` +
+      `Delivery ${email.delivery.id}: the transport has not answered within answerTimeout (${this.timeouts.answerTimeout} ms). ` +
         'The email may still be sent, so check the log of your relay or provider before you retry it.',
     );
-    void email.answer.then((outcome) => this.correct(email, outcome));
+    void email.answer.then((outcome) => this.correctFailure(email, outcome));
     return failed(noAnswer);
   }
 
-  /** Repeats while the database is down, or the failure is not written yet. */
-  private async correct({ delivery: { id }, attempt, watch }: Overdue, outcome: Outcome): Promise<void> {
+  /**
+   * Replaces the stored failure `no_answer` with the outcome that arrived afterwards. It tries again each second while
+   * the database is down, or the failure is not written yet.
+   */
+  private async correctFailure({ delivery: { id }, attempt, watch }: OverdueEmail, outcome: Outcome): Promise<void> {
     const isSent = outcome.type === 'succeeded' || outcome.type === 'skipped';
-    const state = isSent ? ['succeeded', null] : ['failed', 'kind' in outcome ? outcome.kind : 'timeout'];
-    const [sql, values] = [correctFailureSql(this.seam.schema), [id, attempt.number, ...state]];
+    const errorCode = 'kind' in outcome ? outcome.kind : 'timeout';
+    const statusAndError = isSent ? ['succeeded', null] : ['failed', errorCode];
+    const sql = correctFailureSql(this.seam.schema);
+    const values = [id, attempt.number, ...statusAndError];
     while (!watch.isStopped) {
       try {
         const [row] = await this.seam.queryForSend<{ corrected: boolean }>('deliveries_late_email', sql, values);
@@ -100,15 +123,9 @@ export class LateAnswers {
         if (row?.corrected && needsRetry) await this.operations.retry(id, { actor: 'EmailModule' });
         if (row?.corrected !== false) return;
       } catch {
-        // Logged elsewhere.
+        // Database errors are logged elsewhere.
       }
       await sleep(1_000, undefined, { ref: false });
     }
   }
-}
-
-/** Its timer doesn't keep a process alive that has shut down. */
-function waitAtMost<T>(ms: number, work: Promise<T>): Promise<T | undefined> {
-  const ended = new AbortController();
-  return Promise.race([work, sleep(ms, undefined, { signal: ended.signal, ref: false })]).finally(() => ended.abort());
 }

@@ -1,110 +1,127 @@
 import type { PlaceInQueue } from '../../../queue/src';
+import { minuteMs } from '../../../utils/src';
 import { WaitingLine } from './waiting-line';
 
 /**
- * Further attachments wait while this many bytes are being sent. Sharing CPU and bandwidth could make all of them time
- * out.
+ * Further emails with attachments wait while this many bytes are being sent. Sharing CPU and bandwidth could make all
+ * of them time out.
  */
-const mostBytes = 8 * 1_024 * 1_024;
+const maxBytesInFlight = 8 * 1_024 * 1_024;
 
-/** In bytes. */
-const largeFrom = 1_024 * 1_024;
+/** An email with at least this many bytes of attachments is postponed if it gets no slot, and loses its place. */
+const largeEmailBytes = 1_024 * 1_024;
 
-/** In ms. */
-const longestDelay = 60_000;
+/** How far into the future the returns of large postponed emails are spread. */
+const maxPostponeMs = minuteMs;
 
-interface Waiter extends PlaceInQueue {
+/** An email that waits for a send slot. */
+interface SlotWaiter extends PlaceInQueue {
+  /** The size of the email's attachments. */
   readonly bytes: number;
+  /** Ends the wait, after a slot has been taken for the email. */
   readonly admit: () => void;
 }
 
-/** Limits the messages that a channel sends at once through one transport. */
+/** A semaphore that limits the emails, and the bytes of attachments, that a channel sends at once to one transport. */
 export class SendSlots {
-  /** How long recent messages took at most, in ms. */
+  /** The duration of the slowest recent send, in ms. It decays by 10 % with each faster send. */
   slowest = 0;
-  private sending = 0;
-  /** Of those being sent, the ones that have outlasted their time limit. */
-  private overdue = 0;
-  /** The answers that were given up. The transport may still hold those messages. */
-  private readonly missing = new Set<Promise<unknown>>();
-  private bytes = 0;
-  /** By `performance.now()`: when the last postponed message with attachments comes back. */
-  private lastReturn = 0;
-  private readonly waiting = new WaitingLine<Waiter>();
+  private slotsInUse = 0;
+  /** How many slots are taken by emails that have outlasted the time limit of their attempt. */
+  private overdueCount = 0;
+  /** The answers that didn't arrive within `answerTimeout`. The transport may still have those emails. */
+  private readonly missingAnswers = new Set<Promise<unknown>>();
+  /** The total size of the attachments that are being sent. */
+  private bytesInFlight = 0;
+  /** When the last postponed large email is due again, by `performance.now()`. */
+  private lastPostponedDueAt = 0;
+  private readonly waiters = new WaitingLine<SlotWaiter>();
 
-  constructor(private readonly count: number) {}
+  constructor(private readonly capacity: number) {}
 
-  /** Whether waiting for a slot is pointless. */
+  /** Whether overdue emails occupy every usable slot, so that waiting for one is pointless. */
   get isStalled(): boolean {
-    return this.overdue >= this.usable;
+    return this.overdueCount >= this.usableSlots;
   }
 
   /**
+   * Takes a slot for an email, and waits up to `timeoutMs` for one to become free.
+   *
    * @param bytes size of the attachments
-   * @param patience in ms
    * @returns whether a slot was taken at once or after waiting; undefined if none became free in time
    */
-  async take(place: PlaceInQueue, bytes: number, patience: number): Promise<'at once' | 'waited' | undefined> {
-    if (this.tryTake(bytes)) return 'at once';
+  async take(position: PlaceInQueue, bytes: number, timeoutMs: number): Promise<'at once' | 'waited' | undefined> {
+    if (this.tryAcquire(bytes)) return 'at once';
     return new Promise((resolve) => {
-      const end = (result?: 'waited'): void => {
+      const endWait = (result?: 'waited'): void => {
         clearTimeout(timer);
-        this.waiting.delete(waiter);
+        this.waiters.delete(waiter);
         resolve(result);
       };
-      const waiter = { ...place, bytes, admit: () => end('waited') };
-      const timer = setTimeout(end, patience);
-      this.waiting.add(waiter);
+      const waiter = { ...position, bytes, admit: () => endWait('waited') };
+      const timer = setTimeout(endWait, timeoutMs);
+      this.waiters.add(waiter);
     });
   }
 
   /**
-   * How long to postpone a message that got no slot, in ms. Attachments are loaded again each time, so large ones
-   * return one by one.
+   * Returns how long to postpone an email that got no slot, in ms. Each attempt loads the attachments again, so large
+   * emails are scheduled to return one by one.
    *
-   * @returns undefined if it can come back at once
+   * @returns undefined if the email can come back at once
    */
   delayFor(bytes: number): number | undefined {
-    if (bytes < largeFrom) return undefined;
+    if (bytes < largeEmailBytes) return undefined;
     const now = performance.now();
-    const share = Math.min(1, Math.max(bytes / mostBytes, 1 / this.count));
-    this.lastReturn = Math.min(Math.max(this.lastReturn, now) + (share * this.slowest) / 2, now + longestDelay);
-    return Math.ceil(this.lastReturn - now) + 100;
+    const shareOfCapacity = Math.min(1, Math.max(bytes / maxBytesInFlight, 1 / this.capacity));
+    const spacingMs = (shareOfCapacity * this.slowest) / 2;
+    const nextFreeAt = Math.max(this.lastPostponedDueAt, now) + spacingMs;
+    this.lastPostponedDueAt = Math.min(nextFreeAt, now + maxPostponeMs);
+    return Math.ceil(this.lastPostponedDueAt - now) + 100;
   }
 
-  /** @param took in ms */
-  noteDuration(took: number): void {
-    this.slowest = Math.max(took, 0.9 * this.slowest);
+  /** Updates the estimate of the slowest send with the duration of one that has ended. */
+  noteDuration(durationMs: number): void {
+    this.slowest = Math.max(durationMs, 0.9 * this.slowest);
   }
 
-  /** @param hasSucceeded in time. That shows that the transport has lost the missing messages, and doesn't queue them */
+  /**
+   * Frees a slot, and admits the waiting emails that now fit.
+   *
+   * @param hasSucceeded whether the email succeeded in time. That shows that the transport has lost the unanswered
+   *   emails, and doesn't queue them
+   */
   release(bytes: number, hasSucceeded = false): void {
-    if (hasSucceeded) this.missing.clear();
-    this.sending -= 1;
-    this.bytes -= bytes;
-    const admitNext = (): Waiter | undefined => this.waiting.takeNext((waiter) => this.tryTake(waiter.bytes));
-    for (let waiter = admitNext(); waiter; waiter = admitNext()) waiter.admit();
+    if (hasSucceeded) this.missingAnswers.clear();
+    this.slotsInUse -= 1;
+    this.bytesInFlight -= bytes;
+    const takeNextWaiter = (): SlotWaiter | undefined =>
+      this.waiters.takeNext((waiter) => this.tryAcquire(waiter.bytes));
+    for (let waiter = takeNextWaiter(); waiter; waiter = takeNextWaiter()) waiter.admit();
   }
 
-  /** Releases the slot of an overdue message when `wait` ends. Without an answer by then, it stays out of use. */
+  /** Frees the slot of an overdue email when `wait` ends. Without an answer by then, the slot stays out of use. */
   async releaseAfter(bytes: number, wait: Promise<unknown>, answer: Promise<unknown>): Promise<void> {
-    this.overdue += 1;
-    if (!(await wait)) this.missing.add(answer);
-    this.overdue -= 1;
+    this.overdueCount += 1;
+    const answerInTime = await wait;
+    if (!answerInTime) this.missingAnswers.add(answer);
+    this.overdueCount -= 1;
     this.release(bytes);
     await answer;
-    this.missing.delete(answer);
+    this.missingAnswers.delete(answer);
   }
 
-  /** One slot always remains, to find out whether the transport works again. */
-  private get usable(): number {
-    return Math.max(1, this.count - this.missing.size);
+  /** The capacity minus the unanswered emails. One slot always remains, to find out if the transport works again. */
+  private get usableSlots(): number {
+    return Math.max(1, this.capacity - this.missingAnswers.size);
   }
 
-  private tryTake(bytes: number): boolean {
-    if (this.sending >= this.usable || (bytes > 0 && this.bytes >= mostBytes)) return false;
-    this.sending += 1;
-    this.bytes += bytes;
+  /** Takes a slot if one is free and the limit on attachments allows it. */
+  private tryAcquire(bytes: number): boolean {
+    if (this.slotsInUse >= this.usableSlots) return false;
+    if (bytes > 0 && this.bytesInFlight >= maxBytesInFlight) return false;
+    this.slotsInUse += 1;
+    this.bytesInFlight += bytes;
     return true;
   }
 }

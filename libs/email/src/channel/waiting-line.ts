@@ -1,13 +1,14 @@
 import type { PlaceInQueue } from '../../../queue/src';
 
-/** Emails that wait for the same limit. Their queues take turns, and in each the longest due is first. */
+/** The emails that wait for the same limit. Their queues are served round-robin, and each queue is ordered by due time. */
 export class WaitingLine<Waiter extends PlaceInQueue = PlaceInQueue> {
-  /** In the order of their turns. None is empty. */
+  /** The waiting emails by the name of their queue, in round-robin order. No list is empty. */
   private readonly queues = new Map<string, Waiter[]>();
 
   add(waiter: Waiter): void {
     const queue = this.queues.get(waiter.queue) ?? [];
-    queue.splice(queue.findLastIndex(({ dueAt }) => dueAt <= waiter.dueAt) + 1, 0, waiter);
+    const index = queue.findLastIndex(({ dueAt }) => dueAt <= waiter.dueAt) + 1;
+    queue.splice(index, 0, waiter);
     this.queues.set(waiter.queue, queue);
   }
 
@@ -17,7 +18,7 @@ export class WaitingLine<Waiter extends PlaceInQueue = PlaceInQueue> {
     else this.queues.delete(waiter.queue);
   }
 
-  /** Whether it is among the first `count` of its queue. */
+  /** Whether the waiter is among the first `count` of its queue. */
   isInFront(waiter: Waiter, count: number): boolean {
     return this.queues.get(waiter.queue)!.slice(0, count).includes(waiter);
   }

@@ -3,15 +3,16 @@ import { domainToASCII } from 'node:url';
 import { InvalidEmailError } from '../errors';
 import { oneLine } from './clean';
 
+/** The brand that tells an `EmailAddress` from other strings. It exists only as a type. */
 declare const checked: unique symbol;
 
 /** A single address, checked by {@link emailAddress}. The type survives in payloads, which are stored as JSON. */
 export type EmailAddress = string & { readonly [checked]: 'one address' };
 
-/** RFC 5321, section 4.5.3.1.3: a path has at most 256 octets, including two angle brackets. */
+/** The size limit of an address. RFC 5321, section 4.5.3.1.3, allows 256 octets, including two angle brackets. */
 const longest = 254;
 
-/** Characters before the `@`, without quotes and within them. */
+/** Matches the part of an address before the `@`, unquoted or quoted. */
 const localPart = /^(?:[^\s\p{C}<>()[\]\\"@:,;]+|"[^\p{C}<>\\"@,;]+")$/u;
 
 /**
@@ -25,7 +26,11 @@ export function emailAddress(text: string): EmailAddress {
   return readAddress(text, 'to');
 }
 
-/** @param path the part of the message, for errors */
+/**
+ * Checks a text and returns the address in it, without a display name.
+ *
+ * @param path the part of the message, for errors
+ */
 export const readAddress = (text: unknown, path: string): EmailAddress => readMailbox(text, path).address;
 
 /**
@@ -53,23 +58,24 @@ export function readMailbox(text: unknown, path: string): Sender & { readonly ad
   return { name, address: address as EmailAddress };
 }
 
+/** Splits pasted text into a display name and an address, and says whether the name is really a second address. */
 function split(text: string): Sender & { readonly isList: boolean } {
   const whole = oneLine(text.includes('@') ? text : text.normalize('NFKC')).replace(/[\s,;\p{Cf}]+$/u, '');
   const bracketed =
     /^(?<name>.*)<(?<address>[^<>]*)>$/.exec(whole) ?? /^(?<address>[^()]*)\((?<name>[^()]*)\)$/.exec(whole);
-  const address = (bracketed?.groups!['address'] ?? whole)
+  const address = (bracketed?.groups?.['address'] ?? whole)
     .replaceAll(/\p{Cf}/gu, '')
     .trim()
     .replace(/^mailto:/i, '')
     .replace(/(?<!\.)\.$/, '');
-  const name = bracketed?.groups!['name']!.trim() ?? '';
+  const name = bracketed?.groups?.['name']?.trim() ?? '';
   const quoted = /^"((?:[^"\\]|\\.)*)"$/.exec(name)?.[1]?.replaceAll(/\\(.)/g, '$1');
   // Mail programs repeat the address as its name. Any other address there is a second recipient.
   const isList = quoted === undefined && name.includes('@') && name.replaceAll("'", '') !== address;
   return { name: quoted ?? name, address, isList };
 }
 
-/** A host name, or an IP address in brackets (RFC 5321, section 4.1.3). */
+/** Whether the text after the `@` is a host name, or an IP address in brackets (RFC 5321, section 4.1.3). */
 function isDomain(domain: string): boolean {
   const literal = /^\[(?:IPv6:)?(.*)\]$/i.exec(domain)?.[1];
   if (literal !== undefined) return isIP(literal) !== 0;
@@ -84,16 +90,20 @@ export interface Sender {
   readonly address: string;
 }
 
-/** The domain in its ASCII form: `bücher.example` becomes `xn--bcher-kva.example`. */
+/** Returns the domain of an address in its ASCII form: `bücher.example` becomes `xn--bcher-kva.example`. */
 export function domainOf(address: string): string {
   const domain = address.slice(address.lastIndexOf('@') + 1);
   return domainToASCII(domain) || domain;
 }
 
-/** The address with its domain in ASCII form. Dots that don't separate words need quotes (RFC 5321, section 4.1.2). */
+/**
+ * Returns an address as SMTP needs it: with its domain in ASCII, and with quotes around a local part whose dots don't
+ * separate words (RFC 5321, section 4.1.2).
+ */
 export function encodedAddress(address: string): string {
   const local = address.slice(0, address.lastIndexOf('@'));
-  return `${/^(?!")(?:\.|.*\.\.|.*\.$)/.test(local) ? `"${local}"` : local}@${domainOf(address)}`;
+  const needsQuotes = /^(?!")(?:\.|.*\.\.|.*\.$)/.test(local);
+  return `${needsQuotes ? `"${local}"` : local}@${domainOf(address)}`;
 }
 
 /** Whether the address needs a relay with SMTPUTF8 (RFC 6531). Domains can be encoded as ASCII, local parts can't. */

@@ -16,6 +16,7 @@ import { EmailTemplateError } from '../errors';
 
 export type { TemplateProblem } from './template-walk';
 
+/** The two formats of a kind's template, which are called its halves. */
 const halves = ['text', 'html'] as const;
 
 /**
@@ -58,16 +59,24 @@ export function checkTemplates(
       if (text && html) problems.push(...differences(text, html), ...differences(html, text));
     }
   }
-  return problems.toSorted((a, b) => (a.path === b.path ? a.line - b.line : a.path < b.path ? -1 : 1));
+  return problems.toSorted(compareByPathAndLine);
 }
 
+function compareByPathAndLine(a: TemplateProblem, b: TemplateProblem): number {
+  if (a.path === b.path) return a.line - b.line;
+  return a.path < b.path ? -1 : 1;
+}
+
+/** The syntax tree of each template file that could be parsed. */
 type Parsed = ReadonlyMap<TemplateFile, ParsedTemplate>;
 
+/** The fields that a template file uses, each with the line of its first use. */
 interface UsedFields {
   readonly file: TemplateFile;
   readonly used: ReadonlyMap<string, number>;
 }
 
+/** Checks the text or HTML template of a kind, adds to `problems`, and returns the fields that the template uses. */
 function walkHalf(
   kind: EmailKind,
   file: TemplateFile,
@@ -86,7 +95,10 @@ function walkHalf(
   return { file, used: body.used };
 }
 
-/** A text half begins with its subject and an empty line. Anything between them would become additional headers. */
+/**
+ * Checks that a text template begins with its subject and an empty line. Anything between them would become additional
+ * headers.
+ */
 function headProblems({ path, half, source }: TemplateFile): TemplateProblem[] {
   if (half !== 'text') return [];
   const [first = '', second = ''] = source.split('\n');
@@ -100,7 +112,7 @@ function headProblems({ path, half, source }: TemplateFile): TemplateProblem[] {
   return [{ path, line: 2, rule: 'must be empty: templates can set no header except the subject' }];
 }
 
-/** Fields that one half uses and the other doesn't. */
+/** Reports the fields that the first half of a kind uses and the other half doesn't. */
 const differences = (one: UsedFields, other: UsedFields): TemplateProblem[] =>
   [...one.used]
     .filter(([field]) => !other.used.has(field))
@@ -110,6 +122,7 @@ const differences = (one: UsedFields, other: UsedFields): TemplateProblem[] =>
       rule: `uses the field "${field}", which ${other.file.path} does not use: both must use the same fields`,
     }));
 
+/** Parses each template file, and adds those that are unreadable or invalid to `problems`. */
 function parseAll(files: readonly TemplateFile[], problems: TemplateProblem[]): Parsed {
   const parsed = new Map<TemplateFile, ParsedTemplate>();
   for (const file of files) {
@@ -123,15 +136,20 @@ function parseAll(files: readonly TemplateFile[], problems: TemplateProblem[]): 
   return parsed;
 }
 
+/** Returns the line of a syntax error of Handlebars. */
 function errorLine(error: unknown): number {
   const { lineNumber, message } = error as { lineNumber?: number; message: string };
   return lineNumber ?? Number(/\bline (\d+)/.exec(message)?.[1] ?? 1);
 }
 
-const partsOf = (template: TemplateFile, parsed: Parsed): Parts =>
-  new Map(partsFor([...parsed.keys()], template).map((file) => [file.name, { file, body: parsed.get(file)!.body }]));
+/** Returns the parsed partials that a template can call, by name. */
+function partsOf(template: TemplateFile, parsed: Parsed): Parts {
+  const available = partsFor([...parsed.keys()], template);
+  const partials = [...parsed].filter(([file]) => available.includes(file));
+  return new Map(partials.map(([file, { body }]) => [file.name, { file, body }]));
+}
 
-/** Reports a problem in a partial only once, although several kinds use the partial. */
+/** Whether a problem is in the list already. A problem in a partial is reported once, although several kinds use it. */
 const has = (problems: readonly TemplateProblem[], { path, line, rule }: TemplateProblem): boolean =>
   problems.some((each) => each.path === path && each.line === line && each.rule === rule);
 
@@ -162,8 +180,9 @@ export function loadTemplates(
 export const checkTemplateFolder = (folder: string, kinds: readonly EmailKind[]): string[] =>
   checkTemplates(kinds, filesFor(folder, kinds), shown(folder)).map(inWords);
 
-/** Kinds that render themselves need no folder. */
+/** Reads the template files of a folder. The folder may be missing if all kinds render themselves. */
 const filesFor = (folder: string, kinds: readonly EmailKind[]): TemplateFile[] =>
   kinds.length > 0 && kinds.every(({ render }) => render) && !existsSync(folder) ? [] : readTemplates(folder);
 
+/** Formats a template problem as `path:line: rule`. */
 const inWords = ({ path, line, rule }: TemplateProblem): string => `${path}:${line}: ${rule}`;

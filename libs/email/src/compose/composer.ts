@@ -15,16 +15,20 @@ import {
 } from './read-extras';
 import type { TemplateSet } from './templates';
 
+/** The options of `EmailModule` that composing needs: the kinds, and defaults and limits for each message. */
 interface ComposerSettings {
   readonly kinds?: readonly EmailKind[];
   /** The default language. */
   readonly language?: string;
-  /** In bytes. */
+  /** The size limit of all attachments of a message together, in bytes. */
   readonly attachmentLimit?: number;
   readonly returnPath?: string | undefined;
 }
 
-/** Composes messages. Pure, if the kinds' own `render` functions are: the same delivery and content give the same bytes. */
+/**
+ * Turns the result of `email(…)` into a checked, rendered message. The same delivery and content give the same bytes,
+ * if the kinds' `render` functions are pure.
+ */
 export class Composer {
   constructor(
     private readonly templates: TemplateSet,
@@ -32,38 +36,52 @@ export class Composer {
     private readonly settings: ComposerSettings = {},
   ) {}
 
-  /** @throws InvalidEmailError, also for a kind that renders asynchronously */
+  /**
+   * Composes a message synchronously.
+   *
+   * @throws InvalidEmailError, also for a kind that renders asynchronously
+   */
   compose(message: Email, delivery: Pick<Delivery, 'id'>): Message {
     const body = this.bodyOf(message);
-    if (!('then' in Object(body))) return this.assemble(message, body as RenderedEmail, delivery);
+    const isAsync = 'then' in Object(body);
+    if (!isAsync) return this.assemble(message, body as RenderedEmail, delivery);
     Promise.resolve(body).catch(() => undefined);
     throw new InvalidEmailError('kind', 'renders asynchronously: call render() instead of compose()');
   }
 
-  /** @throws InvalidEmailError; whatever a kind's own `render` throws */
+  /**
+   * Composes a message, and waits for a kind that renders asynchronously.
+   *
+   * @throws InvalidEmailError, or the error of a kind's `render`
+   */
   async render(message: Email, delivery: Pick<Delivery, 'id'>): Promise<Message> {
     return this.assemble(message, await this.bodyOf(message), delivery);
   }
 
+  /** Checks the content, and renders subject, text and HTML with the kind's `render` or its templates. */
   private bodyOf(message: Email): RenderedEmail | Promise<RenderedEmail> {
     const { name, fields } = message.kind;
-    const own = this.settings.kinds?.find((kind) => kind.name === name)?.render;
-    const base = this.templates.get(name);
-    if (!own && !base) throw new InvalidEmailError('kind', `must be one of the kinds in the options; "${name}" is not`);
+    const renderer = this.settings.kinds?.find((kind) => kind.name === name)?.render || this.templates.get(name);
+    if (!renderer) throw new InvalidEmailError('kind', `must be one of the kinds in the options; "${name}" is not`);
     const content = readContent(fields, message.content);
     const language = languageTag(message.language) ?? this.settings.language ?? 'en';
-    if (own) return own(content as never, { language });
-    const closest = fallbacksOf(language).find((tag) => base!.translations?.has(tag) || tag === this.settings.language);
-    const { subject, text, html } = base!.translations?.get(closest!) ?? base!;
+    if (typeof renderer === 'function') return renderer(content as never, { language });
+
+    const { translations } = renderer;
+    const closestTag = fallbacksOf(language).find((tag) => translations?.has(tag) || tag === this.settings.language);
+    const translation = closestTag === undefined ? undefined : translations?.get(closestTag);
+    const { subject, text, html } = translation ?? renderer;
     const view = viewOf(fields, content);
     const brand = this.senderOf(message).name;
     return { subject: subject(view, brand), text: trimmed(text(view, brand)), html: trimmed(html(view, brand)) };
   }
 
+  /** Returns the message's sender, or else the module's. */
   private senderOf({ from }: Email): Sender {
     return from ? readSender(from, 'from') : this.from;
   }
 
+  /** Combines a rendered body with the checked addresses, headers and attachments of its message. */
   private assemble(message: Email, body: RenderedEmail, { id }: Pick<Delivery, 'id'>): Message {
     const { attachments } = message;
     const [replyTo, otherReplyTo] = readMailboxes(message.replyTo, 'replyTo');
@@ -86,7 +104,7 @@ export class Composer {
       text: text.replaceAll('\0', ''),
       html: html.replaceAll('\0', ''),
       ...(attachments && { attachments: readAttachments(attachments, this.settings.attachmentLimit ?? Infinity) }),
-      // The same id on every attempt, so that mail clients can hide duplicates.
+      // Every attempt has the same id, so that mail clients can hide duplicates.
       messageId: `<${id}@${domainOf(from.address)}>`,
       boundary: id,
       headers: readHeaders(message),
@@ -94,7 +112,7 @@ export class Composer {
   }
 }
 
-/** Without the empty lines that Handlebars leaves around a template. */
+/** Removes the empty lines that Handlebars leaves around a template, and ends the text with one line break. */
 const trimmed = (text: string): string => text && `${text.trim()}\n`;
 
 /** A message that is ready to be sent. The `Date` is added at each attempt, since spam filters distrust old dates. */
@@ -110,12 +128,12 @@ export interface Message {
   /** The name is empty if only an address was given. */
   readonly replyTo?: Sender;
   readonly subject: string;
-  /** Empty if a kind's own `render` returns only HTML. */
+  /** The plain text body. It is empty if a kind's `render` returns only HTML. */
   readonly text: string;
-  /** Empty if a kind's own `render` returns only text. */
+  /** The HTML body. It is empty if a kind's `render` returns only text. */
   readonly html: string;
   readonly attachments?: readonly LoadedAttachment[];
-  /** Includes the angle brackets. */
+  /** The `Message-ID` header, including the angle brackets. */
   readonly messageId: string;
   /**
    * The `createdAt` of the delivery, a `Date`, if it was passed to `compose`. Optional and `any`, so that code of every

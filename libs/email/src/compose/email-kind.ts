@@ -8,7 +8,7 @@ import { oneLine, visibleText } from './clean';
 export interface EmailKind<F extends Fields = Fields> {
   readonly name: string;
   readonly fields: F;
-  /** Set if the kind renders itself and has no templates. */
+  /** The function that renders a kind without templates. */
   readonly render?: (content: never, reader: EmailReader) => RenderedEmail | Promise<RenderedEmail>;
   /** The content that the preview shows. */
   readonly example?: Readonly<Record<string, unknown>>;
@@ -96,6 +96,7 @@ export type Field =
   | { readonly is: 'list'; readonly of: Fields }
   | { readonly is: 'optional'; readonly of: Exclude<Field, { is: 'optional' }> };
 
+/** The fields of a message kind or of a list's items, by name. */
 export type Fields = Readonly<Record<string, Field>>;
 
 /** The field types for message kinds. */
@@ -130,6 +131,7 @@ export type ValueOf<F extends Field> = F extends { is: 'optional'; of: infer Inn
         ? number
         : string;
 
+/** The names of the fields that are declared with `field.optional`. */
 type OptionalNames<F extends Fields> = {
   [Name in keyof F]: F[Name] extends { is: 'optional' } ? Name : never;
 }[keyof F];
@@ -139,7 +141,7 @@ export type ValuesOf<F extends Fields> = {
   readonly [Name in Exclude<keyof F, OptionalNames<F>>]: ValueOf<F[Name]>;
 } & { readonly [Name in OptionalNames<F>]?: ValueOf<F[Name]> };
 
-/** Checked and cleaned content. */
+/** The values of a message's fields, after they have been checked and cleaned. */
 type Content = Readonly<Record<string, unknown>>;
 
 /** The data that a template gets. Absent fields are null; prose is a list of paragraphs, each a list of lines. */
@@ -168,15 +170,18 @@ export function readContent(fields: Fields, content: unknown, path = 'content'):
   );
 }
 
+/** Converts checked content to the data that a template gets. */
 export const viewOf = (fields: Fields, content: Content): View =>
   Object.fromEntries(Object.entries(fields).map(([name, kind]) => [name, shownValue(kind, content[name])]));
 
+/** Converts the value of one field to the form that a template gets. */
 function shownValue(kind: Field, value: unknown): unknown {
   if (kind.is === 'optional') return value === undefined || value === null ? null : shownValue(kind.of, value);
   if (kind.is === 'list') return (value as Content[]).map((each) => viewOf(kind.of, each));
   return kind.is === 'prose' ? paragraphsOf(value as string) : value;
 }
 
+/** Checks the value of one field against its type, and cleans it. */
 function readValue(kind: Field, value: unknown, path: string): unknown {
   switch (kind.is) {
     case 'optional':
@@ -201,13 +206,17 @@ function readValue(kind: Field, value: unknown, path: string): unknown {
   }
 }
 
-/** @throws InvalidEmailError unless it is text or a number */
+/**
+ * Returns a text or a number as a string.
+ *
+ * @throws InvalidEmailError for any other value
+ */
 export function readText(value: unknown, path: string): string {
   if (typeof value === 'string' || typeof value === 'bigint' || Number.isFinite(value)) return String(value);
   throw new InvalidEmailError(path, 'must be text');
 }
 
-/** Encodes spaces and the like, as a browser does. Other links stay as they are written. */
+/** Encodes spaces and similar characters in a link, as a browser does. Other links stay as they are written. */
 function encodedLink(value: unknown): unknown {
   try {
     return typeof value === 'string' && /[\s\p{Cc}<>"]/u.test(value) ? new URL(value.trim()).href : value;
@@ -216,7 +225,11 @@ function encodedLink(value: unknown): unknown {
   }
 }
 
-/** @throws InvalidEmailError unless it is an absolute URL with one of the protocols */
+/**
+ * Checks a link and returns it unchanged.
+ *
+ * @throws InvalidEmailError unless it is an absolute URL with one of the protocols
+ */
 export function readLink(value: unknown, path: string, protocols: readonly string[] = ['https:', 'http:']): string {
   // Reject whitespace first: the URL parser drops tabs and line breaks, so the text sent would differ from the URL
   // checked.
@@ -235,10 +248,16 @@ export function readLink(value: unknown, path: string, protocols: readonly strin
 
 /** Splits text into paragraphs at empty lines. */
 function paragraphsOf(text: string): string[][] {
-  const paragraphs: string[][] = [[]];
-  for (const line of text.split(/\r\n|\r|\n/).map((each) => each.trimEnd())) {
-    if (line === '') paragraphs.push([]);
-    else paragraphs.at(-1)!.push(line);
+  let paragraph: string[] = [];
+  const paragraphs = [paragraph];
+  for (const rawLine of text.split(/\r\n|\r|\n/)) {
+    const line = rawLine.trimEnd();
+    if (line === '') {
+      paragraph = [];
+      paragraphs.push(paragraph);
+    } else {
+      paragraph.push(line);
+    }
   }
   return paragraphs.filter((lines) => lines.length > 0);
 }

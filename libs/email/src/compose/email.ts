@@ -27,16 +27,16 @@ export interface EmailExtras {
   /** The envelope sender, which gets the bounces. Default: `returnPath` of the module, or else the sender. */
   readonly returnPath?: string;
   readonly replyTo?: EmailAddress | Sender;
-  /** Recipients of copies. The delivery's outcome is that of `to`: a copy that is rejected permanently is only logged. */
+  /** Recipients of copies. The delivery's outcome is that of `to`: a permanently rejected copy is only logged. */
   readonly cc?: EmailAddress | Sender | readonly (EmailAddress | Sender)[];
-  /** Like `cc`, but not named in the message. */
+  /** Recipients of copies that are not named in the message. */
   readonly bcc?: EmailAddress | Sender | readonly (EmailAddress | Sender)[];
   /**
    * Further headers, such as `In-Reply-To`. Those for addresses, the subject and the structure of the message are
    * refused.
    */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Load them in `message`. Together they must fit into `attachmentLimit`. */
+  /** The files to attach. Load them in `message`. Together they must fit into `attachmentLimit`. */
   readonly attachments?: readonly Attachment[];
 }
 
@@ -46,9 +46,9 @@ export interface Attachment {
   readonly name: string;
   /** The media type, such as `application/pdf`. Default: by the extension of `name`. */
   readonly type?: string;
-  /** Text is sent as UTF-8. */
+  /** The file's bytes, or text that is sent as UTF-8. */
   readonly content: Uint8Array | string;
-  /** Makes it an inline image: `cid: 'logo'` is shown by `<img src="cid:logo">`. */
+  /** Makes the file an inline image: `cid: 'logo'` is shown by `<img src="cid:logo">`. */
   readonly cid?: string;
 }
 
@@ -60,6 +60,6 @@ export const email = <Kind extends EmailKind>(
   extras: EmailExtras = {},
 ): Email => ({ ...extras, kind, content, ...recipientOf(to) });
 
-/** The address is checked when the message is composed. */
+/** Splits a recipient into address and name. The address is checked later, when the message is composed. */
 const recipientOf = (to: EmailAddress | Sender): Pick<Email, 'to' | 'toName'> =>
   typeof to === 'object' && to !== null ? { to: to.address as EmailAddress, toName: to.name } : { to };

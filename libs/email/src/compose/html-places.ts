@@ -20,61 +20,77 @@ export type HtmlPlace =
  */
 const notText =
   /<!-->|<!--(?!\[if [^\]\uE000-\uF8FF]*\]>).*?(?:-->|$)|<(style|script)\b.*?(?:<\/\1\s*>|$)|<\/?[a-z](?:"[^"]*"|'[^']*'|[^"'>])*>?/gis;
+/** Matches a quoted attribute, and captures its name and its double-quoted or single-quoted value. */
 const attribute = /([^\s=<>"']+)\s*=\s*(?:"([^"]*)"|'([^']*)')/g;
 
-/** Each value is replaced with a character of the Unicode private use area. */
+/**
+ * The code of the first placeholder. Each value in a template is replaced with a character of Unicode's private use
+ * area.
+ */
 const firstMark = 0xe000;
+/** Matches the placeholders that stand for values. */
 const marks = /[\uE000-\uF8FF]/g;
 
-/** The HTML of a template, with a mark in place of each value. */
+/** Collects a template's HTML with a placeholder for each value, to find out in which HTML context each value is used. */
 export class HtmlPlaces {
   private html = '';
+  /** How many values have been appended. */
   private values = 0;
-  /** Positions in `html` where a block begins or ends. */
+  /** The positions in `html` where a block begins. */
   private readonly branches = new Set<number>();
 
+  /** Appends literal text of the template. */
   content(text: string): void {
     this.html += text.replaceAll(marks, ' ');
   }
 
-  /** @returns the index of the value */
+  /** Appends the placeholder for a value, and returns the value's index. */
   value(): number {
     this.html += String.fromCharCode(firstMark + this.values);
     this.values += 1;
     return this.values - 1;
   }
 
+  /** Records that a conditional block or a loop begins at the current position. */
   branch(): void {
     this.branches.add(this.html.length);
   }
 
-  /** The context of each value, by index. Call it after the whole template has been read. */
+  /** Returns the HTML context of each value, by index. Call it after the whole template has been read. */
   places(): HtmlPlace[] {
     const places: HtmlPlace[] = Array.from({ length: this.values }, () => ({ is: 'text' }));
     for (const { 0: piece, index: at } of this.html.matchAll(notText)) {
       for (const mark of marksIn(piece)) places[mark] = { is: 'nowhere' };
       if (/^<(?:!--|style\b|script\b)/i.test(piece)) continue;
       const tag = /^<\/?([^\s/>]*)/.exec(piece)![1]!.toLowerCase();
-      for (const { 0: whole, 1: name, 2: double, 3: single, index } of piece.matchAll(attribute)) {
-        const value = (double ?? single)!;
-        const parts = this.partsOf(value, at + index + whole.length - value.length - 1);
+      for (const { 0: whole, 1: name, 2: doubleQuoted, 3: singleQuoted, index } of piece.matchAll(attribute)) {
+        const value = (doubleQuoted ?? singleQuoted)!;
+        const valueStart = at + index + whole.length - value.length - 1;
+        const parts = this.partsOf(value, valueStart);
         for (const mark of marksIn(value)) places[mark] = { is: 'attribute', tag, name: name!.toLowerCase(), ...parts };
       }
     }
     return places;
   }
 
-  /** @param start the position of `value` in `html` */
+  /**
+   * Splits an attribute's value into text and values, and counts the pieces before the first block.
+   *
+   * @param start the position of `value` in `html`
+   */
   private partsOf(value: string, start: number): { pieces: (string | number)[]; certain: number } {
-    const inside = [...this.branches].map((at) => at - start).filter((at) => at >= 0 && at < value.length);
-    const cut = Math.min(value.length, ...inside);
-    const [certain, rest] = [piecesOf(value.slice(0, cut)), piecesOf(value.slice(cut))];
-    return { pieces: [...certain, ...rest], certain: certain.length };
+    const blockOffsets = [...this.branches].map((at) => at - start).filter((at) => at >= 0 && at < value.length);
+    const firstBlockOffset = Math.min(value.length, ...blockOffsets);
+    const alwaysRendered = piecesOf(value.slice(0, firstBlockOffset));
+    const conditional = piecesOf(value.slice(firstBlockOffset));
+    return { pieces: [...alwaysRendered, ...conditional], certain: alwaysRendered.length };
   }
 }
 
+/** Returns the indexes of the values whose placeholders are in the text. */
 const marksIn = (text: string): number[] =>
   Array.from(text.matchAll(marks), ([mark]) => mark.charCodeAt(0) - firstMark);
 
+/** Splits text at its placeholders, into literal text and the indexes of values. */
 const piecesOf = (text: string): (string | number)[] =>
   Array.from(text.matchAll(/[\uE000-\uF8FF]|[^\uE000-\uF8FF]+/g), ([piece]) => marksIn(piece)[0] ?? piece);

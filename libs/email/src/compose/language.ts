@@ -1,4 +1,4 @@
-/** The canonical form of a language tag: `pt_br` and `pt_BR.UTF-8` become `pt-BR`. Undefined for anything else. */
+/** Returns the canonical language tag: `pt_br` and `pt_BR.UTF-8` become `pt-BR`. Undefined if the value is no tag. */
 export function languageTag(value: unknown): string | undefined {
   if (typeof value !== 'string') return undefined;
   const tag = value.trim().replace(/\..*/, '').replaceAll('_', '-');
@@ -9,7 +9,7 @@ export function languageTag(value: unknown): string | undefined {
   }
 }
 
-/** The tags to look for, closest first: `zh-TW` gives `zh-TW`, `zh-Hant` and `zh`. */
+/** Returns the language tags to look for, closest first: `zh-TW` gives `zh-TW`, `zh-Hant` and `zh`. */
 export function fallbacksOf(tag: string | undefined): string[] {
   if (tag === undefined) return [];
   const { language, script, region } = new Intl.Locale(tag).maximize();
@@ -17,6 +17,6 @@ export function fallbacksOf(tag: string | undefined): string[] {
   return [...new Set([tag, ...regional, `${language}-${script}`, language])];
 }
 
-/** `Intl.Locale#getTextInfo` is missing in Node 20. */
+/** Returns a language's writing direction by its script, because `Intl.Locale#getTextInfo` is missing in Node 20. */
 export const directionOf = (tag: string): 'ltr' | 'rtl' =>
   /^(?:Adlm|Arab|Hebr|Nkoo|Rohg|Syrc|Thaa)$/.test(new Intl.Locale(tag).maximize().script ?? '') ? 'rtl' : 'ltr';

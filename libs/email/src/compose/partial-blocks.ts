@@ -3,19 +3,22 @@
 import { parse, Visitor } from 'handlebars';
 
 /*
- * Handlebars renders the block of `{{#> part a=b}}…{{/part}}` in the partial's context, which shifts `../` and can hide fields. The check
- * resolves names where they are written. These two functions make rendering do the same.
+ * Handlebars renders the block of `{{#> part a=b}}…{{/part}}` in the partial's context, which shifts `../` and can hide
+ * fields. The template check resolves names where they are written. The two functions here make rendering do the same.
  */
 
+/** The options that Handlebars passes when it calls a partial: the named arguments and the block. */
 interface PartialCall {
   readonly hash?: Readonly<Record<string, unknown>>;
   readonly fn?: (context: unknown, options: unknown) => string;
 }
 
+/** The part of Handlebars' runtime that calls partials. */
 interface Runtime {
   invokePartial(partial: unknown, context: unknown, call: PartialCall): unknown;
 }
 
+/** Adds the hidden arguments `$caller` and `$argument` to each call of a partial with a block. */
 class CallerVisitor extends Visitor {
   override PartialBlockStatement(statement: hbs.AST.PartialBlockStatement): void {
     const { hash } = parse('{{> part $caller=this $argument=this}}').body[0] as hbs.AST.PartialStatement;
@@ -31,7 +34,7 @@ export function withCallers(program: hbs.AST.Program): hbs.AST.Program {
   return program;
 }
 
-/** Makes an instance of Handlebars render blocks in that context. */
+/** Makes an instance of Handlebars render a partial's block in the context of its caller. */
 export function bindBlocks<Instance extends { readonly VM: object }>(handlebars: Instance): Instance {
   const runtime = handlebars.VM as Runtime;
   const invokePartial: Runtime['invokePartial'] = (partial, context, call) => {

@@ -5,33 +5,39 @@ import { oneLine } from './clean';
 import type { Attachment, Email } from './email';
 import { readLink, readText } from './email-kind';
 
-/** Resend, Postmark and Amazon SES take no more. */
+/** The limit for `to`, `cc` and `bcc` together. Resend, Postmark and Amazon SES take no more. */
 const mostRecipients = 50;
-/** Headers that name senders or recipients, or that the structure of the message depends on. */
+/**
+ * Matches the headers that a message may not set: those that name senders or recipients, or that its structure depends
+ * on.
+ */
 const reserved =
   /^(?:from|sender|to|cc|bcc|reply-to|return-path|resent-.*|subject|date|message-id|mime-version|content-(?!language$).*|dkim-signature)$/i;
+/** Matches a media type with its well-formed parameters, such as `text/csv; charset=utf-8`. */
 const mediaType = /^[\w.+-]+\/[\w.+-]+(?:; ?[\w-]+=(?:[\w.+-]+|"[\w .+-]*"(?=;|$)))*(?=\s*;|$)/;
 
-/** One line, which may be empty. */
+/** Converts a value to one trimmed line for a header. The line may be empty. */
 export const headerValue = (path: string, value: unknown): string => oneLine(readText(value ?? '', path)).trim();
 
+/** Checks and cleans a `{ name, address }`. */
 export function readSender(value: unknown, path: string): Sender {
   const { name, address } = Object(value) as Partial<Sender>;
   if (address === undefined) throw new InvalidEmailError(path, 'must be { name, address }');
   return { name: headerValue(`${path}.name`, name), address: readAddress(address, `${path}.address`) };
 }
 
-/** Reads an address, `{ name, address }`, or a list of them. Empty ones are left out, as from an optional form field. */
+/** Reads an address, `{ name, address }`, or a list of them. It skips empty ones, as from an optional form field. */
 export function readMailboxes(value: unknown, path: string): Sender[] {
   return [value].flat().flatMap((each: unknown, index) => {
-    const place = Array.isArray(value) ? `${path}[${index}]` : path;
+    const itemPath = Array.isArray(value) ? `${path}[${index}]` : path;
     const isNamed = typeof each === 'object' && each !== null && 'address' in each;
     const address = (isNamed ? each.address : each) ?? '';
     if (typeof address === 'string' && address.trim() === '') return [];
-    return isNamed ? readSender(each, place) : readMailbox(each, place);
+    return isNamed ? readSender(each, itemPath) : readMailbox(each, itemPath);
   });
 }
 
+/** The checked addresses of a message, and the display names by address. */
 interface Recipients {
   readonly to: string;
   readonly cc?: string[];
@@ -39,15 +45,19 @@ interface Recipients {
   readonly names?: Record<string, string>;
 }
 
-/** Copies leave out addresses that get the message already. */
+/** Checks `to`, `cc` and `bcc`, and leaves out copies to addresses that get the message already. */
 export function readRecipients(message: Email): Recipients {
   const to = { address: readAddress(message.to, 'to'), name: headerValue('to.name', message.toName) };
   const seen = new Set([to.address.toLowerCase()]);
-  const [cc = [], bcc = []] = (['cc', 'bcc'] as const).map((path) =>
-    readMailboxes([message[path]].flat(), path).filter(
-      ({ address }) => !seen.has(address.toLowerCase()) && seen.add(address.toLowerCase()),
-    ),
-  );
+  const readCopies = (path: 'cc' | 'bcc'): Sender[] =>
+    readMailboxes([message[path]].flat(), path).filter(({ address }) => {
+      const key = address.toLowerCase();
+      if (seen.has(key)) return false;
+      seen.add(key);
+      return true;
+    });
+  const cc = readCopies('cc');
+  const bcc = readCopies('bcc');
   if (seen.size > mostRecipients) {
     throw new InvalidEmailError('cc', `and bcc must have at most ${mostRecipients - 1} addresses together`);
   }
@@ -60,7 +70,7 @@ export function readRecipients(message: Email): Recipients {
   };
 }
 
-/** The message's own headers replace the default ones of the same name. */
+/** Checks a message's custom headers and adds the default ones. A custom header replaces a default of the same name. */
 export function readHeaders({ headers, unsubscribe }: Email): Record<string, string> {
   const own = Object.entries(headers ?? {}).flatMap(([name, value]): [string, string][] => {
     if (!/^[A-Za-z][\w.-]{0,75}$/.test(name)) {
@@ -70,13 +80,16 @@ export function readHeaders({ headers, unsubscribe }: Email): Record<string, str
     const line = headerValue(`headers.${name}`, value);
     return line === '' ? [] : [[name, line]];
   });
-  // RFC 3834: prevents out-of-office replies.
+  // `Auto-Submitted` prevents out-of-office replies (RFC 3834).
   const defaults = { 'Auto-Submitted': 'auto-generated', ...unsubscribeHeaders(unsubscribe) };
   const byName = new Map([...Object.entries(defaults), ...own].map((header) => [header[0].toLowerCase(), header]));
   return Object.fromEntries(byName.values());
 }
 
-/** RFC 8058 requires a single HTTPS URI and exactly this value of `List-Unsubscribe-Post`. */
+/**
+ * Returns the headers for one-click unsubscribing. RFC 8058 requires a single HTTPS URI and exactly this value of
+ * `List-Unsubscribe-Post`.
+ */
 const unsubscribeHeaders = (link: string | undefined): Record<string, string> =>
   link === undefined
     ? {}
@@ -85,7 +98,7 @@ const unsubscribeHeaders = (link: string | undefined): Record<string, string> =>
         'List-Unsubscribe-Post': 'List-Unsubscribe=One-Click',
       };
 
-/** Other characters would turn a header into encoded words, which are no URL. */
+/** Encodes a URL as ASCII. Other characters would turn its header into encoded words, which are not a URL. */
 const inAscii = (link: string): string => (/\P{ASCII}/u.test(link) ? new URL(link).href : link);
 
 /** Restores a `Buffer` that was stored in a payload, as JSON. Returns other values as they are. */
@@ -97,14 +110,19 @@ export function restoredBuffer(value: unknown): unknown {
 /** A checked attachment. */
 export type LoadedAttachment = Attachment & {
   readonly content: Buffer;
-  /** Set if the content was given as text with other characters than ASCII. */
+  /** The charset, if the content was given as text that isn't ASCII. */
   readonly charset?: 'utf-8';
 };
 
+/** Returns the total size of attachments in bytes. */
 export const sizeOf = (attachments: readonly LoadedAttachment[] = []): number =>
   attachments.reduce((sum, { content }) => sum + content.length, 0);
 
-/** @param limit of all together, in bytes */
+/**
+ * Checks a message's attachments and converts their contents to buffers.
+ *
+ * @param limit the size limit of all attachments together, in bytes
+ */
 export function readAttachments(given: unknown, limit: number): LoadedAttachment[] {
   if (!Array.isArray(given)) throw new InvalidEmailError('attachments', 'must be a list');
   const attachments = given.map((each, index) => readAttachment(Object(each) as Attachment, `attachments[${index}]`));
@@ -118,6 +136,7 @@ export function readAttachments(given: unknown, limit: number): LoadedAttachment
   );
 }
 
+/** Checks one attachment and converts its content to a buffer. */
 function readAttachment({ name, type: given, content: stored, cid }: Attachment, path: string): LoadedAttachment {
   const content = restoredBuffer(stored);
   // The type of an upload comes from a browser. Without a usable one, the extension decides.

@@ -4,6 +4,7 @@ import { EmailTemplateError } from '../errors';
 import { languageTag } from './language';
 import type { TemplateFile } from './templates';
 
+/** Matches `<name>[.<language>].<text|html>.hbs`, and captures those three parts. */
 const named = /^([a-z][a-z0-9-]*)(?:\.([\w-]+))?\.(text|html)\.hbs$/;
 
 /**
@@ -24,9 +25,11 @@ export function readTemplates(folder: string): TemplateFile[] {
   return [...read(folder, 'kind'), ...parts, ...read(packageParts(), 'part').filter(missing)];
 }
 
+/** Whether two files have the same name, format and language. */
 const isSame = (one: TemplateFile, other: TemplateFile): boolean =>
   one.name === other.name && one.half === other.half && one.language === other.language;
 
+/** Reads the `.hbs` files directly in a folder, as templates of kinds or as partials. */
 function read(folder: string, role: TemplateFile['role']): TemplateFile[] {
   const files: TemplateFile[] = [];
   for (const file of readdirSync(folder).toSorted()) {
@@ -62,17 +65,22 @@ function decode(bytes: Buffer): Pick<TemplateFile, 'source' | 'unreadable'> {
   );
 }
 
+/** Returns the content of a template file whose encoding isn't supported. */
 const refused = (cause: string): Pick<TemplateFile, 'source' | 'unreadable'> => ({
   source: '',
   unreadable: `${cause}: save it as UTF-8`,
 });
 
-/** Relative to the working directory. */
+/** Returns a path as error messages show it: relative to the working directory. */
 export const shown = (path: string): string => relative(process.cwd(), path) || '.';
 
+/** Where this package keeps its built-in partials, relative to its root. */
 const within = join('templates', 'email', 'parts');
 
-/** Searches the folders above this file, since sources, builds and the installed package have different depths. */
+/**
+ * Finds the folder of this package's built-in partials. It searches the folders above this file, since sources, builds
+ * and the installed package have different depths.
+ */
 function packageParts(): string {
   for (let above = __dirname; ; above = dirname(above)) {
     if (existsSync(join(above, within, 'layout.html.hbs'))) return join(above, within);

@@ -12,9 +12,9 @@ type Shape =
 /** A value that a template refers to, and the field that it comes from, if any. */
 interface Value {
   readonly shape: Shape;
-  /** `link`, or `items[].name` for a field of list items. */
+  /** The path of the field: `link`, or `items[].name` for a field of list items. */
   readonly path?: string | undefined;
-  /** The one attribute that it may fill besides those for plain text. */
+  /** The one attribute that the value may fill, besides those for plain text. */
   readonly attribute?: string;
 }
 
@@ -25,6 +25,7 @@ interface Scope {
   readonly parent?: Scope | undefined;
 }
 
+/** Creates the scope in which `this` is the given value, and its fields are available by name. */
 export const scopeOf = (self: Value, parent?: Scope): Scope => ({
   self,
   parent,
@@ -38,12 +39,13 @@ export const scopeOf = (self: Value, parent?: Scope): Scope => ({
   ),
 });
 
-/** An item of a list. */
+/** Returns the value that stands for an item of a list. */
 const itemOf = ({ path }: Value, shape: Shape): Value => ({
   shape,
   path: path === undefined ? undefined : `${path}[]`,
 });
 
+/** Returns how a template may use a field of this type. */
 function shapeOf(field: Field): Shape {
   switch (field.is) {
     case 'optional':
@@ -69,6 +71,7 @@ export interface TemplateProblem {
 /** Parsed partials by name. */
 export type Parts = ReadonlyMap<string, { readonly file: TemplateFile; readonly body: hbs.AST.Program }>;
 
+/** A call of a partial in a template, with or without a block. */
 type PartCall = hbs.AST.PartialStatement | hbs.AST.PartialBlockStatement;
 
 /** Attributes that contain plain text. Other attributes may load or execute their value. */
@@ -81,19 +84,22 @@ const variables = new Map<string, Value>([
   ...['english', 'first', 'last', 'index'].map((name): [string, Value] => [name, { shape: { is: 'flag' } }]),
 ]);
 
-/** Reads one half of a kind with its partials. Collects the used fields and the problems. */
+/** Checks the text or HTML template of a kind, with its partials. It collects the used fields and the problems. */
 export class TemplateWalk {
   readonly problems: TemplateProblem[] = [];
   /** The line where each field is first used, by path. */
   readonly used = new Map<string, number>();
+  /** The template that is being checked, followed by the partials that it is currently inside. */
   private readonly open: TemplateFile[] = [];
+  /** The line of the outermost template that calls the current partial. */
   private line = 1;
   private html = new HtmlPlaces();
+  /** The values and partials that the current file outputs, by the index of their placeholder. */
   private printed: { readonly value: Value | undefined; readonly line: number }[] = [];
 
   constructor(private readonly parts: Parts) {}
 
-  /** Walks a whole template with the given scope. */
+  /** Checks a whole template or partial in the given scope. */
   file(file: TemplateFile, body: hbs.AST.Program, scope: Scope): void {
     const { html, printed } = this;
     this.html = new HtmlPlaces();
@@ -106,7 +112,7 @@ export class TemplateWalk {
     this.printed = printed;
   }
 
-  /** Walks the subject, which is a single header line: only single-line values are allowed. */
+  /** Checks the subject, which is a single header line, so that only single-line values are allowed. */
   subject(file: TemplateFile, body: hbs.AST.Program, scope: Scope): void {
     this.open.push(file);
     for (const statement of body.body) {
@@ -119,12 +125,14 @@ export class TemplateWalk {
     this.open.pop();
   }
 
+  /** Checks each statement of a template or of a block's body. */
   private program(program: hbs.AST.Program | undefined, scope: Scope): void {
     if (!program) return;
     if (program.blockParams?.length) this.problem(lineOf(program), 'block parameters (`as |x|`) are not available');
     for (const statement of program.body) this.statement(statement, scope);
   }
 
+  /** Checks one statement of a template, according to its type. */
   private statement(statement: hbs.AST.Statement, scope: Scope): void {
     switch (statement.type) {
       case 'ContentStatement':
@@ -144,6 +152,7 @@ export class TemplateWalk {
     }
   }
 
+  /** Checks a `{{…}}`, and returns the value that it outputs. */
   private mustache(statement: hbs.AST.MustacheStatement, scope: Scope): Value | undefined {
     const line = lineOf(statement);
     if (!statement.escaped) {
@@ -156,11 +165,12 @@ export class TemplateWalk {
     return this.resolve(statement.path, scope);
   }
 
-  /** Records the value or partial at the current position. */
+  /** Records that a value or a partial is output at the current position of the HTML. */
   private stands(value: Value | undefined, line: number): void {
     this.printed[this.html.value()] = { value, line };
   }
 
+  /** Records that a value is output, and reports one that can't be: a flag or a list. */
   private print(value: Value | undefined, line: number): void {
     this.stands(value, line);
     if (value && value.shape.is !== 'text' && value.shape.is !== 'link') {
@@ -168,13 +178,15 @@ export class TemplateWalk {
     }
   }
 
+  /** Checks an `{{#if}}`, `{{#unless}}` or `{{#each}}` block, with both of its branches. */
   private block(block: hbs.AST.BlockStatement, scope: Scope): void {
     const helper = block.path.original;
     const line = lineOf(block);
-    if (!['if', 'unless', 'each'].includes(helper) || block.params.length !== 1 || block.hash) {
+    const [argument, extraArgument] = block.params;
+    if (!['if', 'unless', 'each'].includes(helper) || !argument || extraArgument || block.hash) {
       return this.problem(line, 'the blocks are {{#if field}}, {{#unless field}} and {{#each field}}');
     }
-    const value = this.resolve(block.params[0]!, scope);
+    const value = this.resolve(argument, scope);
     this.html.branch();
     if (helper !== 'each') this.program(block.program, scope);
     else if (value?.shape.is === 'each') this.program(block.program, scopeOf(itemOf(value, value.shape.of), scope));
@@ -182,6 +194,7 @@ export class TemplateWalk {
     this.program(block.inverse, scope);
   }
 
+  /** Checks a call of a partial: the partial itself, and the block that is passed to it. */
   private part(statement: PartCall, scope: Scope): void {
     const line = lineOf(statement);
     const name = (statement.name as hbs.AST.PathExpression).original;
@@ -193,6 +206,7 @@ export class TemplateWalk {
     this.program(statement.program, scope);
   }
 
+  /** Checks the body of a partial, unless the partial is missing or recursive. */
   private enter(name: string, line: number, scope: Scope): void {
     const part = this.parts.get(name);
     if (!part) return this.problem(line, `there is no part "${name}" for this format`);
@@ -205,8 +219,8 @@ export class TemplateWalk {
   }
 
   /**
-   * The scope of a partial: only the arguments that it is passed. An argument counts as used only if the partial uses
-   * it.
+   * Returns the scope of a partial, which has only the arguments that it is passed. An argument counts as used only if
+   * the partial uses it.
    */
   private passed({ params, hash }: PartCall, scope: Scope): Scope {
     const [param] = params;
@@ -219,13 +233,14 @@ export class TemplateWalk {
     return { ...inner, names: new Map([...inner.names, ...names]) };
   }
 
+  /** Looks up the value of an expression, and records its field as used. */
   private resolve(expression: hbs.AST.Expression, scope: Scope): Value | undefined {
     const value = this.find(expression, scope);
     if (value) this.use(value, lineOf(expression));
     return value;
   }
 
-  /** @returns undefined after reporting a problem */
+  /** Looks up the value of an expression. If there is none, it reports a problem and returns undefined. */
   private find(expression: hbs.AST.Expression, scope: Scope): Value | undefined {
     if (expression.type === 'StringLiteral') return literalOf((expression as hbs.AST.StringLiteral).value);
     if (expression.type === 'NumberLiteral') return { shape: { is: 'text' } };
@@ -239,22 +254,28 @@ export class TemplateWalk {
       const rule = `${original} is not available; use @brand, @language, @direction, @english, @first, @last or @index`;
       return variables.get(parts.join('.')) ?? this.unknown(expression, rule);
     }
-    let place: Scope | undefined = scope;
-    for (let up = depth; up > 0; up -= 1) place = place?.parent;
-    const value = parts.length === 0 ? place?.self : parts.length === 1 ? place?.names.get(parts[0]!) : undefined;
-    return value ?? this.unknown(expression, `there is no field "${original}"${known(place)}`);
+    let targetScope: Scope | undefined = scope;
+    for (let levelsUp = depth; levelsUp > 0; levelsUp -= 1) targetScope = targetScope?.parent;
+    const [name] = parts;
+    const value = name === undefined ? targetScope?.self : targetScope?.names.get(name);
+    // Nested paths such as `a.b` are not supported.
+    if (value && parts.length <= 1) return value;
+    return this.unknown(expression, `there is no field "${original}"${known(targetScope)}`);
   }
 
+  /** Records the line in which a value's field is first used. */
   private use({ path }: Value, line: number): void {
     if (path === undefined || this.used.has(path)) return;
     this.used.set(path, this.open.length > 1 ? this.line : line);
   }
 
+  /** Reports an expression that names no available value. */
   private unknown(expression: hbs.AST.Expression, rule: string): undefined {
     this.problem(lineOf(expression), rule);
     return undefined;
   }
 
+  /** Reports a value that is output in an HTML context where escaping doesn't protect it. */
   private checkPlace(place: HtmlPlace, index: number): void {
     const { value, line } = this.printed[index]!;
     if (place.is === 'text') return;
@@ -282,9 +303,11 @@ export class TemplateWalk {
   private hasFixedTarget({ pieces, certain }: Attribute): boolean {
     const [first, second] = pieces.slice(0, certain);
     if (typeof first === 'string') return /^(?:https?:\/\/[^\s/?#]+[/?#]|(?:mailto|tel|sms|cid):|#)/i.test(first);
-    return first !== undefined && this.printed[first]!.value?.shape.is === 'link' && /^[/?#]/.test(String(second));
+    const beginsWithLink = first !== undefined && this.printed[first]?.value?.shape.is === 'link';
+    return beginsWithLink && /^[/?#]/.test(String(second));
   }
 
+  /** Reports a problem in the current file, unless it is reported already. */
   private problem(line: number, rule: string): void {
     const { path } = this.open.at(-1)!;
     if (this.problems.some((each) => each.path === path && each.line === line && each.rule === rule)) return;
@@ -292,9 +315,13 @@ export class TemplateWalk {
   }
 }
 
+/** The context of a value inside a quoted HTML attribute. */
 type Attribute = Extract<HtmlPlace, { is: 'attribute' }>;
 
-/** Links, and images, also in Outlook's VML. Other tags would run or embed what `src` names. */
+/**
+ * Whether an attribute is the URL of a link or an image, also in Outlook's VML. Other tags would run or embed the
+ * target of `src`.
+ */
 const holdsUrl = ({ tag, name }: Attribute): boolean =>
   name === 'href' || name === 'background' || (name === 'src' && /^(?:img|v:\w+)$/.test(tag));
 
@@ -303,10 +330,15 @@ const isMustache = (statement: hbs.AST.Statement): statement is hbs.AST.Mustache
 
 const lineOf = ({ loc }: hbs.AST.Node): number => loc.start.line;
 
+/** Names a value in an error message. */
 const nameOf = ({ path }: Value): string => (path === undefined ? 'this value' : `"${path}"`);
 
-/** A literal text passed to a partial. It is fixed, so a URL is also allowed in a `href`. */
+/**
+ * Returns the value for a string literal that is passed to a partial. It is fixed, so a URL is also allowed in a
+ * `href`.
+ */
 const literalOf = (text: string): Value => ({ shape: { is: /^https?:\/\//.test(text) ? 'link' : 'text' } });
 
+/** Returns the end of the error about an unknown field, which lists the fields that are in scope. */
 const known = (scope: Scope | undefined): string =>
   scope && scope.names.size > 0 ? `; known fields: ${[...scope.names.keys()].join(', ')}` : ' here';

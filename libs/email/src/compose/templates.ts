@@ -5,7 +5,7 @@ import type { EmailKind, View } from './email-kind';
 import { bindBlocks, withCallers } from './partial-blocks';
 import { directionOf, fallbacksOf } from './language';
 
-/** A template file. */
+/** A Handlebars file that has been read from the templates folder. */
 export interface TemplateFile {
   /** The path as shown in error messages. */
   readonly path: string;
@@ -13,15 +13,16 @@ export interface TemplateFile {
   readonly half: 'text' | 'html';
   /** The template of a message kind, or a partial shared by several. */
   readonly role: 'kind' | 'part';
-  /** The tag in its name; undefined for the default language. */
+  /** The language tag in the file's name, or undefined for the default language. */
   readonly language?: string | undefined;
   readonly source: string;
   /** Why the file could not be read as text. */
   readonly unreadable?: string;
 }
 
+/** The syntax trees of a template file. */
 export interface ParsedTemplate {
-  /** Only for text halves: the text after `Subject:` in the first line. */
+  /** The text after `Subject:` in the first line. Only the text template of a kind has one. */
   readonly subject: hbs.AST.Program | undefined;
   readonly body: hbs.AST.Program;
 }
@@ -41,7 +42,11 @@ export function parseTemplate({ role, half, source }: TemplateFile): ParsedTempl
   return { subject: parse(first.replace(subjectMark, '')), body: parse(['', ...rest].join('\n')) };
 }
 
-/** @param brand the sender's name, `@brand` in templates. Default: that of the module */
+/**
+ * A compiled template or subject.
+ *
+ * @param brand the sender's name, `@brand` in templates. Default: that of the module
+ */
 type Render = (view: View, brand?: string) => string;
 
 /** The compiled halves and subject of a kind. */
@@ -49,14 +54,17 @@ export interface Rendering {
   readonly subject: Render;
   readonly text: Render;
   readonly html: Render;
-  /** By language tag. */
+  /** The kind's templates in other languages, by language tag. */
   readonly translations?: ReadonlyMap<string, Rendering>;
 }
 
-/** By the name of the kind. */
+/** The compiled templates of all kinds, by the name of the kind. */
 export type TemplateSet = ReadonlyMap<string, Rendering>;
 
-// Allow only what `checkTemplates` can check. Unknown helpers would otherwise be treated as fields.
+/**
+ * Options for Handlebars that allow only what `checkTemplates` can check. Unknown helpers would otherwise be treated as
+ * fields.
+ */
 const strictly = {
   strict: true,
   knownHelpersOnly: true,
@@ -64,12 +72,15 @@ const strictly = {
   preventIndent: true,
 };
 
-/** The languages in which a kind has a template of their own. */
+/** Returns the languages into which a kind's templates are translated. */
 export const languagesOf = ({ name }: EmailKind, files: readonly TemplateFile[]): string[] => [
   ...new Set(files.flatMap((file) => (file.role === 'kind' && file.name === name ? (file.language ?? []) : []))),
 ];
 
-/** The partials for a template: of each name, the one in the closest language, or else the one without a language. */
+/**
+ * Returns the partials for a template. For each name, it picks the closest language, or else the file without a
+ * language.
+ */
 export function partsFor(files: readonly TemplateFile[], { half, language }: TemplateFile): TemplateFile[] {
   const parts = [undefined, ...fallbacksOf(language).toReversed()].flatMap((each) =>
     files.filter((file) => file.role === 'part' && file.half === half && file.language === each),
@@ -113,7 +124,10 @@ export function compileTemplates(
   );
 }
 
-/** Each template has its own Handlebars instance: its partials depend on its language, and only HTML is escaped. */
+/**
+ * Compiles the subject or the body of a template file. Each gets a separate Handlebars instance, because its partials
+ * depend on its language, and only HTML is escaped.
+ */
 function compiled(
   file: TemplateFile,
   part: keyof ParsedTemplate,

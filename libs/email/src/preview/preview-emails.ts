@@ -45,6 +45,7 @@ export async function previewEmails(options: EmailPreviewOptions): Promise<strin
   return path;
 }
 
+/** Returns a message's HTML with each `cid:` reference replaced by a data URL, so that a browser shows the images. */
 const withImages = ({ html, attachments = [] }: Message): string =>
   html.replaceAll(/cid:([\w.@-]+)/g, (reference, cid) => {
     const image = attachments.find((each) => each.cid === cid);
@@ -52,9 +53,11 @@ const withImages = ({ html, attachments = [] }: Message): string =>
     return `data:${image.type ?? `image/${extname(image.name).slice(1)}`};base64,${image.content.toString('base64')}`;
   });
 
+/** Makes up content for a kind that has no `example`. */
 const placeholders = (fields: Fields): Record<string, unknown> =>
   Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, placeholder(name, field)]));
 
+/** Makes up a value for one field in the preview. */
 function placeholder(name: string, field: Field): unknown {
   switch (field.is) {
     case 'optional':

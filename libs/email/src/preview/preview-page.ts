@@ -1,13 +1,14 @@
 import { escapeExpression as escaped } from 'handlebars';
 import type { Message } from '../compose/composer';
 
-/** A kind in one language. */
+/** The example message of one kind in one language, for the preview page. */
 export interface Preview {
   readonly kind: string;
   readonly language: string;
   readonly message: Message;
 }
 
+/** The CSS of the preview page. */
 const style = `
 :root { color-scheme: light dark; font: 15px/1.5 system-ui, sans-serif; }
 body { margin: 0; display: grid; grid-template-columns: 14rem minmax(0, 1fr); }
@@ -24,9 +25,12 @@ iframe { background: white; }
 pre { padding: 1rem; overflow: auto; white-space: pre-wrap; overflow-wrap: anywhere; font-size: 13px; }
 @media (max-width: 60rem) { body, .halves { display: block; } nav { position: static; } section { padding: 1rem; } }`;
 
+/** Returns the HTML id of a preview's section, which the navigation links to. */
 const idOf = ({ kind, language }: Preview): string => escaped(`${kind}.${language}`);
+/** Returns the escaped heading of a preview's section. */
 const titleOf = ({ kind, language }: Preview): string => escaped(`${kind} (${language})`);
 
+/** Renders one preview: its sender and subject, and its HTML next to its text. */
 function section(preview: Preview): string {
   const { from, subject, html, text } = preview.message;
   const frame = `<iframe sandbox title="${titleOf(preview)}" srcdoc="${escaped(html)}"></iframe>`;
@@ -40,7 +44,7 @@ function section(preview: Preview): string {
 </section>`;
 }
 
-/** A page without scripts that shows each message in a sandboxed frame, next to its text. */
+/** Renders a page without scripts that shows each message in a sandboxed frame, next to its text. */
 export const previewPage = (previews: readonly Preview[]): string => `<!DOCTYPE html>
 <html lang="en">
 <head>

@@ -8,20 +8,22 @@ import { EmailOptionsError, InvalidEmailError } from '../errors';
 /** A checked option of `sendMail` that holds addresses. */
 interface Checked {
   /**
-   * For the mailer. It is what was given unless that needed cleaning, because API transports pass text on as it is
-   * written.
+   * The value to pass to the mailer. It is the original one unless that needed cleaning, because API transports pass
+   * text on as it is written.
    */
   readonly value: unknown;
   readonly addresses: readonly string[];
 }
 
+/** An address or a group of addresses, as nodemailer's parser returns it. */
 interface Parsed extends Partial<Sender> {
   readonly group?: readonly Parsed[];
 }
 
-/** Longer text is not parsed. */
+/** The length up to which the text of an address option is parsed. */
 const longest = 1_016;
 
+/** Loads nodemailer's address parser, which is an optional dependency. */
 function loadParser(): (text: string) => Parsed[] {
   try {
     return require('nodemailer/lib/addressparser') as (text: string) => Parsed[];
@@ -32,11 +34,13 @@ function loadParser(): (text: string) => Parsed[] {
   }
 }
 
+/** Parses a list of addresses as nodemailer does. */
 const parse = (text: string): Parsed[] => loadParser()(text);
 
+/** Replaces each group of addresses with its members. */
 const members = (parsed: readonly Parsed[]): Parsed[] => parsed.flatMap((each) => each.group ?? each);
 
-/** The addresses that nodemailer finds in an option, without a check. */
+/** Returns the addresses that nodemailer finds in an option, without checking them. */
 export const addressesIn = (value: unknown): string[] =>
   [value]
     .flat(Infinity)
@@ -70,6 +74,7 @@ export function checkAddresses(value: unknown, path: string): Checked {
   }
 }
 
+/** Checks a `{ name, address }`, and keeps the original object unless it needs cleaning. */
 function checkObject(given: Sender, path: string): Checked {
   const read = readSender(given, path);
   const isClean = read.address === given.address && read.name === readText(given.name ?? '', path).trim();
@@ -77,8 +82,8 @@ function checkObject(given: Sender, path: string): Checked {
 }
 
 /**
- * Undefined unless nodemailer reads the text as one valid address, or as an empty group such as
- * `undisclosed-recipients:;`.
+ * Accepts text unchanged if nodemailer reads it as one valid address, or as an empty group such as
+ * `undisclosed-recipients:;`. Returns undefined for other text.
  */
 function asWritten(text: string, path: string): Checked | undefined {
   if (text.length > longest || text !== oneLine(text) || /mailto:/i.test(text)) return undefined;
@@ -95,6 +100,7 @@ function asWritten(text: string, path: string): Checked | undefined {
   return isDoubtful && /^(?:to|cc|bcc)/.test(path) ? undefined : { value: text, addresses: [first.address] };
 }
 
+/** Extracts the name and address from pasted text, and writes them in a form that nodemailer reads correctly. */
 function cleaned(text: string, path: string): Checked {
   // A sender often comes from an environment variable, and Docker passes the quotes around its value on.
   const unquoted = path === 'from' ? text.replace(/^(["'])(.*@[^"']*)\1$/, '$2') : text;
@@ -102,6 +108,7 @@ function cleaned(text: string, path: string): Checked {
   return { value: name ? `"${name.replaceAll(/["\\]/g, '\\$&')}" <${address}>` : address, addresses: [address] };
 }
 
+/** Whether an address is valid without any cleaning. */
 function isValid(address: string): boolean {
   try {
     return readAddress(address, 'to') === address;

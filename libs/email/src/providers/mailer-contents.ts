@@ -12,17 +12,22 @@ const withContent = ['text', 'html', 'watchHtml', 'amp', 'raw', 'icalEvent', 'al
 
 const isStream = (value: unknown): value is Readable => typeof (value as Readable | null)?.pipe === 'function';
 
-/** The bodies and attachments in the options of `sendMail`. */
+/**
+ * Inspects the bodies and attachments in the options of `sendMail`: it checks their types, measures them, and tracks
+ * their streams.
+ */
 export class MailerContents {
-  /** Those options, with the buffers that a payload has turned into JSON restored. */
+  /** The options that hold content. Buffers that a payload has turned into JSON are restored. */
   readonly options: MailerOptions;
   /** The size of the attachments that are in memory. */
   bytes = 0;
   /** The error of a stream. nodemailer may wait forever for one that has failed before it was handed over. */
   streamError: unknown;
+  /** The path of the first content that has an unsupported type, such as `attachments[0].content`. */
   private invalid: string | undefined;
+  /** The streams among the contents, which must be closed if the email isn't sent. */
   private readonly streams: Readable[] = [];
-  /** The places of files by their path or URL, and of streams by their error. */
+  /** The option path, such as `attachments[0]`, of each file by its path or URL, and of each stream by its error. */
   private readonly places = new Map<unknown, string>();
 
   constructor(given: MailerOptions) {
@@ -30,12 +35,16 @@ export class MailerContents {
     this.options = Object.fromEntries(present.map((name) => [name, this.read(given[name], name)]));
   }
 
-  /** @throws InvalidEmailError */
+  /**
+   * Throws if a content has an unsupported type.
+   *
+   * @throws InvalidEmailError
+   */
   check(): void {
     if (this.invalid) throw new InvalidEmailError(this.invalid, 'must be a string, a Buffer or a stream');
   }
 
-  /** The part that could not be read, such as `attachments[0]`. Not its file name, which can name a person. */
+  /** Returns the part whose reading caused an error, such as `attachments[0]`. A file name could name a person. */
   placeOf(error: unknown): string | undefined {
     const { path, sourceUrl } = Object(error) as { readonly path?: unknown; readonly sourceUrl?: unknown };
     return this.places.get(error) ?? this.places.get(path ?? sourceUrl);
@@ -46,6 +55,7 @@ export class MailerContents {
     for (const stream of this.streams) stream.destroy?.();
   }
 
+  /** Inspects one content or a list of them, and returns it with its buffers restored. */
   private read(given: unknown, place: string): unknown {
     const value = restoredBuffer(given);
     if (!value) return value;
@@ -63,18 +73,22 @@ export class MailerContents {
     }
     if (Array.isArray(value)) return value.map((each, index) => this.read(each, `${place}[${index}]`));
     // nodemailer prefers `raw` to a file, and a file to `content`.
-    const key = part['raw'] ? 'raw' : file ? undefined : 'content';
+    const keyWithoutRaw = file ? undefined : 'content';
+    const key = part['raw'] ? 'raw' : keyWithoutRaw;
     if (key !== 'content' && isStream(part['content'])) this.ignore(part['content']);
     return key && part[key] ? { ...part, [key]: this.read(part[key], `${place}.${key}`) } : value;
   }
 
-  /** The error of a stream that nodemailer doesn't read must neither fail the email nor end the process. */
+  /** Tracks a stream that nodemailer won't read. Its error must neither fail the email nor end the process. */
   private ignore(stream: Readable): void {
     this.streams.push(stream);
     stream.on('error', () => undefined);
   }
 
-  /** An error without a listener would end the process while the email waits for its turn. */
+  /**
+   * Tracks a stream and records its error. Without a listener, an error would end the process while the email waits for
+   * its turn.
+   */
   private watch(stream: Readable, place: string): Readable {
     this.streams.push(stream);
     // If a body is the stream of a file, nodemailer opens that file again.

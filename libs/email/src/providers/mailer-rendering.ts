@@ -1,6 +1,7 @@
 import { asyncValue, withAsyncValue } from '../../../queue/src';
 import type { MailerOptions } from '../relay/transport';
 
+/** The callback with which an adapter or a plugin of nodemailer reports its end. */
 type Done = (error?: unknown) => void;
 
 /** What nodemailer passes to its plugins, and the mailer to its adapter. */
@@ -8,14 +9,17 @@ interface Mail {
   readonly data: MailerOptions;
 }
 
+/** A template adapter of `@nestjs-modules/mailer`, such as the one for Handlebars. */
 interface Adapter {
   compile(mail: Mail, done: Done, options: unknown): unknown;
 }
 
+/** A template resolver of `@nestjs-modules/mailer`, which loads templates by name. */
 interface Resolver {
   resolve(...request: unknown[]): unknown;
 }
 
+/** The members of a nodemailer transporter that are needed to add a plugin. */
 interface Transporter {
   readonly transporter?: { readonly name?: string };
   use?(step: 'stream', plugin: (mail: Mail, done: Done) => void): unknown;
@@ -31,7 +35,7 @@ export interface RenderingMailer {
   readonly transporters?: ReadonlyMap<string, Transporter>;
 }
 
-/** One email of this module on its way through the mailer. The application's own calls of `sendMail` have none. */
+/** The rendering state of one email that this module sends. The application's direct calls of `sendMail` have none. */
 interface Rendering {
   failure?: TemplateError;
 }
@@ -55,11 +59,12 @@ const plainTransports = ['SMTP', 'SMTP (pool)', 'Sendmail', 'SESTransport'];
 /** The options of `sendMail` that give an email a body. */
 const bodyOptions = ['html', 'text', 'raw', 'amp', 'watchHtml', 'icalEvent', 'alternatives'];
 
-/** Inlining CSS wraps an empty template in these tags. */
+/** Matches a body without content. Inlining CSS wraps an empty template in these tags. */
 const blankBody = /^(?:\s|<\/?(?:html|head|body)>)*$/;
 
 /** Tells errors of rendering from those of sending, and stops an email whose template has given it no body. */
 export class MailerRendering {
+  /** The transporters that already have the plugin that stops blank emails. */
   private readonly guarded = new WeakSet<Transporter>();
 
   constructor(private readonly mailer: RenderingMailer) {
@@ -72,7 +77,11 @@ export class MailerRendering {
     }
   }
 
-  /** @throws TemplateError, or what `send` throws */
+  /**
+   * Calls `send`, and reports a failure of the email's template as a `TemplateError`.
+   *
+   * @throws TemplateError, or the error of `send`
+   */
   async watch<T>(mail: MailerOptions, send: () => Promise<T>): Promise<T> {
     if (!templateOf({ ...this.mailer.mailerOptions?.defaults, ...mail })) {
       return send();
@@ -88,13 +97,15 @@ export class MailerRendering {
     }
   }
 
+  /** The state of the email that this module is sending in the current async context, if any. */
   private get current(): Rendering | undefined {
     return asyncValue(this) as Rendering | undefined;
   }
 
   /**
-   * After reporting an error, the mailer's adapters also report a success or throw. nodemailer would then send a blank
-   * email, or end the process with an unhandled rejection. So only the first result counts.
+   * Wraps the adapter's `compile` to record its errors, and to pass on only its first result. After reporting an error,
+   * the mailer's adapters also report a success or throw. nodemailer would then send a blank email, or end the process
+   * with an unhandled rejection.
    */
   private watchAdapter(adapter: Adapter): void {
     const compile = adapter.compile.bind(adapter);
@@ -127,6 +138,7 @@ export class MailerRendering {
     };
   }
 
+  /** Wraps the template resolver to record its errors as those of the template. */
   private watchResolver(resolver: Resolver): void {
     const resolve = resolver.resolve.bind(resolver);
     resolver.resolve = (template, ...rest) => {
@@ -141,7 +153,10 @@ export class MailerRendering {
     };
   }
 
-  /** Plugins of the step `stream` run after all that can render, including the application's own. */
+  /**
+   * Adds a plugin that stops blank emails to a transporter. Plugins of the step `stream` run after all that can render,
+   * including the application's.
+   */
   private guard(transporter: Transporter | undefined): void {
     if (!transporter?.use || this.guarded.has(transporter)) {
       return;
@@ -158,7 +173,7 @@ export class MailerRendering {
     });
   }
 
-  /** Undefined if the email may be sent. */
+  /** Explains why an email with a template would be blank. Returns undefined if it may be sent. */
   private whyBlank(mail: MailerOptions, { transporter }: Transporter): string | undefined {
     if (!templateOf(mail) || bodyOptions.some((name) => hasContent(mail[name]))) {
       return undefined;
@@ -183,11 +198,13 @@ export class MailerRendering {
   }
 }
 
+/** Returns the name of an email's HTML or text template, if it has one. */
 const templateOf = (mail: MailerOptions): unknown => mail['template'] || mail['textTemplate'];
 
 const isPromise = (value: unknown): value is Promise<unknown> =>
   typeof (value as Promise<unknown> | undefined)?.then === 'function';
 
+/** Whether a body or a list of attachments is not empty. */
 function hasContent(value: unknown): boolean {
   if (typeof value === 'string') {
     return !blankBody.test(value);

@@ -34,7 +34,7 @@ export function nestMail(mailer: NestMailer): EmailTransport {
           text: text || undefined,
           html: html || undefined,
           headers,
-          // It refuses media types with parameters.
+          // `@nestjs/mail` refuses media types with parameters.
           attachments: attachments.map(({ name, type, content, cid }) => ({
             filename: name || 'attachment',
             contentType: type?.split(';')[0],
@@ -53,6 +53,7 @@ export function nestMail(mailer: NestMailer): EmailTransport {
   };
 }
 
+/** Loads the optional package `@nestjs/mail` for its error classes. */
 function loadErrors(): typeof NestMail {
   try {
     return require('@nestjs/mail') as typeof NestMail;
@@ -63,7 +64,11 @@ function loadErrors(): typeof NestMail {
   }
 }
 
-/** @throws errors without a response, of which the queue stores only the code or class */
+/**
+ * Maps an error of `@nestjs/mail` to a result.
+ *
+ * @throws errors without a response, of which the queue stores only the code or class
+ */
 function resultOf(error: unknown, sender: string, errors: typeof NestMail): TransportResult {
   if (error instanceof errors.MailProviderError) {
     const { code, providerCode, message, retryAfterMs } = error;

@@ -11,6 +11,7 @@ export interface NodemailerMailer {
   sendMail(message: any): Promise<any>;
 }
 
+/** The properties of the result of `sendMail` that are used here. */
 interface Receipt extends Pick<RelayFailure, 'rejectedErrors'> {
   readonly rejected?: readonly unknown[];
   readonly response?: unknown;
@@ -35,7 +36,7 @@ export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
   return {
     async send(message, { id }) {
       try {
-        // Without the signal: aborting a message that the relay already has would cause a second copy.
+        // The signal isn't passed on: aborting a message that the relay already has would cause a second copy.
         const mail = mailOptionsOf(message, (bytes) => bytes);
         const receipt = Object(await mailer.sendMail(withoutTimeLimit(mailer, mail))) as Receipt;
         // The copies have arrived, so a retry would repeat them.
@@ -44,7 +45,7 @@ export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
         return { outcome: succeeded(), providerId: providerIdOf(receipt) };
       } catch (error) {
         const result = resultOfTransportError(Object(error) as TransportError, message.from.address);
-        // Of an error without a response, the queue stores only the code or class.
+        // If an error has no response, the queue stores only its code or class.
         if (!result) throw error;
         return result;
       }
@@ -52,19 +53,28 @@ export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
   };
 }
 
-/** At its own time limit, `MailerService` rejects but goes on sending. A retry would then cause a second copy. */
+/**
+ * Turns off the time limit of `MailerService` for an email. At that limit, it rejects but goes on sending, so a retry
+ * would cause a second copy.
+ */
 export function withoutTimeLimit(mailer: NodemailerMailer, mail: MailerOptions): MailerOptions {
   const { mailerOptions } = mailer as { readonly mailerOptions?: { readonly sendTimeout?: number } };
   return (mail['timeout'] ?? mailerOptions?.sendTimeout) ? { ...mail, timeout: 0 } : mail;
 }
 
-/** The transport for SES returns the id as `response`, and SMTP its reply. */
+/**
+ * Returns the provider's id of an accepted message. The transport for SES has the id in `response`, where SMTP has its
+ * reply.
+ */
 export function providerIdOf({ response, messageId }: Receipt): string | undefined {
   const id = response ?? messageId;
   return typeof id === 'string' && /^\S+$/.test(id) ? id : undefined;
 }
 
-/** Undefined for an error that comes from neither SMTP nor a provider's response. */
+/**
+ * Maps an error of a nodemailer transport to a result. Returns undefined if it comes from neither SMTP nor a provider's
+ * response.
+ */
 export function resultOfTransportError(error: TransportError, sender: string | undefined): TransportResult | undefined {
   if (error.command !== undefined) return resultOfSmtpError(error, sender);
   if (error.name === 'CredentialsProviderError') return { outcome: retry(error.name), refused: 'login' };

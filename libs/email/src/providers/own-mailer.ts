@@ -24,7 +24,7 @@ interface MailerSettings {
   readonly defaults?: MailerOptions;
 }
 
-/** The class `MailerService`, if its package is installed. */
+/** Returns the class `MailerService`, if its package is installed. */
 export function mailerServiceClass(): Function | undefined {
   try {
     return (require('@nestjs-modules/mailer') as { MailerService: Function }).MailerService;
@@ -47,14 +47,15 @@ export class OwnMailer {
     this.rendering = new MailerRendering(mailer as RenderingMailer);
   }
 
-  /** The application can add transports while it runs. */
+  /** How many transports the mailer has now. The application can add some while it runs. */
   get transportCount(): number {
     const { transporter, transporters } = this.mailer as { transporter?: object; transporters?: Map<string, object> };
     return Math.max(1, (transporter ? 1 : 0) + (transporters?.size ?? 0));
   }
 
   /**
-   * Checks addresses and contents. nodemailer keeps other text from adding headers.
+   * Checks the addresses and contents of options for `sendMail`, and prepares them for sending. nodemailer keeps other
+   * text from adding headers.
    *
    * @throws InvalidEmailError
    */
@@ -69,40 +70,51 @@ export class OwnMailer {
     }
   }
 
+  /** Checks the addresses in `mail`, adds a `Message-ID` that is the same on every attempt, and picks the transport. */
   private pack(mail: Record<string, any>, contents: MailerContents, id: string): Parcel {
     const { defaults } = this.settings;
-    // A key that is present replaces the mailer's default, even if it is empty.
-    const [to = [], cc = [], bcc = [], [from] = []] = ['to', 'cc', 'bcc', 'from', 'replyTo'].map((name) => {
-      if (!(name in mail)) return addressesIn(defaults?.[name]);
-      const { value, addresses } = checkAddresses(mail[name], name);
-      mail[name] = value;
-      return addresses;
-    });
-    // With only copies, as for a list in `bcc`, the first one decides. But a copy must not hide that an account has no
-    // address.
-    const isBlank = mail['to'] !== undefined && to.length === 0 && [mail['to']].flat().some((each) => !each);
-    const [first] = [
-      ...addressesIn({ ...defaults, ...mail }['envelope']?.to),
-      ...(isBlank ? [] : [...to, ...cc, ...bcc]),
-    ];
-    if (!first) throw new InvalidEmailError('to', 'must be an address such as ada@example.com');
-    const [usual] = addressesIn(defaults?.from);
-    if (!hasMessageId(mail['headers'])) mail['messageId'] ??= `<${id}@${domainOf(from ?? usual ?? 'localhost')}>`;
+    const to = this.cleanAddressOption(mail, 'to');
+    const cc = this.cleanAddressOption(mail, 'cc');
+    const bcc = this.cleanAddressOption(mail, 'bcc');
+    const [from] = this.cleanAddressOption(mail, 'from');
+    this.cleanAddressOption(mail, 'replyTo');
+
+    // If there are only copies, as for a list in `bcc`, the first one decides the outcome. But a copy must not hide that
+    // an account has no address.
+    const hasBlankTo = mail['to'] !== undefined && to.length === 0 && [mail['to']].flat().some((entry) => !entry);
+    const envelopeRecipients = addressesIn({ ...defaults, ...mail }['envelope']?.to);
+    const headerRecipients = hasBlankTo ? [] : [...to, ...cc, ...bcc];
+    const mainRecipient = envelopeRecipients[0] ?? headerRecipients[0];
+    if (!mainRecipient) throw new InvalidEmailError('to', 'must be an address such as ada@example.com');
+
+    const [defaultSender] = addressesIn(defaults?.from);
+    const sender = from ?? defaultSender;
+    if (!hasMessageId(mail['headers'])) mail['messageId'] ??= `<${id}@${domainOf(sender ?? 'localhost')}>`;
     return {
-      to: first,
+      to: mainRecipient,
       transport: mail['transporterName'] ? `mailer:${mail['transporterName']}` : 'mailer',
       bytes: contents.bytes,
-      hasOwnSender: from !== undefined && from !== usual,
+      hasOwnSender: from !== undefined && from !== defaultSender,
       discard: () => contents.discard(),
       send: async () => {
-        const result = await this.send(mail, contents, { id, to: first, from: from ?? usual });
+        const result = await this.send(mail, contents, { id, to: mainRecipient, from: sender });
         // Without a default, only repetition shows whether this sender is that of all emails.
-        if (result.refused === 'sender' && !usual) marked(result.outcome, { signature: 'sender' });
+        if (result.refused === 'sender' && !defaultSender) marked(result.outcome, { signature: 'sender' });
         return result;
       },
     };
   }
 
+  /** Checks and cleans one address option in `mail`, and returns its addresses, or those of the mailer's default. */
+  private cleanAddressOption(mail: Record<string, any>, name: string): readonly string[] {
+    // A key that is present replaces the mailer's default, even if it is empty.
+    if (!(name in mail)) return addressesIn(this.settings.defaults?.[name]);
+    const { value, addresses } = checkAddresses(mail[name], name);
+    mail[name] = value;
+    return addresses;
+  }
+
+  /** Calls the mailer's `sendMail`, and maps its receipt or error to the result for the recipient `to`. */
   private async send(
     mail: MailerOptions,
     contents: MailerContents,
@@ -133,8 +145,8 @@ export class OwnMailer {
   }
 
   /**
-   * Logs only the code, since the text of an error may quote a response. A refusal of the account is logged with its
-   * pause.
+   * Warns of a failed send, and returns its result. It logs only the code, since the text of an error may quote a
+   * response. A refusal of the account is logged with its pause instead.
    */
   private logged(id: string, what: string, result: TransportResult): TransportResult {
     const { outcome, refused = 'sender' } = result;
@@ -144,6 +156,7 @@ export class OwnMailer {
     return result;
   }
 
+  /** Maps an SMTP error of the mailer to a result, and marks a reply that may concern only the recipient. */
   private resultOf(failure: RelayFailure, from: string | undefined): TransportResult {
     if (!mayConcernRecipient(failure, this.accountReplies)) {
       return resultOfSmtpError(failure, from, this.accountReplies);
@@ -152,8 +165,8 @@ export class OwnMailer {
   }
 
   /**
-   * An invalid default concerns every email, and a deployment can correct it. An email's own sender concerns only that
-   * one.
+   * Returns the result for a sender that nodemailer refuses. An invalid default concerns every email, and a deployment
+   * can correct it. A sender that the email sets concerns only that email.
    */
   private resultOfInvalidSender(failure: RelayFailure, mail: MailerOptions, id: string): TransportResult {
     const { defaults } = this.settings;
@@ -164,14 +177,14 @@ export class OwnMailer {
     return resultOfSmtpError(failure);
   }
 
-  /** The email is retried, since a deployment can correct its template. */
+  /** Logs the error of a template. The email is retried, since a deployment can correct the template. */
   private resultOfTemplateError({ template, cause }: TemplateError, id: string): TransportResult {
     const reason = describeCause(cause);
     this.logger.error(`Delivery ${id}: the mailer failed with the template "${String(template)}": ${reason}`);
     return { outcome: retry('template_error') };
   }
 
-  /** An error that no server has caused. It is retried, since a deployment can correct it. */
+  /** Logs an error that no server has caused. The email is retried, since a deployment can correct the cause. */
   private resultOfBug(error: unknown, { template }: MailerOptions, id: string): TransportResult {
     const { stack, name, code, syscall } = Object(error) as Partial<NodeJS.ErrnoException>;
     const isOfTemplate = template !== undefined && (code === undefined || syscall === 'open');
@@ -184,7 +197,7 @@ export class OwnMailer {
   }
 }
 
-/** The stack of an error from native code may lack its message. */
+/** Returns an error's stack for the log, or its message if the stack lacks that, as it may from native code. */
 function describeCause(cause: unknown): string {
   const { stack, message } = Object(cause) as Partial<Error>;
   if (typeof message !== 'string') {
@@ -193,10 +206,11 @@ function describeCause(cause: unknown): string {
   return stack?.includes(message) ? stack : message;
 }
 
+/** Whether two email addresses are equal, ignoring case and the encoding of the domain. */
 const isSame = (one: string, other: string): boolean =>
   encodedAddress(one).toLowerCase() === encodedAddress(other).toLowerCase();
 
-/** nodemailer takes headers as an object, or as a list of `{ key, value }`. */
+/** Whether the headers include a `Message-ID`. nodemailer takes headers as an object, or as a list of `{ key, value }`. */
 const hasMessageId = (headers: unknown): boolean =>
   Object.entries(Object(headers) as Record<string, { readonly key?: string } | undefined>).some(([name, value]) =>
     /^message-id$/i.test(value?.key ?? name),

@@ -8,13 +8,13 @@ export interface ProviderError {
   readonly status: number;
   /** The provider's name for the error; Postmark's are numbers. */
   readonly code: unknown;
-  /** Only for recognizing the error: it may quote the recipient. */
+  /** The error's message. It is only used to recognize the error, since it may quote the recipient. */
   readonly text: string;
-  /** In ms. */
+  /** How long the provider asks to wait before a retry, in ms. */
   readonly retryAfter?: number | undefined;
 }
 
-/** Errors that have the same status as others. */
+/** What the providers' error codes mean, for errors that their HTTP status doesn't tell from others. */
 const byCode: Readonly<Record<string, TransportResult['refused'] | 'retry'>> = {
   // Resend
   daily_quota_exceeded: 'account',
@@ -40,7 +40,11 @@ const byCode: Readonly<Record<string, TransportResult['refused'] | 'retry'>> = {
   ThrottlingException: 'retry',
 };
 
-/** @param sender the address, to recognize it in the text */
+/**
+ * Maps the error response of a provider's API to a result.
+ *
+ * @param sender the address, to recognize it in the text
+ */
 export function resultOfProviderError(
   { status, code, text, retryAfter }: ProviderError,
   sender: string | undefined,
@@ -49,18 +53,22 @@ export function resultOfProviderError(
   if (code === 'invalid_idempotent_request') return { outcome: succeeded() };
   const kind = /^\d{1,4}$/.test(String(code)) ? `${status}:${String(code)}` : status;
   const known = Object.hasOwn(byCode, String(code)) ? byCode[String(code)] : undefined;
-  const refused =
-    known === undefined || known === 'retry' ? (refusalIn(text, sender) ?? refusalOf(status, text)) : known;
+  const isKnownRefusal = known !== undefined && known !== 'retry';
+  const refused = isKnownRefusal ? known : (refusalIn(text, sender) ?? refusalOf(status, text));
   if (refused === 'sender') return { outcome: failed(kind), refused };
   if (refused) return { outcome: retry(kind), refused };
   const isFinal = known !== 'retry' && status >= 400 && status < 500 && ![408, 409, 429].includes(status);
   if (!isFinal || isThrottle(text)) return { outcome: retry(kind, { retryAfter }) };
-  // Postmark: an invalid address; an inactive recipient
-  const isOwn = ['300', '406'].includes(String(code)) || isUnknownMailbox(text);
-  return { outcome: marked(failed(kind), isOwn ? undefined : { signature: `${status} ${String(code)}` }) };
+  // Postmark's codes for an invalid address and an inactive recipient
+  const concernsRecipient = ['300', '406'].includes(String(code)) || isUnknownMailbox(text);
+  const mark = concernsRecipient ? undefined : { signature: `${status} ${String(code)}` };
+  return { outcome: marked(failed(kind), mark) };
 }
 
-/** The URL and the key are the same for every message. */
+/**
+ * Recognizes a refusal of the login or the account by its HTTP status. The API's URL and key are the same for every
+ * message, so errors about them concern all.
+ */
 function refusalOf(status: number, text: string): TransportResult['refused'] {
   if (status === 401 || /api key is invalid/i.test(text)) return 'login';
   return [402, 403, 404].includes(status) ? 'account' : undefined;

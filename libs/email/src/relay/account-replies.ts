@@ -1,3 +1,4 @@
+/** Replies that refuse to relay to a recipient. */
 const relaying = /relay(?:ing)? (?:access )?(?:denied|not permitted)|unable to relay/;
 
 /** Replies that refuse the account. Relays use the same codes for messages, so most are recognized by their text. */
@@ -28,7 +29,10 @@ const account: readonly RegExp[] = [
 const sender =
   /sender address rejected|sender verify failed|send ?as ?denied|^5\d\d 5\.7\.60 |verified sender identity|domain is not verified|sender signature/;
 
-/** Replies about one recipient or one message, whatever else they say. Mailgun's sandbox refuses single recipients. */
+/**
+ * Replies about one recipient or one message, even if other patterns match too. Mailgun's sandbox refuses single
+ * recipients.
+ */
 const single = /^\d+ \d\.(?:1\.(?:[1-36]|10)|2\.(?:[13]|12[12])|3\.4) |authorized recipients|\bsize\b/;
 
 /** Replies that ask to slow down. Some relays send them with a 5xx code. */
@@ -44,12 +48,12 @@ const unknownDomain =
   /^\d+ \d\.4\.4 |unroute?able|\bno (?:valid )?mx\b|\binvalid (?:dns )?mx\b|\bnull ?mx\b|nxdomain|(?:host|domain)(?: name)? (?:not found|unknown)|unresolvable|non-?existent (?:domain|host)/;
 
 /**
- * Microsoft 365 can't save the message in the sender's mailbox. The rest of that reply reads like a full mailbox of the
- * recipient.
+ * The reply with which Microsoft 365 says that it can't save the message in the sender's mailbox. The rest of that
+ * reply reads like a full mailbox of the recipient.
  */
 const fullOutbox = /storedrv\.submission\.exception: ?\S*quotaexceeded/;
 
-/** A reply as one line in lowercase. Addresses come from users, so their words must not count. */
+/** Returns a reply as one lowercase line without addresses. Addresses come from users, so their words must not count. */
 const wordsOf = (reply: string): string =>
   reply
     .slice(0, 2_000)
@@ -59,16 +63,19 @@ const wordsOf = (reply: string): string =>
     .replace(/^(\d{3})-/, '$1 ')
     .replaceAll(/\s+/g, ' ');
 
+/** Whether a reply asks the sender to slow down. */
 export const isThrottle = (reply: string): boolean => throttle.test(wordsOf(reply)) && !single.test(wordsOf(reply));
 
+/** Whether a reply says that the recipient's mailbox or domain doesn't exist. */
 export const isUnknownMailbox = (reply: string): boolean =>
   [unknownMailbox, unknownDomain].some((pattern) => pattern.test(wordsOf(reply)));
 
-/** Such a reply can concern all recipients, or only those of some domains. */
+/** Whether a reply refuses to relay. That can concern all recipients, or only those of some domains. */
 export const deniesRelaying = (reply: string): boolean => relaying.test(wordsOf(reply));
 
 /**
- * What a reply refuses, if it is more than one message.
+ * Finds out from its text whether a reply refuses the account or the sender. Returns undefined if it may concern only
+ * one message.
  *
  * @param reply the lines of an SMTP reply, or the message of a provider's error
  * @param from the address of the sender

@@ -1,7 +1,7 @@
 import { createPrivateKey } from 'node:crypto';
 import { cleaned, nested, required, type Rule, text } from '../../../options/src';
 
-/** nodemailer sends a message unsigned if it can't use the key. */
+/** Checks the DKIM key at startup, because nodemailer sends a message unsigned if it can't use the key. */
 const rsaKey: Rule<string, string> = {
   read(value, at) {
     try {
@@ -15,9 +15,10 @@ const rsaKey: Rule<string, string> = {
   },
 };
 
+/** Checks `domainName` and `keySelector` of the option `dkim`. */
 const name = required(text(/^[\w-]+(?:\.[\w-]+)*$/, 'must be a DNS name', 'Use the one of your DKIM record'));
 
-/** The option `dkim`, with the names of nodemailer. */
+/** Checks the option `dkim`, whose fields have the same names as in nodemailer. */
 export const dkim = nested({ domainName: name, keySelector: name, privateKey: required(rsaKey) });
 
 /**

@@ -9,28 +9,32 @@ export type EmailHealth<Key extends string, Status extends string> = Record<
   { status: Status } & Readonly<Record<string, unknown>>
 >;
 
-/** How long a result is cached, in ms. Health checks run every few seconds, and relays limit logins. */
+/** How long the result of probing the relay is cached. Health checks run every few seconds, and relays limit logins. */
 const goodFor = 30_000;
-/** How long a health check waits for the relay, in ms. */
+/** How long a health check waits for the relay. */
 const patience = 15_000;
 
+/** The result of a health check that the relay doesn't answer in time. */
 const silent: RelayAnswer = { reached: false, reason: `no answer within ${patience} ms` };
 
+/** Describes a transport's state for the health response: `up`, or what is wrong. */
 function stateOf(answer: RelayAnswer | undefined): string {
   if (!answer || answer.reached) return 'up';
   return answer.refused === 'login' ? `rejects the login (${answer.reason})` : `cannot be used (${answer.reason})`;
 }
 
 /**
- * Health of the relay for terminus: `() => email.check()`. Use it for readiness only: a restart doesn't fix an
+ * Reports the relay's health to Terminus: `() => email.check()`. Use it for readiness only: a restart doesn't fix an
  * unreachable relay, and messages wait in the queue.
  */
 export class EmailHealthIndicator {
+  /** Probes the relay and caches the result. Concurrent health checks share one probe. */
   private readonly verify = singleFlight(async (relay: Relay) => {
     const answer = await relay.verify(patience);
     this.last = { at: performance.now(), answer };
     return answer;
   });
+  /** The result of the last probe, with its time by `performance.now()`. */
   private last: { readonly at: number; readonly answer: RelayAnswer } | undefined;
 
   constructor(
@@ -70,6 +74,7 @@ export class EmailHealthIndicator {
     return healthResult(key, detail);
   }
 
+  /** Returns the state of each transport by its name. The relay is probed unless it is known to have a problem. */
   private async states(): Promise<Record<string, string>> {
     const answers = new Map<string, RelayAnswer | undefined>();
     for (const [name, { refusal }] of this.watch?.all ?? []) answers.set(name, refusal);
@@ -77,6 +82,7 @@ export class EmailHealthIndicator {
     return Object.fromEntries([...answers].map(([name, answer]) => [name, stateOf(answer)]));
   }
 
+  /** Returns the cached result of probing the relay, or probes it again if that is too old. */
   private async ask(relay: Relay): Promise<RelayAnswer> {
     if (this.last && performance.now() - this.last.at < goodFor) return this.last.answer;
     return (await withTimeout(patience, this.verify(relay))) ?? silent;

@@ -1,160 +1,200 @@
 import { EventEmitter, once } from 'node:events';
-import { withTimeout } from '../../../utils/src';
+import { BoundedSet, withTimeout } from '../../../utils/src';
 import { domainOf } from '../compose/address';
 import { markOf, type RefusalMark } from './refusal-marks';
 import type { TransportResult } from './transport';
 
 /** The same refusal for this many domains, with no success in between, may concern the account. */
-const severalDomains = 3;
-/** This many such refusals are unlikely to be typos, even if none of their domains is known to work. */
-const manyMessages = 10;
-/** How long a refusal waits for the results of other messages, in ms. */
-const longestWait = 1_000;
-/** Deliveries or domains to remember. */
-const mostKept = 10_000;
+const domainsToSuspectAccount = 3;
+/** The same refusal for this many emails is unlikely to come from typos, even if no domain is known to work. */
+const refusalsToConfirmAccount = 10;
+/** How long a refused email waits for the results of other emails before it is classified. */
+const maxWaitForOtherResultsMs = 1_000;
+/** How many delivery ids or domains each set of the classifier remembers. */
+const maxRememberedEntries = 10_000;
 
-/** A message that is about to be sent. */
+/** The attempt to send one email, as far as classifying its result needs it. */
 export interface Letter {
-  /** Of its delivery. */
+  /** The id of the delivery. */
   readonly id: string;
   readonly to: string;
-  /** Time left for its attempt, in ms. */
+  /** Returns the time left for the attempt, in ms. */
   remaining(): number;
 }
 
 /**
- * - `own`: the result concerns this message
+ * The likely cause of an email's result:
+ *
+ * - `own`: the result needs no second guess, and applies to this email as it is
  * - `suspected`: the refusal has repeated, which mistyped domains would cause too
- * - `account`: after that, it has also hit a domain that worked before, or many messages
- * - `again`: it has repeated, but another message has succeeded since
+ * - `account`: after that, it has also hit a domain that worked before, or many emails
+ * - `again`: the refusal has repeated, but another email has succeeded since, so this one is sent again
  */
 export type Verdict = 'own' | 'suspected' | 'account' | 'again';
 
-/** What got the same refusal since the last success. */
-interface Streak {
+/** A transport's result with its likely cause. */
+interface ClassifiedResult {
+  readonly result: TransportResult;
+  readonly verdict: Verdict;
+}
+
+/** The domains and deliveries that got the same refusal since the last success. */
+interface RefusalStreak {
   readonly domains: Set<string>;
-  readonly ids: Set<string>;
+  readonly deliveryIds: Set<string>;
+  /** Whether the streak shows that the account is refused. */
   isConfirmed: boolean;
 }
 
 /**
- * Tells refusals of the account from those of a recipient by what happens to other messages, in this process.
+ * Tells refusals of the account from those of a recipient by what happens to other emails in this process.
  *
- * A message whose refusal has repeated is held: it doesn't fail. After another message has succeeded, it gets one more
- * attempt, since the account may have been repaired. If that is refused too, it fails.
+ * An email whose refusal has repeated is held: it is postponed instead of failed. After another email has succeeded, it
+ * gets one more attempt, since the account may have been repaired. If that is refused too, it fails.
  */
 export class Evidence {
   /** When the last successful send began, by `performance.now()`. */
   lastSuccess: number | undefined;
-  /** Deliveries that have failed since then, and certainly not because of the account. */
-  readonly atFault = new Set<string>();
-  /** By signature. */
-  private readonly streaks = new Map<string, Streak>();
-  private readonly acceptedDomains = new Set<string>();
-  private readonly held = new Set<string>();
-  private readonly onLastAttempt = new Set<string>();
-  /** Were held until the account was repaired. */
-  private readonly released = new Set<string>();
-  private readonly ends = new EventEmitter().setMaxListeners(0);
-  private successes = 0;
-  /** Successes of messages that were refused before. */
-  private repairs = 0;
-  private sending = 0;
-  private nextTrial = 0;
+  /**
+   * The deliveries that have failed since the last success and must not be retried automatically: the account was
+   * certainly not the cause, or they have been retried already.
+   */
+  readonly atFault = new BoundedSet<string>(maxRememberedEntries);
+  private readonly streaksBySignature = new Map<string, RefusalStreak>();
+  /** The recipients' domains for which the transport has accepted an email. */
+  private readonly acceptedDomains = new BoundedSet<string>(maxRememberedEntries);
+  /** The deliveries that are postponed instead of failed, because their refusal may concern the account. */
+  private readonly heldIds = new BoundedSet<string>(maxRememberedEntries);
+  /** The refused deliveries that get one more attempt, because another email has succeeded since. */
+  private readonly lastAttemptIds = new BoundedSet<string>(maxRememberedEntries);
+  /** The deliveries that were held until the account was repaired. */
+  private readonly releasedIds = new BoundedSet<string>(maxRememberedEntries);
+  /** Emits `end` after each send, to wake the refused emails that wait for other results. */
+  private readonly sendEvents = new EventEmitter().setMaxListeners(0);
+  private successCount = 0;
+  /** How many emails have succeeded that were refused before. Each shows that the account was repaired. */
+  private repairCount = 0;
+  private sendsInFlight = 0;
+  /** When the next held email may be sent, by `performance.now()`. */
+  private nextTrialAt = 0;
 
-  /** @param interval between two probes, in ms */
-  constructor(private readonly interval: number) {}
+  constructor(private readonly probeIntervalMs: number) {}
 
-  /** How long to postpone a held message, in ms. Longer than a pause, so that other messages go first. */
+  /** How long to postpone a held email, in ms. It is longer than a pause, so that other emails go first. */
   get delay(): number {
-    return Math.max(1.5 * this.interval, 10 * this.held.size);
+    return Math.max(1.5 * this.probeIntervalMs, 10 * this.heldIds.size);
   }
 
-  /** Of the held messages, one is sent per probe. */
+  /** Whether this email must wait. Only one held email is sent per probe interval. */
   mustWait(id: string): boolean {
-    if (!this.held.has(id)) return false;
-    if (performance.now() < this.nextTrial) return true;
-    this.nextTrial = performance.now() + this.interval;
+    if (!this.heldIds.has(id)) return false;
+    if (performance.now() < this.nextTrialAt) return true;
+    this.nextTrialAt = performance.now() + this.probeIntervalMs;
     return false;
   }
 
-  async weigh(letter: Letter, send: () => Promise<TransportResult>): Promise<[TransportResult, Verdict]> {
+  /** Sends an email, and decides whether a refusal concerns only that email or the whole account. */
+  async weigh(email: Letter, send: () => Promise<TransportResult>): Promise<ClassifiedResult> {
     // A refusal may be older than a success that is reported before it, so the state at the start counts.
-    const before = { successes: this.successes, repairs: this.repairs };
-    const [isDuringPause, isLast] = [this.held.size > 0, this.onLastAttempt.has(letter.id)];
-    const result = await this.observe(letter.id, send);
-    if (result.outcome.type === 'succeeded') remember(this.acceptedDomains, domainOf(letter.to));
-    const mark = markOf(result.outcome);
-    if (result.refused || result.outcome.type !== 'failed') return [result, 'own'];
-    if (!mark) remember(this.atFault, letter.id);
-    if (!mark || (isLast && this.onLastAttempt.delete(letter.id))) return [result, 'own'];
+    const successesAtStart = this.successCount;
+    const repairsAtStart = this.repairCount;
+    const isDuringPause = this.heldIds.size > 0;
+    const isLastAttempt = this.lastAttemptIds.has(email.id);
 
-    const streak = this.extendStreak(mark, letter);
-    const hasRepeated = (): boolean =>
-      isDuringPause || mark.isCorroborated === true || streak.domains.size >= severalDomains;
-    const successes = isDuringPause ? before.successes : this.successes;
-    // The messages of a burst are refused together. Waiting for them keeps the first ones from failing.
-    const wait = Math.min(longestWait, letter.remaining() / 2, isDuringPause ? this.interval / 10 : Infinity);
-    await this.waitWhile(wait, () => this.successes === successes && (this.sending > 0 || hasRepeated()));
-    if (!hasRepeated()) return [result, 'own'];
-    if (this.successes === successes) {
-      remember(this.held, letter.id);
-      return [result, streak.isConfirmed || mark.isCorroborated ? 'account' : 'suspected'];
+    const result = await this.sendAndRecord(email.id, send);
+    if (result.outcome.type === 'succeeded') this.acceptedDomains.add(domainOf(email.to));
+    const mark = markOf(result.outcome);
+    if (result.refused || result.outcome.type !== 'failed') return { result, verdict: 'own' };
+    if (!mark) {
+      this.atFault.add(email.id);
+      return { result, verdict: 'own' };
     }
-    if (this.repairs === before.repairs) remember(this.onLastAttempt, letter.id);
-    return [result, 'again'];
+    // If the account was repaired during the send, the id is gone, and this attempt no longer counts as the last.
+    if (isLastAttempt && this.lastAttemptIds.delete(email.id)) return { result, verdict: 'own' };
+
+    const streak = this.extendStreak(mark, email);
+    const hasRepeated = (): boolean =>
+      isDuringPause || mark.isCorroborated === true || streak.domains.size >= domainsToSuspectAccount;
+    const knownSuccesses = isDuringPause ? successesAtStart : this.successCount;
+    // The emails of a burst are refused together. Waiting for their results keeps the first ones from failing.
+    const pauseLimitMs = isDuringPause ? this.probeIntervalMs / 10 : Infinity;
+    const waitMs = Math.min(maxWaitForOtherResultsMs, email.remaining() / 2, pauseLimitMs);
+    await this.waitWhile(
+      waitMs,
+      () => this.successCount === knownSuccesses && (this.sendsInFlight > 0 || hasRepeated()),
+    );
+
+    if (!hasRepeated()) return { result, verdict: 'own' };
+    const hasOtherSucceeded = this.successCount !== knownSuccesses;
+    if (hasOtherSucceeded) {
+      if (this.repairCount === repairsAtStart) this.lastAttemptIds.add(email.id);
+      return { result, verdict: 'again' };
+    }
+    this.heldIds.add(email.id);
+    return { result, verdict: streak.isConfirmed || mark.isCorroborated ? 'account' : 'suspected' };
   }
 
-  private extendStreak({ signature }: RefusalMark, { id, to }: Letter): Streak {
-    const streak: Streak = this.streaks.get(signature) ?? { domains: new Set(), ids: new Set(), isConfirmed: false };
-    this.streaks.set(signature, streak);
-    const isFurther = streak.domains.size >= severalDomains && !streak.ids.has(id);
-    remember(streak.domains, domainOf(to));
-    remember(streak.ids, id);
-    streak.isConfirmed ||= streak.ids.size >= manyMessages || (isFurther && this.acceptedDomains.has(domainOf(to)));
+  /** Adds a refused email to the streak of refusals with the same signature, and returns that streak. */
+  private extendStreak({ signature }: RefusalMark, { id, to }: Letter): RefusalStreak {
+    const streak: RefusalStreak = this.streaksBySignature.get(signature) ?? {
+      domains: new BoundedSet(maxRememberedEntries),
+      deliveryIds: new BoundedSet(maxRememberedEntries),
+      isConfirmed: false,
+    };
+    this.streaksBySignature.set(signature, streak);
+    const domain = domainOf(to);
+    const isNewSinceSuspicion = streak.domains.size >= domainsToSuspectAccount && !streak.deliveryIds.has(id);
+    streak.domains.add(domain);
+    streak.deliveryIds.add(id);
+    const refusesWorkingDomain = isNewSinceSuspicion && this.acceptedDomains.has(domain);
+    streak.isConfirmed ||= streak.deliveryIds.size >= refusalsToConfirmAccount || refusesWorkingDomain;
     return streak;
   }
 
-  private async observe(id: string, send: () => Promise<TransportResult>): Promise<TransportResult> {
-    const began = performance.now();
-    this.sending += 1;
+  /** Calls `send`, records a success, and wakes the refused emails that wait for other results. */
+  private async sendAndRecord(id: string, send: () => Promise<TransportResult>): Promise<TransportResult> {
+    const startedAt = performance.now();
+    this.sendsInFlight += 1;
     try {
       const result = await send();
-      if (result.outcome.type === 'succeeded') this.noteSuccess(id, began);
+      if (result.outcome.type === 'succeeded') this.recordSuccess(id, startedAt);
       return result;
     } finally {
-      this.sending -= 1;
-      // Later, so that the result has been counted.
-      setImmediate(() => this.ends.emit('end'));
+      this.sendsInFlight -= 1;
+      // Emit in a later turn, so that the result has been counted.
+      setImmediate(() => this.sendEvents.emit('end'));
     }
   }
 
-  private noteSuccess(id: string, began: number): void {
-    this.successes += 1;
-    this.lastSuccess = began;
-    // If a refused message succeeds, the account was the cause, and the other refusals say nothing about their
-    // recipients.
-    if (this.released.delete(id) || this.held.has(id) || this.onLastAttempt.has(id)) {
-      this.repairs += 1;
-      for (const each of [...this.held, ...this.onLastAttempt]) remember(this.released, each);
-      this.onLastAttempt.clear();
-    } else for (const each of this.held) remember(this.onLastAttempt, each);
-    for (const known of [this.held, this.streaks, this.atFault]) known.clear();
+  /** Ends all streaks after an accepted email, and lets the held emails be sent again. */
+  private recordSuccess(id: string, startedAt: number): void {
+    this.successCount += 1;
+    this.lastSuccess = startedAt;
+    const wasReleased = this.releasedIds.delete(id);
+    const wasRefusedBefore = wasReleased || this.heldIds.has(id) || this.lastAttemptIds.has(id);
+    if (wasRefusedBefore) {
+      // The account was the cause, so the other refusals say nothing about their recipients.
+      this.repairCount += 1;
+      for (const refusedId of [...this.heldIds, ...this.lastAttemptIds]) this.releasedIds.add(refusedId);
+      this.lastAttemptIds.clear();
+    } else {
+      for (const heldId of this.heldIds) this.lastAttemptIds.add(heldId);
+    }
+    this.heldIds.clear();
+    this.streaksBySignature.clear();
+    this.atFault.clear();
   }
 
-  private async waitWhile(ms: number, isOpen: () => boolean): Promise<void> {
-    const end = performance.now() + ms;
-    while (isOpen() && performance.now() < end) {
-      const waited = new AbortController();
+  /** Waits up to `timeoutMs` while `condition` holds. The condition is checked again whenever a send ends. */
+  private async waitWhile(timeoutMs: number, condition: () => boolean): Promise<void> {
+    const deadline = performance.now() + timeoutMs;
+    while (condition() && performance.now() < deadline) {
+      const cleanup = new AbortController();
       await withTimeout(
-        end - performance.now(),
-        once(this.ends, 'end', waited).catch(() => undefined),
+        deadline - performance.now(),
+        once(this.sendEvents, 'end', cleanup).catch(() => undefined),
       );
-      waited.abort();
+      cleanup.abort();
     }
   }
-}
-
-function remember(ids: Set<string>, id: string): void {
-  if (ids.add(id).size > mostKept) ids.delete(ids.values().next().value!);
 }

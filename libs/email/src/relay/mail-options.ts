@@ -3,10 +3,13 @@ import { encodedAddress, type Sender } from '../compose/address';
 import type { Message } from '../compose/composer';
 import type { LoadedAttachment } from '../compose/read-extras';
 
-/** The recipients, beginning with `to`. */
-export const recipientsOf = ({ to, cc = [], bcc = [] }: Message): string[] => [to, ...cc, ...bcc].map(encodedAddress);
+/** Returns the encoded addresses of all recipients, beginning with `to`. */
+export const recipientsOf = ({ to, cc = [], bcc = [] }: Message): [string, ...string[]] => [
+  encodedAddress(to),
+  ...[...cc, ...bcc].map(encodedAddress),
+];
 
-/** By the extension. Empty for a mailer that is not built on nodemailer. */
+/** Guesses a file's media type from its extension. Returns an empty string if nodemailer isn't installed. */
 function mediaTypeOf(name: string): string {
   try {
     return (require('nodemailer/lib/mime-funcs') as { detectMimeType(name: string): string }).detectMimeType(name);
@@ -15,7 +18,10 @@ function mediaTypeOf(name: string): string {
   }
 }
 
-/** nodemailer adds the charset only to `text/plain`. Without one, mail programs guess it. */
+/**
+ * Adds `charset=utf-8` to the type of a text attachment. nodemailer does that only for `text/plain`, and without it,
+ * mail programs guess.
+ */
 function withCharset(attachment: LoadedAttachment): LoadedAttachment {
   const { name, content, type = mediaTypeOf(name) } = attachment;
   const isMissing = /^text\/(?!.*charset=)/i.test(type) && !isAscii(content) && isUtf8(content);
@@ -23,13 +29,13 @@ function withCharset(attachment: LoadedAttachment): LoadedAttachment {
 }
 
 /**
- * A message as nodemailer's `sendMail` takes it.
+ * Converts a message to options for nodemailer's `sendMail`.
  *
- * @param contentOf how to pass the bytes of an attachment
+ * @param contentOf converts the bytes of an attachment, for example to a stream
  */
 export function mailOptionsOf<Content>(message: Message, contentOf: (bytes: Buffer) => Content) {
   const { from, to, cc, bcc, replyTo, subject, text, html, messageId, headers, boundary, attachments = [] } = message;
-  // Objects, because nodemailer would parse text, and could find several recipients in it.
+  // Pass objects, because nodemailer would parse text, and could find several recipients in it.
   const mailbox = (address: string): Sender => ({ name: message.names?.[address] ?? '', address });
   return {
     from,

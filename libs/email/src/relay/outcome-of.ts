@@ -23,20 +23,20 @@ export interface RelayFailure {
   readonly timeoutType?: unknown;
   /** The name of the class, such as `TypeError`. */
   readonly name?: unknown;
-  /** Of an error that nodemailer raised itself. It may quote an address. */
+  /** The text of an error that nodemailer raised itself. It may quote an address. */
   readonly message?: unknown;
   /** The refusals of single recipients. */
   readonly rejectedErrors?: readonly RelayFailure[];
-  /** In one of those, the address. */
+  /** The refused address, in an entry of `rejectedErrors`. */
   readonly recipient?: unknown;
 }
 
 const logger = new Logger('Email');
 
-/** The code of an email whose sender nodemailer doesn't take for an address. */
+/** The error code of an email whose sender nodemailer doesn't accept as an address. */
 export const invalidSender = 'invalid_sender';
 
-/** Replies that concern the login, not the message (RFC 4954, section 6). */
+/** The SMTP reply codes that concern the login, not the message (RFC 4954, section 6). */
 const loginReplies: readonly unknown[] = [530, 534, 535];
 /** The greeting (`CONN`) and the commands that are the same for every message. */
 const sessionCommand = /^(?:CONN|EHLO|HELO|AUTH)/;
@@ -50,14 +50,7 @@ const sessionCommand = /^(?:CONN|EHLO|HELO|AUTH)/;
 export function resultOfSmtpError(error: unknown, sender?: string, accountReplies?: RegExp): TransportResult {
   const failure = Object(error) as RelayFailure;
   const { responseCode: code, command } = failure;
-  if (typeof code !== 'number') {
-    if (refusesSender(failure)) return { outcome: failed(invalidSender), refused: 'sender' };
-    // nodemailer has refused another address itself.
-    if (failure.code === 'EENVELOPE' && command === 'API') return { outcome: failed('invalid_email') };
-    // Without a reply, EAUTH means that no OAuth2 token could be fetched.
-    const isLogin = failure.code === 'EAUTH' || failure.code === 'EOAUTH2';
-    return isLogin ? { outcome: retry('EAUTH'), refused: 'login' } : { outcome: retry(nameOf(failure)) };
-  }
+  if (typeof code !== 'number') return resultWithoutReply(failure);
   if (failure.code === 'ETLS') return { outcome: retry(`starttls:${code}`) };
   if (loginReplies.includes(code)) return { outcome: retry(code), refused: 'login' };
   const isPermanent = code >= 500 && code < 600;
@@ -68,7 +61,18 @@ export function resultOfSmtpError(error: unknown, sender?: string, accountReplie
   if (sessionCommand.test(String(command))) return { outcome: retry(code), refused: 'account' };
   // MAIL FROM may also announce the size of the message.
   const isSender = refused === 'sender' || (command === 'MAIL FROM' && !/5\.3\.4|\bsize\b/i.test(reply));
-  return isSender ? { outcome: failed(code), refused: 'sender' } : { outcome: marked(failed(code), markFor(failure)) };
+  if (isSender) return { outcome: failed(code), refused: 'sender' };
+  return { outcome: marked(failed(code), markFor(failure)) };
+}
+
+/** Maps an error that no reply of the relay caused, such as a timeout or an invalid address, to a result. */
+function resultWithoutReply(failure: RelayFailure): TransportResult {
+  if (refusesSender(failure)) return { outcome: failed(invalidSender), refused: 'sender' };
+  // nodemailer has refused another address itself.
+  if (failure.code === 'EENVELOPE' && failure.command === 'API') return { outcome: failed('invalid_email') };
+  // Without a reply, EAUTH means that no OAuth2 token could be fetched.
+  const isLogin = failure.code === 'EAUTH' || failure.code === 'EOAUTH2';
+  return isLogin ? { outcome: retry('EAUTH'), refused: 'login' } : { outcome: retry(nameOf(failure)) };
 }
 
 /**
@@ -82,7 +86,8 @@ export const mayConcernRecipient = (failure: RelayFailure, accountReplies?: RegE
   resultOfSmtpError(failure).refused === 'account';
 
 /**
- * The result for such a reply: the evidence decides.
+ * Returns the result for a reply to `RCPT TO` that may concern the recipient or the account. The failure is marked, so
+ * that the results of other emails decide.
  *
  * @param isCorroborated as in {@link RefusalMark}
  */
@@ -90,6 +95,7 @@ export const resultForRecipient = (failure: RelayFailure, isCorroborated: boolea
   outcome: marked(failed(Number(failure.responseCode)), { signature: signatureOf(failure), isCorroborated }),
 });
 
+/** Warns of each `cc` or `bcc` recipient that the relay rejected, without the address. */
 export function logRejectedCopies(id: string, rejections: readonly RelayFailure[] = []): void {
   for (const { responseCode } of rejections) {
     logger.warn(`Delivery ${id}: the relay rejected the recipient of a copy (${Number(responseCode)}).`);
@@ -100,15 +106,18 @@ export function logRejectedCopies(id: string, rejections: readonly RelayFailure[
 export const refusesSender = ({ code, command, message }: RelayFailure): boolean =>
   code === 'EENVELOPE' && command === 'API' && String(message).startsWith('Invalid sender');
 
+/** Returns the text of the relay's reply, or an empty string if there was none. */
 export const replyOf = ({ response }: RelayFailure): string => (typeof response === 'string' ? response : '');
 
+/** Whether the relay's reply matches the option `accountReplies`. */
 const matches = (failure: RelayFailure, pattern: RegExp | undefined): boolean =>
   pattern !== undefined && replyOf(failure).search(pattern) >= 0;
 
-/** The reply code and the enhanced status code. The text differs by recipient. */
+/** Identifies a refusal by its reply code and enhanced status code. The text is left out, since it differs by recipient. */
 const signatureOf = (failure: RelayFailure): string =>
   `${Number(failure.responseCode)} ${/^\d+[ -](\d\.\d+\.\d+)/.exec(replyOf(failure))?.[1] ?? ''}`;
 
+/** Returns the mark for a refusal that may concern the account, or undefined if the mailbox doesn't exist. */
 const markFor = (failure: RelayFailure): RefusalMark | undefined =>
   isUnknownMailbox(replyOf(failure)) ? undefined : { signature: signatureOf(failure) };
 
@@ -130,7 +139,7 @@ export function outcomeOfSmtpError(error: unknown): Outcome {
   return refused && 'kind' in outcome ? retry(outcome.kind) : outcome;
 }
 
-/** A name for an error without a reply, for operators. Never contains text from the relay. */
+/** Returns the code to store for an error without a reply. It never contains text from the relay. */
 function nameOf({ timeoutType, originalCode, errno, code, name }: RelayFailure): string {
   if (typeof timeoutType === 'string') return `timeout:${timeoutType.replace(/_TIMEOUT$/, '').toLowerCase()}`;
   // Before version 10, nodemailer replaces the platform's code with its own, and keeps only the number.

@@ -2,21 +2,23 @@ import type { Outcome } from 'nest-deliveries';
 
 /** Describes a refusal that fails one email, but may turn out to concern the account. */
 export interface RefusalMark {
-  /** Equal for the same refusal, such as `554 5.2.2`. */
+  /** A key that is equal for the same refusal, such as `554 5.2.2`. */
   readonly signature: string;
-  /** There is other evidence against the account, so the refusal needn't repeat. */
+  /** Whether there is other evidence against the account, so that the refusal needn't repeat. */
   readonly isCorroborated?: boolean;
 }
 
 /**
- * Kept beside the outcomes, which are public values. A mark also passes through a transport that uses
- * `outcomeOfSmtpError`.
+ * The marks of failed outcomes. They are kept beside the outcomes, which are public values. A mark also passes through
+ * a transport that uses `outcomeOfSmtpError`.
  */
 const marks = new WeakMap<Outcome, RefusalMark>();
 
+/** Attaches a mark to a failed outcome, and returns that outcome. */
 export function marked(outcome: Outcome, mark: RefusalMark | undefined): Outcome {
   if (mark) marks.set(outcome, mark);
   return outcome;
 }
 
+/** Returns the mark of an outcome whose refusal may concern the account. */
 export const markOf = (outcome: Outcome): RefusalMark | undefined => marks.get(outcome);

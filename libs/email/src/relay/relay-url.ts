@@ -6,10 +6,10 @@ import { EmailOptionsError } from '../errors';
 export interface RelayAddress {
   readonly host: string;
   readonly port: number;
-  /** TLS from the start (`smtps:`); otherwise STARTTLS. */
+  /** Whether the connection uses TLS from the start (`smtps:`) instead of STARTTLS. */
   readonly secure: boolean;
   readonly auth: { readonly user: string; readonly pass: string } | undefined;
-  /** The relay runs on this machine, so the connection doesn't leave it. */
+  /** Whether the relay runs on this machine, so that the connection doesn't leave it. */
   readonly loopback: boolean;
 }
 
@@ -36,9 +36,10 @@ export function readRelayUrl(given: string): RelayAddress {
     return refuse('must have both a user and a password, or neither');
   }
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
+  const defaultPort = secure ? 465 : 587;
   return {
     host,
-    port: url.port === '' ? (secure ? 465 : 587) : Number(url.port),
+    port: url.port === '' ? defaultPort : Number(url.port),
     secure,
     auth:
       url.username === '' ? undefined : { user: decoded(url.username, refuse), pass: decoded(url.password, refuse) },
@@ -46,12 +47,17 @@ export function readRelayUrl(given: string): RelayAddress {
   };
 }
 
+/** The advice that ends each error about the option `url`. */
 const example = "Write, for example, 'smtp://user:password@smtp.example.com:587'";
 
-/** Only literals and `localhost`, which RFC 6761 reserves. Other names may resolve to any address. */
+/**
+ * Whether a host is this machine. Only IP literals and `localhost` (RFC 6761) count, since other names may resolve to
+ * any address.
+ */
 const isLoopback = (host: string): boolean =>
   host === '::1' || host === 'localhost' || (isIPv4(host) && host.startsWith('127.'));
 
+/** Percent-decodes the user or the password of the relay's URL. */
 function decoded(text: string, refuse: (rule: string) => never): string {
   try {
     return decodeURIComponent(text);

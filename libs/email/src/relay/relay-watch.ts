@@ -1,6 +1,6 @@
 import { type Obstacle, type Obstacles, type Outcome, postponed, retry } from 'nest-deliveries';
 import { ProbedPause, type Trouble } from '../../../queue/src';
-import { withTimeout } from '../../../utils/src';
+import { minuteMs, withTimeout } from '../../../utils/src';
 import type { EarlyFailures } from './early-failures';
 import { Evidence, type Letter } from './evidence';
 import { invalidSender } from './outcome-of';
@@ -9,259 +9,306 @@ import { type Relay, type RelayAnswer, tlsRequired } from './relay';
 import type { TransportName, TransportResult } from './transport';
 import type { TransportPause } from './transport-pause';
 
-/** The code of an email that its transport has neither accepted nor refused. */
+/** The error code of an email that its transport has neither accepted nor refused. */
 export const noAnswer = 'no_answer';
 
-/** Time between the returns of two postponed emails, and the most that this adds to a delay, in ms. */
-const [spacing, longestSpread] = [20, 600_000];
+/** The time between the returns of two emails that were postponed for the same transport. */
+const postponeSpacingMs = 20;
+/** The longest delay that spacing out postponed emails can cause. */
+const maxPostponeMs = 10 * minuteMs;
+/** The longest pause of a transport that mistyped addresses can cause. */
+const maxInferredPauseMs = 2_000;
 
-/** The longest pause that mistyped addresses can cause, in ms. */
-const briefPause = 2_000;
-
+/** Why a transport can't be used. */
 type Refusal = Extract<RelayAnswer, { reached: false }>;
 
-interface RelayTrouble extends Trouble {
+/** The cause of a transport's pause. */
+interface TransportTrouble extends Trouble {
   readonly refusal: Refusal;
-  /** Set if only repetition speaks against the account: retries the emails that failed before. */
-  readonly retryEarlier?: (() => Promise<void>) | undefined;
+  /**
+   * Retries the emails that failed before the refusal had repeated. It is set only if the refusal of the account was
+   * inferred from repetition, and not stated in a reply.
+   */
+  readonly retryEarlyFailures?: (() => Promise<void>) | undefined;
 }
 
-interface WatchSettings {
+/** The transport that a circuit breaker protects, its channels, and the timing of its probes. */
+interface BreakerSettings {
   readonly name: TransportName;
   readonly channels: readonly string[];
-  /** Time between two probes, in ms. */
-  readonly interval: number;
-  /** How long the relay may take for one reply, in ms. */
-  readonly patience: number;
+  readonly probeIntervalMs: number;
+  /** How long the relay may take for one reply. */
+  readonly replyTimeoutMs: number;
 }
 
 /**
- * Pauses one transport in all replicas while its relay or provider refuses the login or the account, and resumes it
- * afterwards.
+ * The circuit breaker of one transport. It pauses the transport in all replicas while its relay or provider refuses the
+ * login or the account, and resumes it afterwards.
  *
- * Some refusals only show with a real message. Until one is accepted, messages are therefore sent one at a time, as
- * trials. If only repetition speaks against the account, the recipients may be at fault, so all messages that haven't
- * been refused are sent.
+ * Some refusals only show with a real email. Until one is accepted, emails are therefore sent one at a time, as trials
+ * (the half-open state). If the refusal was only inferred from repetition, the recipients may be at fault, so all
+ * emails that haven't been refused are sent.
  */
 export class RelayWatch {
-  private readonly pause: ProbedPause<RelayTrouble>;
+  /** Pauses the transport, and probes it until it works again. */
+  private readonly pause: ProbedPause<TransportTrouble>;
   /** Reports a repeated refusal until further emails decide. It has no channels, so it stops no email. */
-  private readonly suspicion: ProbedPause<RelayTrouble>;
-  private readonly evidence: Evidence;
-  /** The trial in flight. */
-  private trial: Promise<unknown> | undefined;
+  private readonly suspicion: ProbedPause<TransportTrouble>;
+  private readonly classifier: Evidence;
+  /** The send of the one email that is testing whether the transport works again. */
+  private trialInFlight: Promise<unknown> | undefined;
   /** Whether a probe has ended the last pause for a repeated refusal. Refusals before that must not extend it. */
-  private isLifted = false;
-  /** Emails that the transport has held for long. */
-  private unanswered = 0;
-  /** By `performance.now()`: how far the returns of postponed emails are spread. */
-  private spreadUntil = 0;
+  private hasProbeEndedPause = false;
+  /** How many emails the transport has left unanswered for unusually long. */
+  private unansweredCount = 0;
+  /** When the last postponed email is due again, by `performance.now()`. */
+  private lastPostponedDueAt = 0;
 
   /** @param relay undefined for transports that can't be probed */
   constructor(
     private readonly relay: Relay | undefined,
-    private readonly stored: TransportPause,
+    private readonly pauseStore: TransportPause,
     private readonly obstacles: Obstacles,
-    private readonly earlier: EarlyFailures,
-    private readonly settings: WatchSettings,
+    private readonly earlyFailures: EarlyFailures,
+    private readonly settings: BreakerSettings,
   ) {
-    const key = stored.isOnlyTransport() ? 'email:relay' : `email:relay:${settings.name}`;
-    this.pause = new ProbedPause(stored, obstacles, { key, ...settings, check: () => this.probe() });
-    this.suspicion = new ProbedPause<RelayTrouble>(stored, obstacles, {
-      ...settings,
+    const key = pauseStore.isOnlyTransport() ? 'email:relay' : `email:relay:${settings.name}`;
+    this.pause = new ProbedPause(pauseStore, obstacles, {
+      key,
+      channels: settings.channels,
+      interval: settings.probeIntervalMs,
+      patience: settings.replyTimeoutMs,
+      check: () => this.probe(),
+    });
+    this.suspicion = new ProbedPause<TransportTrouble>(pauseStore, obstacles, {
       key: `${key}:suspected`,
       channels: [],
+      interval: settings.probeIntervalMs,
+      patience: settings.replyTimeoutMs,
       check: async () => {
-        // Again, for failures that had not been written yet.
-        await this.suspicion.trouble?.retryEarlier?.();
+        // Retry again, because some failures may not have been written the last time.
+        await this.suspicion.trouble?.retryEarlyFailures?.();
         return 'unsure';
       },
     });
-    this.evidence = new Evidence(settings.interval);
+    this.classifier = new Evidence(settings.probeIntervalMs);
   }
 
+  /** The transport's current problem, for the health check. Undefined if this process knows of none. */
   get refusal(): Refusal | undefined {
     const trouble = this.pause.trouble ?? this.suspicion.trouble;
-    return trouble?.refusal ?? (this.unanswered > 0 ? { reached: false, reason: noAnswer } : undefined);
+    return trouble?.refusal ?? (this.unansweredCount > 0 ? { reached: false, reason: noAnswer } : undefined);
   }
 
+  /** Whether the application is shutting down, so that this breaker no longer probes or pauses. */
   get isStopped(): boolean {
     return this.pause.isStopped;
   }
 
-  /** Postpones an email if any process has paused the transport. It returns in time for the next trial. */
+  /** Postpones an email if any process has paused the transport. The email returns in time for the next trial. */
   async whilePaused(channel: string): Promise<Outcome | undefined> {
-    const remaining = await this.stored.remaining(channel);
-    if (remaining === 0) return undefined;
-    const { interval } = this.settings;
-    const untilProbe = remaining - this.pause.length + interval;
-    return this.postpone(Math.min(Math.abs(untilProbe) + spacing, interval, 5_000));
+    const remainingMs = await this.pauseStore.remaining(channel);
+    if (remainingMs === 0) return undefined;
+    const { probeIntervalMs } = this.settings;
+    const untilProbeMs = remainingMs - this.pause.length + probeIntervalMs;
+    return this.postpone(Math.min(Math.abs(untilProbeMs) + postponeSpacingMs, probeIntervalMs, 5_000));
   }
 
   /**
-   * Spreads the emails that wait, so that a large backlog leaves the workers to other transports.
-   *
-   * @param delay at least, in ms
+   * Postpones an email by at least `minDelayMs`. The postponed emails return one after another, so that a large backlog
+   * leaves the workers to other transports.
    */
-  postpone(delay: number): Outcome {
+  postpone(minDelayMs: number): Outcome {
     const now = performance.now();
-    const due = Math.min(Math.max(this.spreadUntil + spacing, now + delay), now + longestSpread);
-    this.spreadUntil = due;
-    return postponed(Math.ceil(due - now));
+    const nextFreeAt = Math.max(this.lastPostponedDueAt + postponeSpacingMs, now + minDelayMs);
+    const dueAt = Math.min(nextFreeAt, now + maxPostponeMs);
+    this.lastPostponedDueAt = dueAt;
+    return postponed(Math.ceil(dueAt - now));
   }
 
-  /** Reports an email that the transport has held for long, until `wait` ends. */
+  /** Tells operators that the transport has left an email unanswered for long, until `wait` ends. */
   async reportUnanswered<T>(wait: Promise<T>): Promise<T> {
     const key = `email:${noAnswer}:${this.settings.name}`;
-    this.unanswered += 1;
+    this.unansweredCount += 1;
     this.obstacles.report(key, {
-      problem: `${this.title} has not answered for some emails (${noAnswer}).`,
+      problem: `${this.transportLabel} has not answered for some emails (${noAnswer}).`,
       action: 'Check the relay or provider. The emails stay in flight, and fail after answerTimeout.',
-      solved: `${this.title} has no more overdue emails in flight.`,
+      solved: `${this.transportLabel} has no more overdue emails in flight.`,
     });
     return wait.finally(() => {
-      if (--this.unanswered === 0) this.obstacles.clear(key);
+      this.unansweredCount -= 1;
+      if (this.unansweredCount === 0) this.obstacles.clear(key);
     });
   }
 
-  /** Sends a message unless another one is on trial, and returns its outcome. A refusal pauses the transport first. */
-  async guard(letter: Letter, send: () => Promise<TransportResult>): Promise<Outcome> {
-    if (this.evidence.mustWait(letter.id)) return postponed(this.evidence.delay);
-    if (!this.stated) return this.judge(await this.weigh(letter, send));
-    if (this.trial) {
-      await this.trial;
-      return this.stated ? this.afterPause() : postponed(0);
+  /**
+   * Sends an email through the circuit breaker, and returns its outcome. The email is postponed if it is held, or if
+   * another one is on trial. A refusal pauses the transport before the outcome is returned.
+   */
+  async guard(email: Letter, send: () => Promise<TransportResult>): Promise<Outcome> {
+    if (this.classifier.mustWait(email.id)) return postponed(this.classifier.delay);
+    if (!this.explicitTrouble) return this.handleResult(await this.sendAndClassify(email, send));
+    if (this.trialInFlight) {
+      await this.trialInFlight;
+      return this.explicitTrouble ? this.postponeForPause() : postponed(0);
     }
-    const trial = this.weigh(letter, send).then((result) => this.judgeTrial(result));
-    this.trial = trial.catch(() => undefined).finally(() => (this.trial = undefined));
+    const trial = this.sendAndClassify(email, send).then((result) => this.handleTrialResult(result));
+    this.trialInFlight = trial
+      .catch(() => undefined)
+      .finally(() => {
+        this.trialInFlight = undefined;
+      });
     return trial;
   }
 
-  /** The outcome for a result that comes after {@link guard} has returned. */
-  async judgeLate(letter: Letter, late: TransportResult): Promise<Outcome> {
-    const result = await this.weigh(letter, () => Promise.resolve(late));
-    return this.stated ? this.judgeTrial(result) : this.judge(result);
+  /** Returns the outcome for a result that arrives after {@link guard} has returned, and updates the pause. */
+  async judgeLate(email: Letter, lateResult: TransportResult): Promise<Outcome> {
+    const result = await this.sendAndClassify(email, () => Promise.resolve(lateResult));
+    return this.explicitTrouble ? this.handleTrialResult(result) : this.handleResult(result);
   }
 
-  /** Only the first refusal counts as an attempt. The other messages are due as soon as the pause ends. */
-  async judge({ outcome, refused }: TransportResult): Promise<Outcome> {
-    if (outcome.type === 'succeeded' && this.pause.trouble?.retryEarlier) await this.pause.resume();
-    if (outcome.type === 'succeeded' && this.suspicion.trouble) await this.suspicion.resume();
-    if (outcome.type === 'succeeded') await this.stored.passTrial(this.settings.channels);
-    if (!refused) return outcome;
-    if (this.stated) return this.pause.written.then(() => this.afterPause());
-    const reason = 'kind' in outcome ? outcome.kind : refused;
-    if (!this.pause.isStopped) await this.pause.pause(this.troubleOf({ reached: false, refused, reason }));
-    return retry(reason);
-  }
-
+  /** Stops probing the transport, at shutdown. */
   stop(): void {
     this.pause.stop();
     this.suspicion.stop();
   }
 
-  /** The trouble, if the reply itself says that it concerns the login or the account. */
-  private get stated(): RelayTrouble | undefined {
-    return this.pause.trouble?.retryEarlier ? undefined : this.pause.trouble;
+  /**
+   * Resumes the transport after a success or pauses it after a refusal, and returns the email's outcome. Only the first
+   * refusal counts as an attempt. The other emails are due as soon as the pause ends.
+   */
+  private async handleResult({ outcome, refused }: TransportResult): Promise<Outcome> {
+    if (outcome.type === 'succeeded') {
+      if (this.inferredTrouble) await this.pause.resume();
+      if (this.suspicion.trouble) await this.suspicion.resume();
+      await this.pauseStore.passTrial(this.settings.channels);
+    }
+    if (!refused) return outcome;
+    if (this.explicitTrouble) return this.pause.written.then(() => this.postponeForPause());
+    const reason = 'kind' in outcome ? outcome.kind : refused;
+    if (!this.pause.isStopped) await this.pause.pause(this.createTrouble({ reached: false, refused, reason }));
+    return retry(reason);
   }
 
-  private async weigh(letter: Letter, send: () => Promise<TransportResult>): Promise<TransportResult> {
-    const [result, verdict] = await this.evidence.weigh(letter, send);
-    if (result.outcome.type === 'failed') this.earlier.note(letter.id, this.settings.name);
+  /** The cause of the current pause, if the reply itself said that it concerns the login or the account. */
+  private get explicitTrouble(): TransportTrouble | undefined {
+    return this.inferredTrouble ? undefined : this.pause.trouble;
+  }
+
+  /** The cause of the current pause, if the refusal of the account was only inferred from repetition. */
+  private get inferredTrouble(): TransportTrouble | undefined {
+    return this.pause.trouble?.retryEarlyFailures ? this.pause.trouble : undefined;
+  }
+
+  /** Sends an email. If its refusal has repeated for other recipients, the email is retried or postponed, not failed. */
+  private async sendAndClassify(email: Letter, send: () => Promise<TransportResult>): Promise<TransportResult> {
+    const { result, verdict } = await this.classifier.weigh(email, send);
+    if (result.outcome.type === 'failed') this.earlyFailures.note(email.id, this.settings.name);
     if (verdict === 'own' || !('kind' in result.outcome)) return result;
     if (verdict === 'again') return { outcome: postponed(0) };
     const { kind } = result.outcome;
     if (this.pause.isStopped) return { outcome: retry(kind) };
-    if (verdict === 'suspected') return { outcome: await this.judgeSuspected(kind) };
-    const longest = markOf(result.outcome)?.isCorroborated ? Infinity : briefPause;
-    return { outcome: await this.judgeRepeated(kind, Math.min(this.settings.interval, longest)) };
+    if (verdict === 'suspected') return { outcome: await this.reportSuspectedRefusal(kind) };
+    const maxPauseMs = markOf(result.outcome)?.isCorroborated ? Infinity : maxInferredPauseMs;
+    const pauseMs = Math.min(this.settings.probeIntervalMs, maxPauseMs);
+    return { outcome: await this.pauseForRepeatedRefusal(kind, pauseMs) };
   }
 
-  private async judgeSuspected(reason: string): Promise<Outcome> {
-    const known = this.suspicion.trouble;
-    const retryEarlier = this.retrierOf(reason);
+  /** Tells operators of a refusal that may concern the account, without pausing. Returns the email's outcome. */
+  private async reportSuspectedRefusal(reason: string): Promise<Outcome> {
+    const knownTrouble = this.suspicion.trouble;
+    const retryEarlyFailures = this.createEarlyFailureRetry(reason);
     const obstacle: Obstacle = {
-      problem: `${this.title} has refused several recipients in the same way (${reason}). Those emails wait, and others are still sent.`,
+      problem: `${this.transportLabel} has refused several recipients in the same way (${reason}). Those emails wait, and others are still sent.`,
       action: 'If the addresses are correct, check the quota and the state of your account.',
       solved: 'The note about refused recipients no longer applies.',
       isNote: true,
     };
-    await this.suspicion.pause(
-      known ?? { ...this.troubleOf({ reached: false, refused: 'account', reason }, retryEarlier), obstacle },
-    );
-    if (known) return postponed(this.evidence.delay);
-    await withTimeout(1_000, retryEarlier());
+    const refusal: Refusal = { reached: false, refused: 'account', reason };
+    await this.suspicion.pause(knownTrouble ?? { ...this.createTrouble(refusal, retryEarlyFailures), obstacle });
+    if (knownTrouble) return postponed(this.classifier.delay);
+    await withTimeout(1_000, retryEarlyFailures());
     return retry(reason);
   }
 
-  /** @param length of the pause, in ms */
-  private async judgeRepeated(reason: string, length: number): Promise<Outcome> {
-    const known = this.pause.trouble?.retryEarlier && this.pause.trouble;
-    const retryEarlier = this.retrierOf(reason);
-    const mustPause = !known || this.isLifted;
-    this.isLifted = false;
+  /** Pauses the transport because repetition shows that the account is refused. Returns the email's outcome. */
+  private async pauseForRepeatedRefusal(reason: string, pauseMs: number): Promise<Outcome> {
+    const knownTrouble = this.inferredTrouble;
+    const retryEarlyFailures = this.createEarlyFailureRetry(reason);
+    const mustPause = !knownTrouble || this.hasProbeEndedPause;
+    this.hasProbeEndedPause = false;
     if (mustPause) {
-      await this.pause.pause(
-        known ?? this.troubleOf({ reached: false, refused: 'account', reason }, retryEarlier),
-        length,
-      );
+      const refusal: Refusal = { reached: false, refused: 'account', reason };
+      await this.pause.pause(knownTrouble ?? this.createTrouble(refusal, retryEarlyFailures), pauseMs);
       await this.suspicion.resume();
     }
-    if (known) return this.pause.written.then(() => postponed(this.evidence.delay));
-    await withTimeout(1_000, retryEarlier());
+    if (knownTrouble) return this.pause.written.then(() => postponed(this.classifier.delay));
+    await withTimeout(1_000, retryEarlyFailures());
     return retry(reason);
   }
 
-  private retrierOf(reason: string): () => Promise<void> {
-    const { lastSuccess, atFault } = this.evidence;
-    return () => this.earlier.retry(this.settings.name, reason, lastSuccess, atFault);
+  /** Returns a function that retries the emails that have failed with this error code since the last success. */
+  private createEarlyFailureRetry(reason: string): () => Promise<void> {
+    const { lastSuccess, atFault } = this.classifier;
+    return () => this.earlyFailures.retry(this.settings.name, reason, lastSuccess, atFault);
   }
 
-  private async judgeTrial({ outcome, refused }: TransportResult): Promise<Outcome> {
-    if (refused && this.stated) {
-      await this.pause.pause(this.stated);
-      // Longer than the pause, so that the next trial is another message: this one may be the cause.
-      return postponed(1.5 * this.settings.interval);
+  /** Renews the pause if the trial email was refused, or ends it after a success. Returns the email's outcome. */
+  private async handleTrialResult({ outcome, refused }: TransportResult): Promise<Outcome> {
+    if (refused && this.explicitTrouble) {
+      await this.pause.pause(this.explicitTrouble);
+      // The delay is longer than the pause, so that the next trial is another email: this one may be the cause.
+      return postponed(1.5 * this.settings.probeIntervalMs);
     }
     if (outcome.type === 'succeeded') await this.pause.resume();
-    return this.judge({ outcome, refused });
+    return this.handleResult({ outcome, refused });
   }
 
-  private afterPause(): Outcome {
-    return postponed(Math.min(this.settings.interval / 2, 5_000));
+  /** Postpones an email so briefly that it is due when the transport's pause ends. */
+  private postponeForPause(): Outcome {
+    return postponed(Math.min(this.settings.probeIntervalMs / 2, 5_000));
   }
 
-  private async probe(): Promise<RelayTrouble | 'unsure' | undefined> {
-    const { retryEarlier } = this.pause.trouble ?? {};
-    if (retryEarlier) {
-      // Again, for failures that had not been written yet.
-      void retryEarlier();
-      this.isLifted = true;
+  /**
+   * Tests a paused transport without sending an email.
+   *
+   * @returns the trouble if it persists, undefined if it is over, and `unsure` if only a real email can tell
+   */
+  private async probe(): Promise<TransportTrouble | 'unsure' | undefined> {
+    const retryEarlyFailures = this.pause.trouble?.retryEarlyFailures;
+    if (retryEarlyFailures) {
+      // Retry again, because some failures may not have been written the last time.
+      void retryEarlyFailures();
+      this.hasProbeEndedPause = true;
       return 'unsure';
     }
     // A probe waits for several replies. This limit is shorter than the pause.
-    const answer = await this.relay?.verify(this.settings.interval + this.settings.patience);
+    const answer = await this.relay?.verify(this.settings.probeIntervalMs + this.settings.replyTimeoutMs);
     if (answer && !answer.reached) return this.pause.trouble;
     return answer?.isConclusive ? undefined : 'unsure';
   }
 
-  private troubleOf(refusal: Refusal, retryEarlier?: () => Promise<void>): RelayTrouble {
+  /** Turns a refusal into the cause of a pause, with its stored reason and its text for operators. */
+  private createTrouble(refusal: Refusal, retryEarlyFailures?: () => Promise<void>): TransportTrouble {
     const reason = refusal.refused === 'login' ? 'login_rejected' : 'relay_refuses';
-    return { reason, refusal, retryEarlier, obstacle: this.inWords(refusal, retryEarlier !== undefined) };
+    const obstacle = this.describeRefusal(refusal, retryEarlyFailures !== undefined);
+    return { reason, refusal, retryEarlyFailures, obstacle };
   }
 
-  private get title(): string {
+  /** The transport's name at the start of a sentence for operators, such as `The relay`. */
+  private get transportLabel(): string {
     const { name } = this.settings;
     if (name.startsWith('mailer:')) return `The mailer's transport ${JSON.stringify(name.slice('mailer:'.length))}`;
-    if (name === 'mailer' && !this.stored.isOnlyTransport()) return "The mailer's default transport";
+    if (name === 'mailer' && !this.pauseStore.isOnlyTransport()) return "The mailer's default transport";
     return this.relay ? 'The relay' : 'The email provider';
   }
 
-  private inWords({ refused, reason }: Refusal, isRepeated: boolean): Obstacle {
-    const paused = this.stored.isOnlyTransport()
+  /** Explains a refusal to operators: what is wrong, what is paused, and what to do. */
+  private describeRefusal({ refused, reason }: Refusal, isRepeated: boolean): Obstacle {
+    const paused = this.pauseStore.isOnlyTransport()
       ? `Paused channels: ${this.settings.channels.join(', ')}.`
       : 'Only its emails are paused.';
-    const who = this.title;
+    const who = this.transportLabel;
     if (refused === 'login') {
       return {
         problem: `${who} rejects the login (${reason}). ${paused}`,

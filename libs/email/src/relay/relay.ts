@@ -20,18 +20,22 @@ import { type Envelope, type OAuth2Login, Session } from './session';
 import { SessionPool } from './session-pool';
 import type { EmailTransport, TransportContext, TransportResult } from './transport';
 
-/** In ms, at least, for DNS, TCP, greeting and TLS together. */
+/** The shortest time limit for DNS, TCP, greeting and TLS together. */
 const connectTimeout = 5_000;
-/** The code of a refusal because the connection isn't encrypted. */
+/** The error code of a refusal because the connection isn't encrypted. */
 export const tlsRequired = 'tls_required';
-/** The reply to a whole message may take this many times as long as others. Giving up earlier would cause a second copy. */
+/**
+ * The reply to a whole message may take this many times as long as other replies. Giving up earlier would cause a
+ * second copy.
+ */
 export const lateFactor = 6;
 
+/** The options of `EmailModule` that the SMTP transport uses. */
 interface RelaySettings {
   readonly relay: RelayAddress;
   /** The address in `from`. */
   readonly sender: string;
-  /** The envelope sender, if it is another one. */
+  /** The envelope sender, if it differs from `sender`. */
   readonly returnPath?: string | undefined;
   readonly dkim?: object | undefined;
   /** The host name sent in EHLO. */
@@ -44,6 +48,7 @@ interface RelaySettings {
   readonly timeout: number;
 }
 
+/** Translates the relay's settings into options for nodemailer's `SMTPConnection`. */
 const connectionOptions = ({ relay, ehloName, requireTls, ca, timeout }: RelaySettings): SMTPConnection.Options => ({
   host: relay.host,
   port: relay.port,
@@ -65,8 +70,8 @@ const connectionOptions = ({ relay, ehloName, requireTls, ca, timeout }: RelaySe
 });
 
 /**
- * A transport that returns the message as a stream. nodemailer's own one converts line ends in a second pass, and keeps
- * `Bcc`.
+ * A nodemailer transport that sends nothing, and returns the built message as a stream. nodemailer's stream transport
+ * converts line ends in a second pass, and keeps `Bcc`.
  */
 const builder = {
   name: 'nest-deliveries',
@@ -75,21 +80,26 @@ const builder = {
     done(null, { message: mail.message.createReadStream() }),
 } as never;
 
-/** The result of a probe. It isn't conclusive if the last refusal came at a step that depends on the message. */
+/** The result of probing the relay. It isn't conclusive if the last refusal came at a step that depends on the message. */
 export type RelayAnswer =
   | { readonly reached: true; readonly isConclusive: boolean }
   | { readonly reached: false; readonly refused?: TransportResult['refused']; readonly reason: string };
 
-/** The SMTP transport. */
+/** The transport that sends emails to the SMTP relay in the option `url`. */
 export class Relay implements EmailTransport {
+  /** The optional packages nodemailer and `@nestjs-modules/mailer`. */
   private readonly packages = loadMailer();
   private readonly pool: SessionPool;
+  /** The credentials for nodemailer's `login`, or undefined if the relay needs none. */
   private readonly login: object | undefined;
-  /** Only builds messages. Private, since the application's own `MailerService` may have defaults and plugins. */
+  /**
+   * Builds MIME messages, and sends none. The application's `MailerService` isn't used, since it may have defaults and
+   * plugins.
+   */
   private readonly mailer: InstanceType<typeof this.packages.MailerService>;
   /** Whether the last refusal of the account came after MAIL FROM. */
   private refusesLate = false;
-  /** Whether the relay has offered no login in the last session. Many offer it only after STARTTLS. */
+  /** Whether the relay offered no login in the last session. Many offer it only after STARTTLS. */
   private hidesLogin = false;
   /** The recipient of the last accepted message. */
   private lastAccepted: string | undefined;
@@ -107,7 +117,7 @@ export class Relay implements EmailTransport {
   async send(message: Message, { id, signal }: TransportContext): Promise<TransportResult> {
     const from = message.from.address;
     try {
-      return await this.inSession(signal, (session, keep) => this.transfer(session, message, id, keep));
+      return await this.inSession(signal, (session, onWritten) => this.transfer(session, message, id, onWritten));
     } catch (error) {
       if (signal.aborted && error === signal.reason) return { outcome: retry('timeout') };
       const result = this.resultOf(error, from);
@@ -123,11 +133,7 @@ export class Relay implements EmailTransport {
     }
   }
 
-  /**
-   * Takes the steps of a message, as far as the last refusal came, but sends none.
-   *
-   * @param patience time limit in ms
-   */
+  /** Probes the relay: runs the SMTP commands of a message up to the step of the last refusal, but sends no message. */
   async verify(patience: number): Promise<RelayAnswer> {
     const signal = AbortSignal.timeout(patience);
     const { sender } = this.settings;
@@ -142,15 +148,18 @@ export class Relay implements EmailTransport {
         await session.command('RCPT TO', `:<${encodedAddress(sender)}>`);
         // Closing the connection after DATA discards the transaction (RFC 5321, section 3.8).
         await session.command('DATA');
-      } else session.quit();
+      } else {
+        session.quit();
+      }
       return { reached: true, isConclusive: !isLate };
     } catch (error) {
       const { outcome, refused } = this.resultOf(error, sender);
-      // The sender's address may have no mailbox.
+      // A refusal of only this recipient proves nothing, because the sender's address may have no mailbox.
       if (!refused && ['RCPT TO', 'DATA'].includes((error as RelayFailure).command as string)) {
         return { reached: true, isConclusive: false };
       }
-      return { reached: false, refused, reason: !signal.aborted && 'kind' in outcome ? outcome.kind : 'timeout' };
+      const reason = !signal.aborted && 'kind' in outcome ? outcome.kind : 'timeout';
+      return { reached: false, refused, reason };
     } finally {
       signal.removeEventListener('abort', abort);
       if (session.isOpen) session.close();
@@ -162,12 +171,13 @@ export class Relay implements EmailTransport {
     this.pool.close();
   }
 
+  /** Connects a session and logs in. */
   private async open(session: Session): Promise<void> {
     await session.open(this.login);
     this.hidesLogin = session.hasSkippedLogin;
   }
 
-  /** Begins a transaction that sends no message. */
+  /** Sends `MAIL FROM` with the module's sender, to begin an SMTP transaction that only tests the relay. */
   private begin(session: Session): Promise<void> {
     const from = this.settings.returnPath ?? this.settings.sender;
     const extension = session.smtpUtf8 && needsSmtpUtf8(from) ? ' SMTPUTF8' : '';
@@ -190,10 +200,14 @@ export class Relay implements EmailTransport {
     }
   }
 
-  /** @param work gets a function that lets the session outlast `signal` */
+  /**
+   * Runs `work` in an idle or new SMTP session, which is closed if `signal` aborts.
+   *
+   * @param work gets a callback to call once the message is written. The session then outlasts `signal`
+   */
   private async inSession<T>(
     signal: AbortSignal,
-    work: (session: Session, keep: () => void) => Promise<T>,
+    work: (session: Session, onWritten: () => void) => Promise<T>,
   ): Promise<T> {
     signal.throwIfAborted();
     const idle = this.pool.take();
@@ -221,6 +235,7 @@ export class Relay implements EmailTransport {
     }
   }
 
+  /** Builds a message and sends it in an open session. */
   private async transfer(
     session: Session,
     message: Message,
@@ -242,7 +257,7 @@ export class Relay implements EmailTransport {
     };
     const built = (await this.mailer.sendMail(options)) as { readonly message: Readable };
     const content = (): Readable => {
-      // A retry goes to all recipients, so nobody gets the message while one of them needs a retry.
+      // A retry goes to all recipients, so none of them gets the message while one of them needs a retry.
       const blocking = envelope.rejectedErrors?.find(
         (error) => error.recipient === to || Number(error.responseCode) < 500 || isThrottle(replyOf(error)),
       );
@@ -254,22 +269,28 @@ export class Relay implements EmailTransport {
     } catch (error) {
       const { command } = Object(error) as RelayFailure;
       // If all recipients are refused, nodemailer reports any of them.
-      const own = command === 'RCPT TO' && envelope.rejectedErrors?.find(({ recipient }) => recipient === to);
-      if (!own || !mayConcernRecipient(own, this.settings.accountReplies)) throw own || error;
+      const rejection = command === 'RCPT TO' && envelope.rejectedErrors?.find(({ recipient }) => recipient === to);
+      if (!rejection) throw error;
+      if (!mayConcernRecipient(rejection, this.settings.accountReplies)) throw rejection as Error;
       // The session has ended if the relay has accepted a copy.
-      return resultForRecipient(own, session.isOpen && (await this.refusesOthers(session)));
+      const isCorroborated = session.isOpen && (await this.refusesOthers(session));
+      return resultForRecipient(rejection, isCorroborated);
     }
     logRejectedCopies(id, envelope.rejectedErrors);
-    if (!needsSmtpUtf8(to!)) this.lastAccepted = to;
+    if (!needsSmtpUtf8(to)) this.lastAccepted = to;
     return { outcome: succeeded() };
   }
 
+  /** Maps an SMTP error to a result. A demand for TLS counts as a refusal of the account. */
   private resultOf(error: unknown, sender?: string): TransportResult {
     const result = resultOfSmtpError(error, sender, this.settings.accountReplies);
     return this.lacksTls(Object(error) as RelayFailure) ? { outcome: retry(tlsRequired), refused: 'account' } : result;
   }
 
-  /** RFC 3207, section 4, and RFC 4954, section 6. 530 also asks for a login. */
+  /**
+   * Whether a reply demands the TLS that is turned off (RFC 3207, section 4; RFC 4954, section 6). The code 530 can
+   * also ask for a login.
+   */
   private lacksTls(failure: RelayFailure): boolean {
     const { requireTls, relay } = this.settings;
     if (requireTls || relay.secure) return false;
@@ -282,19 +303,18 @@ export class Relay implements EmailTransport {
 export const hasOwnSender = (message: Message, sender: string, returnPath: string | undefined): boolean =>
   message.from.address !== sender || message.returnPath !== returnPath;
 
-/** A multiple of 57 bytes, which fill a line of base64. */
+/** The size of the chunks in which a large attachment is streamed: a multiple of 57 bytes, which fill a line of base64. */
 const pieceSize = 57 * 1_024;
 
 /**
- * nodemailer encodes a Buffer at once, which takes several times its size. It must see an attached email to choose its
- * encoding.
+ * Turns a large attachment into a stream, because nodemailer encodes a Buffer at once, which takes several times its
+ * size. A small one stays a Buffer, because nodemailer must see an attached email to choose its encoding.
  */
-const inPieces = (bytes: Buffer): Buffer | Readable =>
-  bytes.length <= 16 * pieceSize
-    ? bytes
-    : Readable.from(
-        Array.from({ length: Math.ceil(bytes.length / pieceSize) }, (_, index) =>
-          bytes.subarray(index * pieceSize, (index + 1) * pieceSize),
-        ),
-        { objectMode: false },
-      );
+function inPieces(bytes: Buffer): Buffer | Readable {
+  if (bytes.length <= 16 * pieceSize) return bytes;
+  const chunkCount = Math.ceil(bytes.length / pieceSize);
+  const chunks = Array.from({ length: chunkCount }, (_, index) =>
+    bytes.subarray(index * pieceSize, (index + 1) * pieceSize),
+  );
+  return Readable.from(chunks, { objectMode: false });
+}

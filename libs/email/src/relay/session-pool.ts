@@ -1,19 +1,26 @@
 import type { Session } from './session';
 
-/** In ms. Some relays close idle sessions after 10 s. Closing them earlier here avoids a failed attempt. */
+/**
+ * How long an idle SMTP session stays open. Some relays close it after 10 s, so closing it earlier avoids a failed
+ * attempt.
+ */
 const idleTimeout = 5_000;
-/** Relays limit the messages per session. This is nodemailer's default. */
+/** How many messages an SMTP session sends before it is closed, because relays limit that. This is nodemailer's default. */
 const mostMessages = 100;
 
-/** Keeps sessions for a few seconds, since TLS and a login cost more than a message. It never makes a message wait. */
+/**
+ * Reuses SMTP sessions for a few seconds, since TLS and a login cost more than a message. It never makes a message
+ * wait.
+ */
 export class SessionPool {
-  /** With the number of messages that each has handled. */
+  /** All sessions of the pool, with the number of messages that each has handled. */
   private readonly all = new Map<Session, number>();
+  /** The idle sessions, with the timer that closes each. */
   private readonly idle = new Map<Session, NodeJS.Timeout>();
 
   constructor(private readonly newSession: () => Session) {}
 
-  /** A session that isn't connected yet. */
+  /** Adds a session that isn't connected yet to the pool, and returns it. */
   create(): Session {
     for (const session of this.all.keys()) if (!session.isOpen) this.all.delete(session);
     const session = this.newSession();
@@ -21,7 +28,7 @@ export class SessionPool {
     return session;
   }
 
-  /** A connected session, if one is idle. */
+  /** Takes a connected session out of the idle ones, if there is one. */
   take(): Session | undefined {
     for (const [session, timer] of this.idle) {
       clearTimeout(timer);
@@ -31,6 +38,7 @@ export class SessionPool {
     return undefined;
   }
 
+  /** Makes a session idle after a message, or closes it if it has reached its limit of messages. */
   giveBack(session: Session): void {
     if (!session.isOpen) return;
     const messages = this.all.get(session)! + 1;
@@ -43,6 +51,7 @@ export class SessionPool {
     this.idle.set(session, setTimeout(quit, idleTimeout).unref());
   }
 
+  /** Drops the connection of every session, idle or not. */
   close(): void {
     for (const session of this.all.keys()) session.close();
   }

@@ -29,10 +29,10 @@ export interface OAuth2Login {
   ) => void;
 }
 
-/** nodemailer adds the rejections to it as the replies arrive. */
+/** The SMTP envelope of a message. nodemailer adds the rejections to this object as the replies arrive. */
 export interface Envelope {
   readonly from: string;
-  readonly to: string[];
+  readonly to: [string, ...string[]];
   readonly rejectedErrors?: readonly RelayFailure[];
 }
 
@@ -43,11 +43,14 @@ export interface Envelope {
 export class Session {
   /** Whether the relay allows non-ASCII characters before the `@` in addresses (RFC 6531). */
   smtpUtf8 = false;
+  /** Whether the session has not ended yet. It is true even before the session connects. */
   isOpen = true;
-  /** Whether there is a login, and the relay has offered no way to use it. */
+  /** Whether credentials are configured, but the relay offered no way to log in. */
   hasSkippedLogin = false;
   private readonly connection: SMTPConnection;
+  /** Rejects when the session is closed, which ends the step that is running. */
   private readonly ended: Promise<never>;
+  /** Rejects the promise that ends the running step, with the reason for closing. */
   private end!: (error: unknown) => void;
   /** Sends one command. nodemailer offers this only to custom authentication handlers. */
   private sendCommand!: (line: string) => Promise<{ readonly response: string }>;
@@ -66,14 +69,18 @@ export class Session {
     this.ended = new Promise((_, reject) => (this.end = reject));
     this.ended.catch(() => undefined);
     this.connection.on('error', (error) => this.close(error));
-    // Later, since nodemailer may report the cause after this event.
+    // Close in a later turn, since nodemailer may report the cause after this event.
     this.connection.on('end', () => {
       this.isOpen = false;
       setImmediate(() => this.close());
     });
   }
 
-  /** @param login as nodemailer's `login` takes it */
+  /**
+   * Connects to the relay and logs in.
+   *
+   * @param login the credentials, as nodemailer's `login` takes them
+   */
   async open(login: object | undefined): Promise<void> {
     await this.step((done) => this.connection.connect(done));
     this.hasSkippedLogin = login !== undefined && !this.connection.allowsAuth;
@@ -82,7 +89,11 @@ export class Session {
     await this.step((done) => this.connection.login({ method: 'COMMANDS', user: 'unused', pass: 'unused' }, done));
   }
 
-  /** @throws an error like nodemailer's for a 4xx or 5xx reply */
+  /**
+   * Sends one SMTP command and waits for its reply.
+   *
+   * @throws an error like nodemailer's for a 4xx or 5xx reply
+   */
   async command(command: string, argument = ''): Promise<void> {
     const { response } = await Promise.race([this.sendCommand(command + argument), this.ended]);
     if (/^[23]/.test(response)) return;
@@ -94,6 +105,8 @@ export class Session {
   }
 
   /**
+   * Sends a message and waits for the relay's reply.
+   *
    * @param content called when the relay is ready for the message. If it throws, the session ends and no recipient gets
    *   the message
    * @param onWritten called when the relay may have the whole message. From then on, the reply has no time limit
@@ -113,6 +126,7 @@ export class Session {
     }
   }
 
+  /** Ends the session gracefully, with `QUIT`. */
   quit(): void {
     if (this.isOpen) this.connection.quit();
     this.isOpen = false;
@@ -128,11 +142,13 @@ export class Session {
     socket?.on('error', () => undefined).destroy();
   }
 
+  /** nodemailer's private socket, which is the only way to drop the connection or change its time limit. */
   private get socket(): Socket | undefined {
-    // oxlint-disable-next-line no-underscore-dangle -- nodemailer has no other way to drop a connection or change its time limit
+    // oxlint-disable-next-line no-underscore-dangle -- nodemailer has no public accessor
     return (this.connection as unknown as { _socket?: Socket | false })._socket || undefined;
   }
 
+  /** Yields the bytes of a message. If reading fails, it drops the connection, so that no partial message is sent. */
   private async *chunksOf(content: () => AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     try {
       yield* content();
@@ -142,6 +158,7 @@ export class Session {
     }
   }
 
+  /** Runs one callback-style operation of nodemailer as a promise, which rejects if the session is closed first. */
   private step(run: (done: (error?: Error | null) => void) => void): Promise<void> {
     const step = new Promise<void>((resolve, reject) => run((error) => (error ? reject(error) : resolve())));
     return Promise.race([this.ended, step]);

@@ -2,7 +2,7 @@ import type { ChannelPauses } from 'nest-deliveries';
 import type { QueueSeam } from '../../../queue/src';
 import type { TransportName } from './transport';
 
-/** $1 channel · $2 lane */
+/** Reads the pauses of one transport in a channel, with the ms that remain of each. $1 channel · $2 lane */
 const pausesSql = (schema: string): string => `
 SELECT reason, coalesce(extract(epoch FROM until - now())::float8 * 1000, 'Infinity') AS remaining
   FROM ${schema}.delivery_pauses WHERE channel = $1 AND lane = $2`;
@@ -12,10 +12,13 @@ SELECT reason, coalesce(extract(epoch FROM until - now())::float8 * 1000, 'Infin
  * stops no claims, since an email's transport is known only after its method has run. Each email then reads that row.
  */
 export class TransportPause {
+  /** The lane under which the transport's pause is stored. No delivery has this lane. */
   private readonly lane: string;
+  /** The pauses of this transport alone, which stop no claims. */
   private readonly ofPart: ChannelPauses;
   /** The reasons of pauses that have ended for a trial, perhaps in another process. */
   private readonly onTrial = new Set<string>();
+  /** Whether the last pause stopped whole channels, because this was the only transport. */
   private hasPausedChannels = false;
 
   constructor(
@@ -28,6 +31,7 @@ export class TransportPause {
     this.ofPart = ofChannels.ofPart(this.lane);
   }
 
+  /** Pauses the whole channel if this is the only transport, and otherwise only this transport. */
   pause(...given: Parameters<ChannelPauses['pause']>): Promise<void> {
     this.hasPausedChannels = this.isOnlyTransport();
     return this.pauses.pause(...given);
@@ -37,11 +41,12 @@ export class TransportPause {
     return this.pauses.resume(channel, reason);
   }
 
+  /** Ends a pause so that an email can test the transport. */
   endForTrial(channel: string, reason: string): Promise<void> {
     return this.pauses.endForTrial(channel, reason);
   }
 
-  /** How long the transport is still paused for an email that was claimed, in ms. */
+  /** Returns how long the transport is still paused for an email that was claimed, in ms. */
   async remaining(channel: string): Promise<number> {
     if (this.isOnlyTransport()) return 0;
     const rows = await this.seam.queryForSend<{ reason: string; remaining: number }>(
@@ -50,7 +55,10 @@ export class TransportPause {
       [channel, this.lane],
     );
     this.onTrial.clear();
-    for (const { reason, remaining } of rows) if (remaining <= 0 && reason !== 'operator') this.onTrial.add(reason);
+    for (const { reason, remaining } of rows) {
+      const hasEndedForTrial = remaining <= 0 && reason !== 'operator';
+      if (hasEndedForTrial) this.onTrial.add(reason);
+    }
     return Math.max(0, ...rows.map(({ remaining }) => remaining));
   }
 
@@ -61,6 +69,7 @@ export class TransportPause {
     await Promise.allSettled(reasons.flatMap((reason) => channels.map((each) => this.ofPart.resume(each, reason))));
   }
 
+  /** The pauses in which the last pause was stored: those of whole channels, or those of this transport. */
   private get pauses(): ChannelPauses {
     return this.hasPausedChannels ? this.ofChannels : this.ofPart;
   }

@@ -11,27 +11,30 @@ export interface TransportContext {
   /** The id of the delivery, the same on every attempt. Use it as the idempotency key. */
   readonly id: string;
   readonly channel: string;
-  /** Aborts at the deadline of the attempt. The delivery stays in flight until `send` ends, so a later result counts. */
+  /** Aborts at the attempt's deadline. The delivery stays in flight until `send` ends, so a later result counts. */
   readonly signal: AbortSignal;
 }
 
-/** The module's own relay or transport, the default transport of the application's mailer, or a named one. */
+/**
+ * Names a transport: the module's relay or `transport`, the default transport of the application's mailer, or a named
+ * transport of that mailer.
+ */
 export type TransportName = 'module' | 'mailer' | `mailer:${string}`;
 
-/** A message with the way to send it. */
+/** An email that is ready to be sent, with the function that hands it to its transport. */
 export interface Parcel {
   /** The recipient whose result counts. */
   readonly to: string;
   readonly transport: TransportName;
-  /** The size of its attachments. */
+  /** The size of the email's attachments. */
   readonly bytes: number;
   /**
-   * Whether its sender is not the usual one. It may belong to one customer, who must not pause the emails of all
-   * others.
+   * Whether the email's sender is not the default one. That sender may belong to one customer, who must not pause the
+   * emails of all others.
    */
   readonly hasOwnSender: boolean;
   send(context: TransportContext): Promise<TransportResult>;
-  /** Called instead of `send` if the message has to wait. */
+  /** Closes the email's open streams. It is called instead of `send` if the email has to wait. */
   discard?(): void;
 }
 
@@ -50,9 +53,9 @@ export interface MailerOptions {
   readonly [option: string]: any;
 }
 
-/** The result of handing over a message. */
+/** The result of handing a message to a transport. */
 export interface TransportResult {
-  /** Its kind must be a code, never text from the provider. */
+  /** The outcome of the attempt. Its `kind` must be a code, never text from the provider. */
   readonly outcome: Outcome;
   /**
    * Set if other messages would be refused too. The channels are then paused, and the message waits instead of failing.
