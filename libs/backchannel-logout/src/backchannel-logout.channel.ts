@@ -24,7 +24,8 @@ import { defaultAlgorithm, signingKeyFor } from './signing-keys';
 export const isSessionRevoked = (event: DeliveryEvent): event is SessionRevoked => event.type === 'session_revoked';
 
 /** Matches the errors after which the client may have received the request although no response arrived. */
-const answerLost = /^(crashed|timeout|timeout:response|shutdown|aborted|connection-closed|ECONNRESET|EPIPE|ETIMEDOUT)$/;
+const lostResponsePattern =
+  /^(crashed|timeout|timeout:response|shutdown|aborted|connection-closed|ECONNRESET|EPIPE|ETIMEDOUT)$/;
 
 /** Where to send a token, and the client's settings. */
 export interface LogoutDestination {
@@ -108,7 +109,7 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
     });
     const outcome = outcomeOf(result);
     if (result.type !== 'responded' || outcome.type !== 'failed') return outcome;
-    const kind = `${result.status}${errorCodeIn(result.body)}`;
+    const kind = `${result.status}${errorCodeSuffix(result.body)}`;
     if (result.status !== 400 || on400 === 'fail') return failed(kind);
     if (on400 === 'retry') return retry(kind);
     const isRejectedDuplicate = attempt.number > 1 && (await this.mayHaveArrived(id));
@@ -118,7 +119,7 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
   /** Whether the client may have received the token in an earlier attempt whose response was lost. */
   private async mayHaveArrived(id: string): Promise<boolean> {
     const { attemptRows } = await this.operations.show(id);
-    return attemptRows.some(({ error }) => answerLost.test(error));
+    return attemptRows.some(({ error }) => lostResponsePattern.test(error));
   }
 }
 
@@ -126,7 +127,7 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
  * Returns the `error` of a response (section 2.8) after a colon, such as `:invalid_request`, or an empty string. Only
  * lowercase words count as a code, so that no address, id or token is stored.
  */
-function errorCodeIn(body: Uint8Array): string {
+function errorCodeSuffix(body: Uint8Array): string {
   try {
     const { error } = JSON.parse(Buffer.from(body).toString()) as { error?: unknown };
     return typeof error === 'string' && /^(?=.{1,48}$)[a-z]{1,20}(?:_[a-z]{1,20})*$/.test(error) ? `:${error}` : '';
@@ -136,7 +137,7 @@ function errorCodeIn(body: Uint8Array): string {
 }
 
 /** Converts an id to a claim. Ids from a database may be integers, but claims must be strings. */
-const asText = (id: string | number): string => String(id);
+const idToClaim = (id: string | number): string => String(id);
 
 /**
  * Returns `sub` and `sid` for a client's token: the client's `claims`, or else those of the session.
@@ -146,7 +147,7 @@ const asText = (id: string | number): string => String(id);
  */
 function claimsFor({ clientId, claims }: GivenClient, session: LogoutSubject): LogoutSubject {
   const { sub, sid } = claims ?? session;
-  if (sub || sid) return { ...(sub && { sub: asText(sub) }), ...(sid && { sid: asText(sid) }) };
+  if (sub || sid) return { ...(sub && { sub: idToClaim(sub) }), ...(sid && { sid: idToClaim(sid) }) };
   throw new BackchannelLogoutOptionsError(
     `clientsOf: claims of client ${JSON.stringify(String(clientId))} must have a sub, a sid or both. Leave claims out for both.`,
   );

@@ -13,7 +13,7 @@ import type { WithSigningKeys } from './deprecated';
 import { BackchannelLogoutOptionsError } from './errors';
 import {
   type BackchannelLogoutOptions,
-  readDeliveries,
+  readDeliveriesName,
   readOptions,
   requireTestMode,
 } from './backchannel-logout.options';
@@ -52,9 +52,9 @@ export class BackchannelLogoutModule implements OnModuleInit {
    * @throws BackchannelLogoutOptionsError, SigningKeyError at startup
    */
   static forRoot(given: BackchannelLogoutModuleOptions): DynamicModule {
-    const deliveries = readDeliveries(given);
+    const deliveries = readDeliveriesName(given);
     const { imports, deliveries: _early, ...options } = given;
-    return build({ imports, deliveries }, { provide: optionsToken, useFactory: () => readOptions(options) });
+    return defineModule({ imports, deliveries }, { provide: optionsToken, useFactory: () => readOptions(options) });
   }
 
   /**
@@ -62,9 +62,9 @@ export class BackchannelLogoutModule implements OnModuleInit {
    *
    * @throws BackchannelLogoutOptionsError, SigningKeyError at startup
    */
-  static forRootAsync({ inject, useFactory, ...place }: BackchannelLogoutAsyncOptions): DynamicModule {
-    readDeliveries(place);
-    return build(place, {
+  static forRootAsync({ inject, useFactory, ...wiring }: BackchannelLogoutAsyncOptions): DynamicModule {
+    readDeliveriesName(wiring);
+    return defineModule(wiring, {
       provide: optionsToken,
       inject: inject ?? [],
       useFactory: async (...injected: never[]) => readOptions(await useFactory(...injected)),
@@ -79,7 +79,7 @@ export class BackchannelLogoutModule implements OnModuleInit {
 }
 
 /** Defines the module with its channel, for `forRoot` and `forRootAsync`. */
-function build({ imports, deliveries }: ModuleWiring, options: FactoryProvider): DynamicModule {
+function defineModule({ imports, deliveries }: ModuleWiring, options: FactoryProvider): DynamicModule {
   const channelClass = channelIn(BackchannelLogoutChannel, deliveries);
   return {
     module: BackchannelLogoutModule,

@@ -35,7 +35,7 @@ export interface LoggedOutClient {
 export type GivenClient = Omit<LoggedOutClient, 'clientId'> & { readonly clientId: string | number | bigint };
 
 /** Returns the rule for a required option that is a function. */
-const aFunction = <F>() =>
+const requiredFunction = <F>() =>
   required(
     like<F>(
       (value) => typeof value === 'function',
@@ -67,13 +67,13 @@ export const backchannelLogoutOptions = {
    * algorithm signs its tokens; at least one must be for `RS256`. Called for each attempt, so publish a new key in the
    * JWKS before returning it here.
    */
-  signingKeys: aFunction<() => readonly GivenKey[] | Promise<readonly GivenKey[]>>(),
+  signingKeys: requiredFunction<() => readonly GivenKey[] | Promise<readonly GivenKey[]>>(),
   /**
    * Returns the clients to notify when a session ends, with their registered URIs. Runs in the transaction that ends
    * the session; query only through `tx`. The result is copied, so later changes to a client don't affect recorded
    * deliveries.
    */
-  clientsOf: aFunction<Clients['of']>(),
+  clientsOf: requiredFunction<Clients['of']>(),
 };
 
 /** The type of the options, as derived from their rules. */
@@ -92,19 +92,19 @@ export interface BackchannelLogoutOptions
 }
 
 /** Reads the module's options, and throws errors that name the module and the option. */
-const place = new OptionPath('BackchannelLogoutModule', BackchannelLogoutOptionsError);
+const optionPath = new OptionPath('BackchannelLogoutModule', BackchannelLogoutOptionsError);
 
 /**
  * Checks the module's options, and derives `signingKeys` from the deprecated `signingKey`.
  *
  * @throws BackchannelLogoutOptionsError
  */
-export function readOptions(given: BackchannelLogoutOptions): Declared & DeprecatedOptions {
+export function readOptions(rawOptions: BackchannelLogoutOptions): Declared & DeprecatedOptions {
   const read = (options: unknown): Declared =>
-    place.read(backchannelLogoutOptions, options, undefined, ['deliveries', 'imports']);
-  if (given?.signingKey === undefined) return read(given);
-  checkSigningKey(given);
-  const { signingKey, ...current } = withSigningKeys(given);
+    optionPath.read(backchannelLogoutOptions, options, undefined, ['deliveries', 'imports']);
+  if (rawOptions?.signingKey === undefined) return read(rawOptions);
+  checkSigningKey(rawOptions);
+  const { signingKey, ...current } = withSigningKeys(rawOptions);
   return { ...read(current), signingKey };
 }
 
@@ -113,17 +113,17 @@ export function readOptions(given: BackchannelLogoutOptions): Declared & Depreca
  *
  * @throws BackchannelLogoutOptionsError
  */
-export const readDeliveries = (given: Given<typeof deliveriesOption>): string | undefined =>
-  place.read(deliveriesOption, given, undefined, Object.keys(Object(given) as object)).deliveries;
+export const readDeliveriesName = (rawOptions: Given<typeof deliveriesOption>): string | undefined =>
+  optionPath.read(deliveriesOption, rawOptions, undefined, Object.keys(Object(rawOptions) as object)).deliveries;
 
 /**
  * Whether a value is a valid issuer: an https URL without query or fragment (OpenID Connect Discovery 1.0, section 3),
  * or an http URL on this machine.
  */
-function isIssuer(given: unknown): boolean {
-  const url = typeof given === 'string' && URL.canParse(given) ? new URL(given) : undefined;
+function isIssuer(value: unknown): boolean {
+  const url = typeof value === 'string' && URL.canParse(value) ? new URL(value) : undefined;
   const isLocal = url?.protocol === 'http:' && /^(?:(?:.+\.)?localhost|127\.[\d.]+|\[::1\])$/.test(url.hostname);
-  return (url?.protocol === 'https:' || isLocal) && !/[?#\s]/.test(given as string) && !url.username && !url.password;
+  return (url?.protocol === 'https:' || isLocal) && !/[?#\s]/.test(value as string) && !url.username && !url.password;
 }
 
 /**
@@ -135,5 +135,5 @@ export function requireTestMode(issuer: string, http: OutboundHttp): void {
   // Only test mode allows this destination. Nothing is sent.
   if (new URL(issuer).protocol === 'https:' || http.checkDestination('http://127.0.0.1/').allowed) return;
   const rule = 'must be an https URL, or on localhost only in the testMode of OutboundHttpModule';
-  place.at('issuer').refuse(issuer, rule, 'Use https, or set testMode in development');
+  optionPath.at('issuer').refuse(issuer, rule, 'Use https, or set testMode in development');
 }

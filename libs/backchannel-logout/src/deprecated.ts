@@ -15,13 +15,13 @@ export interface DeprecatedOptions {
 }
 
 /** The two options that can provide signing keys: the deprecated one and the current one. */
-type Keys = DeprecatedOptions & { readonly signingKeys?: SigningKeys };
+type KeyOptions = DeprecatedOptions & { readonly signingKeys?: SigningKeys };
 
 /** Options in which `signingKeys` is set, either directly or from `signingKey`. */
 export type WithSigningKeys<Options> = Options & { readonly signingKeys: SigningKeys };
 
 /** Derives `signingKeys` from `signingKey`, if that is given. */
-export function withSigningKeys<Options extends Keys>(options: Options): WithSigningKeys<Options> {
+export function withSigningKeys<Options extends KeyOptions>(options: Options): WithSigningKeys<Options> {
   const { signingKey } = options;
   if (signingKey === undefined) return options as WithSigningKeys<Options>;
   return { ...options, signingKeys: async () => [await signingKey()] };
@@ -32,7 +32,7 @@ export function withSigningKeys<Options extends Keys>(options: Options): WithSig
  *
  * @throws BackchannelLogoutOptionsError if it is not a function, or is given together with `signingKeys`
  */
-export function checkSigningKey({ signingKey, signingKeys }: Keys): void {
+export function checkSigningKey({ signingKey, signingKeys }: KeyOptions): void {
   if (signingKey === undefined || (typeof signingKey === 'function' && signingKeys === undefined)) return;
   throw new BackchannelLogoutOptionsError(
     "BackchannelLogoutModule: signingKey must be a function, and can't be combined with signingKeys. Set only signingKeys.",

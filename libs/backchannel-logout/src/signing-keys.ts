@@ -3,21 +3,21 @@ import { cleaned } from '../../options/src';
 import { SigningKeyError } from './errors';
 
 /** The type of key that the RSA algorithms need, as error messages name it. */
-const rsa = 'RSA of 2048 bits or more';
+const rsaKeyType = 'RSA of 2048 bits or more';
 
 /**
  * The key that each algorithm needs (RFC 7518, section 3.1; RFC 8037, section 3.1). `none` and shared secrets are
  * excluded.
  */
 const keyTypes = {
-  RS256: rsa,
+  RS256: rsaKeyType,
   ES256: 'P-256',
   EdDSA: 'Ed25519',
-  RS384: rsa,
-  RS512: rsa,
-  PS256: rsa,
-  PS384: rsa,
-  PS512: rsa,
+  RS384: rsaKeyType,
+  RS512: rsaKeyType,
+  PS256: rsaKeyType,
+  PS384: rsaKeyType,
+  PS512: rsaKeyType,
   ES384: 'P-384',
   ES512: 'P-521',
   Ed25519: 'Ed25519',
@@ -29,7 +29,7 @@ type Algorithm = keyof typeof keyTypes;
 /** All JWS algorithms that can sign logout tokens. */
 const algorithms = Object.keys(keyTypes) as Algorithm[];
 /** The JWK name of each elliptic curve, by its name in OpenSSL. */
-const curves: Readonly<Record<string, string>> = { prime256v1: 'P-256', secp384r1: 'P-384', secp521r1: 'P-521' };
+const jwkCurveNames: Readonly<Record<string, string>> = { prime256v1: 'P-256', secp384r1: 'P-384', secp521r1: 'P-521' };
 
 /** The most common algorithms. `SigningKey['alg']` has all. */
 // Programs have tables with an entry for each, so this list can't grow.
@@ -66,8 +66,8 @@ export const defaultAlgorithm = 'RS256';
  * @throws SigningKeyError
  */
 export function signingKeyFor(alg: string, keys: readonly GivenKey[]): SigningKey {
-  for (const given of keys) {
-    const key = (given.alg ?? alg) === alg && readKey(given).find((each) => each.alg === alg);
+  for (const rawKey of keys) {
+    const key = (rawKey.alg ?? alg) === alg && readKey(rawKey).find((candidate) => candidate.alg === alg);
     if (key) return key;
   }
   throw new SigningKeyError(
@@ -94,20 +94,20 @@ export function requireSigningKeys(keys: readonly GivenKey[], alg: string = defa
  *
  * @throws SigningKeyError
  */
-function readKey(given: GivenKey): SigningKey[] {
-  if (!isJwk(given)) return [requireSigningKey(Object(given) as object)];
-  if (given.use === 'enc' || /^(?:RSA|ECDH)/.test(given.alg ?? '')) return [];
-  const kid = given.kid ?? thumbprintOf(given);
-  const privateKey = privateKeyOf(given, kid);
-  const fitting = algorithms.filter((alg) => keyTypes[alg] === typeOf(privateKey));
-  const wanted = given.alg === undefined && fitting.length > 0 ? fitting : [given.alg ?? defaultAlgorithm];
+function readKey(rawKey: GivenKey): SigningKey[] {
+  if (!isJwk(rawKey)) return [requireSigningKey(Object(rawKey) as object)];
+  if (rawKey.use === 'enc' || /^(?:RSA|ECDH)/.test(rawKey.alg ?? '')) return [];
+  const kid = rawKey.kid ?? jwkThumbprint(rawKey);
+  const privateKey = toKeyObject(rawKey, kid);
+  const fitting = algorithms.filter((alg) => keyTypes[alg] === privateKeyType(privateKey));
+  const wanted = rawKey.alg === undefined && fitting.length > 0 ? fitting : [rawKey.alg ?? defaultAlgorithm];
   return wanted.map((alg) => requireSigningKey({ kid, alg, privateKey }));
 }
 
 const isJwk = (key: unknown): key is Jwk => typeof (Object(key) as Jwk).kty === 'string';
 
 /** Returns the thumbprint of a JWK (RFC 7638). oidc-provider publishes it as the `kid` of a key that has none. */
-function thumbprintOf(key: Jwk): string {
+function jwkThumbprint(key: Jwk): string {
   const { crv, e, kty, n, x, y } = key as JsonWebKey;
   return createHash('sha256').update(JSON.stringify({ crv, e, kty, n, x, y })).digest('base64url');
 }
@@ -117,21 +117,21 @@ function thumbprintOf(key: Jwk): string {
  *
  * @throws SigningKeyError for a key that relying parties could not verify, or should not trust
  */
-function requireSigningKey(given: { kid?: unknown; alg?: unknown; privateKey?: unknown }): SigningKey {
-  const { kid } = given;
+function requireSigningKey(rawKey: { kid?: unknown; alg?: unknown; privateKey?: unknown }): SigningKey {
+  const { kid } = rawKey;
   if (typeof kid !== 'string' || kid === '') {
     throw new SigningKeyError(
       'The signing key has no kid, by which relying parties find its public key in the JWKS. Add one.',
     );
   }
-  const alg = algorithms.find((each) => each === given.alg);
+  const alg = algorithms.find((candidate) => candidate === rawKey.alg);
   if (!alg) {
     throw new SigningKeyError(
-      `alg of signing key ${JSON.stringify(kid)} must be one of ${algorithms.join(', ')}; got ${JSON.stringify(given.alg)}.`,
+      `alg of signing key ${JSON.stringify(kid)} must be one of ${algorithms.join(', ')}; got ${JSON.stringify(rawKey.alg)}.`,
     );
   }
-  const privateKey = privateKeyOf(given.privateKey, kid);
-  if (privateKey && typeOf(privateKey) === keyTypes[alg]) return { kid, alg, privateKey };
+  const privateKey = toKeyObject(rawKey.privateKey, kid);
+  if (privateKey && privateKeyType(privateKey) === keyTypes[alg]) return { kid, alg, privateKey };
   throw new SigningKeyError(
     `privateKey of signing key ${JSON.stringify(kid)} must be a private key for ${alg}: ${keyTypes[alg]}. ` +
       'Generate one, and publish its public half in the JWKS.',
@@ -139,11 +139,11 @@ function requireSigningKey(given: { kid?: unknown; alg?: unknown; privateKey?: u
 }
 
 /** Returns the type of a private key as `keyTypes` names it, or undefined if the key is unsupported or too short. */
-function typeOf(key: KeyObject | undefined): string | undefined {
+function privateKeyType(key: KeyObject | undefined): string | undefined {
   if (key?.type !== 'private') return undefined;
   const { modulusLength = 0, namedCurve = '' } = key.asymmetricKeyDetails ?? {};
-  if (key.asymmetricKeyType === 'rsa') return modulusLength >= 2_048 ? rsa : undefined;
-  return key.asymmetricKeyType === 'ed25519' ? 'Ed25519' : curves[namedCurve];
+  if (key.asymmetricKeyType === 'rsa') return modulusLength >= 2_048 ? rsaKeyType : undefined;
+  return key.asymmetricKeyType === 'ed25519' ? 'Ed25519' : jwkCurveNames[namedCurve];
 }
 
 /**
@@ -151,7 +151,7 @@ function typeOf(key: KeyObject | undefined): string | undefined {
  *
  * @throws SigningKeyError for a JWK or text that can't be read
  */
-function privateKeyOf(key: unknown, kid: string): KeyObject | undefined {
+function toKeyObject(key: unknown, kid: string): KeyObject | undefined {
   if (key instanceof KeyObject) return key;
   const isText = typeof key === 'string' || key instanceof Uint8Array;
   try {

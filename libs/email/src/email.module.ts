@@ -21,21 +21,21 @@ import { LateAnswers } from './channel/late-answers';
 import { Composer } from './compose/composer';
 import { loadTemplates } from './compose/check-templates';
 import {
-  checkDeliveries,
+  checkDeliveriesName,
   emailOptionDefaults,
   type EmailOptions,
   type MailerOnlyOptions,
   type ResolvedEmailOptions,
   resolveEmailOptions,
-  resolveLateOptions,
+  resolveFactoryOptions,
 } from './email.options';
 import { EmailOptionsError } from './errors';
 import type { NodemailerMailer } from './providers/nodemailer-transport';
-import { mailerServiceClass, OwnMailer } from './providers/own-mailer';
+import { mailerServiceClass, ApplicationMailer } from './providers/own-mailer';
 import { EarlyFailures } from './relay/early-failures';
 import { EmailHealthIndicator } from './relay/email-health';
 import { hasOwnSender, Relay } from './relay/relay';
-import { RelayWatch } from './relay/relay-watch';
+import { TransportBreaker } from './relay/relay-watch';
 import { TransportPause } from './relay/transport-pause';
 import { TransportWatches } from './relay/transport-watches';
 
@@ -58,7 +58,7 @@ const optionsToken = Symbol('nest-deliveries email options');
  * The injection token of the channels that are paused together. The email handlers' channel is added once they have
  * been found.
  */
-const pausedToken = Symbol('nest-deliveries email channels');
+const pausedChannelsToken = Symbol('nest-deliveries email channels');
 /** The injection token of the providers that come from `DeliveriesModule`. */
 const queueToken = Symbol('nest-deliveries email queue');
 
@@ -89,7 +89,10 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
    * @throws EmailOptionsError, EmailTemplateError at startup
    */
   static forRoot(options: EmailOptions | MailerOnlyOptions = {}): DynamicModule {
-    return build([], options?.deliveries, { provide: optionsToken, useFactory: () => resolveEmailOptions(options) });
+    return defineModule([], options?.deliveries, {
+      provide: optionsToken,
+      useFactory: () => resolveEmailOptions(options),
+    });
   }
 
   /**
@@ -98,10 +101,10 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
    * @throws EmailOptionsError, EmailTemplateError at startup
    */
   static forRootAsync({ imports, inject, deliveries, useFactory }: EmailAsyncOptions): DynamicModule {
-    return build(imports, deliveries, {
+    return defineModule(imports, deliveries, {
       provide: optionsToken,
       inject: inject ?? [],
-      useFactory: async (...injected: never[]) => resolveLateOptions(await useFactory(...injected)),
+      useFactory: async (...injected: never[]) => resolveFactoryOptions(await useFactory(...injected)),
     });
   }
 
@@ -124,8 +127,12 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
 }
 
 /** Defines the module with all its providers, for `forRoot` and `forRootAsync`. */
-function build(imports: ModuleMetadata['imports'], deliveries: string | undefined, options: Provider): DynamicModule {
-  checkDeliveries(deliveries);
+function defineModule(
+  imports: ModuleMetadata['imports'],
+  deliveries: string | undefined,
+  options: Provider,
+): DynamicModule {
+  checkDeliveriesName(deliveries);
   return {
     module: EmailModule,
     global: true,
@@ -149,10 +156,10 @@ function build(imports: ModuleMetadata['imports'], deliveries: string | undefine
         },
       },
       {
-        provide: OwnMailer,
+        provide: ApplicationMailer,
         inject: [optionsToken, { token: mailerServiceClass() ?? Symbol('no mailer'), optional: true }],
         useFactory: ({ isMailerOnly, accountReplies }: ResolvedEmailOptions, mailer?: NodemailerMailer) => {
-          if (mailer || !isMailerOnly) return mailer && new OwnMailer(mailer, accountReplies);
+          if (mailer || !isMailerOnly) return mailer && new ApplicationMailer(mailer, accountReplies);
           throw new EmailOptionsError(
             'EmailModule has nothing to send with. Import MailerModule of @nestjs-modules/mailer, or set the options from, kinds and url.',
           );
@@ -171,51 +178,52 @@ function build(imports: ModuleMetadata['imports'], deliveries: string | undefine
           operations?: DeliveryOperations,
         ): Queue => {
           if (pauses && obstacles && seam) return { pauses, obstacles, seam, operations: operations! };
-          throw deliveriesMissing(deliveries);
+          throw missingDeliveriesError(deliveries);
         },
       },
       {
-        provide: pausedToken,
+        provide: pausedChannelsToken,
         inject: [optionsToken],
         useFactory: ({ channels }: ResolvedEmailOptions) => [...channels],
       },
       {
         provide: TransportWatches,
-        inject: [queueToken, optionsToken, pausedToken, ...optional(Relay, OwnMailer)],
+        inject: [queueToken, optionsToken, pausedChannelsToken, ...optionalTokens(Relay, ApplicationMailer)],
         useFactory: (
           queue: Queue,
           settings: ResolvedEmailOptions,
           channels: string[],
           relay?: Relay,
-          mailer?: OwnMailer,
+          mailer?: ApplicationMailer,
         ) => {
           const { transport, probeInterval: probeIntervalMs, timeout: replyTimeoutMs } = settings;
           if (!relay && !transport && !mailer) return undefined;
           const earlyFailures = new EarlyFailures(queue.seam, queue.operations, channels);
           const moduleTransportCount = relay || transport ? 1 : 0;
-          const hasOnlyOne = (): boolean => moduleTransportCount + (mailer?.transportCount ?? 0) === 1;
+          const hasSingleTransport = (): boolean => moduleTransportCount + (mailer?.transportCount ?? 0) === 1;
           return new TransportWatches((name) => {
-            const pause = new TransportPause(name, queue.pauses, queue.seam, hasOnlyOne);
+            const pause = new TransportPause(name, queue.pauses, queue.seam, hasSingleTransport);
             const probedRelay = name === 'module' ? relay : undefined;
             const breakerSettings = { name, channels, probeIntervalMs, replyTimeoutMs };
-            return new RelayWatch(probedRelay, pause, queue.obstacles, earlyFailures, breakerSettings);
-          }, hasOnlyOne);
+            return new TransportBreaker(probedRelay, pause, queue.obstacles, earlyFailures, breakerSettings);
+          }, hasSingleTransport);
         },
       },
       {
         provide: EmailSender,
-        inject: [Composer, queueToken, optionsToken, ...optional(Relay, TransportWatches, OwnMailer)],
+        inject: [Composer, queueToken, optionsToken, ...optionalTokens(Relay, TransportWatches, ApplicationMailer)],
         useFactory: (
           composer: Composer,
           { seam, operations }: Queue,
           settings: ResolvedEmailOptions,
           relay?: Relay,
-          watch?: TransportWatches,
-          mailer?: OwnMailer,
+          breakers?: TransportWatches,
+          mailer?: ApplicationMailer,
         ) =>
           new EmailSender(
             composer,
-            watch && new Dispatcher(watch, new LateAnswers(seam, operations, settings), new Pacer(seam), settings),
+            breakers &&
+              new Dispatcher(breakers, new LateAnswers(seam, operations, settings), new Pacer(seam), settings),
             {
               transport: relay ?? settings.transport,
               hasOwnSender: (message) => hasOwnSender(message, settings.from.address, settings.returnPath),
@@ -228,30 +236,30 @@ function build(imports: ModuleMetadata['imports'], deliveries: string | undefine
         inject: [
           EmailSender,
           optionsToken,
-          pausedToken,
+          pausedChannelsToken,
           { token: deliveriesToken(DeliveryHandlers, deliveries), optional: true },
         ],
         useFactory: (
           sender: EmailSender,
           { channels }: ResolvedEmailOptions,
           paused: string[],
-          all?: DeliveryHandlers,
+          deliveryHandlers?: DeliveryHandlers,
         ) =>
-          all?.serve(emailHandlerKind, (handlers, others) => {
+          deliveryHandlers?.serve(emailHandlerKind, (handlers, others) => {
             // The default names a channel that an application with only handlers doesn't have.
             if (channels === emailOptionDefaults.channels && !others.includes('email')) paused.length = 0;
             if (!paused.includes(emailHandlersOptions.name)) paused.push(emailHandlersOptions.name);
             return {
               options: emailHandlersOptions,
-              instance: new EmailHandlersChannel(handlers, sender, all.runner('Email')),
+              instance: new EmailHandlersChannel(handlers, sender, deliveryHandlers.runner('Email')),
             };
           }),
       },
       {
         provide: EmailHealthIndicator,
-        inject: [optionsToken, ...optional(Relay, TransportWatches)],
-        useFactory: ({ transport, isMailerOnly }: ResolvedEmailOptions, relay?: Relay, watch?: TransportWatches) =>
-          new EmailHealthIndicator(relay, (relay ?? transport ?? isMailerOnly) ? watch : undefined),
+        inject: [optionsToken, ...optionalTokens(Relay, TransportWatches)],
+        useFactory: ({ transport, isMailerOnly }: ResolvedEmailOptions, relay?: Relay, breakers?: TransportWatches) =>
+          new EmailHealthIndicator(relay, (relay ?? transport ?? isMailerOnly) ? breakers : undefined),
       },
     ],
     exports: [EmailSender, EmailHealthIndicator],
@@ -259,10 +267,10 @@ function build(imports: ModuleMetadata['imports'], deliveries: string | undefine
 }
 
 /** Marks providers as optional in the `inject` list of a factory. */
-const optional = (...tokens: Type[]) => tokens.map((token) => ({ token, optional: true }));
+const optionalTokens = (...tokens: Type[]) => tokens.map((token) => ({ token, optional: true }));
 
 /** Returns the error for an application that hasn't imported the `DeliveriesModule`. */
-function deliveriesMissing(deliveries: string | undefined): EmailOptionsError {
+function missingDeliveriesError(deliveries: string | undefined): EmailOptionsError {
   const name = JSON.stringify(deliveries);
   const which = deliveries === undefined ? 'DeliveriesModule' : `the DeliveriesModule named ${name}`;
   const options = deliveries === undefined ? '' : `{ name: ${name} }`;

@@ -30,7 +30,7 @@ import type { OAuth2Login } from './relay/session';
 import type { EmailTransport } from './relay/transport';
 
 /** Returns the rule for an option that is one email address. */
-const address = (advice: string): Rule<string, string> => ({
+const addressRule = (advice: string): Rule<string, string> => ({
   read(value, at) {
     try {
       return emailAddress(value as string);
@@ -44,11 +44,11 @@ const address = (advice: string): Rule<string, string> => ({
 /** The advice in errors about the option `from`. */
 const senderAdvice = "Write from: { name: 'Example', address: 'hello@example.com' }";
 /** The rules for the fields of the option `from`. */
-const sender = {
+const senderRules = {
   name: required(
     text(/^(?=.*\S)[^\p{Cc}\u2028\u2029]+$/u, 'must be one line of text without control characters', senderAdvice),
   ),
-  address: required(address(senderAdvice)),
+  address: required(addressRule(senderAdvice)),
 };
 
 /** Checks the option `kinds`: a list of message kinds with different names. */
@@ -58,9 +58,9 @@ const kinds: Rule<readonly EmailKind[], readonly EmailKind[]> = {
     if (!Array.isArray(value)) return at.refuse(value, 'must be the list of all message kinds', advice);
     if (!value.every(isKind)) return at.refuse(value, 'must contain only message kinds', advice);
     const names = value.map(({ name }) => name);
-    const twice = names.find((name, index) => names.indexOf(name) !== index);
-    if (twice === undefined) return value;
-    const rule = `has "${twice}" twice, and both would have the same templates`;
+    const duplicateName = names.find((name, index) => names.indexOf(name) !== index);
+    if (duplicateName === undefined) return value;
+    const rule = `has "${duplicateName}" twice, and both would have the same templates`;
     return at.refuse(value, rule, 'Rename or remove one of them');
   },
 };
@@ -71,7 +71,7 @@ const isKind = (kind: unknown): kind is EmailKind => {
 };
 
 /** Checks the option `ca`, and returns its certificates as clean PEM. */
-const certificates: Rule<string, string> = {
+const certificatesRule: Rule<string, string> = {
   read(value, at) {
     try {
       // Environment variables often have `\n` for line breaks. X509Certificate reads only the first certificate of a
@@ -91,7 +91,7 @@ const certificates: Rule<string, string> = {
 };
 
 /** Checks the option `url`, and parses it into the relay's address and login. */
-const relayUrl: Rule<string | undefined, RelayAddress | undefined> = {
+const relayUrlRule: Rule<string | undefined, RelayAddress | undefined> = {
   // Treat an empty environment variable as unset.
   read: (value) => (value === '' ? undefined : readRelayUrl(value as string)),
 };
@@ -117,7 +117,7 @@ const moduleOptions = {
    * URL of the relay: `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`, without a path or query. Without
    * it or `transport`, emails of your `kinds` are cancelled, while your mailer still sends the others. Default: none.
    */
-  url: relayUrl,
+  url: relayUrlRule,
   /**
    * Sends instead of a relay: `nestMail(mailer)`, `nodemailerTransport(transporter)` or your own. Default: the relay in
    * `url`.
@@ -131,9 +131,9 @@ const moduleOptions = {
   /** Logs in to the relay with OAuth2 instead of a password: the OAuth2 options of nodemailer. Default: none. */
   oauth2,
   /** The sender, `{ name, address }`, whose domain is used in the `Message-ID`. Omit it if only your mailer sends. */
-  from: required(nested(sender)),
+  from: required(nested(senderRules)),
   /** The envelope sender, which gets the bounces. Default: the address in `from`. */
-  returnPath: address("Write returnPath: 'bounces@example.com'"),
+  returnPath: addressRule("Write returnPath: 'bounces@example.com'"),
   /** Signs emails for the relay: `{ domainName, keySelector, privateKey }`, with an RSA key in PEM. Default: none. */
   dkim,
   /** All kinds of emails. Leave it out if only your mailer sends. */
@@ -174,7 +174,7 @@ const moduleOptions = {
    */
   requireTls: flag,
   /** Certificates (PEM) of private authorities to trust instead of the public ones. Default: the public authorities. */
-  ca: certificates,
+  ca: certificatesRule,
   /** The host name sent in EHLO. Default: the domain of `from`. */
   ehloName: text(
     /^(?:[\w-]+(?:\.[\w-]+)*|\[[\w.:]+\])$/,
@@ -216,7 +216,7 @@ export interface ResolvedEmailOptions extends Omit<
 export const emailOptionDefaults = defaultsOf(emailOptions);
 
 /** Reads the options of `EmailModule`, and throws errors that name the module and the option. */
-const place = new OptionPath('EmailModule', EmailOptionsError);
+const optionPath = new OptionPath('EmailModule', EmailOptionsError);
 
 /** The options that apply to the application's `MailerService` too. */
 const sharedOptions = [
@@ -234,36 +234,36 @@ const sharedOptions = [
 export type MailerOnlyOptions = Pick<EmailOptions, (typeof sharedOptions)[number]>;
 
 /** Placeholders for the required options `from` and `kinds`, if only the application's mailer sends. */
-const withoutKinds = { from: { name: 'None', address: 'none@localhost' }, kinds: [] };
+const mailerOnlyPlaceholders = { from: { name: 'None', address: 'none@localhost' }, kinds: [] };
 
 /**
  * Checks the options of `EmailModule` and fills in their defaults.
  *
  * @throws EmailOptionsError that names the option and the rule, and says what to do
  */
-export function resolveEmailOptions(given: EmailOptions | MailerOnlyOptions): ResolvedEmailOptions {
+export function resolveEmailOptions(options: EmailOptions | MailerOnlyOptions): ResolvedEmailOptions {
   const isMailerOnly =
-    isObject(given) && Object.keys(given).every((name) => sharedOptions.some((each) => each === name));
+    isObject(options) && Object.keys(options).every((name) => sharedOptions.some((shared) => shared === name));
   const {
     url: relay,
     deliveries: _early,
     ...read
-  } = place.read(emailOptions, isMailerOnly ? { ...given, ...withoutKinds } : given);
+  } = optionPath.read(emailOptions, isMailerOnly ? { ...options, ...mailerOnlyPlaceholders } : options);
   if (read.requireTls === false && relay && !relay.loopback && !relay.secure && (relay.auth ?? read.oauth2)) {
     const rule =
       'can be off only for a relay on loopback or without a login, because the login would be sent unencrypted';
-    place.at('requireTls').refuse(false, rule, 'Leave it out, or remove the login');
+    optionPath.at('requireTls').refuse(false, rule, 'Leave it out, or remove the login');
   }
   if (read.dkim && read.transport) {
-    place
+    optionPath
       .at('dkim')
       .refuse(typeof read.dkim, 'cannot be combined with transport', 'Let the transport or its provider sign');
   }
   if (relay && read.transport) {
-    place.at('transport').refuse(read.transport, 'cannot be combined with url', 'Remove one of them');
+    optionPath.at('transport').refuse(read.transport, 'cannot be combined with url', 'Remove one of them');
   }
   if (relay?.auth && read.oauth2) {
-    place
+    optionPath
       .at('oauth2')
       .refuse(read.oauth2, 'cannot be combined with a password in url', 'Remove the user and password from url');
   }
@@ -282,8 +282,8 @@ export function resolveEmailOptions(given: EmailOptions | MailerOnlyOptions): Re
  *
  * @throws EmailOptionsError
  */
-export function checkDeliveries(deliveries: string | undefined): void {
-  place.read(deliveriesOption, { deliveries });
+export function checkDeliveriesName(deliveries: string | undefined): void {
+  optionPath.read(deliveriesOption, { deliveries });
 }
 
 /**
@@ -291,7 +291,7 @@ export function checkDeliveries(deliveries: string | undefined): void {
  *
  * @throws EmailOptionsError also for options that must be given outside the factory
  */
-export function resolveLateOptions(given: EmailOptions | MailerOnlyOptions): ResolvedEmailOptions {
-  place.refuseLate(given, Object.keys(deliveriesOption));
-  return resolveEmailOptions(given);
+export function resolveFactoryOptions(options: EmailOptions | MailerOnlyOptions): ResolvedEmailOptions {
+  optionPath.refuseLate(options, Object.keys(deliveriesOption));
+  return resolveEmailOptions(options);
 }

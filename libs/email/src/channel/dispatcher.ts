@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Attempt, type Delivery, type Outcome, postponed, retry } from 'nest-deliveries';
 import { keepPlaceOf, type Pacer, placeInQueue } from '../../../queue/src';
-import type { Parcel, TransportResult } from '../relay/transport';
+import type { PreparedEmail, TransportResult } from '../relay/transport';
 import type { TransportWatches } from '../relay/transport-watches';
 import type { LateAnswers } from './late-answers';
 import { SendSlots } from './send-slots';
-import { WaitingLine } from './waiting-line';
+import { RoundRobinWaiters } from './waiting-line';
 
 /**
  * How far ahead the rate limiter reserves turns. Only as many emails of a queue as fit into this time ask for a turn,
@@ -38,10 +38,10 @@ interface SendCallbacks {
 export class Dispatcher {
   /** Each channel has separate slots for each transport, so that slow announcements can't delay a recovery link. */
   private readonly slotsByChannelAndTransport = new Map<string, SendSlots>();
-  private readonly rateLimitWaiters = new WaitingLine();
+  private readonly rateLimitWaiters = new RoundRobinWaiters();
 
   constructor(
-    private readonly watches: TransportWatches,
+    private readonly breakers: TransportWatches,
     private readonly lateAnswers: LateAnswers,
     private readonly pacer: Pacer,
     private readonly limits: DispatchLimits,
@@ -54,7 +54,7 @@ export class Dispatcher {
    */
   async send(
     delivery: Delivery,
-    email: Parcel,
+    email: PreparedEmail,
     attempt: Attempt,
     onProviderId: (id: string) => Promise<void>,
   ): Promise<Outcome> {
@@ -83,43 +83,43 @@ export class Dispatcher {
   /** Returns the outcome of an email that must not be handed to its transport now, or undefined if it may be. */
   private async outcomeWithoutSending(
     { id, channel }: Delivery,
-    email: Parcel,
+    email: PreparedEmail,
     attempt: Attempt,
   ): Promise<Outcome | undefined> {
     if (attempt.signal.aborted) return retry('timeout');
-    const watch = this.watches.of(email.transport);
+    const breaker = this.breakers.of(email.transport);
     return (
-      this.lateAnswers.outcomeOf(id) ??
-      (this.slotsFor(channel, email).isStalled ? watch.postpone(1_000) : watch.whilePaused(channel))
+      this.lateAnswers.knownOutcome(id) ??
+      (this.slotsFor(channel, email).isStalled ? breaker.postpone(1_000) : breaker.postponeIfPaused(channel))
     );
   }
 
   /** Waits for a send slot and the rate limit, and sends the email. An overdue email keeps its slot. */
   private async sendInSlot(
     delivery: Delivery,
-    email: Parcel,
+    email: PreparedEmail,
     attempt: Attempt,
     { send, finish }: SendCallbacks,
   ): Promise<Outcome> {
-    const { bytes, to, transport } = email;
-    const watch = this.watches.of(transport);
+    const { attachmentBytes, to, transport } = email;
+    const breaker = this.breakers.of(transport);
     const slots = this.slotsFor(delivery.channel, email);
     const halfAttemptMs = attempt.remaining() / 2;
     const postponeWithoutSlot = (): Outcome => {
-      const delayMs = slots.delayFor(bytes);
+      const delayMs = slots.nextPostponeDelayMs(attachmentBytes);
       return delayMs === undefined ? keepPlaceOf(attempt) : postponed(delayMs);
     };
-    const acquired = await slots.take(placeInQueue(attempt), bytes, halfAttemptMs);
+    const acquired = await slots.acquire(placeInQueue(attempt), attachmentBytes, halfAttemptMs);
     if (!acquired) return postponeWithoutSlot();
 
     const emailAttempt = { id: delivery.id, to, remaining: () => attempt.remaining() };
     let mustReleaseSlot = true;
     let overdueOutcome: Promise<Outcome> | undefined;
     try {
-      const outcome = await watch.guard(emailAttempt, async () => {
-        const hasWaitedTooLong = acquired === 'waited' && attempt.remaining() < 2 * slots.slowest;
+      const outcome = await breaker.sendGuarded(emailAttempt, async () => {
+        const hasWaitedTooLong = acquired === 'waited' && attempt.remaining() < 2 * slots.slowestSendMs;
         if (hasWaitedTooLong) return { outcome: postponeWithoutSlot() };
-        const reservedForSendMs = Math.max(halfAttemptMs, 2 * slots.slowest);
+        const reservedForSendMs = Math.max(halfAttemptMs, 2 * slots.slowestSendMs);
         const rateLimited = await this.waitForRateLimit(email, attempt, reservedForSendMs);
         if (rateLimited) return { outcome: rateLimited };
         if (attempt.signal.aborted) return { outcome: retry('timeout') };
@@ -128,25 +128,25 @@ export class Dispatcher {
         const sending = send();
         const result = await unlessAborted(sending, attempt.signal);
         mustReleaseSlot = false;
-        slots.noteDuration(performance.now() - startedAt);
+        slots.recordDuration(performance.now() - startedAt);
         if (result) {
-          slots.release(bytes, result.outcome?.type === 'succeeded');
+          slots.release(attachmentBytes, result.outcome?.type === 'succeeded');
           return result;
         }
 
         // The attempt was aborted, but the transport still has the email.
         const answer = sending
-          .then((lateResult) => watch.judgeLate(emailAttempt, lateResult))
+          .then((lateResult) => breaker.handleLateResult(emailAttempt, lateResult))
           .then(finish, () => retry('timeout'));
-        const tracked = this.lateAnswers.follow({ delivery, attempt, watch, answer });
-        void slots.releaseAfter(bytes, tracked.wait, answer);
+        const tracked = this.lateAnswers.trackOverdue({ delivery, attempt, breaker, answer });
+        void slots.releaseOverdue(attachmentBytes, tracked.answerOrTimeout, answer);
         overdueOutcome = tracked.outcome;
         // Returning now ends the trial, if this email is one.
         return { outcome: retry('timeout') };
       });
       return await (overdueOutcome ?? finish(outcome));
     } finally {
-      if (mustReleaseSlot) slots.release(bytes);
+      if (mustReleaseSlot) slots.release(attachmentBytes);
     }
   }
 
@@ -158,7 +158,7 @@ export class Dispatcher {
    * @returns undefined when the email may be sent, and otherwise the outcome of its attempt
    */
   private async waitForRateLimit(
-    email: Parcel,
+    email: PreparedEmail,
     attempt: Attempt,
     reservedForSendMs: number,
   ): Promise<Outcome | undefined> {
@@ -185,7 +185,7 @@ export class Dispatcher {
   }
 
   /** Returns the send slots of a channel for the email's transport, and creates them on first use. */
-  private slotsFor(channel: string, { transport }: Parcel): SendSlots {
+  private slotsFor(channel: string, { transport }: PreparedEmail): SendSlots {
     const key = `${channel} ${transport}`;
     let slots = this.slotsByChannelAndTransport.get(key);
     if (!slots) {

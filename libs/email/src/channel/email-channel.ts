@@ -11,7 +11,7 @@ import {
   type TransactionHandle,
 } from 'nest-deliveries';
 import { nameDeliveries } from '../../../queue/src';
-import { type EmailResult, EmailSender, sendLoaded } from './email-sender';
+import { type EmailResult, EmailSender, loadAndSend } from './email-sender';
 
 /**
  * Options for `@DeliveryChannel` on a channel of transactional emails. `maxAge` tolerates a relay that is down for a
@@ -66,6 +66,6 @@ export abstract class EmailChannel<
 
   async send(delivery: Delivery<Payload, Recipient>, attempt: Attempt): Promise<Outcome> {
     const load = () => this.message(delivery, attempt);
-    return sendLoaded(this.email, load, delivery, attempt, (id) => this.onProviderId?.(delivery, id));
+    return loadAndSend(this.email, load, delivery, attempt, (id) => this.onProviderId?.(delivery, id));
   }
 }

@@ -28,7 +28,7 @@ import {
   type Tuning,
 } from '../../../queue/src';
 import { emailChannel } from './email-channel';
-import { type EmailResult, type EmailSender, sendLoaded } from './email-sender';
+import { type EmailResult, type EmailSender, loadAndSend } from './email-sender';
 
 /** The options of the channel that runs `@EmailHandler` methods. */
 export const emailHandlersOptions = { ...emailChannel, name: emailHandlersChannel } as const;
@@ -38,9 +38,9 @@ export class EmailHandlersChannel implements ChannelHandler {
   readonly [tuning]: Tuning;
   private readonly logger = new Logger('Email');
   /** Each handler, paired with each event that it listens to. */
-  private readonly sources: (readonly [Handler, Source])[];
+  private readonly subscriptions: (readonly [Handler, Source])[];
   /** The destinations for which a missing handler has been logged, so that each is logged once. */
-  private readonly reportedMissing = new Set<string>();
+  private readonly loggedMissingHandlers = new Set<string>();
 
   /** @throws HandlerDefinitionError */
   constructor(
@@ -48,24 +48,24 @@ export class EmailHandlersChannel implements ChannelHandler {
     private readonly sender: EmailSender,
     private readonly runner: HandlerRunner,
   ) {
-    for (const handler of handlers) check(handler);
-    this.sources = handlers.flatMap((handler) => handler.sources.map((source) => [handler, source] as const));
+    for (const handler of handlers) rejectUnsupportedOptions(handler);
+    this.subscriptions = handlers.flatMap((handler) => handler.sources.map((source) => [handler, source] as const));
     // One refused or postponed email must not hold back the others of its handler.
     this[tuning] = { handlers: { rates: ratesOf(handlers), holdsLanes: false } };
     nameDeliveries(this, { namesOf: (draft) => handlerNames(emailHandlersChannel, draft) });
   }
 
   deliveries(event: DeliveryEvent): DeliveryDraft[] {
-    const listening = this.sources.filter(([{ schedule }, { type }]) => type === event.type && !schedule);
+    const listening = this.subscriptions.filter(([{ schedule }, { type }]) => type === event.type && !schedule);
     return draftsOf(listening, event);
   }
 
   async send(claimed: Delivery, attempt: Attempt): Promise<Outcome> {
     const { destination, payload } = claimed;
-    const match = this.sources.find(([, candidate]) => candidate.destination === destination);
-    if (!match) return this.leaveToOthers(claimed);
+    const match = this.subscriptions.find(([, candidate]) => candidate.destination === destination);
+    if (!match) return this.postponeForMissingHandler(claimed);
     const [handler, source] = match;
-    const delivery = shownTo(handler, claimed);
+    const delivery = deliveryForHandler(handler, claimed);
     const load = async (opened: OpenedMessage): Promise<EmailResult> => {
       try {
         return (await resultOfHandler(handler, opened, delivery, attempt)) as EmailResult;
@@ -81,7 +81,7 @@ export class EmailHandlersChannel implements ChannelHandler {
       attempt,
       isFinal: true,
       open: () => ({ payload, event: { type: source.type!, payload, isStored: true } }),
-      work: (opened) => sendLoaded(this.sender, () => load(opened), delivery, attempt),
+      work: (opened) => loadAndSend(this.sender, () => load(opened), delivery, attempt),
     });
   }
 
@@ -89,9 +89,9 @@ export class EmailHandlersChannel implements ChannelHandler {
    * Postpones an email whose handler this process lacks, because newer processes have it during a deployment. The delay
    * grows with the delivery's age, in case no process has the handler.
    */
-  private leaveToOthers({ destination, createdAt }: Delivery): Outcome {
-    if (!this.reportedMissing.has(destination)) {
-      this.reportedMissing.add(destination);
+  private postponeForMissingHandler({ destination, createdAt }: Delivery): Outcome {
+    if (!this.loggedMissingHandlers.has(destination)) {
+      this.loggedMissingHandlers.add(destination);
       this.logger.warn(
         `This process has no @EmailHandler ${JSON.stringify(destination)}, so it leaves those emails to other processes. If you removed ` +
           'or renamed the handler, restore it or cancel its deliveries.',
@@ -106,7 +106,7 @@ export class EmailHandlersChannel implements ChannelHandler {
  * Returns the delivery as the handler's method sees it. Applications rely on `lane` and `tenant` being null in an email
  * handler that has neither `tenant` nor `perSecond`.
  */
-function shownTo(handler: Handler, delivery: Delivery): Delivery {
+function deliveryForHandler(handler: Handler, delivery: Delivery): Delivery {
   const hasOwnTenant = delivery.tenant !== delivery.lane;
   if (hasOwnTenant || hasLaneInEveryRelease(emailHandlersChannel, handler)) {
     return delivery;
@@ -115,7 +115,7 @@ function shownTo(handler: Handler, delivery: Delivery): Delivery {
 }
 
 /** Throws if an email handler uses a feature that only `@DeliveryHandler` has. */
-function check({ place, sources, transactional, globalConcurrency, priority, lane }: Handler): void {
+function rejectUnsupportedOptions({ place, sources, transactional, globalConcurrency, priority, lane }: Handler): void {
   const refuse = (problem: string): never => {
     throw new HandlerDefinitionError(`@EmailHandler on ${place}: ${problem}.`);
   };

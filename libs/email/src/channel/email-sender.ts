@@ -4,22 +4,22 @@ import { classNameOf, noteThrown } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
 import type { Composer, Message } from '../compose/composer';
 import type { Email } from '../compose/email';
-import { sizeOf } from '../compose/read-extras';
+import { totalAttachmentBytes } from '../compose/read-extras';
 import { InvalidEmailError } from '../errors';
-import type { EmailTransport, MailerOptions, Parcel } from '../relay/transport';
+import type { EmailTransport, MailerOptions, PreparedEmail } from '../relay/transport';
 import type { Dispatcher } from './dispatcher';
 
 const logger = new Logger('Email');
 
 /** Cancels a delivery because no relay is configured. Operators can retry it once there is one. */
-const droppedWithoutRelay = (): Outcome => cancelled('no_relay');
+const cancelWithoutRelay = (): Outcome => cancelled('no_relay');
 
 /**
  * Fails a delivery whose message can't be composed.
  *
  * @throws any other error
  */
-function outcomeOfInvalid({ id, channel }: Delivery, attempt: Attempt, error: unknown): Outcome {
+function failInvalidEmail({ id, channel }: Delivery, attempt: Attempt, error: unknown): Outcome {
   if (!(error instanceof InvalidEmailError)) throw error;
   noteThrown(attempt, error, 'EmailSender.send');
   logger.error(`Delivery ${id} of channel ${channel}: ${error.message}`);
@@ -33,7 +33,7 @@ interface Routes {
   /** Whether a message has another sender than the module's default. */
   readonly hasOwnSender?: (message: Message) => boolean;
   /** Sends the emails that are given as options of `sendMail`. */
-  readonly mailer?: { parcelOf(options: MailerOptions, id: string): Parcel } | undefined;
+  readonly mailer?: { prepareEmail(options: MailerOptions, id: string): PreparedEmail } | undefined;
 }
 
 /** Composes messages and sends them through the relay or transport. Inject it into custom email channels. */
@@ -97,43 +97,43 @@ export class EmailSender {
     attempt: Attempt,
     onProviderId?: (providerId: string) => Promise<void> | void,
   ): Promise<Outcome> {
-    if (!this.dispatcher) return droppedWithoutRelay();
-    let parcel: Parcel | Outcome;
+    if (!this.dispatcher) return cancelWithoutRelay();
+    let prepared: PreparedEmail | Outcome;
     try {
-      parcel = await this.parcelOf(delivery, message);
+      prepared = await this.prepareEmail(delivery, message);
     } catch (error) {
-      return outcomeOfInvalid(delivery, attempt, error);
+      return failInvalidEmail(delivery, attempt, error);
     }
-    if ('type' in parcel) return parcel;
-    return this.dispatcher.send(delivery, parcel, attempt, async (providerId) => {
+    if ('type' in prepared) return prepared;
+    return this.dispatcher.send(delivery, prepared, attempt, async (providerId) => {
       if (!onProviderId) return;
       // Neither an error nor a delay may cause a retry: the message is sent.
-      const told = (async () => onProviderId(providerId))().catch((error: unknown) => {
+      const callbackDone = (async () => onProviderId(providerId))().catch((error: unknown) => {
         const name = classNameOf(error);
         logger.error(
           `Delivery ${delivery.id} of channel ${delivery.channel} was sent, but onProviderId threw ${name}.`,
         );
       });
-      await withTimeout(Math.max(attempt.remaining(), 500), told);
+      await withTimeout(Math.max(attempt.remaining(), 500), callbackDone);
     });
   }
 
   /** Prepares a message for its transport, or returns a cancellation if the application has no transport for it. */
-  private async parcelOf(delivery: Delivery, message: Email | MailerOptions): Promise<Parcel | Outcome> {
+  private async prepareEmail(delivery: Delivery, message: Email | MailerOptions): Promise<PreparedEmail | Outcome> {
     const { transport, hasOwnSender, mailer } = this.routes;
     if (!isEmail(message)) {
-      if (mailer) return mailer.parcelOf(message, delivery.id);
+      if (mailer) return mailer.prepareEmail(message, delivery.id);
       logger.error(
         `Delivery ${delivery.id} of channel ${delivery.channel} has options for sendMail, but there is no MailerService. Import MailerModule, or return email(kind, …).`,
       );
       return cancelled('no_mailer');
     }
-    if (!transport) return droppedWithoutRelay();
+    if (!transport) return cancelWithoutRelay();
     const composed = await this.render(delivery, message);
     return {
       to: composed.to,
       transport: 'module',
-      bytes: sizeOf(composed.attachments),
+      attachmentBytes: totalAttachmentBytes(composed.attachments),
       hasOwnSender: hasOwnSender?.(composed) ?? false,
       send: (context) => transport.send(composed, context),
     };
@@ -147,14 +147,14 @@ const isEmail = (message: Email | MailerOptions): message is Email => 'kind' in 
 export type EmailResult = Email | MailerOptions | Outcome;
 
 /** Calls `load` and sends the message that it returns. If `load` returns an outcome instead, returns that outcome. */
-export async function sendLoaded(
+export async function loadAndSend(
   sender: EmailSender,
   load: () => EmailResult | Promise<EmailResult>,
   delivery: Delivery,
   attempt: Attempt,
   onProviderId?: (providerId: string) => Promise<void> | void,
 ): Promise<Outcome> {
-  if (!sender.hasRelay && !sender.hasMailer) return droppedWithoutRelay();
+  if (!sender.hasRelay && !sender.hasMailer) return cancelWithoutRelay();
   let message: EmailResult;
   try {
     message = await load();
@@ -165,7 +165,7 @@ export async function sendLoaded(
       );
     }
   } catch (error) {
-    return outcomeOfInvalid(delivery, attempt, error);
+    return failInvalidEmail(delivery, attempt, error);
   }
   return 'type' in message && !('to' in message)
     ? (message as Outcome)

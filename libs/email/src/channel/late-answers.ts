@@ -12,7 +12,7 @@ import {
 import { correctFailureSql, markUnansweredSql, prolong, type QueueSeam } from '../../../queue/src';
 import { BoundedMap, withTimeout } from '../../../utils/src';
 import { lateFactor } from '../relay/relay';
-import { noAnswer, type RelayWatch } from '../relay/relay-watch';
+import { noAnswerCode, type TransportBreaker } from '../relay/relay-watch';
 
 /** How many outcomes of overdue emails a process remembers. */
 const maxRememberedOutcomes = 10_000;
@@ -21,7 +21,7 @@ const maxRememberedOutcomes = 10_000;
 interface OverdueEmail {
   readonly delivery: Pick<Delivery, 'id'>;
   readonly attempt: Attempt;
-  readonly watch: RelayWatch;
+  readonly breaker: TransportBreaker;
   /** The outcome that the transport eventually reports. The promise never rejects, and may never resolve. */
   readonly answer: Promise<Outcome>;
 }
@@ -31,7 +31,7 @@ interface TrackedAnswer {
   /** The outcome of the email's attempt. */
   readonly outcome: Promise<Outcome>;
   /** The transport's answer, or undefined after `answerTimeout`. */
-  readonly wait: Promise<Outcome | undefined>;
+  readonly answerOrTimeout: Promise<Outcome | undefined>;
 }
 
 /** Keeps an overdue email in flight while its transport still has it, so that no process sends a second copy. */
@@ -48,16 +48,17 @@ export class LateAnswers {
   ) {}
 
   /** Returns the outcome for a delivery that the transport still has, or has accepted late. */
-  outcomeOf(id: string): Outcome | undefined {
+  knownOutcome(id: string): Outcome | undefined {
     return this.outcomesByDeliveryId.get(id);
   }
 
   /** Prolongs the attempt of an overdue email until its transport answers, or `answerTimeout` has passed. */
-  follow(email: OverdueEmail): TrackedAnswer {
-    const wait = this.waitForAnswer(email);
-    if (!prolong(email.attempt, wait)) return { wait, outcome: Promise.resolve(retry('timeout')) };
+  trackOverdue(email: OverdueEmail): TrackedAnswer {
+    const answerOrTimeout = this.waitForAnswer(email);
+    if (!prolong(email.attempt, answerOrTimeout))
+      return { answerOrTimeout, outcome: Promise.resolve(retry('timeout')) };
     this.markUnanswered(email, 'timeout');
-    return { wait, outcome: wait.then((outcome) => outcome ?? this.failUnanswered(email)) };
+    return { answerOrTimeout, outcome: answerOrTimeout.then((outcome) => outcome ?? this.failUnanswered(email)) };
   }
 
   /**
@@ -65,7 +66,7 @@ export class LateAnswers {
    * unusually long. The timers don't keep a process alive that has shut down.
    */
   private async waitForAnswer(email: OverdueEmail): Promise<Outcome | undefined> {
-    const { delivery, answer, watch } = email;
+    const { delivery, answer, breaker } = email;
     const { timeout, answerTimeout } = this.timeouts;
     const outcomeWhileWaiting = postponed('1s');
     this.outcomesByDeliveryId.set(delivery.id, outcomeWhileWaiting);
@@ -77,8 +78,8 @@ export class LateAnswers {
     let outcome = await withTimeout(usualWaitMs, answer, { ref: false });
     if (!outcome && usualWaitMs < answerTimeout) {
       const remainingWait = withTimeout(answerTimeout - usualWaitMs, answer, { ref: false });
-      this.markUnanswered(email, noAnswer);
-      outcome = await (watch.isStopped ? remainingWait : watch.reportUnanswered(remainingWait));
+      this.markUnanswered(email, noAnswerCode);
+      outcome = await (breaker.isShuttingDown ? remainingWait : breaker.reportUnanswered(remainingWait));
     }
     if (this.outcomesByDeliveryId.get(delivery.id) === outcomeWhileWaiting) {
       this.outcomesByDeliveryId.delete(delivery.id);
@@ -87,8 +88,8 @@ export class LateAnswers {
   }
 
   /** Stores an error code on a delivery that is still in flight, so that operators see why it takes so long. */
-  private markUnanswered({ delivery, attempt, watch }: OverdueEmail, error: string): void {
-    if (watch.isStopped) return;
+  private markUnanswered({ delivery, attempt, breaker }: OverdueEmail, error: string): void {
+    if (breaker.isShuttingDown) return;
     const values = [delivery.id, attempt.number, error];
     // Database errors are logged elsewhere.
     this.seam
@@ -103,20 +104,20 @@ export class LateAnswers {
         'The email may still be sent, so check the log of your relay or provider before you retry it.',
     );
     void email.answer.then((outcome) => this.correctFailure(email, outcome));
-    return failed(noAnswer);
+    return failed(noAnswerCode);
   }
 
   /**
    * Replaces the stored failure `no_answer` with the outcome that arrived afterwards. It tries again each second while
    * the database is down, or the failure is not written yet.
    */
-  private async correctFailure({ delivery: { id }, attempt, watch }: OverdueEmail, outcome: Outcome): Promise<void> {
+  private async correctFailure({ delivery: { id }, attempt, breaker }: OverdueEmail, outcome: Outcome): Promise<void> {
     const isSent = outcome.type === 'succeeded' || outcome.type === 'skipped';
     const errorCode = 'kind' in outcome ? outcome.kind : 'timeout';
     const statusAndError = isSent ? ['succeeded', null] : ['failed', errorCode];
     const sql = correctFailureSql(this.seam.schema);
     const values = [id, attempt.number, ...statusAndError];
-    while (!watch.isStopped) {
+    while (!breaker.isShuttingDown) {
       try {
         const [row] = await this.seam.queryForSend<{ corrected: boolean }>('deliveries_late_email', sql, values);
         const needsRetry = outcome.type === 'retry' || outcome.type === 'postponed';

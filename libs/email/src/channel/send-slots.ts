@@ -1,6 +1,6 @@
 import type { PlaceInQueue } from '../../../queue/src';
 import { minuteMs } from '../../../utils/src';
-import { WaitingLine } from './waiting-line';
+import { RoundRobinWaiters } from './waiting-line';
 
 /**
  * Further emails with attachments wait while this many bytes are being sent. Sharing CPU and bandwidth could make all
@@ -25,7 +25,7 @@ interface SlotWaiter extends PlaceInQueue {
 /** A semaphore that limits the emails, and the bytes of attachments, that a channel sends at once to one transport. */
 export class SendSlots {
   /** The duration of the slowest recent send, in ms. It decays by 10 % with each faster send. */
-  slowest = 0;
+  slowestSendMs = 0;
   private slotsInUse = 0;
   /** How many slots are taken by emails that have outlasted the time limit of their attempt. */
   private overdueCount = 0;
@@ -35,7 +35,7 @@ export class SendSlots {
   private bytesInFlight = 0;
   /** When the last postponed large email is due again, by `performance.now()`. */
   private lastPostponedDueAt = 0;
-  private readonly waiters = new WaitingLine<SlotWaiter>();
+  private readonly waiters = new RoundRobinWaiters<SlotWaiter>();
 
   constructor(private readonly capacity: number) {}
 
@@ -50,7 +50,7 @@ export class SendSlots {
    * @param bytes size of the attachments
    * @returns whether a slot was taken at once or after waiting; undefined if none became free in time
    */
-  async take(position: PlaceInQueue, bytes: number, timeoutMs: number): Promise<'at once' | 'waited' | undefined> {
+  async acquire(position: PlaceInQueue, bytes: number, timeoutMs: number): Promise<'at once' | 'waited' | undefined> {
     if (this.tryAcquire(bytes)) return 'at once';
     return new Promise((resolve) => {
       const endWait = (result?: 'waited'): void => {
@@ -70,19 +70,19 @@ export class SendSlots {
    *
    * @returns undefined if the email can come back at once
    */
-  delayFor(bytes: number): number | undefined {
+  nextPostponeDelayMs(bytes: number): number | undefined {
     if (bytes < largeEmailBytes) return undefined;
     const now = performance.now();
     const shareOfCapacity = Math.min(1, Math.max(bytes / maxBytesInFlight, 1 / this.capacity));
-    const spacingMs = (shareOfCapacity * this.slowest) / 2;
+    const spacingMs = (shareOfCapacity * this.slowestSendMs) / 2;
     const nextFreeAt = Math.max(this.lastPostponedDueAt, now) + spacingMs;
     this.lastPostponedDueAt = Math.min(nextFreeAt, now + maxPostponeMs);
     return Math.ceil(this.lastPostponedDueAt - now) + 100;
   }
 
   /** Updates the estimate of the slowest send with the duration of one that has ended. */
-  noteDuration(durationMs: number): void {
-    this.slowest = Math.max(durationMs, 0.9 * this.slowest);
+  recordDuration(durationMs: number): void {
+    this.slowestSendMs = Math.max(durationMs, 0.9 * this.slowestSendMs);
   }
 
   /**
@@ -101,9 +101,9 @@ export class SendSlots {
   }
 
   /** Frees the slot of an overdue email when `wait` ends. Without an answer by then, the slot stays out of use. */
-  async releaseAfter(bytes: number, wait: Promise<unknown>, answer: Promise<unknown>): Promise<void> {
+  async releaseOverdue(bytes: number, answerOrTimeout: Promise<unknown>, answer: Promise<unknown>): Promise<void> {
     this.overdueCount += 1;
-    const answerInTime = await wait;
+    const answerInTime = await answerOrTimeout;
     if (!answerInTime) this.missingAnswers.add(answer);
     this.overdueCount -= 1;
     this.release(bytes);

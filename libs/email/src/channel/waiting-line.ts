@@ -1,7 +1,7 @@
 import type { PlaceInQueue } from '../../../queue/src';
 
 /** The emails that wait for the same limit. Their queues are served round-robin, and each queue is ordered by due time. */
-export class WaitingLine<Waiter extends PlaceInQueue = PlaceInQueue> {
+export class RoundRobinWaiters<Waiter extends PlaceInQueue = PlaceInQueue> {
   /** The waiting emails by the name of their queue, in round-robin order. No list is empty. */
   private readonly queues = new Map<string, Waiter[]>();
 
@@ -13,7 +13,7 @@ export class WaitingLine<Waiter extends PlaceInQueue = PlaceInQueue> {
   }
 
   delete(waiter: Waiter): void {
-    const others = this.queues.get(waiter.queue)?.filter((each) => each !== waiter) ?? [];
+    const others = this.queues.get(waiter.queue)?.filter((other) => other !== waiter) ?? [];
     if (others.length > 0) this.queues.set(waiter.queue, others);
     else this.queues.delete(waiter.queue);
   }

@@ -1,19 +1,19 @@
 import { isIP } from 'node:net';
 import { domainToASCII } from 'node:url';
 import { InvalidEmailError } from '../errors';
-import { oneLine } from './clean';
+import { toSingleLine } from './clean';
 
 /** The brand that tells an `EmailAddress` from other strings. It exists only as a type. */
-declare const checked: unique symbol;
+declare const addressBrand: unique symbol;
 
 /** A single address, checked by {@link emailAddress}. The type survives in payloads, which are stored as JSON. */
-export type EmailAddress = string & { readonly [checked]: 'one address' };
+export type EmailAddress = string & { readonly [addressBrand]: 'one address' };
 
 /** The size limit of an address. RFC 5321, section 4.5.3.1.3, allows 256 octets, including two angle brackets. */
-const longest = 254;
+const maxAddressBytes = 254;
 
 /** Matches the part of an address before the `@`, unquoted or quoted. */
-const localPart = /^(?:[^\s\p{C}<>()[\]\\"@:,;]+|"[^\p{C}<>\\"@,;]+")$/u;
+const localPartPattern = /^(?:[^\s\p{C}<>()[\]\\"@:,;]+|"[^\p{C}<>\\"@,;]+")$/u;
 
 /**
  * Returns the address in a text, as `local@domain`. Removes what people paste with it: spaces, invisible characters, a
@@ -43,15 +43,15 @@ export function readMailbox(text: unknown, path: string): Sender & { readonly ad
     throw new InvalidEmailError(path, rule);
   };
   if (typeof text !== 'string') return refuse('must be a string with one address');
-  if (text.length > 4 * longest) return refuse(`must have at most ${longest} bytes`);
-  const { name, address, isList } = split(text);
-  if (Buffer.byteLength(address) > longest) return refuse(`must have at most ${longest} bytes`);
+  if (text.length > 4 * maxAddressBytes) return refuse(`must have at most ${maxAddressBytes} bytes`);
+  const { name, address, isList } = splitMailbox(text);
+  if (Buffer.byteLength(address) > maxAddressBytes) return refuse(`must have at most ${maxAddressBytes} bytes`);
   // Encoding a domain turns full-width commas and brackets into ASCII ones.
   const [local = '', domain = '', ...more] = address.normalize('NFKC').split('@');
   if (isList || more.length > 0 || /[,;]/.test(local + domain)) {
     return refuse('must be one address, because each delivery has one recipient');
   }
-  if (!localPart.test(local) || !/^\S+$/.test(domain) || !address.includes('@')) {
+  if (!localPartPattern.test(local) || !/^\S+$/.test(domain) || !address.includes('@')) {
     return refuse('must be an address such as ada@example.com');
   }
   if (!isDomain(domain)) return refuse('must have a valid domain after the @, such as example.com');
@@ -59,8 +59,8 @@ export function readMailbox(text: unknown, path: string): Sender & { readonly ad
 }
 
 /** Splits pasted text into a display name and an address, and says whether the name is really a second address. */
-function split(text: string): Sender & { readonly isList: boolean } {
-  const whole = oneLine(text.includes('@') ? text : text.normalize('NFKC')).replace(/[\s,;\p{Cf}]+$/u, '');
+function splitMailbox(text: string): Sender & { readonly isList: boolean } {
+  const whole = toSingleLine(text.includes('@') ? text : text.normalize('NFKC')).replace(/[\s,;\p{Cf}]+$/u, '');
   const bracketed =
     /^(?<name>.*)<(?<address>[^<>]*)>$/.exec(whole) ?? /^(?<address>[^()]*)\((?<name>[^()]*)\)$/.exec(whole);
   const address = (bracketed?.groups?.['address'] ?? whole)

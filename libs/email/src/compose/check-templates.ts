@@ -1,17 +1,17 @@
 import { existsSync } from 'node:fs';
 import type { EmailKind } from './email-kind';
-import { readTemplates, shown } from './read-templates';
+import { readTemplates, displayPath } from './read-templates';
 import {
   compileTemplates,
-  languagesOf,
-  partsFor,
+  translatedLanguages,
+  selectPartials,
   type ParsedTemplate,
   parseTemplate,
-  subjectMark,
+  subjectPrefix,
   type TemplateFile,
   type TemplateSet,
 } from './templates';
-import { type Parts, scopeOf, type TemplateProblem, TemplateWalk } from './template-walk';
+import { type ParsedPartials, createScope, type TemplateProblem, TemplateChecker } from './template-walk';
 import { EmailTemplateError } from '../errors';
 
 export type { TemplateProblem } from './template-walk';
@@ -33,7 +33,7 @@ export function checkTemplates(
   folder = 'templates/email',
 ): TemplateProblem[] {
   const problems: TemplateProblem[] = [];
-  const parsed = parseAll(files, problems);
+  const parsed = parseTemplates(files, problems);
   // An unreadable partial would be reported as missing in every template.
   if (files.some(({ role, unreadable }) => role === 'part' && unreadable)) return problems;
   const templates = files.filter(({ role }) => role === 'kind');
@@ -46,17 +46,17 @@ export function checkTemplates(
     problems.push({ path: file.path, line: 1, rule });
   }
   for (const kind of kinds.filter(({ render }) => !render)) {
-    for (const language of [undefined, ...languagesOf(kind, files)]) {
+    for (const language of [undefined, ...translatedLanguages(kind, files)]) {
       const [text, html] = halves.map((half) => {
         const file = templates.find(
-          (each) => each.name === kind.name && each.half === half && each.language === language,
+          (candidate) => candidate.name === kind.name && candidate.half === half && candidate.language === language,
         );
-        if (file) return walkHalf(kind, file, parsed, problems);
+        if (file) return checkHalf(kind, file, parsed, problems);
         const path = `${folder}/${kind.name}${language ? `.${language}` : ''}.${half}.hbs`;
         problems.push({ path, line: 1, rule: `is missing: kind "${kind.name}" needs a text and an HTML template` });
         return undefined;
       });
-      if (text && html) problems.push(...differences(text, html), ...differences(html, text));
+      if (text && html) problems.push(...findUnsharedFields(text, html), ...findUnsharedFields(html, text));
     }
   }
   return problems.toSorted(compareByPathAndLine);
@@ -68,7 +68,7 @@ function compareByPathAndLine(a: TemplateProblem, b: TemplateProblem): number {
 }
 
 /** The syntax tree of each template file that could be parsed. */
-type Parsed = ReadonlyMap<TemplateFile, ParsedTemplate>;
+type ParsedTemplates = ReadonlyMap<TemplateFile, ParsedTemplate>;
 
 /** The fields that a template file uses, each with the line of its first use. */
 interface UsedFields {
@@ -77,35 +77,39 @@ interface UsedFields {
 }
 
 /** Checks the text or HTML template of a kind, adds to `problems`, and returns the fields that the template uses. */
-function walkHalf(
+function checkHalf(
   kind: EmailKind,
   file: TemplateFile,
-  parsed: Parsed,
+  parsed: ParsedTemplates,
   problems: TemplateProblem[],
 ): UsedFields | undefined {
   const template = parsed.get(file);
   if (!template) return undefined;
-  const scope = scopeOf({ shape: { is: 'fields', of: kind.fields } });
-  const body = new TemplateWalk(partsOf(file, parsed));
-  body.file(file, template.body, scope);
+  const scope = createScope({ shape: { is: 'fields', of: kind.fields } });
+  const body = new TemplateChecker(parsedPartialsFor(file, parsed));
+  body.checkFile(file, template.body, scope);
   // Walk the subject separately: it may use a field that neither half uses.
-  const subject = new TemplateWalk(new Map());
-  if (template.subject) subject.subject(file, template.subject, scope);
-  problems.push(...headProblems(file), ...subject.problems, ...body.problems.filter((each) => !has(problems, each)));
-  return { file, used: body.used };
+  const subject = new TemplateChecker(new Map());
+  if (template.subject) subject.checkSubject(file, template.subject, scope);
+  problems.push(
+    ...checkSubjectLine(file),
+    ...subject.problems,
+    ...body.problems.filter((candidate) => !includesProblem(problems, candidate)),
+  );
+  return { file, used: body.usedFields };
 }
 
 /**
  * Checks that a text template begins with its subject and an empty line. Anything between them would become additional
  * headers.
  */
-function headProblems({ path, half, source }: TemplateFile): TemplateProblem[] {
+function checkSubjectLine({ path, half, source }: TemplateFile): TemplateProblem[] {
   if (half !== 'text') return [];
   const [first = '', second = ''] = source.split('\n');
-  if (!subjectMark.test(first) || first.replace(subjectMark, '').trim() === '') {
+  if (!subjectPrefix.test(first) || first.replace(subjectPrefix, '').trim() === '') {
     return [{ path, line: 1, rule: 'must begin with "Subject: …"' }];
   }
-  if (/\p{Cc}/u.test(first.replace(subjectMark, '').trim())) {
+  if (/\p{Cc}/u.test(first.replace(subjectPrefix, '').trim())) {
     return [{ path, line: 1, rule: 'the subject is a header and must have no control characters' }];
   }
   if (second.trim() === '') return [];
@@ -113,7 +117,7 @@ function headProblems({ path, half, source }: TemplateFile): TemplateProblem[] {
 }
 
 /** Reports the fields that the first half of a kind uses and the other half doesn't. */
-const differences = (one: UsedFields, other: UsedFields): TemplateProblem[] =>
+const findUnsharedFields = (one: UsedFields, other: UsedFields): TemplateProblem[] =>
   [...one.used]
     .filter(([field]) => !other.used.has(field))
     .map(([field, line]) => ({
@@ -123,7 +127,7 @@ const differences = (one: UsedFields, other: UsedFields): TemplateProblem[] =>
     }));
 
 /** Parses each template file, and adds those that are unreadable or invalid to `problems`. */
-function parseAll(files: readonly TemplateFile[], problems: TemplateProblem[]): Parsed {
+function parseTemplates(files: readonly TemplateFile[], problems: TemplateProblem[]): ParsedTemplates {
   const parsed = new Map<TemplateFile, ParsedTemplate>();
   for (const file of files) {
     try {
@@ -143,15 +147,15 @@ function errorLine(error: unknown): number {
 }
 
 /** Returns the parsed partials that a template can call, by name. */
-function partsOf(template: TemplateFile, parsed: Parsed): Parts {
-  const available = partsFor([...parsed.keys()], template);
+function parsedPartialsFor(template: TemplateFile, parsed: ParsedTemplates): ParsedPartials {
+  const available = selectPartials([...parsed.keys()], template);
   const partials = [...parsed].filter(([file]) => available.includes(file));
   return new Map(partials.map(([file, { body }]) => [file.name, { file, body }]));
 }
 
 /** Whether a problem is in the list already. A problem in a partial is reported once, although several kinds use it. */
-const has = (problems: readonly TemplateProblem[], { path, line, rule }: TemplateProblem): boolean =>
-  problems.some((each) => each.path === path && each.line === line && each.rule === rule);
+const includesProblem = (problems: readonly TemplateProblem[], { path, line, rule }: TemplateProblem): boolean =>
+  problems.some((candidate) => candidate.path === path && candidate.line === line && candidate.rule === rule);
 
 /**
  * Reads, checks and compiles all templates of a folder at startup, so that any mistake prevents the start.
@@ -164,10 +168,10 @@ export function loadTemplates(
   brand: string,
   language = 'en',
 ): TemplateSet {
-  const files = filesFor(folder, kinds);
-  const problems = checkTemplates(kinds, files, shown(folder));
+  const files = readTemplatesIfNeeded(folder, kinds);
+  const problems = checkTemplates(kinds, files, displayPath(folder));
   if (problems.length === 0) return compileTemplates(kinds, files, brand, language);
-  const lines = problems.map(inWords);
+  const lines = problems.map(formatProblem);
   throw new EmailTemplateError(`Email templates do not match their message kinds:\n${lines.join('\n')}`);
 }
 
@@ -178,11 +182,11 @@ export function loadTemplates(
  * @throws EmailTemplateError when the folder does not exist
  */
 export const checkTemplateFolder = (folder: string, kinds: readonly EmailKind[]): string[] =>
-  checkTemplates(kinds, filesFor(folder, kinds), shown(folder)).map(inWords);
+  checkTemplates(kinds, readTemplatesIfNeeded(folder, kinds), displayPath(folder)).map(formatProblem);
 
 /** Reads the template files of a folder. The folder may be missing if all kinds render themselves. */
-const filesFor = (folder: string, kinds: readonly EmailKind[]): TemplateFile[] =>
+const readTemplatesIfNeeded = (folder: string, kinds: readonly EmailKind[]): TemplateFile[] =>
   kinds.length > 0 && kinds.every(({ render }) => render) && !existsSync(folder) ? [] : readTemplates(folder);
 
 /** Formats a template problem as `path:line: rule`. */
-const inWords = ({ path, line, rule }: TemplateProblem): string => `${path}:${line}: ${rule}`;
+const formatProblem = ({ path, line, rule }: TemplateProblem): string => `${path}:${line}: ${rule}`;

@@ -2,8 +2,8 @@ import type { Delivery } from 'nest-deliveries';
 import { InvalidEmailError } from '../errors';
 import { domainOf, readAddress, type Sender } from './address';
 import type { Email } from './email';
-import { type EmailKind, readContent, type RenderedEmail, viewOf } from './email-kind';
-import { fallbacksOf, languageTag } from './language';
+import { type EmailKind, readContent, type RenderedEmail, toTemplateView } from './email-kind';
+import { fallbackLanguages, languageTag } from './language';
 import {
   headerValue,
   type LoadedAttachment,
@@ -42,7 +42,7 @@ export class Composer {
    * @throws InvalidEmailError, also for a kind that renders asynchronously
    */
   compose(message: Email, delivery: Pick<Delivery, 'id'>): Message {
-    const body = this.bodyOf(message);
+    const body = this.renderBody(message);
     const isAsync = 'then' in Object(body);
     if (!isAsync) return this.assemble(message, body as RenderedEmail, delivery);
     Promise.resolve(body).catch(() => undefined);
@@ -55,11 +55,11 @@ export class Composer {
    * @throws InvalidEmailError, or the error of a kind's `render`
    */
   async render(message: Email, delivery: Pick<Delivery, 'id'>): Promise<Message> {
-    return this.assemble(message, await this.bodyOf(message), delivery);
+    return this.assemble(message, await this.renderBody(message), delivery);
   }
 
   /** Checks the content, and renders subject, text and HTML with the kind's `render` or its templates. */
-  private bodyOf(message: Email): RenderedEmail | Promise<RenderedEmail> {
+  private renderBody(message: Email): RenderedEmail | Promise<RenderedEmail> {
     const { name, fields } = message.kind;
     const renderer = this.settings.kinds?.find((kind) => kind.name === name)?.render || this.templates.get(name);
     if (!renderer) throw new InvalidEmailError('kind', `must be one of the kinds in the options; "${name}" is not`);
@@ -68,16 +68,22 @@ export class Composer {
     if (typeof renderer === 'function') return renderer(content as never, { language });
 
     const { translations } = renderer;
-    const closestTag = fallbacksOf(language).find((tag) => translations?.has(tag) || tag === this.settings.language);
+    const closestTag = fallbackLanguages(language).find(
+      (tag) => translations?.has(tag) || tag === this.settings.language,
+    );
     const translation = closestTag === undefined ? undefined : translations?.get(closestTag);
     const { subject, text, html } = translation ?? renderer;
-    const view = viewOf(fields, content);
-    const brand = this.senderOf(message).name;
-    return { subject: subject(view, brand), text: trimmed(text(view, brand)), html: trimmed(html(view, brand)) };
+    const view = toTemplateView(fields, content);
+    const brand = this.resolveSender(message).name;
+    return {
+      subject: subject(view, brand),
+      text: trimRendered(text(view, brand)),
+      html: trimRendered(html(view, brand)),
+    };
   }
 
   /** Returns the message's sender, or else the module's. */
-  private senderOf({ from }: Email): Sender {
+  private resolveSender({ from }: Email): Sender {
     return from ? readSender(from, 'from') : this.from;
   }
 
@@ -87,7 +93,7 @@ export class Composer {
     const [replyTo, otherReplyTo] = readMailboxes(message.replyTo, 'replyTo');
     if (otherReplyTo) throw new InvalidEmailError('replyTo', 'must be one address');
     const returnPath = message.returnPath ? readAddress(message.returnPath, 'returnPath') : this.settings.returnPath;
-    const from = this.senderOf(message);
+    const from = this.resolveSender(message);
     const { subject, text = '', html = '' } = Object(body) as Partial<RenderedEmail>;
     if (typeof subject !== 'string' || typeof text !== 'string' || typeof html !== 'string') {
       throw new InvalidEmailError('render', 'must return { subject, html, text } with text in each');
@@ -113,7 +119,7 @@ export class Composer {
 }
 
 /** Removes the empty lines that Handlebars leaves around a template, and ends the text with one line break. */
-const trimmed = (text: string): string => text && `${text.trim()}\n`;
+const trimRendered = (text: string): string => text && `${text.trim()}\n`;
 
 /** A message that is ready to be sent. The `Date` is added at each attempt, since spam filters distrust old dates. */
 export interface Message {

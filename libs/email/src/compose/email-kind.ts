@@ -1,5 +1,5 @@
 import { EmailKindError, InvalidEmailError } from '../errors';
-import { oneLine, visibleText } from './clean';
+import { toSingleLine, stripControlCharacters } from './clean';
 
 /**
  * A kind of message. Its name is that of its templates (`<name>.text.hbs` and `<name>.html.hbs`). The type of its
@@ -63,10 +63,10 @@ export function emailKind<const F extends Fields>(
       `Email kind "${name}": fields must be an object. Write { total: field.text }, or {} for none.`,
     );
   }
-  const wrong = Object.keys(fields).find((each) => !/^[a-z]\w*$/.test(each));
-  if (wrong !== undefined) {
+  const invalidName = Object.keys(fields).find((each) => !/^[a-z]\w*$/.test(each));
+  if (invalidName !== undefined) {
     throw new EmailKindError(
-      `Email kind "${name}": field names must be letters, digits and _, beginning with a lowercase letter; got ${JSON.stringify(wrong)}.`,
+      `Email kind "${name}": field names must be letters, digits and _, beginning with a lowercase letter; got ${JSON.stringify(invalidName)}.`,
     );
   }
   const { render, example, ...others } = { ...options };
@@ -142,10 +142,10 @@ export type ValuesOf<F extends Fields> = {
 } & { readonly [Name in OptionalNames<F>]?: ValueOf<F[Name]> };
 
 /** The values of a message's fields, after they have been checked and cleaned. */
-type Content = Readonly<Record<string, unknown>>;
+type CheckedContent = Readonly<Record<string, unknown>>;
 
 /** The data that a template gets. Absent fields are null; prose is a list of paragraphs, each a list of lines. */
-export type View = Readonly<Record<string, unknown>>;
+export type TemplateView = Readonly<Record<string, unknown>>;
 
 /**
  * Checks a message's content against the fields of its kind, and cleans it.
@@ -153,12 +153,12 @@ export type View = Readonly<Record<string, unknown>>;
  * @param path of the content, for errors
  * @throws InvalidEmailError that names the field and the rule, never the value
  */
-export function readContent(fields: Fields, content: unknown, path = 'content'): Content {
+export function readContent(fields: Fields, content: unknown, path = 'content'): CheckedContent {
   if (typeof content !== 'object' || content === null || Array.isArray(content)) {
     throw new InvalidEmailError(path, 'must be an object with the fields of its kind');
   }
-  const given = content as Record<string, unknown>;
-  const unknown = Object.keys(given).find((name) => !Object.hasOwn(fields, name));
+  const values = content as Record<string, unknown>;
+  const unknown = Object.keys(values).find((name) => !Object.hasOwn(fields, name));
   if (unknown !== undefined) {
     throw new InvalidEmailError(
       `${path}.${unknown}`,
@@ -166,31 +166,31 @@ export function readContent(fields: Fields, content: unknown, path = 'content'):
     );
   }
   return Object.fromEntries(
-    Object.entries(fields).map(([name, kind]) => [name, readValue(kind, given[name], `${path}.${name}`)]),
+    Object.entries(fields).map(([name, kind]) => [name, readFieldValue(kind, values[name], `${path}.${name}`)]),
   );
 }
 
 /** Converts checked content to the data that a template gets. */
-export const viewOf = (fields: Fields, content: Content): View =>
-  Object.fromEntries(Object.entries(fields).map(([name, kind]) => [name, shownValue(kind, content[name])]));
+export const toTemplateView = (fields: Fields, content: CheckedContent): TemplateView =>
+  Object.fromEntries(Object.entries(fields).map(([name, kind]) => [name, toTemplateValue(kind, content[name])]));
 
 /** Converts the value of one field to the form that a template gets. */
-function shownValue(kind: Field, value: unknown): unknown {
-  if (kind.is === 'optional') return value === undefined || value === null ? null : shownValue(kind.of, value);
-  if (kind.is === 'list') return (value as Content[]).map((each) => viewOf(kind.of, each));
-  return kind.is === 'prose' ? paragraphsOf(value as string) : value;
+function toTemplateValue(kind: Field, value: unknown): unknown {
+  if (kind.is === 'optional') return value === undefined || value === null ? null : toTemplateValue(kind.of, value);
+  if (kind.is === 'list') return (value as CheckedContent[]).map((item) => toTemplateView(kind.of, item));
+  return kind.is === 'prose' ? splitParagraphs(value as string) : value;
 }
 
 /** Checks the value of one field against its type, and cleans it. */
-function readValue(kind: Field, value: unknown, path: string): unknown {
+function readFieldValue(kind: Field, value: unknown, path: string): unknown {
   switch (kind.is) {
     case 'optional':
       // An empty form field is no link.
       if (value === '' && kind.of.is === 'link') return null;
-      return value === undefined || value === null ? value : readValue(kind.of, value, path);
+      return value === undefined || value === null ? value : readFieldValue(kind.of, value, path);
     case 'list':
       if (!Array.isArray(value)) throw new InvalidEmailError(path, 'must be a list');
-      return value.map((each, index) => readContent(kind.of, each, `${path}[${index}]`));
+      return value.map((item, index) => readContent(kind.of, item, `${path}[${index}]`));
     case 'flag':
       if (typeof value !== 'boolean') throw new InvalidEmailError(path, 'must be true or false');
       return value;
@@ -198,11 +198,11 @@ function readValue(kind: Field, value: unknown, path: string): unknown {
       if (!Number.isFinite(value)) throw new InvalidEmailError(path, 'must be a number');
       return value;
     case 'link':
-      return readLink(encodedLink(value), path);
+      return readLink(encodeLink(value), path);
     case 'prose':
-      return visibleText(readText(value, path));
+      return stripControlCharacters(readText(value, path));
     case 'text':
-      return oneLine(readText(value, path));
+      return toSingleLine(readText(value, path));
   }
 }
 
@@ -217,7 +217,7 @@ export function readText(value: unknown, path: string): string {
 }
 
 /** Encodes spaces and similar characters in a link, as a browser does. Other links stay as they are written. */
-function encodedLink(value: unknown): unknown {
+function encodeLink(value: unknown): unknown {
   try {
     return typeof value === 'string' && /[\s\p{Cc}<>"]/u.test(value) ? new URL(value.trim()).href : value;
   } catch {
@@ -247,7 +247,7 @@ export function readLink(value: unknown, path: string, protocols: readonly strin
 }
 
 /** Splits text into paragraphs at empty lines. */
-function paragraphsOf(text: string): string[][] {
+function splitParagraphs(text: string): string[][] {
   let paragraph: string[] = [];
   const paragraphs = [paragraph];
   for (const rawLine of text.split(/\r\n|\r|\n/)) {

@@ -58,8 +58,8 @@ export const email = <Kind extends EmailKind>(
   to: EmailAddress | Sender,
   content: ContentOf<Kind>,
   extras: EmailExtras = {},
-): Email => ({ ...extras, kind, content, ...recipientOf(to) });
+): Email => ({ ...extras, kind, content, ...splitRecipient(to) });
 
 /** Splits a recipient into address and name. The address is checked later, when the message is composed. */
-const recipientOf = (to: EmailAddress | Sender): Pick<Email, 'to' | 'toName'> =>
+const splitRecipient = (to: EmailAddress | Sender): Pick<Email, 'to' | 'toName'> =>
   typeof to === 'object' && to !== null ? { to: to.address as EmailAddress, toName: to.name } : { to };

@@ -10,7 +10,7 @@ export function languageTag(value: unknown): string | undefined {
 }
 
 /** Returns the language tags to look for, closest first: `zh-TW` gives `zh-TW`, `zh-Hant` and `zh`. */
-export function fallbacksOf(tag: string | undefined): string[] {
+export function fallbackLanguages(tag: string | undefined): string[] {
   if (tag === undefined) return [];
   const { language, script, region } = new Intl.Locale(tag).maximize();
   const regional = new Intl.Locale(tag).region ? [`${language}-${region}`] : [];
@@ -18,5 +18,5 @@ export function fallbacksOf(tag: string | undefined): string[] {
 }
 
 /** Returns a language's writing direction by its script, because `Intl.Locale#getTextInfo` is missing in Node 20. */
-export const directionOf = (tag: string): 'ltr' | 'rtl' =>
+export const writingDirection = (tag: string): 'ltr' | 'rtl' =>
   /^(?:Adlm|Arab|Hebr|Nkoo|Rohg|Syrc|Thaa)$/.test(new Intl.Locale(tag).maximize().script ?? '') ? 'rtl' : 'ltr';

@@ -14,7 +14,7 @@ interface PartialCall {
 }
 
 /** The part of Handlebars' runtime that calls partials. */
-interface Runtime {
+interface HandlebarsRuntime {
   invokePartial(partial: unknown, context: unknown, call: PartialCall): unknown;
 }
 
@@ -29,21 +29,21 @@ class CallerVisitor extends Visitor {
 }
 
 /** Makes each partial with a block also receive the caller's context. */
-export function withCallers(program: hbs.AST.Program): hbs.AST.Program {
+export function passCallerContext(program: hbs.AST.Program): hbs.AST.Program {
   new CallerVisitor().accept(program);
   return program;
 }
 
 /** Makes an instance of Handlebars render a partial's block in the context of its caller. */
-export function bindBlocks<Instance extends { readonly VM: object }>(handlebars: Instance): Instance {
-  const runtime = handlebars.VM as Runtime;
-  const invokePartial: Runtime['invokePartial'] = (partial, context, call) => {
+export function bindBlocksToCaller<Instance extends { readonly VM: object }>(handlebars: Instance): Instance {
+  const runtime = handlebars.VM as HandlebarsRuntime;
+  const invokePartial: HandlebarsRuntime['invokePartial'] = (partial, context, call) => {
     const { $caller, $argument, ...named } = call.hash ?? {};
     const { fn } = call;
     if (!fn || $caller === undefined) return runtime.invokePartial(partial, context, call);
     // Handlebars has merged the named values into the argument, which turns a list into an object.
-    const own = Object.keys(named).length > 0 ? context : $argument;
-    return runtime.invokePartial(partial, own, { ...call, fn: (_context, options) => fn($caller, options) });
+    const partialContext = Object.keys(named).length > 0 ? context : $argument;
+    return runtime.invokePartial(partial, partialContext, { ...call, fn: (_context, options) => fn($caller, options) });
   };
   return Object.assign(handlebars, { VM: { ...runtime, invokePartial } });
 }

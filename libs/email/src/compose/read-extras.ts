@@ -1,23 +1,23 @@
 import { types } from 'node:util';
 import { InvalidEmailError } from '../errors';
 import { readAddress, readMailbox, type Sender } from './address';
-import { oneLine } from './clean';
+import { toSingleLine } from './clean';
 import type { Attachment, Email } from './email';
 import { readLink, readText } from './email-kind';
 
 /** The limit for `to`, `cc` and `bcc` together. Resend, Postmark and Amazon SES take no more. */
-const mostRecipients = 50;
+const maxRecipients = 50;
 /**
  * Matches the headers that a message may not set: those that name senders or recipients, or that its structure depends
  * on.
  */
-const reserved =
+const reservedHeaderPattern =
   /^(?:from|sender|to|cc|bcc|reply-to|return-path|resent-.*|subject|date|message-id|mime-version|content-(?!language$).*|dkim-signature)$/i;
 /** Matches a media type with its well-formed parameters, such as `text/csv; charset=utf-8`. */
-const mediaType = /^[\w.+-]+\/[\w.+-]+(?:; ?[\w-]+=(?:[\w.+-]+|"[\w .+-]*"(?=;|$)))*(?=\s*;|$)/;
+const mediaTypePattern = /^[\w.+-]+\/[\w.+-]+(?:; ?[\w-]+=(?:[\w.+-]+|"[\w .+-]*"(?=;|$)))*(?=\s*;|$)/;
 
 /** Converts a value to one trimmed line for a header. The line may be empty. */
-export const headerValue = (path: string, value: unknown): string => oneLine(readText(value ?? '', path)).trim();
+export const headerValue = (path: string, value: unknown): string => toSingleLine(readText(value ?? '', path)).trim();
 
 /** Checks and cleans a `{ name, address }`. */
 export function readSender(value: unknown, path: string): Sender {
@@ -28,12 +28,12 @@ export function readSender(value: unknown, path: string): Sender {
 
 /** Reads an address, `{ name, address }`, or a list of them. It skips empty ones, as from an optional form field. */
 export function readMailboxes(value: unknown, path: string): Sender[] {
-  return [value].flat().flatMap((each: unknown, index) => {
+  return [value].flat().flatMap((item: unknown, index) => {
     const itemPath = Array.isArray(value) ? `${path}[${index}]` : path;
-    const isNamed = typeof each === 'object' && each !== null && 'address' in each;
-    const address = (isNamed ? each.address : each) ?? '';
+    const isNamed = typeof item === 'object' && item !== null && 'address' in item;
+    const address = (isNamed ? item.address : item) ?? '';
     if (typeof address === 'string' && address.trim() === '') return [];
-    return isNamed ? readSender(each, itemPath) : readMailbox(each, itemPath);
+    return isNamed ? readSender(item, itemPath) : readMailbox(item, itemPath);
   });
 }
 
@@ -58,8 +58,8 @@ export function readRecipients(message: Email): Recipients {
     });
   const cc = readCopies('cc');
   const bcc = readCopies('bcc');
-  if (seen.size > mostRecipients) {
-    throw new InvalidEmailError('cc', `and bcc must have at most ${mostRecipients - 1} addresses together`);
+  if (seen.size > maxRecipients) {
+    throw new InvalidEmailError('cc', `and bcc must have at most ${maxRecipients - 1} addresses together`);
   }
   const named = [to, ...cc].filter(({ name }) => name !== '');
   return {
@@ -72,17 +72,19 @@ export function readRecipients(message: Email): Recipients {
 
 /** Checks a message's custom headers and adds the default ones. A custom header replaces a default of the same name. */
 export function readHeaders({ headers, unsubscribe }: Email): Record<string, string> {
-  const own = Object.entries(headers ?? {}).flatMap(([name, value]): [string, string][] => {
+  const customHeaders = Object.entries(headers ?? {}).flatMap(([name, value]): [string, string][] => {
     if (!/^[A-Za-z][\w.-]{0,75}$/.test(name)) {
       throw new InvalidEmailError('headers', 'must have names of letters, digits and hyphens');
     }
-    if (reserved.test(name)) throw new InvalidEmailError(`headers.${name}`, 'cannot be set as a header');
+    if (reservedHeaderPattern.test(name)) throw new InvalidEmailError(`headers.${name}`, 'cannot be set as a header');
     const line = headerValue(`headers.${name}`, value);
     return line === '' ? [] : [[name, line]];
   });
   // `Auto-Submitted` prevents out-of-office replies (RFC 3834).
   const defaults = { 'Auto-Submitted': 'auto-generated', ...unsubscribeHeaders(unsubscribe) };
-  const byName = new Map([...Object.entries(defaults), ...own].map((header) => [header[0].toLowerCase(), header]));
+  const byName = new Map(
+    [...Object.entries(defaults), ...customHeaders].map((header) => [header[0].toLowerCase(), header]),
+  );
   return Object.fromEntries(byName.values());
 }
 
@@ -94,15 +96,15 @@ const unsubscribeHeaders = (link: string | undefined): Record<string, string> =>
   link === undefined
     ? {}
     : {
-        'List-Unsubscribe': `<${inAscii(readLink(link, 'unsubscribe', ['https:']))}>`,
+        'List-Unsubscribe': `<${toAsciiUrl(readLink(link, 'unsubscribe', ['https:']))}>`,
         'List-Unsubscribe-Post': 'List-Unsubscribe=One-Click',
       };
 
 /** Encodes a URL as ASCII. Other characters would turn its header into encoded words, which are not a URL. */
-const inAscii = (link: string): string => (/\P{ASCII}/u.test(link) ? new URL(link).href : link);
+const toAsciiUrl = (link: string): string => (/\P{ASCII}/u.test(link) ? new URL(link).href : link);
 
 /** Restores a `Buffer` that was stored in a payload, as JSON. Returns other values as they are. */
-export function restoredBuffer(value: unknown): unknown {
+export function restoreBuffer(value: unknown): unknown {
   const { type, data } = Object(value) as { readonly type?: unknown; readonly data?: unknown };
   return type === 'Buffer' && Array.isArray(data) ? Buffer.from(data) : value;
 }
@@ -115,7 +117,7 @@ export type LoadedAttachment = Attachment & {
 };
 
 /** Returns the total size of attachments in bytes. */
-export const sizeOf = (attachments: readonly LoadedAttachment[] = []): number =>
+export const totalAttachmentBytes = (attachments: readonly LoadedAttachment[] = []): number =>
   attachments.reduce((sum, { content }) => sum + content.length, 0);
 
 /**
@@ -123,12 +125,12 @@ export const sizeOf = (attachments: readonly LoadedAttachment[] = []): number =>
  *
  * @param limit the size limit of all attachments together, in bytes
  */
-export function readAttachments(given: unknown, limit: number): LoadedAttachment[] {
-  if (!Array.isArray(given)) throw new InvalidEmailError('attachments', 'must be a list');
-  const attachments = given.map((each, index) => readAttachment(Object(each) as Attachment, `attachments[${index}]`));
+export function readAttachments(value: unknown, limit: number): LoadedAttachment[] {
+  if (!Array.isArray(value)) throw new InvalidEmailError('attachments', 'must be a list');
+  const attachments = value.map((item, index) => readAttachment(Object(item) as Attachment, `attachments[${index}]`));
   const cids = attachments.flatMap(({ cid }) => cid ?? []);
   if (new Set(cids).size < cids.length) throw new InvalidEmailError('attachments', 'must not use a cid twice');
-  const size = sizeOf(attachments);
+  const size = totalAttachmentBytes(attachments);
   if (size <= limit) return attachments;
   throw new InvalidEmailError(
     'attachments',
@@ -137,10 +139,13 @@ export function readAttachments(given: unknown, limit: number): LoadedAttachment
 }
 
 /** Checks one attachment and converts its content to a buffer. */
-function readAttachment({ name, type: given, content: stored, cid }: Attachment, path: string): LoadedAttachment {
-  const content = restoredBuffer(stored);
+function readAttachment(
+  { name, type: declaredType, content: stored, cid }: Attachment,
+  path: string,
+): LoadedAttachment {
+  const content = restoreBuffer(stored);
   // The type of an upload comes from a browser. Without a usable one, the extension decides.
-  const [type] = mediaType.exec(headerValue(`${path}.type`, given).replace(/^multipart\/.*/i, '')) ?? [];
+  const [type] = mediaTypePattern.exec(headerValue(`${path}.type`, declaredType).replace(/^multipart\/.*/i, '')) ?? [];
   if (cid !== undefined && !/^[\w.@-]{1,200}$/.test(cid)) {
     throw new InvalidEmailError(`${path}.cid`, 'must be 1 to 200 letters, digits or . _ - @');
   }

@@ -5,7 +5,7 @@ import { languageTag } from './language';
 import type { TemplateFile } from './templates';
 
 /** Matches `<name>[.<language>].<text|html>.hbs`, and captures those three parts. */
-const named = /^([a-z][a-z0-9-]*)(?:\.([\w-]+))?\.(text|html)\.hbs$/;
+const templateFileNamePattern = /^([a-z][a-z0-9-]*)(?:\.([\w-]+))?\.(text|html)\.hbs$/;
 
 /**
  * Reads the templates of a folder: kinds from the folder itself, partials from `parts/`. Missing partials are taken
@@ -19,71 +19,76 @@ export function readTemplates(folder: string): TemplateFile[] {
       `EmailModule: templates must be the folder of the templates; there is no folder ${folder}.`,
     );
   }
-  const own = join(folder, 'parts');
-  const parts = existsSync(own) ? read(own, 'part') : [];
-  const missing = (file: TemplateFile): boolean => !parts.some((each) => isSame(each, file));
-  return [...read(folder, 'kind'), ...parts, ...read(packageParts(), 'part').filter(missing)];
+  const partsFolder = join(folder, 'parts');
+  const parts = existsSync(partsFolder) ? readTemplateFolder(partsFolder, 'part') : [];
+  const isNotOverridden = (file: TemplateFile): boolean => !parts.some((other) => isSameTemplate(other, file));
+  return [
+    ...readTemplateFolder(folder, 'kind'),
+    ...parts,
+    ...readTemplateFolder(findBuiltInParts(), 'part').filter(isNotOverridden),
+  ];
 }
 
 /** Whether two files have the same name, format and language. */
-const isSame = (one: TemplateFile, other: TemplateFile): boolean =>
+const isSameTemplate = (one: TemplateFile, other: TemplateFile): boolean =>
   one.name === other.name && one.half === other.half && one.language === other.language;
 
 /** Reads the `.hbs` files directly in a folder, as templates of kinds or as partials. */
-function read(folder: string, role: TemplateFile['role']): TemplateFile[] {
+function readTemplateFolder(folder: string, role: TemplateFile['role']): TemplateFile[] {
   const files: TemplateFile[] = [];
   for (const file of readdirSync(folder).toSorted()) {
     // Editors and macOS leave hidden files such as `._welcome.text.hbs`.
     if (!file.endsWith('.hbs') || file.startsWith('.')) continue;
-    const path = shown(join(folder, file));
-    const [, name, tag, half] = named.exec(file) ?? [];
+    const path = displayPath(join(folder, file));
+    const [, name, tag, half] = templateFileNamePattern.exec(file) ?? [];
     const language = languageTag(tag);
     if (name === undefined || (tag !== undefined && language === undefined)) {
       throw new EmailTemplateError(
         `${path}:1: templates must be named <name>.text.hbs or <name>.html.hbs. A translation has a language tag after its name: <name>.pt-BR.text.hbs.`,
       );
     }
-    const text = decode(readFileSync(join(folder, file)));
+    const text = decodeTemplate(readFileSync(join(folder, file)));
     const template = { path, name, half: half as TemplateFile['half'], role, language, ...text };
-    const twin = files.find((each) => isSame(each, template));
-    if (twin) throw new EmailTemplateError(`${path}:1: has the same language as ${twin.path}. Remove one of them.`);
+    const duplicate = files.find((other) => isSameTemplate(other, template));
+    if (duplicate)
+      throw new EmailTemplateError(`${path}:1: has the same language as ${duplicate.path}. Remove one of them.`);
     files.push(template);
   }
   return files;
 }
 
 /** Reads UTF-8, and UTF-16 with a byte order mark. Other encodings can't be told apart, so they are refused. */
-function decode(bytes: Buffer): Pick<TemplateFile, 'source' | 'unreadable'> {
+function decodeTemplate(bytes: Buffer): Pick<TemplateFile, 'source' | 'unreadable'> {
   const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8';
   const text = new TextDecoder(encoding).decode(bytes);
-  if (text.includes('\0')) return refused('is encoded in UTF-16 without a byte order mark, or in UTF-32');
+  if (text.includes('\0')) return unreadableSource('is encoded in UTF-16 without a byte order mark, or in UTF-32');
   const damaged = text.indexOf('\uFFFD');
   if (damaged < 0) return { source: text.replace(/^\uFEFF+/, '').replaceAll(/\r*\n|\r/g, '\n') };
   const line = text.slice(0, damaged).split('\n').length;
-  return refused(
+  return unreadableSource(
     `has a character in line ${line} that is not valid ${encoding.toUpperCase()}, probably from Windows-1252`,
   );
 }
 
 /** Returns the content of a template file whose encoding isn't supported. */
-const refused = (cause: string): Pick<TemplateFile, 'source' | 'unreadable'> => ({
+const unreadableSource = (cause: string): Pick<TemplateFile, 'source' | 'unreadable'> => ({
   source: '',
   unreadable: `${cause}: save it as UTF-8`,
 });
 
 /** Returns a path as error messages show it: relative to the working directory. */
-export const shown = (path: string): string => relative(process.cwd(), path) || '.';
+export const displayPath = (path: string): string => relative(process.cwd(), path) || '.';
 
 /** Where this package keeps its built-in partials, relative to its root. */
-const within = join('templates', 'email', 'parts');
+const builtInPartsPath = join('templates', 'email', 'parts');
 
 /**
  * Finds the folder of this package's built-in partials. It searches the folders above this file, since sources, builds
  * and the installed package have different depths.
  */
-function packageParts(): string {
+function findBuiltInParts(): string {
   for (let above = __dirname; ; above = dirname(above)) {
-    if (existsSync(join(above, within, 'layout.html.hbs'))) return join(above, within);
+    if (existsSync(join(above, builtInPartsPath, 'layout.html.hbs'))) return join(above, builtInPartsPath);
     if (dirname(above) === above) break;
   }
   throw new EmailTemplateError(

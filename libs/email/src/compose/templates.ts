@@ -1,9 +1,9 @@
 // oxlint-disable-next-line typescript/triple-slash-reference -- keeps the types in the published declarations
 /// <reference types="handlebars" preserve="true" />
 import { create, parse, type TemplateDelegate } from 'handlebars';
-import type { EmailKind, View } from './email-kind';
-import { bindBlocks, withCallers } from './partial-blocks';
-import { directionOf, fallbacksOf } from './language';
+import type { EmailKind, TemplateView } from './email-kind';
+import { bindBlocksToCaller, passCallerContext } from './partial-blocks';
+import { writingDirection, fallbackLanguages } from './language';
 
 /** A Handlebars file that has been read from the templates folder. */
 export interface TemplateFile {
@@ -28,7 +28,7 @@ export interface ParsedTemplate {
 }
 
 /** The prefix of the first line of a text half. */
-export const subjectMark = /^\s*subject\s*:/i;
+export const subjectPrefix = /^\s*subject\s*:/i;
 
 /**
  * Parses a template. The text half of a kind begins with a subject line, followed by an empty line.
@@ -39,7 +39,7 @@ export function parseTemplate({ role, half, source }: TemplateFile): ParsedTempl
   if (role !== 'kind' || half !== 'text') return { subject: undefined, body: parse(source) };
   const [first = '', ...rest] = source.split('\n');
   // Replace the subject with an empty line to keep the line numbers.
-  return { subject: parse(first.replace(subjectMark, '')), body: parse(['', ...rest].join('\n')) };
+  return { subject: parse(first.replace(subjectPrefix, '')), body: parse(['', ...rest].join('\n')) };
 }
 
 /**
@@ -47,25 +47,25 @@ export function parseTemplate({ role, half, source }: TemplateFile): ParsedTempl
  *
  * @param brand the sender's name, `@brand` in templates. Default: that of the module
  */
-type Render = (view: View, brand?: string) => string;
+type RenderTemplate = (view: TemplateView, brand?: string) => string;
 
 /** The compiled halves and subject of a kind. */
-export interface Rendering {
-  readonly subject: Render;
-  readonly text: Render;
-  readonly html: Render;
+export interface CompiledKind {
+  readonly subject: RenderTemplate;
+  readonly text: RenderTemplate;
+  readonly html: RenderTemplate;
   /** The kind's templates in other languages, by language tag. */
-  readonly translations?: ReadonlyMap<string, Rendering>;
+  readonly translations?: ReadonlyMap<string, CompiledKind>;
 }
 
 /** The compiled templates of all kinds, by the name of the kind. */
-export type TemplateSet = ReadonlyMap<string, Rendering>;
+export type TemplateSet = ReadonlyMap<string, CompiledKind>;
 
 /**
  * Options for Handlebars that allow only what `checkTemplates` can check. Unknown helpers would otherwise be treated as
  * fields.
  */
-const strictly = {
+const strictCompileOptions = {
   strict: true,
   knownHelpersOnly: true,
   knownHelpers: { helperMissing: false, blockHelperMissing: false, with: false, log: false, lookup: false },
@@ -73,7 +73,7 @@ const strictly = {
 };
 
 /** Returns the languages into which a kind's templates are translated. */
-export const languagesOf = ({ name }: EmailKind, files: readonly TemplateFile[]): string[] => [
+export const translatedLanguages = ({ name }: EmailKind, files: readonly TemplateFile[]): string[] => [
   ...new Set(files.flatMap((file) => (file.role === 'kind' && file.name === name ? (file.language ?? []) : []))),
 ];
 
@@ -81,8 +81,8 @@ export const languagesOf = ({ name }: EmailKind, files: readonly TemplateFile[])
  * Returns the partials for a template. For each name, it picks the closest language, or else the file without a
  * language.
  */
-export function partsFor(files: readonly TemplateFile[], { half, language }: TemplateFile): TemplateFile[] {
-  const parts = [undefined, ...fallbacksOf(language).toReversed()].flatMap((each) =>
+export function selectPartials(files: readonly TemplateFile[], { half, language }: TemplateFile): TemplateFile[] {
+  const parts = [undefined, ...fallbackLanguages(language).toReversed()].flatMap((each) =>
     files.filter((file) => file.role === 'part' && file.half === half && file.language === each),
   );
   return [...new Map(parts.map((file) => [file.name, file])).values()];
@@ -101,13 +101,18 @@ export function compileTemplates(
   brand: string,
   language: string,
 ): TemplateSet {
-  const renderingOf = ({ name }: EmailKind, tag?: string): Rendering => {
-    const own = files.filter((file) => file.role === 'kind' && file.name === name && file.language === tag);
-    const used = tag ?? language;
-    const data = { brand, language: used, direction: directionOf(used), english: fallbacksOf(used).includes('en') };
-    const compile = (half: TemplateFile['half'], part: keyof ParsedTemplate): Render =>
-      compiled(
-        own.find((file) => file.half === half)!,
+  const compileKind = ({ name }: EmailKind, tag?: string): CompiledKind => {
+    const kindFiles = files.filter((file) => file.role === 'kind' && file.name === name && file.language === tag);
+    const effectiveLanguage = tag ?? language;
+    const data = {
+      brand,
+      language: effectiveLanguage,
+      direction: writingDirection(effectiveLanguage),
+      english: fallbackLanguages(effectiveLanguage).includes('en'),
+    };
+    const compile = (half: TemplateFile['half'], part: keyof ParsedTemplate): RenderTemplate =>
+      compileTemplate(
+        kindFiles.find((file) => file.half === half)!,
         part,
         files,
         data,
@@ -118,8 +123,8 @@ export function compileTemplates(
     kinds
       .filter(({ render }) => !render)
       .map((kind) => {
-        const translations = new Map(languagesOf(kind, files).map((tag) => [tag, renderingOf(kind, tag)]));
-        return [kind.name, { ...renderingOf(kind), translations }];
+        const translations = new Map(translatedLanguages(kind, files).map((tag) => [tag, compileKind(kind, tag)]));
+        return [kind.name, { ...compileKind(kind), translations }];
       }),
   );
 }
@@ -128,17 +133,23 @@ export function compileTemplates(
  * Compiles the subject or the body of a template file. Each gets a separate Handlebars instance, because its partials
  * depend on its language, and only HTML is escaped.
  */
-function compiled(
+function compileTemplate(
   file: TemplateFile,
   part: keyof ParsedTemplate,
   files: readonly TemplateFile[],
   data: { readonly brand: string },
-): Render {
-  const handlebars = bindBlocks(create());
-  const options = { ...strictly, noEscape: file.half === 'text' };
-  for (const each of part === 'body' ? partsFor(files, file) : []) {
-    handlebars.registerPartial(each.name, handlebars.compile(withCallers(parseTemplate(each).body), options));
+): RenderTemplate {
+  const handlebars = bindBlocksToCaller(create());
+  const options = { ...strictCompileOptions, noEscape: file.half === 'text' };
+  for (const partial of part === 'body' ? selectPartials(files, file) : []) {
+    handlebars.registerPartial(
+      partial.name,
+      handlebars.compile(passCallerContext(parseTemplate(partial).body), options),
+    );
   }
-  const template: TemplateDelegate<View> = handlebars.compile(withCallers(parseTemplate(file)[part]!), options);
+  const template: TemplateDelegate<TemplateView> = handlebars.compile(
+    passCallerContext(parseTemplate(file)[part]!),
+    options,
+  );
   return (view, brand = data.brand) => template(view, { data: { ...data, brand } });
 }

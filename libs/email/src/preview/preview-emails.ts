@@ -6,7 +6,7 @@ import { Composer, type Message } from '../compose/composer';
 import type { Attachment } from '../compose/email';
 import type { Field, Fields } from '../compose/email-kind';
 import { type EmailOptions, resolveEmailOptions } from '../email.options';
-import { type Preview, previewPage } from './preview-page';
+import { type Preview, renderPreviewPage } from './preview-page';
 
 /** Options of {@link previewEmails}. Those of `EmailModule` can be passed as they are. */
 export interface EmailPreviewOptions extends EmailOptions {
@@ -27,43 +27,46 @@ export interface EmailPreviewOptions extends EmailOptions {
  */
 export async function previewEmails(options: EmailPreviewOptions): Promise<string> {
   const { file = 'email-preview.html', languages = [], images = [], ...module } = options;
-  const { kinds, from, templates: folder, language: standard } = resolveEmailOptions(module);
-  const templates = loadTemplates(folder, kinds, from.name, standard);
-  const composer = new Composer(templates, from, { kinds, language: standard });
+  const { kinds, from, templates: folder, language: defaultLanguage } = resolveEmailOptions(module);
+  const templates = loadTemplates(folder, kinds, from.name, defaultLanguage);
+  const composer = new Composer(templates, from, { kinds, language: defaultLanguage });
   const to = emailAddress('ada@example.com');
   const previews: Preview[] = [];
   for (const kind of kinds) {
-    const content = kind.example ?? placeholders(kind.fields);
-    for (const language of new Set([standard, ...(templates.get(kind.name)?.translations?.keys() ?? languages)])) {
+    const content = kind.example ?? placeholderContent(kind.fields);
+    for (const language of new Set([
+      defaultLanguage,
+      ...(templates.get(kind.name)?.translations?.keys() ?? languages),
+    ])) {
       const message = await composer.render({ kind, to, content, language, attachments: images }, { id: 'preview' });
-      previews.push({ kind: kind.name, language, message: { ...message, html: withImages(message) } });
+      previews.push({ kind: kind.name, language, message: { ...message, html: embedImages(message) } });
     }
   }
   const path = resolve(file);
   await mkdir(dirname(path), { recursive: true });
-  await writeFile(path, previewPage(previews));
+  await writeFile(path, renderPreviewPage(previews));
   return path;
 }
 
 /** Returns a message's HTML with each `cid:` reference replaced by a data URL, so that a browser shows the images. */
-const withImages = ({ html, attachments = [] }: Message): string =>
+const embedImages = ({ html, attachments = [] }: Message): string =>
   html.replaceAll(/cid:([\w.@-]+)/g, (reference, cid) => {
-    const image = attachments.find((each) => each.cid === cid);
+    const image = attachments.find((attachment) => attachment.cid === cid);
     if (!image) return reference;
     return `data:${image.type ?? `image/${extname(image.name).slice(1)}`};base64,${image.content.toString('base64')}`;
   });
 
 /** Makes up content for a kind that has no `example`. */
-const placeholders = (fields: Fields): Record<string, unknown> =>
-  Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, placeholder(name, field)]));
+const placeholderContent = (fields: Fields): Record<string, unknown> =>
+  Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, placeholderValue(name, field)]));
 
 /** Makes up a value for one field in the preview. */
-function placeholder(name: string, field: Field): unknown {
+function placeholderValue(name: string, field: Field): unknown {
   switch (field.is) {
     case 'optional':
-      return placeholder(name, field.of);
+      return placeholderValue(name, field.of);
     case 'list':
-      return [placeholders(field.of), placeholders(field.of)];
+      return [placeholderContent(field.of), placeholderContent(field.of)];
     case 'number':
       return 42;
     case 'flag':

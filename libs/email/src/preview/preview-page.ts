@@ -9,7 +9,7 @@ export interface Preview {
 }
 
 /** The CSS of the preview page. */
-const style = `
+const previewCss = `
 :root { color-scheme: light dark; font: 15px/1.5 system-ui, sans-serif; }
 body { margin: 0; display: grid; grid-template-columns: 14rem minmax(0, 1fr); }
 nav { position: sticky; top: 0; box-sizing: border-box; max-height: 100vh; overflow: auto; padding: 1.5rem; }
@@ -26,16 +26,16 @@ pre { padding: 1rem; overflow: auto; white-space: pre-wrap; overflow-wrap: anywh
 @media (max-width: 60rem) { body, .halves { display: block; } nav { position: static; } section { padding: 1rem; } }`;
 
 /** Returns the HTML id of a preview's section, which the navigation links to. */
-const idOf = ({ kind, language }: Preview): string => escaped(`${kind}.${language}`);
+const sectionId = ({ kind, language }: Preview): string => escaped(`${kind}.${language}`);
 /** Returns the escaped heading of a preview's section. */
-const titleOf = ({ kind, language }: Preview): string => escaped(`${kind} (${language})`);
+const sectionTitle = ({ kind, language }: Preview): string => escaped(`${kind} (${language})`);
 
 /** Renders one preview: its sender and subject, and its HTML next to its text. */
-function section(preview: Preview): string {
+function renderSection(preview: Preview): string {
   const { from, subject, html, text } = preview.message;
-  const frame = `<iframe sandbox title="${titleOf(preview)}" srcdoc="${escaped(html)}"></iframe>`;
-  return `<section id="${idOf(preview)}">
-<h2>${titleOf(preview)}</h2>
+  const frame = `<iframe sandbox title="${sectionTitle(preview)}" srcdoc="${escaped(html)}"></iframe>`;
+  return `<section id="${sectionId(preview)}">
+<h2>${sectionTitle(preview)}</h2>
 <p>From: <bdi>${escaped(from.name)}</bdi> &lt;${escaped(from.address)}&gt;<br>Subject: <strong dir="auto">${escaped(subject)}</strong></p>
 <div class="halves">
 <div><h3>HTML</h3>${html ? frame : '<p>No HTML version.</p>'}</div>
@@ -45,17 +45,17 @@ function section(preview: Preview): string {
 }
 
 /** Renders a page without scripts that shows each message in a sandboxed frame, next to its text. */
-export const previewPage = (previews: readonly Preview[]): string => `<!DOCTYPE html>
+export const renderPreviewPage = (previews: readonly Preview[]): string => `<!DOCTYPE html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Email preview</title>
-<style>${style}</style>
+<style>${previewCss}</style>
 </head>
 <body>
-<nav><h1>Email preview</h1>${previews.map((each) => `<a href="#${idOf(each)}">${titleOf(each)}</a>`).join('')}</nav>
-<main>${previews.map(section).join('\n')}</main>
+<nav><h1>Email preview</h1>${previews.map((preview) => `<a href="#${sectionId(preview)}">${sectionTitle(preview)}</a>`).join('')}</nav>
+<main>${previews.map(renderSection).join('\n')}</main>
 </body>
 </html>
 `;

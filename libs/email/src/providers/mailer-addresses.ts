@@ -1,12 +1,12 @@
 import { installAdvice } from '../../../options/src';
 import { readAddress, readMailbox, type Sender } from '../compose/address';
-import { oneLine } from '../compose/clean';
+import { toSingleLine } from '../compose/clean';
 import { readText } from '../compose/email-kind';
 import { readSender } from '../compose/read-extras';
 import { EmailOptionsError, InvalidEmailError } from '../errors';
 
 /** A checked option of `sendMail` that holds addresses. */
-interface Checked {
+interface CheckedAddresses {
   /**
    * The value to pass to the mailer. It is the original one unless that needed cleaning, because API transports pass
    * text on as it is written.
@@ -16,17 +16,17 @@ interface Checked {
 }
 
 /** An address or a group of addresses, as nodemailer's parser returns it. */
-interface Parsed extends Partial<Sender> {
-  readonly group?: readonly Parsed[];
+interface ParsedAddress extends Partial<Sender> {
+  readonly group?: readonly ParsedAddress[];
 }
 
 /** The length up to which the text of an address option is parsed. */
-const longest = 1_016;
+const maxParsedLength = 1_016;
 
 /** Loads nodemailer's address parser, which is an optional dependency. */
-function loadParser(): (text: string) => Parsed[] {
+function loadAddressParser(): (text: string) => ParsedAddress[] {
   try {
-    return require('nodemailer/lib/addressparser') as (text: string) => Parsed[];
+    return require('nodemailer/lib/addressparser') as (text: string) => ParsedAddress[];
   } catch (error) {
     throw new EmailOptionsError(`Your mailer's emails need nodemailer. ${installAdvice('nodemailer', error)}.`, {
       cause: error,
@@ -35,16 +35,19 @@ function loadParser(): (text: string) => Parsed[] {
 }
 
 /** Parses a list of addresses as nodemailer does. */
-const parse = (text: string): Parsed[] => loadParser()(text);
+const parseAddresses = (text: string): ParsedAddress[] => loadAddressParser()(text);
 
 /** Replaces each group of addresses with its members. */
-const members = (parsed: readonly Parsed[]): Parsed[] => parsed.flatMap((each) => each.group ?? each);
+const flattenGroups = (parsed: readonly ParsedAddress[]): ParsedAddress[] =>
+  parsed.flatMap((entry) => entry.group ?? entry);
 
 /** Returns the addresses that nodemailer finds in an option, without checking them. */
-export const addressesIn = (value: unknown): string[] =>
+export const extractAddresses = (value: unknown): string[] =>
   [value]
     .flat(Infinity)
-    .flatMap((each) => (typeof each === 'string' ? members(parse(each)) : (Object(each) as Parsed)))
+    .flatMap((entry) =>
+      typeof entry === 'string' ? flattenGroups(parseAddresses(entry)) : (Object(entry) as ParsedAddress),
+    )
     .flatMap(({ address }) => (typeof address === 'string' && address !== '' ? address : []));
 
 /**
@@ -52,10 +55,10 @@ export const addressesIn = (value: unknown): string[] =>
  *
  * @throws InvalidEmailError
  */
-export function checkAddresses(value: unknown, path: string): Checked {
+export function checkAddresses(value: unknown, path: string): CheckedAddresses {
   if (Array.isArray(value)) {
-    const all = value.map((each, index) => checkAddresses(each, `${path}[${index}]`));
-    return { value: all.map((each) => each.value), addresses: all.flatMap((each) => each.addresses) };
+    const all = value.map((entry, index) => checkAddresses(entry, `${path}[${index}]`));
+    return { value: all.map((entry) => entry.value), addresses: all.flatMap((entry) => entry.addresses) };
   }
   // nodemailer skips a name without an address. Any other field, such as `email`, may be a misnamed address.
   if (typeof value === 'object' && Object.keys(value ?? {}).join() === 'name') return { value: '', addresses: [] };
@@ -66,7 +69,9 @@ export function checkAddresses(value: unknown, path: string): Checked {
   }
   if (text.trim() === '') return { value: value && '', addresses: [] };
   try {
-    return isObject ? checkObject(value as Sender, path) : (asWritten(text, path) ?? cleaned(text, path));
+    return isObject
+      ? checkAddressObject(value as Sender, path)
+      : (acceptUnchanged(text, path) ?? cleanAddressText(text, path));
   } catch (error) {
     if (path === 'from' || countAddresses(text) < 2) throw error;
     const example = `${path.replace(/\[.*/, '')}: ['ada@example.com', 'bob@example.com']`;
@@ -75,33 +80,33 @@ export function checkAddresses(value: unknown, path: string): Checked {
 }
 
 /** Checks a `{ name, address }`, and keeps the original object unless it needs cleaning. */
-function checkObject(given: Sender, path: string): Checked {
-  const read = readSender(given, path);
-  const isClean = read.address === given.address && read.name === readText(given.name ?? '', path).trim();
-  return { value: isClean ? given : read, addresses: [read.address] };
+function checkAddressObject(original: Sender, path: string): CheckedAddresses {
+  const read = readSender(original, path);
+  const isClean = read.address === original.address && read.name === readText(original.name ?? '', path).trim();
+  return { value: isClean ? original : read, addresses: [read.address] };
 }
 
 /**
  * Accepts text unchanged if nodemailer reads it as one valid address, or as an empty group such as
  * `undisclosed-recipients:;`. Returns undefined for other text.
  */
-function asWritten(text: string, path: string): Checked | undefined {
-  if (text.length > longest || text !== oneLine(text) || /mailto:/i.test(text)) return undefined;
+function acceptUnchanged(text: string, path: string): CheckedAddresses | undefined {
+  if (text.length > maxParsedLength || text !== toSingleLine(text) || /mailto:/i.test(text)) return undefined;
   if (/^[\w -]+: ?;$/.test(text)) return { value: text, addresses: [] };
-  const parsed = parse(text);
+  const parsed = parseAddresses(text);
   // Only a group ends with punctuation. Without it, a colon belongs to the name.
   if (/[,;]\s*$/.test(text) !== parsed.some(({ group }) => group)) return undefined;
-  const [first, second] = members(parsed);
+  const [first, second] = flattenGroups(parsed);
   // The relay may complete a sender such as `noreply`.
   if (path === 'from' && !text.normalize('NFKC').includes('@')) return { value: text, addresses: [] };
-  if (!first?.address || second || !isValid(first.address)) return undefined;
+  if (!first?.address || second || !isCleanAddress(first.address)) return undefined;
   // `ada lovelace@example.com` is more likely a typo than a name, and would reach a stranger.
   const isDoubtful = countAddresses(text) > 1 || /^\s*[^\s"<>:@]+\s+[^\s"<>]+\s*$/.test(text);
   return isDoubtful && /^(?:to|cc|bcc)/.test(path) ? undefined : { value: text, addresses: [first.address] };
 }
 
 /** Extracts the name and address from pasted text, and writes them in a form that nodemailer reads correctly. */
-function cleaned(text: string, path: string): Checked {
+function cleanAddressText(text: string, path: string): CheckedAddresses {
   // A sender often comes from an environment variable, and Docker passes the quotes around its value on.
   const unquoted = path === 'from' ? text.replace(/^(["'])(.*@[^"']*)\1$/, '$2') : text;
   const { name, address } = readMailbox(unquoted, path);
@@ -109,7 +114,7 @@ function cleaned(text: string, path: string): Checked {
 }
 
 /** Whether an address is valid without any cleaning. */
-function isValid(address: string): boolean {
+function isCleanAddress(address: string): boolean {
   try {
     return readAddress(address, 'to') === address;
   } catch {
@@ -120,7 +125,7 @@ function isValid(address: string): boolean {
 /** Counts what looks like an address, except in a quoted name at the start. */
 const countAddresses = (text: string): number =>
   text
-    .slice(0, longest)
+    .slice(0, maxParsedLength)
     .replace(/^\s*"(?:[^"\\]|\\.)*"(?!@)/, '')
     .normalize('NFKC')
     .match(/\S@[^\s@.]*\./g)?.length ?? 0;

@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
 import { types } from 'node:util';
-import { restoredBuffer } from '../compose/read-extras';
+import { restoreBuffer } from '../compose/read-extras';
 import { InvalidEmailError } from '../errors';
 import type { MailerOptions } from '../relay/transport';
 
@@ -8,7 +8,7 @@ import type { MailerOptions } from '../relay/transport';
  * The options of `sendMail` that hold content: directly, as `{ content }`, `{ raw }` or `{ path }`, or in a list of
  * those.
  */
-const withContent = ['text', 'html', 'watchHtml', 'amp', 'raw', 'icalEvent', 'alternatives', 'attachments'];
+const contentOptionNames = ['text', 'html', 'watchHtml', 'amp', 'raw', 'icalEvent', 'alternatives', 'attachments'];
 
 const isStream = (value: unknown): value is Readable => typeof (value as Readable | null)?.pipe === 'function';
 
@@ -20,19 +20,19 @@ export class MailerContents {
   /** The options that hold content. Buffers that a payload has turned into JSON are restored. */
   readonly options: MailerOptions;
   /** The size of the attachments that are in memory. */
-  bytes = 0;
+  attachmentBytes = 0;
   /** The error of a stream. nodemailer may wait forever for one that has failed before it was handed over. */
   streamError: unknown;
   /** The path of the first content that has an unsupported type, such as `attachments[0].content`. */
-  private invalid: string | undefined;
+  private invalidContentPath: string | undefined;
   /** The streams among the contents, which must be closed if the email isn't sent. */
   private readonly streams: Readable[] = [];
   /** The option path, such as `attachments[0]`, of each file by its path or URL, and of each stream by its error. */
-  private readonly places = new Map<unknown, string>();
+  private readonly optionPathsBySource = new Map<unknown, string>();
 
-  constructor(given: MailerOptions) {
-    const present = withContent.filter((name) => given[name]);
-    this.options = Object.fromEntries(present.map((name) => [name, this.read(given[name], name)]));
+  constructor(original: MailerOptions) {
+    const present = contentOptionNames.filter((name) => original[name]);
+    this.options = Object.fromEntries(present.map((name) => [name, this.inspectContent(original[name], name)]));
   }
 
   /**
@@ -41,13 +41,14 @@ export class MailerContents {
    * @throws InvalidEmailError
    */
   check(): void {
-    if (this.invalid) throw new InvalidEmailError(this.invalid, 'must be a string, a Buffer or a stream');
+    if (this.invalidContentPath)
+      throw new InvalidEmailError(this.invalidContentPath, 'must be a string, a Buffer or a stream');
   }
 
   /** Returns the part whose reading caused an error, such as `attachments[0]`. A file name could name a person. */
-  placeOf(error: unknown): string | undefined {
+  findFailedPart(error: unknown): string | undefined {
     const { path, sourceUrl } = Object(error) as { readonly path?: unknown; readonly sourceUrl?: unknown };
-    return this.places.get(error) ?? this.places.get(path ?? sourceUrl);
+    return this.optionPathsBySource.get(error) ?? this.optionPathsBySource.get(path ?? sourceUrl);
   }
 
   /** Closes the streams of an email that is not handed over. The next attempt opens new ones. */
@@ -56,31 +57,31 @@ export class MailerContents {
   }
 
   /** Inspects one content or a list of them, and returns it with its buffers restored. */
-  private read(given: unknown, place: string): unknown {
-    const value = restoredBuffer(given);
+  private inspectContent(original: unknown, optionPath: string): unknown {
+    const value = restoreBuffer(original);
     if (!value) return value;
     if (typeof value === 'string' || types.isUint8Array(value)) {
-      if (place.startsWith('attachments')) this.bytes += value.length;
+      if (optionPath.startsWith('attachments')) this.attachmentBytes += value.length;
       return value;
     }
-    if (isStream(value)) return this.watch(value, place);
+    if (isStream(value)) return this.trackStream(value, optionPath);
     const part = value as Readonly<Record<string, unknown>>;
     const file = part['path'] || part['href'];
-    if (file) this.places.set(file, place);
-    else if (/\.(?:content|raw)$/.test(place)) {
-      this.invalid ??= place;
+    if (file) this.optionPathsBySource.set(file, optionPath);
+    else if (/\.(?:content|raw)$/.test(optionPath)) {
+      this.invalidContentPath ??= optionPath;
       return value;
     }
-    if (Array.isArray(value)) return value.map((each, index) => this.read(each, `${place}[${index}]`));
+    if (Array.isArray(value)) return value.map((item, index) => this.inspectContent(item, `${optionPath}[${index}]`));
     // nodemailer prefers `raw` to a file, and a file to `content`.
     const keyWithoutRaw = file ? undefined : 'content';
     const key = part['raw'] ? 'raw' : keyWithoutRaw;
-    if (key !== 'content' && isStream(part['content'])) this.ignore(part['content']);
-    return key && part[key] ? { ...part, [key]: this.read(part[key], `${place}.${key}`) } : value;
+    if (key !== 'content' && isStream(part['content'])) this.trackUnusedStream(part['content']);
+    return key && part[key] ? { ...part, [key]: this.inspectContent(part[key], `${optionPath}.${key}`) } : value;
   }
 
   /** Tracks a stream that nodemailer won't read. Its error must neither fail the email nor end the process. */
-  private ignore(stream: Readable): void {
+  private trackUnusedStream(stream: Readable): void {
     this.streams.push(stream);
     stream.on('error', () => undefined);
   }
@@ -89,13 +90,13 @@ export class MailerContents {
    * Tracks a stream and records its error. Without a listener, an error would end the process while the email waits for
    * its turn.
    */
-  private watch(stream: Readable, place: string): Readable {
+  private trackStream(stream: Readable, optionPath: string): Readable {
     this.streams.push(stream);
     // If a body is the stream of a file, nodemailer opens that file again.
-    if ('path' in stream && stream.path) this.places.set(stream.path, place);
+    if ('path' in stream && stream.path) this.optionPathsBySource.set(stream.path, optionPath);
     stream.on('error', (error) => {
       this.streamError = error;
-      this.places.set(error, place);
+      this.optionPathsBySource.set(error, optionPath);
     });
     return stream;
   }

@@ -2,7 +2,7 @@ import { asyncValue, withAsyncValue } from '../../../queue/src';
 import type { MailerOptions } from '../relay/transport';
 
 /** The callback with which an adapter or a plugin of nodemailer reports its end. */
-type Done = (error?: unknown) => void;
+type DoneCallback = (error?: unknown) => void;
 
 /** What nodemailer passes to its plugins, and the mailer to its adapter. */
 interface Mail {
@@ -10,33 +10,33 @@ interface Mail {
 }
 
 /** A template adapter of `@nestjs-modules/mailer`, such as the one for Handlebars. */
-interface Adapter {
-  compile(mail: Mail, done: Done, options: unknown): unknown;
+interface TemplateAdapter {
+  compile(mail: Mail, done: DoneCallback, options: unknown): unknown;
 }
 
 /** A template resolver of `@nestjs-modules/mailer`, which loads templates by name. */
-interface Resolver {
+interface TemplateResolver {
   resolve(...request: unknown[]): unknown;
 }
 
 /** The members of a nodemailer transporter that are needed to add a plugin. */
 interface Transporter {
   readonly transporter?: { readonly name?: string };
-  use?(step: 'stream', plugin: (mail: Mail, done: Done) => void): unknown;
+  use?(step: 'stream', plugin: (mail: Mail, done: DoneCallback) => void): unknown;
 }
 
 /** The private members of `MailerService` that are used here. A mock has none. */
 export interface RenderingMailer {
   readonly mailerOptions?: {
     readonly defaults?: MailerOptions;
-    readonly template?: { readonly adapter?: Adapter; readonly resolver?: Resolver };
+    readonly template?: { readonly adapter?: TemplateAdapter; readonly resolver?: TemplateResolver };
   };
   readonly transporter?: Transporter;
   readonly transporters?: ReadonlyMap<string, Transporter>;
 }
 
 /** The rendering state of one email that this module sends. The application's direct calls of `sendMail` have none. */
-interface Rendering {
+interface RenderingState {
   failure?: TemplateError;
 }
 
@@ -60,12 +60,12 @@ const plainTransports = ['SMTP', 'SMTP (pool)', 'Sendmail', 'SESTransport'];
 const bodyOptions = ['html', 'text', 'raw', 'amp', 'watchHtml', 'icalEvent', 'alternatives'];
 
 /** Matches a body without content. Inlining CSS wraps an empty template in these tags. */
-const blankBody = /^(?:\s|<\/?(?:html|head|body)>)*$/;
+const blankBodyPattern = /^(?:\s|<\/?(?:html|head|body)>)*$/;
 
 /** Tells errors of rendering from those of sending, and stops an email whose template has given it no body. */
 export class MailerRendering {
   /** The transporters that already have the plugin that stops blank emails. */
-  private readonly guarded = new WeakSet<Transporter>();
+  private readonly guardedTransporters = new WeakSet<Transporter>();
 
   constructor(private readonly mailer: RenderingMailer) {
     const { adapter, resolver } = mailer.mailerOptions?.template ?? {};
@@ -82,14 +82,14 @@ export class MailerRendering {
    *
    * @throws TemplateError, or the error of `send`
    */
-  async watch<T>(mail: MailerOptions, send: () => Promise<T>): Promise<T> {
-    if (!templateOf({ ...this.mailer.mailerOptions?.defaults, ...mail })) {
+  async sendWatched<T>(mail: MailerOptions, send: () => Promise<T>): Promise<T> {
+    if (!templateName({ ...this.mailer.mailerOptions?.defaults, ...mail })) {
       return send();
     }
     // The application can add transports while it runs.
     const name: string | undefined = mail['transporterName'];
-    this.guard(name ? this.mailer.transporters?.get(name) : this.mailer.transporter);
-    const rendering: Rendering = {};
+    this.addBlankEmailGuard(name ? this.mailer.transporters?.get(name) : this.mailer.transporter);
+    const rendering: RenderingState = {};
     try {
       return await withAsyncValue(this, rendering, send);
     } catch (error) {
@@ -98,8 +98,8 @@ export class MailerRendering {
   }
 
   /** The state of the email that this module is sending in the current async context, if any. */
-  private get current(): Rendering | undefined {
-    return asyncValue(this) as Rendering | undefined;
+  private get currentRendering(): RenderingState | undefined {
+    return asyncValue(this) as RenderingState | undefined;
   }
 
   /**
@@ -107,18 +107,18 @@ export class MailerRendering {
    * the mailer's adapters also report a success or throw. nodemailer would then send a blank email, or end the process
    * with an unhandled rejection.
    */
-  private watchAdapter(adapter: Adapter): void {
+  private watchAdapter(adapter: TemplateAdapter): void {
     const compile = adapter.compile.bind(adapter);
     adapter.compile = (mail, done, options) => {
-      const rendering = this.current;
+      const rendering = this.currentRendering;
       let result: 'failed' | 'rendered' | undefined;
-      const finish: Done = (error) => {
+      const finish: DoneCallback = (error) => {
         if (result) {
           return;
         }
         result = error ? 'failed' : 'rendered';
         if (error && rendering) {
-          rendering.failure = new TemplateError(templateOf(mail.data), error);
+          rendering.failure = new TemplateError(templateName(mail.data), error);
         }
         done(error);
       };
@@ -139,10 +139,10 @@ export class MailerRendering {
   }
 
   /** Wraps the template resolver to record its errors as those of the template. */
-  private watchResolver(resolver: Resolver): void {
+  private watchResolver(resolver: TemplateResolver): void {
     const resolve = resolver.resolve.bind(resolver);
     resolver.resolve = (template, ...rest) => {
-      const rendering = this.current;
+      const rendering = this.currentRendering;
       if (!rendering) {
         return resolve(template, ...rest);
       }
@@ -157,25 +157,25 @@ export class MailerRendering {
    * Adds a plugin that stops blank emails to a transporter. Plugins of the step `stream` run after all that can render,
    * including the application's.
    */
-  private guard(transporter: Transporter | undefined): void {
-    if (!transporter?.use || this.guarded.has(transporter)) {
+  private addBlankEmailGuard(transporter: Transporter | undefined): void {
+    if (!transporter?.use || this.guardedTransporters.has(transporter)) {
       return;
     }
-    this.guarded.add(transporter);
+    this.guardedTransporters.add(transporter);
     transporter.use('stream', ({ data }, done) => {
-      const rendering = this.current;
-      const problem = rendering && this.whyBlank(data, transporter);
+      const rendering = this.currentRendering;
+      const problem = rendering && this.explainBlankBody(data, transporter);
       if (!rendering || !problem) {
         return done();
       }
-      rendering.failure = new TemplateError(templateOf(data), problem);
+      rendering.failure = new TemplateError(templateName(data), problem);
       return done(rendering.failure);
     });
   }
 
   /** Explains why an email with a template would be blank. Returns undefined if it may be sent. */
-  private whyBlank(mail: MailerOptions, { transporter }: Transporter): string | undefined {
-    if (!templateOf(mail) || bodyOptions.some((name) => hasContent(mail[name]))) {
+  private explainBlankBody(mail: MailerOptions, { transporter }: Transporter): string | undefined {
+    if (!templateName(mail) || bodyOptions.some((name) => hasContent(mail[name]))) {
       return undefined;
     }
     const { adapter, resolver } = this.mailer.mailerOptions?.template ?? {};
@@ -199,7 +199,7 @@ export class MailerRendering {
 }
 
 /** Returns the name of an email's HTML or text template, if it has one. */
-const templateOf = (mail: MailerOptions): unknown => mail['template'] || mail['textTemplate'];
+const templateName = (mail: MailerOptions): unknown => mail['template'] || mail['textTemplate'];
 
 const isPromise = (value: unknown): value is Promise<unknown> =>
   typeof (value as Promise<unknown> | undefined)?.then === 'function';
@@ -207,7 +207,7 @@ const isPromise = (value: unknown): value is Promise<unknown> =>
 /** Whether a body or a list of attachments is not empty. */
 function hasContent(value: unknown): boolean {
   if (typeof value === 'string') {
-    return !blankBody.test(value);
+    return !blankBodyPattern.test(value);
   }
   return Array.isArray(value) ? value.length > 0 : Boolean(value);
 }

@@ -19,7 +19,7 @@ export function nestMail(mailer: NestMailer): EmailTransport {
   if (typeof mailer?.send !== 'function') {
     throw new EmailOptionsError('nestMail needs the Mailer of @nestjs/mail. Add inject: [Mailer] to forRootAsync.');
   }
-  const errors = loadErrors();
+  const errors = loadErrorClasses();
   return {
     async send(message, { id, signal }) {
       const { from, to, cc, bcc, names, replyTo, subject, text, html, headers, attachments = [] } = message;
@@ -47,14 +47,14 @@ export function nestMail(mailer: NestMailer): EmailTransport {
         });
         return { outcome: succeeded(), providerId: providerMessageId };
       } catch (error) {
-        return resultOf(error, from.address, errors);
+        return resultOfNestMailError(error, from.address, errors);
       }
     },
   };
 }
 
 /** Loads the optional package `@nestjs/mail` for its error classes. */
-function loadErrors(): typeof NestMail {
+function loadErrorClasses(): typeof NestMail {
   try {
     return require('@nestjs/mail') as typeof NestMail;
   } catch (error) {
@@ -69,7 +69,7 @@ function loadErrors(): typeof NestMail {
  *
  * @throws errors without a response, of which the queue stores only the code or class
  */
-function resultOf(error: unknown, sender: string, errors: typeof NestMail): TransportResult {
+function resultOfNestMailError(error: unknown, sender: string, errors: typeof NestMail): TransportResult {
   if (error instanceof errors.MailProviderError) {
     const { code, providerCode, message, retryAfterMs } = error;
     return resultOfProviderError({ status: code, code: providerCode, text: message, retryAfter: retryAfterMs }, sender);

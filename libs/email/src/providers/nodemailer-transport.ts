@@ -1,7 +1,7 @@
 import { failed, retry, succeeded } from 'nest-deliveries';
 import { encodedAddress } from '../compose/address';
 import { EmailOptionsError } from '../errors';
-import { mailOptionsOf } from '../relay/mail-options';
+import { toSendMailOptions } from '../relay/mail-options';
 import { logRejectedCopies, type RelayFailure, resultOfSmtpError } from '../relay/outcome-of';
 import type { EmailTransport, MailerOptions, TransportResult } from '../relay/transport';
 import { resultOfProviderError } from './provider-error';
@@ -12,7 +12,7 @@ export interface NodemailerMailer {
 }
 
 /** The properties of the result of `sendMail` that are used here. */
-interface Receipt extends Pick<RelayFailure, 'rejectedErrors'> {
+interface SendReceipt extends Pick<RelayFailure, 'rejectedErrors'> {
   readonly rejected?: readonly unknown[];
   readonly response?: unknown;
   readonly messageId?: unknown;
@@ -37,12 +37,12 @@ export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
     async send(message, { id }) {
       try {
         // The signal isn't passed on: aborting a message that the relay already has would cause a second copy.
-        const mail = mailOptionsOf(message, (bytes) => bytes);
-        const receipt = Object(await mailer.sendMail(withoutTimeLimit(mailer, mail))) as Receipt;
+        const mail = toSendMailOptions(message, (bytes) => bytes);
+        const receipt = Object(await mailer.sendMail(withoutTimeLimit(mailer, mail))) as SendReceipt;
         // The copies have arrived, so a retry would repeat them.
         if (receipt.rejected?.includes(encodedAddress(message.to))) return { outcome: failed('partly_accepted') };
         logRejectedCopies(id, receipt.rejectedErrors);
-        return { outcome: succeeded(), providerId: providerIdOf(receipt) };
+        return { outcome: succeeded(), providerId: readProviderId(receipt) };
       } catch (error) {
         const result = resultOfTransportError(Object(error) as TransportError, message.from.address);
         // If an error has no response, the queue stores only its code or class.
@@ -66,7 +66,7 @@ export function withoutTimeLimit(mailer: NodemailerMailer, mail: MailerOptions):
  * Returns the provider's id of an accepted message. The transport for SES has the id in `response`, where SMTP has its
  * reply.
  */
-export function providerIdOf({ response, messageId }: Receipt): string | undefined {
+export function readProviderId({ response, messageId }: SendReceipt): string | undefined {
   const id = response ?? messageId;
   return typeof id === 'string' && /^\S+$/.test(id) ? id : undefined;
 }
@@ -86,7 +86,7 @@ export function resultOfTransportError(error: TransportError, sender: string | u
     response?.status,
     response?.statusCode,
     code,
-  ].find((each): each is number => typeof each === 'number' && each >= 100 && each < 600);
+  ].find((candidate): candidate is number => typeof candidate === 'number' && candidate >= 100 && candidate < 600);
   if (status === undefined) return undefined;
   return resultOfProviderError({ status, code: error.name, text: error.message ?? '' }, sender);
 }

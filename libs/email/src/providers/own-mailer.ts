@@ -8,16 +8,21 @@ import {
   mayConcernRecipient,
   refusesSender,
   type RelayFailure,
-  replyOf,
-  resultForRecipient,
+  replyText,
+  resultOfAmbiguousRefusal,
   resultOfSmtpError,
 } from '../relay/outcome-of';
-import { marked } from '../relay/refusal-marks';
-import type { MailerOptions, Parcel, TransportResult } from '../relay/transport';
-import { addressesIn, checkAddresses } from './mailer-addresses';
+import { markRefusal } from '../relay/refusal-marks';
+import type { MailerOptions, PreparedEmail, TransportResult } from '../relay/transport';
+import { extractAddresses, checkAddresses } from './mailer-addresses';
 import { MailerContents } from './mailer-contents';
 import { MailerRendering, type RenderingMailer, TemplateError } from './mailer-rendering';
-import { type NodemailerMailer, providerIdOf, resultOfTransportError, withoutTimeLimit } from './nodemailer-transport';
+import {
+  type NodemailerMailer,
+  readProviderId,
+  resultOfTransportError,
+  withoutTimeLimit,
+} from './nodemailer-transport';
 
 /** The private settings of `MailerService` that are used here. A mock has none. */
 interface MailerSettings {
@@ -34,7 +39,7 @@ export function mailerServiceClass(): Function | undefined {
 }
 
 /** Sends through the application's `MailerService`, with its templates, defaults, plugins and transports. */
-export class OwnMailer {
+export class ApplicationMailer {
   private readonly logger = new Logger('Email');
   private readonly settings: MailerSettings;
   private readonly rendering: MailerRendering;
@@ -59,11 +64,11 @@ export class OwnMailer {
    *
    * @throws InvalidEmailError
    */
-  parcelOf(given: MailerOptions, id: string): Parcel {
-    const contents = new MailerContents(given);
+  prepareEmail(options: MailerOptions, id: string): PreparedEmail {
+    const contents = new MailerContents(options);
     try {
       contents.check();
-      return this.pack({ ...given, ...contents.options }, contents, id);
+      return this.prepareChecked({ ...options, ...contents.options }, contents, id);
     } catch (error) {
       contents.discard();
       throw error;
@@ -71,7 +76,7 @@ export class OwnMailer {
   }
 
   /** Checks the addresses in `mail`, adds a `Message-ID` that is the same on every attempt, and picks the transport. */
-  private pack(mail: Record<string, any>, contents: MailerContents, id: string): Parcel {
+  private prepareChecked(mail: Record<string, any>, contents: MailerContents, id: string): PreparedEmail {
     const { defaults } = this.settings;
     const to = this.cleanAddressOption(mail, 'to');
     const cc = this.cleanAddressOption(mail, 'cc');
@@ -82,24 +87,24 @@ export class OwnMailer {
     // If there are only copies, as for a list in `bcc`, the first one decides the outcome. But a copy must not hide that
     // an account has no address.
     const hasBlankTo = mail['to'] !== undefined && to.length === 0 && [mail['to']].flat().some((entry) => !entry);
-    const envelopeRecipients = addressesIn({ ...defaults, ...mail }['envelope']?.to);
+    const envelopeRecipients = extractAddresses({ ...defaults, ...mail }['envelope']?.to);
     const headerRecipients = hasBlankTo ? [] : [...to, ...cc, ...bcc];
     const mainRecipient = envelopeRecipients[0] ?? headerRecipients[0];
     if (!mainRecipient) throw new InvalidEmailError('to', 'must be an address such as ada@example.com');
 
-    const [defaultSender] = addressesIn(defaults?.from);
+    const [defaultSender] = extractAddresses(defaults?.from);
     const sender = from ?? defaultSender;
     if (!hasMessageId(mail['headers'])) mail['messageId'] ??= `<${id}@${domainOf(sender ?? 'localhost')}>`;
     return {
       to: mainRecipient,
       transport: mail['transporterName'] ? `mailer:${mail['transporterName']}` : 'mailer',
-      bytes: contents.bytes,
+      attachmentBytes: contents.attachmentBytes,
       hasOwnSender: from !== undefined && from !== defaultSender,
       discard: () => contents.discard(),
       send: async () => {
         const result = await this.send(mail, contents, { id, to: mainRecipient, from: sender });
         // Without a default, only repetition shows whether this sender is that of all emails.
-        if (result.refused === 'sender' && !defaultSender) marked(result.outcome, { signature: 'sender' });
+        if (result.refused === 'sender' && !defaultSender) markRefusal(result.outcome, { signature: 'sender' });
         return result;
       },
     };
@@ -108,7 +113,7 @@ export class OwnMailer {
   /** Checks and cleans one address option in `mail`, and returns its addresses, or those of the mailer's default. */
   private cleanAddressOption(mail: Record<string, any>, name: string): readonly string[] {
     // A key that is present replaces the mailer's default, even if it is empty.
-    if (!(name in mail)) return addressesIn(this.settings.defaults?.[name]);
+    if (!(name in mail)) return extractAddresses(this.settings.defaults?.[name]);
     const { value, addresses } = checkAddresses(mail[name], name);
     mail[name] = value;
     return addresses;
@@ -120,27 +125,29 @@ export class OwnMailer {
     contents: MailerContents,
     { id, to, from }: { readonly id: string; readonly to: string; readonly from: string | undefined },
   ): Promise<TransportResult> {
-    const rejectionIn = (answer: unknown): RelayFailure | undefined =>
-      (Object(answer) as RelayFailure).rejectedErrors?.find(({ recipient }) => isSame(String(recipient), to));
+    const findRejection = (answer: unknown): RelayFailure | undefined =>
+      (Object(answer) as RelayFailure).rejectedErrors?.find(({ recipient }) => isSameAddress(String(recipient), to));
     try {
       if (contents.streamError) throw contents.streamError as Error;
       const sendMail = (): Promise<unknown> => this.mailer.sendMail(withoutTimeLimit(this.mailer, mail));
-      const receipt = Object(await this.rendering.watch(mail, sendMail)) as RelayFailure;
-      const rejection = rejectionIn(receipt);
-      if (rejection) return this.resultOf(rejection, from);
+      const receipt = Object(await this.rendering.sendWatched(mail, sendMail)) as RelayFailure;
+      const rejection = findRejection(receipt);
+      if (rejection) return this.resultOfSmtpFailure(rejection, from);
       logRejectedCopies(id, receipt.rejectedErrors);
-      return { outcome: succeeded(), providerId: providerIdOf(receipt) };
+      return { outcome: succeeded(), providerId: readProviderId(receipt) };
     } catch (error) {
       contents.discard();
       if (error instanceof TemplateError) return this.resultOfTemplateError(error, id);
-      const place = contents.placeOf(error);
-      if (place) return this.logged(id, `could not read ${place}`, resultOfSmtpError(error));
-      const failure = rejectionIn(error) ?? (Object(error) as RelayFailure);
+      const failedPart = contents.findFailedPart(error);
+      if (failedPart) return this.logFailure(id, `could not read ${failedPart}`, resultOfSmtpError(error));
+      const failure = findRejection(error) ?? (Object(error) as RelayFailure);
       if (refusesSender(failure)) return this.resultOfInvalidSender(failure, mail, id);
-      if (failure.command === 'API') return this.logged(id, 'failed', this.resultOf(failure, from));
-      if (failure.command !== undefined) return this.resultOf(failure, from);
+      if (failure.command === 'API') return this.logFailure(id, 'failed', this.resultOfSmtpFailure(failure, from));
+      if (failure.command !== undefined) return this.resultOfSmtpFailure(failure, from);
       const result = resultOfTransportError(failure as Error, from);
-      return result ? this.logged(id, 'got an error from its provider', result) : this.resultOfBug(error, mail, id);
+      return result
+        ? this.logFailure(id, 'got an error from its provider', result)
+        : this.resultOfLocalError(error, mail, id);
     }
   }
 
@@ -148,7 +155,7 @@ export class OwnMailer {
    * Warns of a failed send, and returns its result. It logs only the code, since the text of an error may quote a
    * response. A refusal of the account is logged with its pause instead.
    */
-  private logged(id: string, what: string, result: TransportResult): TransportResult {
+  private logFailure(id: string, what: string, result: TransportResult): TransportResult {
     const { outcome, refused = 'sender' } = result;
     if ('kind' in outcome && refused === 'sender') {
       this.logger.warn(`Delivery ${id}: the mailer ${what} (${outcome.kind}).`);
@@ -157,11 +164,11 @@ export class OwnMailer {
   }
 
   /** Maps an SMTP error of the mailer to a result, and marks a reply that may concern only the recipient. */
-  private resultOf(failure: RelayFailure, from: string | undefined): TransportResult {
+  private resultOfSmtpFailure(failure: RelayFailure, from: string | undefined): TransportResult {
     if (!mayConcernRecipient(failure, this.accountReplies)) {
       return resultOfSmtpError(failure, from, this.accountReplies);
     }
-    return resultForRecipient(failure, !deniesRelaying(replyOf(failure)));
+    return resultOfAmbiguousRefusal(failure, !deniesRelaying(replyText(failure)));
   }
 
   /**
@@ -170,10 +177,13 @@ export class OwnMailer {
    */
   private resultOfInvalidSender(failure: RelayFailure, mail: MailerOptions, id: string): TransportResult {
     const { defaults } = this.settings;
-    const usual: unknown = defaults?.['envelope']?.from ?? defaults?.from;
-    const given: unknown = mail['envelope']?.from ?? mail.from ?? usual;
-    if (!usual || given !== usual) return this.logged(id, 'refuses its sender', { outcome: failed('invalid_email') });
-    this.logger.warn(`Delivery ${id}: the mailer's defaults.from, ${JSON.stringify(usual)}, is not a valid sender.`);
+    const defaultSender: unknown = defaults?.['envelope']?.from ?? defaults?.from;
+    const sender: unknown = mail['envelope']?.from ?? mail.from ?? defaultSender;
+    if (!defaultSender || sender !== defaultSender)
+      return this.logFailure(id, 'refuses its sender', { outcome: failed('invalid_email') });
+    this.logger.warn(
+      `Delivery ${id}: the mailer's defaults.from, ${JSON.stringify(defaultSender)}, is not a valid sender.`,
+    );
     return resultOfSmtpError(failure);
   }
 
@@ -185,11 +195,12 @@ export class OwnMailer {
   }
 
   /** Logs an error that no server has caused. The email is retried, since a deployment can correct the cause. */
-  private resultOfBug(error: unknown, { template }: MailerOptions, id: string): TransportResult {
+  private resultOfLocalError(error: unknown, { template }: MailerOptions, id: string): TransportResult {
     const { stack, name, code, syscall } = Object(error) as Partial<NodeJS.ErrnoException>;
     const isOfTemplate = template !== undefined && (code === undefined || syscall === 'open');
     const result = { outcome: isOfTemplate ? retry('template_error') : resultOfSmtpError(error).outcome };
-    if (!isOfTemplate && name !== 'TypeError' && name !== 'ReferenceError') return this.logged(id, 'failed', result);
+    if (!isOfTemplate && name !== 'TypeError' && name !== 'ReferenceError')
+      return this.logFailure(id, 'failed', result);
     this.logger.error(
       `Delivery ${id}: the mailer failed${template ? ` with the template "${template}"` : ''}: ${stack}`,
     );
@@ -207,7 +218,7 @@ function describeCause(cause: unknown): string {
 }
 
 /** Whether two email addresses are equal, ignoring case and the encoding of the domain. */
-const isSame = (one: string, other: string): boolean =>
+const isSameAddress = (one: string, other: string): boolean =>
   encodedAddress(one).toLowerCase() === encodedAddress(other).toLowerCase();
 
 /** Whether the headers include a `Message-ID`. nodemailer takes headers as an object, or as a list of `{ key, value }`. */

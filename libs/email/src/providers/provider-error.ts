@@ -1,6 +1,6 @@
 import { failed, retry, succeeded } from 'nest-deliveries';
-import { isThrottle, isUnknownMailbox, refusalIn } from '../relay/account-replies';
-import { marked } from '../relay/refusal-marks';
+import { isThrottle, isUnknownMailbox, detectRefusal } from '../relay/account-replies';
+import { markRefusal } from '../relay/refusal-marks';
 import type { TransportResult } from '../relay/transport';
 
 /** The error response of a provider's HTTP API. */
@@ -15,7 +15,7 @@ export interface ProviderError {
 }
 
 /** What the providers' error codes mean, for errors that their HTTP status doesn't tell from others. */
-const byCode: Readonly<Record<string, TransportResult['refused'] | 'retry'>> = {
+const meaningByErrorCode: Readonly<Record<string, TransportResult['refused'] | 'retry'>> = {
   // Resend
   daily_quota_exceeded: 'account',
   monthly_quota_exceeded: 'account',
@@ -52,24 +52,24 @@ export function resultOfProviderError(
   // Resend has sent a message with this key. Its content was different, for example before a deployment.
   if (code === 'invalid_idempotent_request') return { outcome: succeeded() };
   const kind = /^\d{1,4}$/.test(String(code)) ? `${status}:${String(code)}` : status;
-  const known = Object.hasOwn(byCode, String(code)) ? byCode[String(code)] : undefined;
-  const isKnownRefusal = known !== undefined && known !== 'retry';
-  const refused = isKnownRefusal ? known : (refusalIn(text, sender) ?? refusalOf(status, text));
+  const meaning = Object.hasOwn(meaningByErrorCode, String(code)) ? meaningByErrorCode[String(code)] : undefined;
+  const isKnownRefusal = meaning !== undefined && meaning !== 'retry';
+  const refused = isKnownRefusal ? meaning : (detectRefusal(text, sender) ?? refusalForStatus(status, text));
   if (refused === 'sender') return { outcome: failed(kind), refused };
   if (refused) return { outcome: retry(kind), refused };
-  const isFinal = known !== 'retry' && status >= 400 && status < 500 && ![408, 409, 429].includes(status);
+  const isFinal = meaning !== 'retry' && status >= 400 && status < 500 && ![408, 409, 429].includes(status);
   if (!isFinal || isThrottle(text)) return { outcome: retry(kind, { retryAfter }) };
   // Postmark's codes for an invalid address and an inactive recipient
   const concernsRecipient = ['300', '406'].includes(String(code)) || isUnknownMailbox(text);
   const mark = concernsRecipient ? undefined : { signature: `${status} ${String(code)}` };
-  return { outcome: marked(failed(kind), mark) };
+  return { outcome: markRefusal(failed(kind), mark) };
 }
 
 /**
  * Recognizes a refusal of the login or the account by its HTTP status. The API's URL and key are the same for every
  * message, so errors about them concern all.
  */
-function refusalOf(status: number, text: string): TransportResult['refused'] {
+function refusalForStatus(status: number, text: string): TransportResult['refused'] {
   if (status === 401 || /api key is invalid/i.test(text)) return 'login';
   return [402, 403, 404].includes(status) ? 'account' : undefined;
 }

@@ -2,7 +2,7 @@ import { createPrivateKey } from 'node:crypto';
 import { cleaned, nested, required, type Rule, text } from '../../../options/src';
 
 /** Checks the DKIM key at startup, because nodemailer sends a message unsigned if it can't use the key. */
-const rsaKey: Rule<string, string> = {
+const rsaKeyRule: Rule<string, string> = {
   read(value, at) {
     try {
       // Environment variables often have `\n` for line breaks.
@@ -16,10 +16,10 @@ const rsaKey: Rule<string, string> = {
 };
 
 /** Checks `domainName` and `keySelector` of the option `dkim`. */
-const name = required(text(/^[\w-]+(?:\.[\w-]+)*$/, 'must be a DNS name', 'Use the one of your DKIM record'));
+const dnsNameRule = required(text(/^[\w-]+(?:\.[\w-]+)*$/, 'must be a DNS name', 'Use the one of your DKIM record'));
 
 /** Checks the option `dkim`, whose fields have the same names as in nodemailer. */
-export const dkim = nested({ domainName: name, keySelector: name, privateKey: required(rsaKey) });
+export const dkim = nested({ domainName: dnsNameRule, keySelector: dnsNameRule, privateKey: required(rsaKeyRule) });
 
 /**
  * The headers to sign, if present: those of RFC 4871, section 5.5, and of RFC 8058, which older versions of nodemailer

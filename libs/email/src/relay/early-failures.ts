@@ -7,7 +7,7 @@ import type { TransportName } from './transport';
  * Finds the latest deliveries that failed with an error code. $1 channels · $2 error · $3 how far back, in ms · $4 ids
  * to leave out
  */
-const failedSql = (schema: string): string => `
+const recentFailuresSql = (schema: string): string => `
 SELECT id FROM ${schema}.deliveries
  WHERE status = 'failed' AND channel = ANY ($1::text[]) AND last_error = $2
    AND settled_at >= now() - $3::float8 * interval '1 ms' AND id <> ALL ($4::uuid[])
@@ -31,7 +31,7 @@ export class EarlyFailures {
   ) {}
 
   /** Remembers through which transport an email has failed, so that another transport's refusal doesn't retry it. */
-  note(id: string, transport: TransportName): void {
+  recordFailure(id: string, transport: TransportName): void {
     this.transportsByDeliveryId.set(id, transport);
   }
 
@@ -53,7 +53,7 @@ export class EarlyFailures {
       name === transport ? [] : id,
     );
     const values = [this.channels, errorCode, lookBackMs, [...excludedIds, ...idsOfOtherTransports]];
-    const sql = failedSql(this.seam.schema);
+    const sql = recentFailuresSql(this.seam.schema);
     const rows = await this.seam.queryForSend<{ id: string }>('deliveries_failed_emails', sql, values).catch(() => []);
     for (const { id } of rows) {
       await this.operations.retry(id, { actor: 'EmailModule' }).then(

@@ -1,6 +1,6 @@
 import { healthResult } from '../../../options/src';
 import { singleFlight, withTimeout } from '../../../utils/src';
-import type { Relay, RelayAnswer } from './relay';
+import type { Relay, ProbeResult } from './relay';
 import type { TransportWatches } from './transport-watches';
 
 /** The result of a terminus health indicator. Declared here so that terminus stays optional. */
@@ -10,15 +10,15 @@ export type EmailHealth<Key extends string, Status extends string> = Record<
 >;
 
 /** How long the result of probing the relay is cached. Health checks run every few seconds, and relays limit logins. */
-const goodFor = 30_000;
+const probeCacheMs = 30_000;
 /** How long a health check waits for the relay. */
-const patience = 15_000;
+const probeTimeoutMs = 15_000;
 
 /** The result of a health check that the relay doesn't answer in time. */
-const silent: RelayAnswer = { reached: false, reason: `no answer within ${patience} ms` };
+const probeTimedOut: ProbeResult = { reached: false, reason: `no answer within ${probeTimeoutMs} ms` };
 
 /** Describes a transport's state for the health response: `up`, or what is wrong. */
-function stateOf(answer: RelayAnswer | undefined): string {
+function describeState(answer: ProbeResult | undefined): string {
   if (!answer || answer.reached) return 'up';
   return answer.refused === 'login' ? `rejects the login (${answer.reason})` : `cannot be used (${answer.reason})`;
 }
@@ -29,16 +29,17 @@ function stateOf(answer: RelayAnswer | undefined): string {
  */
 export class EmailHealthIndicator {
   /** Probes the relay and caches the result. Concurrent health checks share one probe. */
-  private readonly verify = singleFlight(async (relay: Relay) => {
-    const answer = await relay.verify(patience);
-    this.last = { at: performance.now(), answer };
+  private readonly probeRelay = singleFlight(async (relay: Relay) => {
+    const answer = await relay.verify(probeTimeoutMs);
+    this.lastProbe = { at: performance.now(), answer };
     return answer;
   });
   /** The result of the last probe, with its time by `performance.now()`. */
-  private last: { readonly at: number; readonly answer: RelayAnswer } | undefined;
+  private lastProbe: { readonly at: number; readonly answer: ProbeResult } | undefined;
 
   constructor(
     private readonly relay: Relay | undefined,
+    /** The circuit breakers of the transports, which know of refusals. */
     private readonly watch?: TransportWatches,
   ) {}
 
@@ -61,30 +62,30 @@ export class EmailHealthIndicator {
     key = 'email',
     options: { readonly degradedAs?: 'up' | 'degraded' } = {},
   ): Promise<EmailHealth<string, string>> {
-    const states = await this.states();
+    const states = await this.transportStates();
     const problem =
       this.relay || this.watch
         ? Object.values(states).find((state) => state !== 'up')
         : 'none: every delivery is cancelled';
     const detail = {
       relay: problem ?? 'up',
-      ...(this.watch?.hasOnlyOne() === false && { transports: states }),
+      ...(this.watch?.hasSingleTransport() === false && { transports: states }),
       status: problem ? (options.degradedAs ?? 'degraded') : 'up',
     };
     return healthResult(key, detail);
   }
 
   /** Returns the state of each transport by its name. The relay is probed unless it is known to have a problem. */
-  private async states(): Promise<Record<string, string>> {
-    const answers = new Map<string, RelayAnswer | undefined>();
+  private async transportStates(): Promise<Record<string, string>> {
+    const answers = new Map<string, ProbeResult | undefined>();
     for (const [name, { refusal }] of this.watch?.all ?? []) answers.set(name, refusal);
-    if (this.relay && !answers.get('module')) answers.set('module', await this.ask(this.relay));
-    return Object.fromEntries([...answers].map(([name, answer]) => [name, stateOf(answer)]));
+    if (this.relay && !answers.get('module')) answers.set('module', await this.probeCached(this.relay));
+    return Object.fromEntries([...answers].map(([name, answer]) => [name, describeState(answer)]));
   }
 
   /** Returns the cached result of probing the relay, or probes it again if that is too old. */
-  private async ask(relay: Relay): Promise<RelayAnswer> {
-    if (this.last && performance.now() - this.last.at < goodFor) return this.last.answer;
-    return (await withTimeout(patience, this.verify(relay))) ?? silent;
+  private async probeCached(relay: Relay): Promise<ProbeResult> {
+    if (this.lastProbe && performance.now() - this.lastProbe.at < probeCacheMs) return this.lastProbe.answer;
+    return (await withTimeout(probeTimeoutMs, this.probeRelay(relay))) ?? probeTimedOut;
   }
 }

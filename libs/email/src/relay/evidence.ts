@@ -1,7 +1,7 @@
 import { EventEmitter, once } from 'node:events';
 import { BoundedSet, withTimeout } from '../../../utils/src';
 import { domainOf } from '../compose/address';
-import { markOf, type RefusalMark } from './refusal-marks';
+import { getRefusalMark, type RefusalMark } from './refusal-marks';
 import type { TransportResult } from './transport';
 
 /** The same refusal for this many domains, with no success in between, may concern the account. */
@@ -14,7 +14,7 @@ const maxWaitForOtherResultsMs = 1_000;
 const maxRememberedEntries = 10_000;
 
 /** The attempt to send one email, as far as classifying its result needs it. */
-export interface Letter {
+export interface EmailAttempt {
   /** The id of the delivery. */
   readonly id: string;
   readonly to: string;
@@ -30,12 +30,12 @@ export interface Letter {
  * - `account`: after that, it has also hit a domain that worked before, or many emails
  * - `again`: the refusal has repeated, but another email has succeeded since, so this one is sent again
  */
-export type Verdict = 'own' | 'suspected' | 'account' | 'again';
+export type RefusalVerdict = 'own' | 'suspected' | 'account' | 'again';
 
 /** A transport's result with its likely cause. */
 interface ClassifiedResult {
   readonly result: TransportResult;
-  readonly verdict: Verdict;
+  readonly verdict: RefusalVerdict;
 }
 
 /** The domains and deliveries that got the same refusal since the last success. */
@@ -52,14 +52,14 @@ interface RefusalStreak {
  * An email whose refusal has repeated is held: it is postponed instead of failed. After another email has succeeded, it
  * gets one more attempt, since the account may have been repaired. If that is refused too, it fails.
  */
-export class Evidence {
+export class RefusalClassifier {
   /** When the last successful send began, by `performance.now()`. */
-  lastSuccess: number | undefined;
+  lastSuccessAt: number | undefined;
   /**
    * The deliveries that have failed since the last success and must not be retried automatically: the account was
    * certainly not the cause, or they have been retried already.
    */
-  readonly atFault = new BoundedSet<string>(maxRememberedEntries);
+  readonly excludedFromRetry = new BoundedSet<string>(maxRememberedEntries);
   private readonly streaksBySignature = new Map<string, RefusalStreak>();
   /** The recipients' domains for which the transport has accepted an email. */
   private readonly acceptedDomains = new BoundedSet<string>(maxRememberedEntries);
@@ -81,7 +81,7 @@ export class Evidence {
   constructor(private readonly probeIntervalMs: number) {}
 
   /** How long to postpone a held email, in ms. It is longer than a pause, so that other emails go first. */
-  get delay(): number {
+  get holdDelayMs(): number {
     return Math.max(1.5 * this.probeIntervalMs, 10 * this.heldIds.size);
   }
 
@@ -94,7 +94,7 @@ export class Evidence {
   }
 
   /** Sends an email, and decides whether a refusal concerns only that email or the whole account. */
-  async weigh(email: Letter, send: () => Promise<TransportResult>): Promise<ClassifiedResult> {
+  async sendAndClassify(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<ClassifiedResult> {
     // A refusal may be older than a success that is reported before it, so the state at the start counts.
     const successesAtStart = this.successCount;
     const repairsAtStart = this.repairCount;
@@ -103,10 +103,10 @@ export class Evidence {
 
     const result = await this.sendAndRecord(email.id, send);
     if (result.outcome.type === 'succeeded') this.acceptedDomains.add(domainOf(email.to));
-    const mark = markOf(result.outcome);
+    const mark = getRefusalMark(result.outcome);
     if (result.refused || result.outcome.type !== 'failed') return { result, verdict: 'own' };
     if (!mark) {
-      this.atFault.add(email.id);
+      this.excludedFromRetry.add(email.id);
       return { result, verdict: 'own' };
     }
     // If the account was repaired during the send, the id is gone, and this attempt no longer counts as the last.
@@ -135,7 +135,7 @@ export class Evidence {
   }
 
   /** Adds a refused email to the streak of refusals with the same signature, and returns that streak. */
-  private extendStreak({ signature }: RefusalMark, { id, to }: Letter): RefusalStreak {
+  private extendStreak({ signature }: RefusalMark, { id, to }: EmailAttempt): RefusalStreak {
     const streak: RefusalStreak = this.streaksBySignature.get(signature) ?? {
       domains: new BoundedSet(maxRememberedEntries),
       deliveryIds: new BoundedSet(maxRememberedEntries),
@@ -169,7 +169,7 @@ export class Evidence {
   /** Ends all streaks after an accepted email, and lets the held emails be sent again. */
   private recordSuccess(id: string, startedAt: number): void {
     this.successCount += 1;
-    this.lastSuccess = startedAt;
+    this.lastSuccessAt = startedAt;
     const wasReleased = this.releasedIds.delete(id);
     const wasRefusedBefore = wasReleased || this.heldIds.has(id) || this.lastAttemptIds.has(id);
     if (wasRefusedBefore) {
@@ -182,7 +182,7 @@ export class Evidence {
     }
     this.heldIds.clear();
     this.streaksBySignature.clear();
-    this.atFault.clear();
+    this.excludedFromRetry.clear();
   }
 
   /** Waits up to `timeoutMs` while `condition` holds. The condition is checked again whenever a send ends. */

@@ -1,8 +1,8 @@
 import { getSystemErrorName } from 'node:util';
 import { Logger } from '@nestjs/common';
 import { failed, retry, type Outcome } from 'nest-deliveries';
-import { isThrottle, isUnknownMailbox, refusalIn } from './account-replies';
-import { marked, type RefusalMark } from './refusal-marks';
+import { isThrottle, isUnknownMailbox, detectRefusal } from './account-replies';
+import { markRefusal, type RefusalMark } from './refusal-marks';
 import type { TransportResult } from './transport';
 
 /** The properties of a nodemailer error that are used here. */
@@ -34,12 +34,12 @@ export interface RelayFailure {
 const logger = new Logger('Email');
 
 /** The error code of an email whose sender nodemailer doesn't accept as an address. */
-export const invalidSender = 'invalid_sender';
+export const invalidSenderCode = 'invalid_sender';
 
 /** The SMTP reply codes that concern the login, not the message (RFC 4954, section 6). */
-const loginReplies: readonly unknown[] = [530, 534, 535];
+const loginReplyCodes: readonly unknown[] = [530, 534, 535];
 /** The greeting (`CONN`) and the commands that are the same for every message. */
-const sessionCommand = /^(?:CONN|EHLO|HELO|AUTH)/;
+const sessionCommandPattern = /^(?:CONN|EHLO|HELO|AUTH)/;
 
 /**
  * Maps an error of nodemailer to an outcome, and says whether other messages would be refused too.
@@ -52,27 +52,27 @@ export function resultOfSmtpError(error: unknown, sender?: string, accountReplie
   const { responseCode: code, command } = failure;
   if (typeof code !== 'number') return resultWithoutReply(failure);
   if (failure.code === 'ETLS') return { outcome: retry(`starttls:${code}`) };
-  if (loginReplies.includes(code)) return { outcome: retry(code), refused: 'login' };
+  if (loginReplyCodes.includes(code)) return { outcome: retry(code), refused: 'login' };
   const isPermanent = code >= 500 && code < 600;
-  const reply = replyOf(failure);
-  const refused = matches(failure, accountReplies) ? 'account' : refusalIn(reply, sender);
+  const reply = replyText(failure);
+  const refused = matchesAccountReplies(failure, accountReplies) ? 'account' : detectRefusal(reply, sender);
   if (refused === 'account') return { outcome: retry(code), refused };
   if (!isPermanent || isThrottle(reply)) return { outcome: retry(code) };
-  if (sessionCommand.test(String(command))) return { outcome: retry(code), refused: 'account' };
+  if (sessionCommandPattern.test(String(command))) return { outcome: retry(code), refused: 'account' };
   // MAIL FROM may also announce the size of the message.
   const isSender = refused === 'sender' || (command === 'MAIL FROM' && !/5\.3\.4|\bsize\b/i.test(reply));
   if (isSender) return { outcome: failed(code), refused: 'sender' };
-  return { outcome: marked(failed(code), markFor(failure)) };
+  return { outcome: markRefusal(failed(code), createRefusalMark(failure)) };
 }
 
 /** Maps an error that no reply of the relay caused, such as a timeout or an invalid address, to a result. */
 function resultWithoutReply(failure: RelayFailure): TransportResult {
-  if (refusesSender(failure)) return { outcome: failed(invalidSender), refused: 'sender' };
+  if (refusesSender(failure)) return { outcome: failed(invalidSenderCode), refused: 'sender' };
   // nodemailer has refused another address itself.
   if (failure.code === 'EENVELOPE' && failure.command === 'API') return { outcome: failed('invalid_email') };
   // Without a reply, EAUTH means that no OAuth2 token could be fetched.
   const isLogin = failure.code === 'EAUTH' || failure.code === 'EOAUTH2';
-  return isLogin ? { outcome: retry('EAUTH'), refused: 'login' } : { outcome: retry(nameOf(failure)) };
+  return isLogin ? { outcome: retry('EAUTH'), refused: 'login' } : { outcome: retry(errorCodeWithoutReply(failure)) };
 }
 
 /**
@@ -82,7 +82,7 @@ function resultWithoutReply(failure: RelayFailure): TransportResult {
 export const mayConcernRecipient = (failure: RelayFailure, accountReplies?: RegExp): boolean =>
   failure.command === 'RCPT TO' &&
   Number(failure.responseCode) >= 500 &&
-  !matches(failure, accountReplies) &&
+  !matchesAccountReplies(failure, accountReplies) &&
   resultOfSmtpError(failure).refused === 'account';
 
 /**
@@ -91,8 +91,8 @@ export const mayConcernRecipient = (failure: RelayFailure, accountReplies?: RegE
  *
  * @param isCorroborated as in {@link RefusalMark}
  */
-export const resultForRecipient = (failure: RelayFailure, isCorroborated: boolean): TransportResult => ({
-  outcome: marked(failed(Number(failure.responseCode)), { signature: signatureOf(failure), isCorroborated }),
+export const resultOfAmbiguousRefusal = (failure: RelayFailure, isCorroborated: boolean): TransportResult => ({
+  outcome: markRefusal(failed(Number(failure.responseCode)), { signature: refusalSignature(failure), isCorroborated }),
 });
 
 /** Warns of each `cc` or `bcc` recipient that the relay rejected, without the address. */
@@ -107,19 +107,19 @@ export const refusesSender = ({ code, command, message }: RelayFailure): boolean
   code === 'EENVELOPE' && command === 'API' && String(message).startsWith('Invalid sender');
 
 /** Returns the text of the relay's reply, or an empty string if there was none. */
-export const replyOf = ({ response }: RelayFailure): string => (typeof response === 'string' ? response : '');
+export const replyText = ({ response }: RelayFailure): string => (typeof response === 'string' ? response : '');
 
 /** Whether the relay's reply matches the option `accountReplies`. */
-const matches = (failure: RelayFailure, pattern: RegExp | undefined): boolean =>
-  pattern !== undefined && replyOf(failure).search(pattern) >= 0;
+const matchesAccountReplies = (failure: RelayFailure, pattern: RegExp | undefined): boolean =>
+  pattern !== undefined && replyText(failure).search(pattern) >= 0;
 
 /** Identifies a refusal by its reply code and enhanced status code. The text is left out, since it differs by recipient. */
-const signatureOf = (failure: RelayFailure): string =>
-  `${Number(failure.responseCode)} ${/^\d+[ -](\d\.\d+\.\d+)/.exec(replyOf(failure))?.[1] ?? ''}`;
+const refusalSignature = (failure: RelayFailure): string =>
+  `${Number(failure.responseCode)} ${/^\d+[ -](\d\.\d+\.\d+)/.exec(replyText(failure))?.[1] ?? ''}`;
 
 /** Returns the mark for a refusal that may concern the account, or undefined if the mailbox doesn't exist. */
-const markFor = (failure: RelayFailure): RefusalMark | undefined =>
-  isUnknownMailbox(replyOf(failure)) ? undefined : { signature: signatureOf(failure) };
+const createRefusalMark = (failure: RelayFailure): RefusalMark | undefined =>
+  isUnknownMailbox(replyText(failure)) ? undefined : { signature: refusalSignature(failure) };
 
 /**
  * Maps an error of nodemailer's `sendMail` to an outcome. Works with every version of nodemailer, and with
@@ -140,10 +140,10 @@ export function outcomeOfSmtpError(error: unknown): Outcome {
 }
 
 /** Returns the code to store for an error without a reply. It never contains text from the relay. */
-function nameOf({ timeoutType, originalCode, errno, code, name }: RelayFailure): string {
+function errorCodeWithoutReply({ timeoutType, originalCode, errno, code, name }: RelayFailure): string {
   if (typeof timeoutType === 'string') return `timeout:${timeoutType.replace(/_TIMEOUT$/, '').toLowerCase()}`;
   // Before version 10, nodemailer replaces the platform's code with its own, and keeps only the number.
   const platformCode = originalCode ?? (typeof errno === 'number' ? getSystemErrorName(errno) : undefined);
-  const named = [platformCode, code, name].find((each): each is string => typeof each === 'string');
+  const named = [platformCode, code, name].find((candidate): candidate is string => typeof candidate === 'string');
   return named === undefined || named === 'Error' ? 'mailer_error' : named;
 }

@@ -12,13 +12,13 @@ export interface RefusalMark {
  * The marks of failed outcomes. They are kept beside the outcomes, which are public values. A mark also passes through
  * a transport that uses `outcomeOfSmtpError`.
  */
-const marks = new WeakMap<Outcome, RefusalMark>();
+const marksByOutcome = new WeakMap<Outcome, RefusalMark>();
 
 /** Attaches a mark to a failed outcome, and returns that outcome. */
-export function marked(outcome: Outcome, mark: RefusalMark | undefined): Outcome {
-  if (mark) marks.set(outcome, mark);
+export function markRefusal(outcome: Outcome, mark: RefusalMark | undefined): Outcome {
+  if (mark) marksByOutcome.set(outcome, mark);
   return outcome;
 }
 
 /** Returns the mark of an outcome whose refusal may concern the account. */
-export const markOf = (outcome: Outcome): RefusalMark | undefined => marks.get(outcome);
+export const getRefusalMark = (outcome: Outcome): RefusalMark | undefined => marksByOutcome.get(outcome);

@@ -19,11 +19,11 @@ export interface RelayAddress {
  *
  * @throws EmailOptionsError that never quotes the URL, which may contain a password
  */
-export function readRelayUrl(given: string): RelayAddress {
+export function readRelayUrl(rawUrl: string): RelayAddress {
   const refuse = (rule: string): never => {
-    throw new EmailOptionsError(`EmailModule: url ${rule}. ${example}.`);
+    throw new EmailOptionsError(`EmailModule: url ${rule}. ${urlAdvice}.`);
   };
-  const text = typeof given === 'string' ? serverUrlIn(given) : '';
+  const text = typeof rawUrl === 'string' ? serverUrlIn(rawUrl) : '';
   if (!URL.canParse(text)) return refuse('must be the URL of an SMTP relay');
   const url = new URL(text);
   const secure = url.protocol === 'smtps:';
@@ -42,13 +42,15 @@ export function readRelayUrl(given: string): RelayAddress {
     port: url.port === '' ? defaultPort : Number(url.port),
     secure,
     auth:
-      url.username === '' ? undefined : { user: decoded(url.username, refuse), pass: decoded(url.password, refuse) },
+      url.username === ''
+        ? undefined
+        : { user: decodeCredential(url.username, refuse), pass: decodeCredential(url.password, refuse) },
     loopback: isLoopback(host),
   };
 }
 
 /** The advice that ends each error about the option `url`. */
-const example = "Write, for example, 'smtp://user:password@smtp.example.com:587'";
+const urlAdvice = "Write, for example, 'smtp://user:password@smtp.example.com:587'";
 
 /**
  * Whether a host is this machine. Only IP literals and `localhost` (RFC 6761) count, since other names may resolve to
@@ -58,7 +60,7 @@ const isLoopback = (host: string): boolean =>
   host === '::1' || host === 'localhost' || (isIPv4(host) && host.startsWith('127.'));
 
 /** Percent-decodes the user or the password of the relay's URL. */
-function decoded(text: string, refuse: (rule: string) => never): string {
+function decodeCredential(text: string, refuse: (rule: string) => never): string {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -2,15 +2,15 @@ import { type Obstacle, type Obstacles, type Outcome, postponed, retry } from 'n
 import { ProbedPause, type Trouble } from '../../../queue/src';
 import { minuteMs, withTimeout } from '../../../utils/src';
 import type { EarlyFailures } from './early-failures';
-import { Evidence, type Letter } from './evidence';
-import { invalidSender } from './outcome-of';
-import { markOf } from './refusal-marks';
-import { type Relay, type RelayAnswer, tlsRequired } from './relay';
+import { RefusalClassifier, type EmailAttempt } from './evidence';
+import { invalidSenderCode } from './outcome-of';
+import { getRefusalMark } from './refusal-marks';
+import { type Relay, type ProbeResult, tlsRequiredCode } from './relay';
 import type { TransportName, TransportResult } from './transport';
 import type { TransportPause } from './transport-pause';
 
 /** The error code of an email that its transport has neither accepted nor refused. */
-export const noAnswer = 'no_answer';
+export const noAnswerCode = 'no_answer';
 
 /** The time between the returns of two emails that were postponed for the same transport. */
 const postponeSpacingMs = 20;
@@ -20,7 +20,7 @@ const maxPostponeMs = 10 * minuteMs;
 const maxInferredPauseMs = 2_000;
 
 /** Why a transport can't be used. */
-type Refusal = Extract<RelayAnswer, { reached: false }>;
+type Refusal = Extract<ProbeResult, { reached: false }>;
 
 /** The cause of a transport's pause. */
 interface TransportTrouble extends Trouble {
@@ -49,12 +49,12 @@ interface BreakerSettings {
  * (the half-open state). If the refusal was only inferred from repetition, the recipients may be at fault, so all
  * emails that haven't been refused are sent.
  */
-export class RelayWatch {
+export class TransportBreaker {
   /** Pauses the transport, and probes it until it works again. */
   private readonly pause: ProbedPause<TransportTrouble>;
   /** Reports a repeated refusal until further emails decide. It has no channels, so it stops no email. */
   private readonly suspicion: ProbedPause<TransportTrouble>;
-  private readonly classifier: Evidence;
+  private readonly classifier: RefusalClassifier;
   /** The send of the one email that is testing whether the transport works again. */
   private trialInFlight: Promise<unknown> | undefined;
   /** Whether a probe has ended the last pause for a repeated refusal. Refusals before that must not extend it. */
@@ -91,23 +91,23 @@ export class RelayWatch {
         return 'unsure';
       },
     });
-    this.classifier = new Evidence(settings.probeIntervalMs);
+    this.classifier = new RefusalClassifier(settings.probeIntervalMs);
   }
 
   /** The transport's current problem, for the health check. Undefined if this process knows of none. */
   get refusal(): Refusal | undefined {
     const trouble = this.pause.trouble ?? this.suspicion.trouble;
-    return trouble?.refusal ?? (this.unansweredCount > 0 ? { reached: false, reason: noAnswer } : undefined);
+    return trouble?.refusal ?? (this.unansweredCount > 0 ? { reached: false, reason: noAnswerCode } : undefined);
   }
 
   /** Whether the application is shutting down, so that this breaker no longer probes or pauses. */
-  get isStopped(): boolean {
+  get isShuttingDown(): boolean {
     return this.pause.isStopped;
   }
 
   /** Postpones an email if any process has paused the transport. The email returns in time for the next trial. */
-  async whilePaused(channel: string): Promise<Outcome | undefined> {
-    const remainingMs = await this.pauseStore.remaining(channel);
+  async postponeIfPaused(channel: string): Promise<Outcome | undefined> {
+    const remainingMs = await this.pauseStore.remainingPauseMs(channel);
     if (remainingMs === 0) return undefined;
     const { probeIntervalMs } = this.settings;
     const untilProbeMs = remainingMs - this.pause.length + probeIntervalMs;
@@ -128,10 +128,10 @@ export class RelayWatch {
 
   /** Tells operators that the transport has left an email unanswered for long, until `wait` ends. */
   async reportUnanswered<T>(wait: Promise<T>): Promise<T> {
-    const key = `email:${noAnswer}:${this.settings.name}`;
+    const key = `email:${noAnswerCode}:${this.settings.name}`;
     this.unansweredCount += 1;
     this.obstacles.report(key, {
-      problem: `${this.transportLabel} has not answered for some emails (${noAnswer}).`,
+      problem: `${this.transportLabel} has not answered for some emails (${noAnswerCode}).`,
       action: 'Check the relay or provider. The emails stay in flight, and fail after answerTimeout.',
       solved: `${this.transportLabel} has no more overdue emails in flight.`,
     });
@@ -145,9 +145,9 @@ export class RelayWatch {
    * Sends an email through the circuit breaker, and returns its outcome. The email is postponed if it is held, or if
    * another one is on trial. A refusal pauses the transport before the outcome is returned.
    */
-  async guard(email: Letter, send: () => Promise<TransportResult>): Promise<Outcome> {
-    if (this.classifier.mustWait(email.id)) return postponed(this.classifier.delay);
-    if (!this.explicitTrouble) return this.handleResult(await this.sendAndClassify(email, send));
+  async sendGuarded(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<Outcome> {
+    if (this.classifier.mustWait(email.id)) return postponed(this.classifier.holdDelayMs);
+    if (!this.explicitTrouble) return this.judge(await this.sendAndClassify(email, send));
     if (this.trialInFlight) {
       await this.trialInFlight;
       return this.explicitTrouble ? this.postponeForPause() : postponed(0);
@@ -161,10 +161,10 @@ export class RelayWatch {
     return trial;
   }
 
-  /** Returns the outcome for a result that arrives after {@link guard} has returned, and updates the pause. */
-  async judgeLate(email: Letter, lateResult: TransportResult): Promise<Outcome> {
+  /** Returns the outcome for a result that arrives after {@link sendGuarded} has returned, and updates the pause. */
+  async handleLateResult(email: EmailAttempt, lateResult: TransportResult): Promise<Outcome> {
     const result = await this.sendAndClassify(email, () => Promise.resolve(lateResult));
-    return this.explicitTrouble ? this.handleTrialResult(result) : this.handleResult(result);
+    return this.explicitTrouble ? this.handleTrialResult(result) : this.judge(result);
   }
 
   /** Stops probing the transport, at shutdown. */
@@ -177,7 +177,7 @@ export class RelayWatch {
    * Resumes the transport after a success or pauses it after a refusal, and returns the email's outcome. Only the first
    * refusal counts as an attempt. The other emails are due as soon as the pause ends.
    */
-  private async handleResult({ outcome, refused }: TransportResult): Promise<Outcome> {
+  async judge({ outcome, refused }: TransportResult): Promise<Outcome> {
     if (outcome.type === 'succeeded') {
       if (this.inferredTrouble) await this.pause.resume();
       if (this.suspicion.trouble) await this.suspicion.resume();
@@ -201,15 +201,15 @@ export class RelayWatch {
   }
 
   /** Sends an email. If its refusal has repeated for other recipients, the email is retried or postponed, not failed. */
-  private async sendAndClassify(email: Letter, send: () => Promise<TransportResult>): Promise<TransportResult> {
-    const { result, verdict } = await this.classifier.weigh(email, send);
-    if (result.outcome.type === 'failed') this.earlyFailures.note(email.id, this.settings.name);
+  private async sendAndClassify(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<TransportResult> {
+    const { result, verdict } = await this.classifier.sendAndClassify(email, send);
+    if (result.outcome.type === 'failed') this.earlyFailures.recordFailure(email.id, this.settings.name);
     if (verdict === 'own' || !('kind' in result.outcome)) return result;
     if (verdict === 'again') return { outcome: postponed(0) };
     const { kind } = result.outcome;
     if (this.pause.isStopped) return { outcome: retry(kind) };
     if (verdict === 'suspected') return { outcome: await this.reportSuspectedRefusal(kind) };
-    const maxPauseMs = markOf(result.outcome)?.isCorroborated ? Infinity : maxInferredPauseMs;
+    const maxPauseMs = getRefusalMark(result.outcome)?.isCorroborated ? Infinity : maxInferredPauseMs;
     const pauseMs = Math.min(this.settings.probeIntervalMs, maxPauseMs);
     return { outcome: await this.pauseForRepeatedRefusal(kind, pauseMs) };
   }
@@ -226,7 +226,7 @@ export class RelayWatch {
     };
     const refusal: Refusal = { reached: false, refused: 'account', reason };
     await this.suspicion.pause(knownTrouble ?? { ...this.createTrouble(refusal, retryEarlyFailures), obstacle });
-    if (knownTrouble) return postponed(this.classifier.delay);
+    if (knownTrouble) return postponed(this.classifier.holdDelayMs);
     await withTimeout(1_000, retryEarlyFailures());
     return retry(reason);
   }
@@ -242,15 +242,15 @@ export class RelayWatch {
       await this.pause.pause(knownTrouble ?? this.createTrouble(refusal, retryEarlyFailures), pauseMs);
       await this.suspicion.resume();
     }
-    if (knownTrouble) return this.pause.written.then(() => postponed(this.classifier.delay));
+    if (knownTrouble) return this.pause.written.then(() => postponed(this.classifier.holdDelayMs));
     await withTimeout(1_000, retryEarlyFailures());
     return retry(reason);
   }
 
   /** Returns a function that retries the emails that have failed with this error code since the last success. */
   private createEarlyFailureRetry(reason: string): () => Promise<void> {
-    const { lastSuccess, atFault } = this.classifier;
-    return () => this.earlyFailures.retry(this.settings.name, reason, lastSuccess, atFault);
+    const { lastSuccessAt, excludedFromRetry } = this.classifier;
+    return () => this.earlyFailures.retry(this.settings.name, reason, lastSuccessAt, excludedFromRetry);
   }
 
   /** Renews the pause if the trial email was refused, or ends it after a success. Returns the email's outcome. */
@@ -261,7 +261,7 @@ export class RelayWatch {
       return postponed(1.5 * this.settings.probeIntervalMs);
     }
     if (outcome.type === 'succeeded') await this.pause.resume();
-    return this.handleResult({ outcome, refused });
+    return this.judge({ outcome, refused });
   }
 
   /** Postpones an email so briefly that it is due when the transport's pause ends. */
@@ -319,12 +319,12 @@ export class RelayWatch {
       };
     }
     const solved = `${who} accepts messages again.`;
-    if (reason === invalidSender) {
+    if (reason === invalidSenderCode) {
       const action =
         'Correct defaults.from of your mailer: write Shop <shop@example.com>, without quotes around the whole. The emails wait.';
       return { problem: `nodemailer refuses the sender (${reason}). ${paused}`, action, solved };
     }
-    if (reason === tlsRequired) {
+    if (reason === tlsRequiredCode) {
       const action = 'Set requireTls: true, and ca if its certificate is private. The emails wait.';
       return { problem: `${who} requires TLS (${reason}). ${paused}`, action, solved };
     }

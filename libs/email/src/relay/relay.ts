@@ -5,13 +5,13 @@ import { encodedAddress, needsSmtpUtf8 } from '../compose/address';
 import type { Message } from '../compose/composer';
 import { isThrottle } from './account-replies';
 import { signedHeaders } from './dkim';
-import { mailOptionsOf, recipientsOf } from './mail-options';
+import { toSendMailOptions, envelopeRecipients } from './mail-options';
 import {
   logRejectedCopies,
   mayConcernRecipient,
   type RelayFailure,
-  replyOf,
-  resultForRecipient,
+  replyText,
+  resultOfAmbiguousRefusal,
   resultOfSmtpError,
 } from './outcome-of';
 import { loadMailer } from './packages';
@@ -21,9 +21,9 @@ import { SessionPool } from './session-pool';
 import type { EmailTransport, TransportContext, TransportResult } from './transport';
 
 /** The shortest time limit for DNS, TCP, greeting and TLS together. */
-const connectTimeout = 5_000;
+const minConnectTimeoutMs = 5_000;
 /** The error code of a refusal because the connection isn't encrypted. */
-export const tlsRequired = 'tls_required';
+export const tlsRequiredCode = 'tls_required';
 /**
  * The reply to a whole message may take this many times as long as other replies. Giving up earlier would cause a
  * second copy.
@@ -60,9 +60,9 @@ const connectionOptions = ({ relay, ehloName, requireTls, ca, timeout }: RelaySe
   // Set explicitly, since NODE_TLS_REJECT_UNAUTHORIZED could change the default.
   tls: { rejectUnauthorized: true, minVersion: 'TLSv1.2', ...(ca !== undefined && { ca }) },
   // Postfix's postscreen greets a new client after six seconds.
-  connectionTimeout: Math.max(connectTimeout, timeout),
-  greetingTimeout: Math.max(connectTimeout, timeout),
-  dnsTimeout: connectTimeout,
+  connectionTimeout: Math.max(minConnectTimeoutMs, timeout),
+  greetingTimeout: Math.max(minConnectTimeoutMs, timeout),
+  dnsTimeout: minConnectTimeoutMs,
   socketTimeout: timeout,
   // nodemailer's log would contain addresses and replies of the relay.
   logger: false,
@@ -73,7 +73,7 @@ const connectionOptions = ({ relay, ehloName, requireTls, ca, timeout }: RelaySe
  * A nodemailer transport that sends nothing, and returns the built message as a stream. nodemailer's stream transport
  * converts line ends in a second pass, and keeps `Bcc`.
  */
-const builder = {
+const buildOnlyTransport = {
   name: 'nest-deliveries',
   version: '1',
   send: (mail: { message: { createReadStream(): Readable } }, done: (error: null, info: object) => void) =>
@@ -81,7 +81,7 @@ const builder = {
 } as never;
 
 /** The result of probing the relay. It isn't conclusive if the last refusal came at a step that depends on the message. */
-export type RelayAnswer =
+export type ProbeResult =
   | { readonly reached: true; readonly isConclusive: boolean }
   | { readonly reached: false; readonly refused?: TransportResult['refused']; readonly reason: string };
 
@@ -96,13 +96,13 @@ export class Relay implements EmailTransport {
    * Builds MIME messages, and sends none. The application's `MailerService` isn't used, since it may have defaults and
    * plugins.
    */
-  private readonly mailer: InstanceType<typeof this.packages.MailerService>;
+  private readonly messageBuilder: InstanceType<typeof this.packages.MailerService>;
   /** Whether the last refusal of the account came after MAIL FROM. */
-  private refusesLate = false;
+  private refusedAfterMailFrom = false;
   /** Whether the relay offered no login in the last session. Many offer it only after STARTTLS. */
-  private hidesLogin = false;
+  private offeredNoLogin = false;
   /** The recipient of the last accepted message. */
-  private lastAccepted: string | undefined;
+  private lastAcceptedRecipient: string | undefined;
 
   constructor(private readonly settings: RelaySettings) {
     const { MailerService, createTransport, XOAuth2 } = this.packages;
@@ -111,20 +111,25 @@ export class Relay implements EmailTransport {
     this.login = oauth2
       ? { user: oauth2.user, method: 'XOAUTH2', oauth2: new XOAuth2({ ...oauth2 }) }
       : relay.auth && { ...relay.auth, credentials: relay.auth };
-    this.mailer = new MailerService({ transport: builder }, { createTransport: () => createTransport(builder) });
+    this.messageBuilder = new MailerService(
+      { transport: buildOnlyTransport },
+      { createTransport: () => createTransport(buildOnlyTransport) },
+    );
   }
 
   async send(message: Message, { id, signal }: TransportContext): Promise<TransportResult> {
     const from = message.from.address;
     try {
-      return await this.inSession(signal, (session, onWritten) => this.transfer(session, message, id, onWritten));
+      return await this.withSession(signal, (session, onWritten) =>
+        this.transferMessage(session, message, id, onWritten),
+      );
     } catch (error) {
       if (signal.aborted && error === signal.reason) return { outcome: retry('timeout') };
-      const result = this.resultOf(error, from);
+      const result = this.resultOfError(error, from);
       const { command } = Object(error) as RelayFailure;
       const isOwnSender =
         result.refused === 'sender' && hasOwnSender(message, this.settings.sender, this.settings.returnPath);
-      if (result.refused && !isOwnSender) this.refusesLate = command === 'RCPT TO' || command === 'DATA';
+      if (result.refused && !isOwnSender) this.refusedAfterMailFrom = command === 'RCPT TO' || command === 'DATA';
       if (!isOwnSender || command !== 'MAIL FROM') return result;
       // If the module's sender is refused too, the reply is about the account.
       const answer = await this.verify(this.settings.timeout);
@@ -134,26 +139,26 @@ export class Relay implements EmailTransport {
   }
 
   /** Probes the relay: runs the SMTP commands of a message up to the step of the last refusal, but sends no message. */
-  async verify(patience: number): Promise<RelayAnswer> {
-    const signal = AbortSignal.timeout(patience);
+  async verify(timeoutMs: number): Promise<ProbeResult> {
+    const signal = AbortSignal.timeout(timeoutMs);
     const { sender } = this.settings;
     const session = this.pool.create();
     const abort = (): void => session.close(signal.reason);
     signal.addEventListener('abort', abort);
-    const isLate = this.refusesLate;
+    const mustTestRecipient = this.refusedAfterMailFrom;
     try {
-      await this.open(session);
-      await this.begin(session);
-      if (isLate) {
+      await this.openSession(session);
+      await this.beginTestTransaction(session);
+      if (mustTestRecipient) {
         await session.command('RCPT TO', `:<${encodedAddress(sender)}>`);
         // Closing the connection after DATA discards the transaction (RFC 5321, section 3.8).
         await session.command('DATA');
       } else {
         session.quit();
       }
-      return { reached: true, isConclusive: !isLate };
+      return { reached: true, isConclusive: !mustTestRecipient };
     } catch (error) {
-      const { outcome, refused } = this.resultOf(error, sender);
+      const { outcome, refused } = this.resultOfError(error, sender);
       // A refusal of only this recipient proves nothing, because the sender's address may have no mailbox.
       if (!refused && ['RCPT TO', 'DATA'].includes((error as RelayFailure).command as string)) {
         return { reached: true, isConclusive: false };
@@ -172,29 +177,29 @@ export class Relay implements EmailTransport {
   }
 
   /** Connects a session and logs in. */
-  private async open(session: Session): Promise<void> {
+  private async openSession(session: Session): Promise<void> {
     await session.open(this.login);
-    this.hidesLogin = session.hasSkippedLogin;
+    this.offeredNoLogin = session.hasSkippedLogin;
   }
 
   /** Sends `MAIL FROM` with the module's sender, to begin an SMTP transaction that only tests the relay. */
-  private begin(session: Session): Promise<void> {
+  private beginTestTransaction(session: Session): Promise<void> {
     const from = this.settings.returnPath ?? this.settings.sender;
     const extension = session.smtpUtf8 && needsSmtpUtf8(from) ? ' SMTPUTF8' : '';
     return session.command('MAIL FROM', `:<${encodedAddress(from)}>${extension}`);
   }
 
   /** Whether the relay also refuses a recipient that it should accept. Ends the session. */
-  private async refusesOthers(session: Session): Promise<boolean> {
+  private async refusesKnownRecipient(session: Session): Promise<boolean> {
     try {
       await session.command('RSET');
-      await this.begin(session);
-      await session.command('RCPT TO', `:<${this.lastAccepted ?? encodedAddress(this.settings.sender)}>`);
+      await this.beginTestTransaction(session);
+      await session.command('RCPT TO', `:<${this.lastAcceptedRecipient ?? encodedAddress(this.settings.sender)}>`);
       session.quit();
       return false;
     } catch (error) {
       session.close();
-      const { outcome, refused } = this.resultOf(error);
+      const { outcome, refused } = this.resultOfError(error);
       // The sender's address may have no mailbox.
       return refused !== undefined || outcome.type !== 'failed';
     }
@@ -205,18 +210,18 @@ export class Relay implements EmailTransport {
    *
    * @param work gets a callback to call once the message is written. The session then outlasts `signal`
    */
-  private async inSession<T>(
+  private async withSession<T>(
     signal: AbortSignal,
     work: (session: Session, onWritten: () => void) => Promise<T>,
   ): Promise<T> {
     signal.throwIfAborted();
-    const idle = this.pool.take();
+    const idle = this.pool.takeIdle();
     const session = idle ?? this.pool.create();
     const abort = (): void => session.close(signal.reason);
     let timer: NodeJS.Timeout | undefined;
     signal.addEventListener('abort', abort);
     try {
-      if (!idle) await this.open(session);
+      if (!idle) await this.openSession(session);
       return await work(session, () => {
         signal.removeEventListener('abort', abort);
         timer = setTimeout(() => session.close({ timeoutType: 'SOCKET_TIMEOUT' }), lateFactor * this.settings.timeout);
@@ -224,19 +229,20 @@ export class Relay implements EmailTransport {
     } catch (error) {
       // After a rejected recipient, the session is as good as before.
       const { command, responseCode } = Object(error) as RelayFailure;
-      const isUsable = session.isOpen && command === 'RCPT TO' && responseCode !== 421 && !this.resultOf(error).refused;
+      const isUsable =
+        session.isOpen && command === 'RCPT TO' && responseCode !== 421 && !this.resultOfError(error).refused;
       if (isUsable) await session.command('RSET').catch(() => session.close());
       else session.close();
       throw error;
     } finally {
       signal.removeEventListener('abort', abort);
       clearTimeout(timer);
-      this.pool.giveBack(session);
+      this.pool.release(session);
     }
   }
 
   /** Builds a message and sends it in an open session. */
-  private async transfer(
+  private async transferMessage(
     session: Session,
     message: Message,
     id: string,
@@ -244,7 +250,7 @@ export class Relay implements EmailTransport {
   ): Promise<TransportResult> {
     const envelope: Envelope = {
       from: encodedAddress(message.returnPath ?? message.from.address),
-      to: recipientsOf(message),
+      to: envelopeRecipients(message),
     };
     const [to] = envelope.to;
     // Without SMTPUTF8, nodemailer would send such an address as raw bytes, and the relay might even accept it.
@@ -252,14 +258,14 @@ export class Relay implements EmailTransport {
       return { outcome: failed('smtputf8_unsupported') };
     }
     const options = {
-      ...mailOptionsOf(message, inPieces),
+      ...toSendMailOptions(message, streamIfLarge),
       ...(this.settings.dkim && { dkim: { ...this.settings.dkim, headerFieldNames: signedHeaders } as never }),
     };
-    const built = (await this.mailer.sendMail(options)) as { readonly message: Readable };
+    const built = (await this.messageBuilder.sendMail(options)) as { readonly message: Readable };
     const content = (): Readable => {
       // A retry goes to all recipients, so none of them gets the message while one of them needs a retry.
       const blocking = envelope.rejectedErrors?.find(
-        (error) => error.recipient === to || Number(error.responseCode) < 500 || isThrottle(replyOf(error)),
+        (error) => error.recipient === to || Number(error.responseCode) < 500 || isThrottle(replyText(error)),
       );
       if (blocking) throw blocking as Error;
       return built.message;
@@ -273,28 +279,31 @@ export class Relay implements EmailTransport {
       if (!rejection) throw error;
       if (!mayConcernRecipient(rejection, this.settings.accountReplies)) throw rejection as Error;
       // The session has ended if the relay has accepted a copy.
-      const isCorroborated = session.isOpen && (await this.refusesOthers(session));
-      return resultForRecipient(rejection, isCorroborated);
+      const isCorroborated = session.isOpen && (await this.refusesKnownRecipient(session));
+      return resultOfAmbiguousRefusal(rejection, isCorroborated);
     }
     logRejectedCopies(id, envelope.rejectedErrors);
-    if (!needsSmtpUtf8(to)) this.lastAccepted = to;
+    if (!needsSmtpUtf8(to)) this.lastAcceptedRecipient = to;
     return { outcome: succeeded() };
   }
 
   /** Maps an SMTP error to a result. A demand for TLS counts as a refusal of the account. */
-  private resultOf(error: unknown, sender?: string): TransportResult {
+  private resultOfError(error: unknown, sender?: string): TransportResult {
     const result = resultOfSmtpError(error, sender, this.settings.accountReplies);
-    return this.lacksTls(Object(error) as RelayFailure) ? { outcome: retry(tlsRequired), refused: 'account' } : result;
+    return this.demandsTls(Object(error) as RelayFailure)
+      ? { outcome: retry(tlsRequiredCode), refused: 'account' }
+      : result;
   }
 
   /**
    * Whether a reply demands the TLS that is turned off (RFC 3207, section 4; RFC 4954, section 6). The code 530 can
    * also ask for a login.
    */
-  private lacksTls(failure: RelayFailure): boolean {
+  private demandsTls(failure: RelayFailure): boolean {
     const { requireTls, relay } = this.settings;
     if (requireTls || relay.secure) return false;
-    if (failure.responseCode === 530) return this.hidesLogin || /\b(?:start)?tls\b|encrypt/i.test(replyOf(failure));
+    if (failure.responseCode === 530)
+      return this.offeredNoLogin || /\b(?:start)?tls\b|encrypt/i.test(replyText(failure));
     return failure.responseCode === 538;
   }
 }
@@ -304,17 +313,17 @@ export const hasOwnSender = (message: Message, sender: string, returnPath: strin
   message.from.address !== sender || message.returnPath !== returnPath;
 
 /** The size of the chunks in which a large attachment is streamed: a multiple of 57 bytes, which fill a line of base64. */
-const pieceSize = 57 * 1_024;
+const attachmentChunkBytes = 57 * 1_024;
 
 /**
  * Turns a large attachment into a stream, because nodemailer encodes a Buffer at once, which takes several times its
  * size. A small one stays a Buffer, because nodemailer must see an attached email to choose its encoding.
  */
-function inPieces(bytes: Buffer): Buffer | Readable {
-  if (bytes.length <= 16 * pieceSize) return bytes;
-  const chunkCount = Math.ceil(bytes.length / pieceSize);
+function streamIfLarge(bytes: Buffer): Buffer | Readable {
+  if (bytes.length <= 16 * attachmentChunkBytes) return bytes;
+  const chunkCount = Math.ceil(bytes.length / attachmentChunkBytes);
   const chunks = Array.from({ length: chunkCount }, (_, index) =>
-    bytes.subarray(index * pieceSize, (index + 1) * pieceSize),
+    bytes.subarray(index * attachmentChunkBytes, (index + 1) * attachmentChunkBytes),
   );
   return Readable.from(chunks, { objectMode: false });
 }

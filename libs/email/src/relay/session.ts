@@ -49,9 +49,9 @@ export class Session {
   hasSkippedLogin = false;
   private readonly connection: SMTPConnection;
   /** Rejects when the session is closed, which ends the step that is running. */
-  private readonly ended: Promise<never>;
+  private readonly closed: Promise<never>;
   /** Rejects the promise that ends the running step, with the reason for closing. */
-  private end!: (error: unknown) => void;
+  private rejectClosed!: (error: unknown) => void;
   /** Sends one command. nodemailer offers this only to custom authentication handlers. */
   private sendCommand!: (line: string) => Promise<{ readonly response: string }>;
 
@@ -66,8 +66,8 @@ export class Session {
         },
       },
     });
-    this.ended = new Promise((_, reject) => (this.end = reject));
-    this.ended.catch(() => undefined);
+    this.closed = new Promise((_, reject) => (this.rejectClosed = reject));
+    this.closed.catch(() => undefined);
     this.connection.on('error', (error) => this.close(error));
     // Close in a later turn, since nodemailer may report the cause after this event.
     this.connection.on('end', () => {
@@ -82,11 +82,11 @@ export class Session {
    * @param login the credentials, as nodemailer's `login` takes them
    */
   async open(login: object | undefined): Promise<void> {
-    await this.step((done) => this.connection.connect(done));
+    await this.runStep((done) => this.connection.connect(done));
     this.hasSkippedLogin = login !== undefined && !this.connection.allowsAuth;
-    if (login && !this.hasSkippedLogin) await this.step((done) => this.connection.login({ ...login }, done));
+    if (login && !this.hasSkippedLogin) await this.runStep((done) => this.connection.login({ ...login }, done));
     // nodemailer 6.9.0 wants credentials for every method. This one doesn't send them.
-    await this.step((done) => this.connection.login({ method: 'COMMANDS', user: 'unused', pass: 'unused' }, done));
+    await this.runStep((done) => this.connection.login({ method: 'COMMANDS', user: 'unused', pass: 'unused' }, done));
   }
 
   /**
@@ -95,7 +95,7 @@ export class Session {
    * @throws an error like nodemailer's for a 4xx or 5xx reply
    */
   async command(command: string, argument = ''): Promise<void> {
-    const { response } = await Promise.race([this.sendCommand(command + argument), this.ended]);
+    const { response } = await Promise.race([this.sendCommand(command + argument), this.closed]);
     if (/^[23]/.test(response)) return;
     throw Object.assign(new Error('The relay refuses a command.'), {
       command,
@@ -113,13 +113,13 @@ export class Session {
    */
   async send(envelope: Envelope, content: () => AsyncIterable<Buffer>, onWritten: () => void): Promise<void> {
     const timeout = this.socket?.timeout ?? 0;
-    const stream = Readable.from(this.chunksOf(content), { objectMode: false });
+    const stream = Readable.from(this.readChunks(content), { objectMode: false });
     stream.once('end', () => {
       this.socket?.setTimeout(0);
       onWritten();
     });
     try {
-      await this.step((done) => this.connection.send(envelope, stream, done));
+      await this.runStep((done) => this.connection.send(envelope, stream, done));
     } finally {
       stream.removeAllListeners('end').destroy();
       this.socket?.setTimeout(timeout);
@@ -135,7 +135,7 @@ export class Session {
   /** Drops the connection. The current step rejects with `reason`. */
   close(reason: unknown = Object.assign(new Error('The connection was closed.'), { code: 'ECONNECTION' })): void {
     this.isOpen = false;
-    this.end(reason);
+    this.rejectClosed(reason);
     const { socket } = this;
     this.connection.close();
     // Before version 10, `close` waits for the relay, and still writes what is buffered.
@@ -149,7 +149,7 @@ export class Session {
   }
 
   /** Yields the bytes of a message. If reading fails, it drops the connection, so that no partial message is sent. */
-  private async *chunksOf(content: () => AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  private async *readChunks(content: () => AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     try {
       yield* content();
     } catch (error) {
@@ -159,8 +159,8 @@ export class Session {
   }
 
   /** Runs one callback-style operation of nodemailer as a promise, which rejects if the session is closed first. */
-  private step(run: (done: (error?: Error | null) => void) => void): Promise<void> {
+  private runStep(run: (done: (error?: Error | null) => void) => void): Promise<void> {
     const step = new Promise<void>((resolve, reject) => run((error) => (error ? reject(error) : resolve())));
-    return Promise.race([this.ended, step]);
+    return Promise.race([this.closed, step]);
   }
 }

@@ -1,35 +1,35 @@
 import type { BeforeApplicationShutdown } from '@nestjs/common';
-import type { RelayWatch } from './relay-watch';
+import type { TransportBreaker } from './relay-watch';
 import type { TransportName } from './transport';
 
 /** Keeps a circuit breaker for each transport that this process has used. */
 export class TransportWatches implements BeforeApplicationShutdown {
-  private readonly byName = new Map<TransportName, RelayWatch>();
+  private readonly breakersByTransport = new Map<TransportName, TransportBreaker>();
   /** Whether the application is shutting down, so that new circuit breakers are stopped at once. */
-  private isStopped = false;
+  private isShuttingDown = false;
 
   constructor(
-    private readonly create: (name: TransportName) => RelayWatch,
+    private readonly createBreaker: (name: TransportName) => TransportBreaker,
     /** Whether the application has just one transport. */
-    readonly hasOnlyOne: () => boolean,
+    readonly hasSingleTransport: () => boolean,
   ) {}
 
   /** The circuit breakers that exist so far, by the name of their transport. */
-  get all(): ReadonlyMap<TransportName, RelayWatch> {
-    return this.byName;
+  get all(): ReadonlyMap<TransportName, TransportBreaker> {
+    return this.breakersByTransport;
   }
 
   /** Returns the circuit breaker of a transport, and creates it on first use. */
-  of(name: TransportName): RelayWatch {
-    const watch = this.byName.get(name) ?? this.create(name);
-    this.byName.set(name, watch);
-    if (this.isStopped) watch.stop();
-    return watch;
+  of(name: TransportName): TransportBreaker {
+    const breaker = this.breakersByTransport.get(name) ?? this.createBreaker(name);
+    this.breakersByTransport.set(name, breaker);
+    if (this.isShuttingDown) breaker.stop();
+    return breaker;
   }
 
   /** Stops the probes of all transports. */
   beforeApplicationShutdown(): void {
-    this.isStopped = true;
-    for (const watch of this.byName.values()) watch.stop();
+    this.isShuttingDown = true;
+    for (const breaker of this.breakersByTransport.values()) breaker.stop();
   }
 }

@@ -22,12 +22,12 @@ export interface TransportContext {
 export type TransportName = 'module' | 'mailer' | `mailer:${string}`;
 
 /** An email that is ready to be sent, with the function that hands it to its transport. */
-export interface Parcel {
+export interface PreparedEmail {
   /** The recipient whose result counts. */
   readonly to: string;
   readonly transport: TransportName;
   /** The size of the email's attachments. */
-  readonly bytes: number;
+  readonly attachmentBytes: number;
   /**
    * Whether the email's sender is not the default one. That sender may belong to one customer, who must not pause the
    * emails of all others.
