@@ -44,7 +44,7 @@ const requiredFunction = <F>() =>
     ),
   );
 
-/** Declares the type of `clientsOf` as a method, so that `tx` can have the type of the application's database client. */
+/** Declares `clientsOf` as a method, so that `tx` can have the type of the application's database client. */
 interface Clients {
   of<Client extends 'typeorm' = any>(
     session: NonNullable<SessionRevoked['payload']>,

@@ -20,7 +20,7 @@ export interface LogoutSubject {
 export interface LogoutOccasion extends LogoutSubject {
   readonly issuer: string;
   readonly clientId: string;
-  /** The delivery's id, which is the same on every attempt. It becomes `jti`, so that receivers can detect duplicates. */
+  /** The delivery's id, the same on every attempt. It becomes `jti`, so that receivers can detect duplicates. */
   readonly deliveryId: string;
   /** The time of the attempt, in ms since 1970. */
   readonly now: number;

@@ -1,6 +1,6 @@
 import type { PlaceInQueue } from '../../../queue/src';
 
-/** The emails that wait for the same limit. Their queues are served round-robin, and each queue is ordered by due time. */
+/** The emails that wait for the same limit. Their queues are served round-robin, each in order of due time. */
 export class RoundRobinWaiters<Waiter extends PlaceInQueue = PlaceInQueue> {
   /** The waiting emails by the name of their queue, in round-robin order. No list is empty. */
   private readonly queues = new Map<string, Waiter[]>();

@@ -63,7 +63,7 @@ export function emailKind<const F extends Fields>(
       `Email kind "${name}": fields must be an object. Write { total: field.text }, or {} for none.`,
     );
   }
-  const invalidName = Object.keys(fields).find((each) => !/^[a-z]\w*$/.test(each));
+  const invalidName = Object.keys(fields).find((fieldName) => !/^[a-z]\w*$/.test(fieldName));
   if (invalidName !== undefined) {
     throw new EmailKindError(
       `Email kind "${name}": field names must be letters, digits and _, beginning with a lowercase letter; got ${JSON.stringify(invalidName)}.`,

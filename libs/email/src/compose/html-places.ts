@@ -31,7 +31,7 @@ const firstPlaceholderCode = 0xe000;
 /** Matches the placeholders that stand for values. */
 const placeholderPattern = /[\uE000-\uF8FF]/g;
 
-/** Collects a template's HTML with a placeholder for each value, to find out in which HTML context each value is used. */
+/** Collects a template's HTML with a placeholder for each value, to find the HTML context of each value. */
 export class HtmlContextScanner {
   private html = '';
   /** How many values have been appended. */

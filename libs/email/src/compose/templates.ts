@@ -82,8 +82,8 @@ export const translatedLanguages = ({ name }: EmailKind, files: readonly Templat
  * language.
  */
 export function selectPartials(files: readonly TemplateFile[], { half, language }: TemplateFile): TemplateFile[] {
-  const parts = [undefined, ...fallbackLanguages(language).toReversed()].flatMap((each) =>
-    files.filter((file) => file.role === 'part' && file.half === half && file.language === each),
+  const parts = [undefined, ...fallbackLanguages(language).toReversed()].flatMap((tag) =>
+    files.filter((file) => file.role === 'part' && file.half === half && file.language === tag),
   );
   return [...new Map(parts.map((file) => [file.name, file])).values()];
 }

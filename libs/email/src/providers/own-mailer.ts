@@ -84,8 +84,8 @@ export class ApplicationMailer {
     const [from] = this.cleanAddressOption(mail, 'from');
     this.cleanAddressOption(mail, 'replyTo');
 
-    // If there are only copies, as for a list in `bcc`, the first one decides the outcome. But a copy must not hide that
-    // an account has no address.
+    // If there are only copies, as for a list in `bcc`, the first one decides the outcome. But a copy must not hide
+    // that an account has no address.
     const hasBlankTo = mail['to'] !== undefined && to.length === 0 && [mail['to']].flat().some((entry) => !entry);
     const envelopeRecipients = extractAddresses({ ...defaults, ...mail }['envelope']?.to);
     const headerRecipients = hasBlankTo ? [] : [...to, ...cc, ...bcc];
@@ -221,7 +221,7 @@ function describeCause(cause: unknown): string {
 const isSameAddress = (one: string, other: string): boolean =>
   encodedAddress(one).toLowerCase() === encodedAddress(other).toLowerCase();
 
-/** Whether the headers include a `Message-ID`. nodemailer takes headers as an object, or as a list of `{ key, value }`. */
+/** Whether the headers include a `Message-ID`. nodemailer takes them as an object or a list of `{ key, value }`. */
 const hasMessageId = (headers: unknown): boolean =>
   Object.entries(Object(headers) as Record<string, { readonly key?: string } | undefined>).some(([name, value]) =>
     /^message-id$/i.test(value?.key ?? name),

@@ -53,7 +53,7 @@ const unknownDomainPattern =
  */
 const fullOutboxPattern = /storedrv\.submission\.exception: ?\S*quotaexceeded/;
 
-/** Returns a reply as one lowercase line without addresses. Addresses come from users, so their words must not count. */
+/** Returns a reply as one lowercase line without addresses. Users choose those, so their words must not count. */
 const normalizeReply = (reply: string): string =>
   reply
     .slice(0, 2_000)

@@ -4,8 +4,9 @@ import { BoundedMap, dayMs, hourMs } from '../../../utils/src';
 import type { TransportName } from './transport';
 
 /**
- * Finds the latest deliveries that failed with an error code. $1 channels · $2 error · $3 how far back, in ms · $4 ids
- * to leave out
+ * Finds the latest deliveries that failed with an error code.
+ *
+ * $1 channels · $2 error · $3 how far back, in ms · $4 ids to leave out
  */
 const recentFailuresSql = (schema: string): string => `
 SELECT id FROM ${schema}.deliveries

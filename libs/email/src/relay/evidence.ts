@@ -4,9 +4,9 @@ import { domainOf } from '../compose/address';
 import { getRefusalMark, type RefusalMark } from './refusal-marks';
 import type { TransportResult } from './transport';
 
-/** The same refusal for this many domains, with no success in between, may concern the account. */
+/** How many domains must get the same refusal, with no success in between, before the account is suspected. */
 const domainsToSuspectAccount = 3;
-/** The same refusal for this many emails is unlikely to come from typos, even if no domain is known to work. */
+/** How many emails must get the same refusal to rule out typos, even if none of their domains is known to work. */
 const refusalsToConfirmAccount = 10;
 /** How long a refused email waits for the results of other emails before it is classified. */
 const maxWaitForOtherResultsMs = 1_000;
@@ -25,7 +25,7 @@ export interface EmailAttempt {
 /**
  * The likely cause of an email's result:
  *
- * - `own`: the result needs no second guess, and applies to this email as it is
+ * - `own`: the result concerns this email, and applies as it is
  * - `suspected`: the refusal has repeated, which mistyped domains would cause too
  * - `account`: after that, it has also hit a domain that worked before, or many emails
  * - `again`: the refusal has repeated, but another email has succeeded since, so this one is sent again

@@ -113,7 +113,7 @@ export const replyText = ({ response }: RelayFailure): string => (typeof respons
 const matchesAccountReplies = (failure: RelayFailure, pattern: RegExp | undefined): boolean =>
   pattern !== undefined && replyText(failure).search(pattern) >= 0;
 
-/** Identifies a refusal by its reply code and enhanced status code. The text is left out, since it differs by recipient. */
+/** Identifies a refusal by its reply code and enhanced status code. Its text differs by recipient. */
 const refusalSignature = (failure: RelayFailure): string =>
   `${Number(failure.responseCode)} ${/^\d+[ -](\d\.\d+\.\d+)/.exec(replyText(failure))?.[1] ?? ''}`;
 

@@ -19,7 +19,7 @@ const maxPostponeMs = 10 * minuteMs;
 /** The longest pause of a transport that mistyped addresses can cause. */
 const maxInferredPauseMs = 2_000;
 
-/** Why a transport can't be used. */
+/** The reason why a transport can't be used: a refusal of the login or the account, or no answer. */
 type Refusal = Extract<ProbeResult, { reached: false }>;
 
 /** The cause of a transport's pause. */
@@ -200,7 +200,7 @@ export class TransportBreaker {
     return this.pause.trouble?.retryEarlyFailures ? this.pause.trouble : undefined;
   }
 
-  /** Sends an email. If its refusal has repeated for other recipients, the email is retried or postponed, not failed. */
+  /** Sends an email. If its refusal has repeated for other recipients, it is retried or postponed, not failed. */
   private async sendAndClassify(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<TransportResult> {
     const { result, verdict } = await this.classifier.sendAndClassify(email, send);
     if (result.outcome.type === 'failed') this.earlyFailures.recordFailure(email.id, this.settings.name);

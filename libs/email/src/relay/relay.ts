@@ -80,7 +80,7 @@ const buildOnlyTransport = {
     done(null, { message: mail.message.createReadStream() }),
 } as never;
 
-/** The result of probing the relay. It isn't conclusive if the last refusal came at a step that depends on the message. */
+/** The result of probing the relay. It is inconclusive if the last refusal came at a message-specific step. */
 export type ProbeResult =
   | { readonly reached: true; readonly isConclusive: boolean }
   | { readonly reached: false; readonly refused?: TransportResult['refused']; readonly reason: string };
@@ -312,7 +312,7 @@ export class Relay implements EmailTransport {
 export const hasOwnSender = (message: Message, sender: string, returnPath: string | undefined): boolean =>
   message.from.address !== sender || message.returnPath !== returnPath;
 
-/** The size of the chunks in which a large attachment is streamed: a multiple of 57 bytes, which fill a line of base64. */
+/** The chunk size for streaming a large attachment: a multiple of 57 bytes, which fill a line of base64. */
 const attachmentChunkBytes = 57 * 1_024;
 
 /**

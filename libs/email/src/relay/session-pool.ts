@@ -5,7 +5,7 @@ import type { Session } from './session';
  * attempt.
  */
 const idleTimeoutMs = 5_000;
-/** How many messages an SMTP session sends before it is closed, because relays limit that. This is nodemailer's default. */
+/** How many messages one SMTP session may send, because relays limit that. This is nodemailer's default. */
 const maxMessagesPerSession = 100;
 
 /**

@@ -2,7 +2,11 @@ import type { ChannelPauses } from 'nest-deliveries';
 import type { QueueSeam } from '../../../queue/src';
 import type { TransportName } from './transport';
 
-/** Reads the pauses of one transport in a channel, with the ms that remain of each. $1 channel · $2 lane */
+/**
+ * Reads the pauses of one transport in a channel, with the ms that remain of each.
+ *
+ * $1 channel · $2 lane
+ */
 const transportPausesSql = (schema: string): string => `
 SELECT reason, coalesce(extract(epoch FROM until - now())::float8 * 1000, 'Infinity') AS remaining
   FROM ${schema}.delivery_pauses WHERE channel = $1 AND lane = $2`;
