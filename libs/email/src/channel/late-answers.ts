@@ -55,8 +55,9 @@ export class LateAnswers {
   /** Prolongs the attempt of an overdue email until its transport answers, or `answerTimeout` has passed. */
   trackOverdue(email: OverdueEmail): TrackedAnswer {
     const answerOrTimeout = this.waitForAnswer(email);
-    if (!prolong(email.attempt, answerOrTimeout))
+    if (!prolong(email.attempt, answerOrTimeout)) {
       return { answerOrTimeout, outcome: Promise.resolve(retry('timeout')) };
+    }
     this.markUnanswered(email, 'timeout');
     return { answerOrTimeout, outcome: answerOrTimeout.then((outcome) => outcome ?? this.failUnanswered(email)) };
   }
@@ -70,9 +71,7 @@ export class LateAnswers {
     const { timeout, answerTimeout } = this.timeouts;
     const outcomeWhileWaiting = postponed('1s');
     this.outcomesByDeliveryId.set(delivery.id, outcomeWhileWaiting);
-    void answer.then((outcome) => {
-      if (outcome.type === 'succeeded') this.outcomesByDeliveryId.set(delivery.id, outcome);
-    });
+    void answer.then((outcome) => outcome.type === 'succeeded' && this.outcomesByDeliveryId.set(delivery.id, outcome));
 
     const usualWaitMs = Math.min(lateFactor * timeout, answerTimeout);
     let outcome = await withTimeout(usualWaitMs, answer, { ref: false });

@@ -67,8 +67,9 @@ export class HtmlContextScanner {
         const value = (doubleQuoted ?? singleQuoted)!;
         const valueStart = at + index + whole.length - value.length - 1;
         const parts = this.splitAttributeValue(value, valueStart);
-        for (const mark of findValueIndexes(value))
+        for (const mark of findValueIndexes(value)) {
           places[mark] = { is: 'attribute', tag, name: name!.toLowerCase(), ...parts };
+        }
       }
     }
     return places;

@@ -50,8 +50,9 @@ function readTemplateFolder(folder: string, role: TemplateFile['role']): Templat
     const text = decodeTemplate(readFileSync(join(folder, file)));
     const template = { path, name, half: half as TemplateFile['half'], role, language, ...text };
     const duplicate = files.find((other) => isSameTemplate(other, template));
-    if (duplicate)
+    if (duplicate) {
       throw new EmailTemplateError(`${path}:1: has the same language as ${duplicate.path}. Remove one of them.`);
+    }
     files.push(template);
   }
   return files;

@@ -106,8 +106,9 @@ export class TemplateChecker {
     this.outputs = [];
     this.fileStack.push(file);
     this.checkProgram(body, scope);
-    if (file.half === 'html')
+    if (file.half === 'html') {
       this.html.findContexts().forEach((context, index) => this.checkHtmlContext(context, index));
+    }
     this.fileStack.pop();
     this.html = html;
     this.outputs = outputs;
@@ -196,9 +197,9 @@ export class TemplateChecker {
     const value = this.useValue(argument, scope);
     this.html.markBlockStart();
     if (helper !== 'each') this.checkProgram(block.program, scope);
-    else if (value?.shape.is === 'each')
+    else if (value?.shape.is === 'each') {
       this.checkProgram(block.program, createScope(listItemValue(value, value.shape.of), scope));
-    else if (value) this.report(line, `${describeValue(value)} is not a list, so {{#each}} cannot be used`);
+    } else if (value) this.report(line, `${describeValue(value)} is not a list, so {{#each}} cannot be used`);
     this.checkProgram(block.inverse, scope);
   }
 

@@ -41,8 +41,9 @@ export class MailerContents {
    * @throws InvalidEmailError
    */
   check(): void {
-    if (this.invalidContentPath)
+    if (this.invalidContentPath) {
       throw new InvalidEmailError(this.invalidContentPath, 'must be a string, a Buffer or a stream');
+    }
   }
 
   /** Returns the part whose reading caused an error, such as `attachments[0]`. A file name could name a person. */

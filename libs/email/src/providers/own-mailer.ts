@@ -179,8 +179,9 @@ export class ApplicationMailer {
     const { defaults } = this.settings;
     const defaultSender: unknown = defaults?.['envelope']?.from ?? defaults?.from;
     const sender: unknown = mail['envelope']?.from ?? mail.from ?? defaultSender;
-    if (!defaultSender || sender !== defaultSender)
+    if (!defaultSender || sender !== defaultSender) {
       return this.logFailure(id, 'refuses its sender', { outcome: failed('invalid_email') });
+    }
     this.logger.warn(
       `Delivery ${id}: the mailer's defaults.from, ${JSON.stringify(defaultSender)}, is not a valid sender.`,
     );
@@ -199,8 +200,9 @@ export class ApplicationMailer {
     const { stack, name, code, syscall } = Object(error) as Partial<NodeJS.ErrnoException>;
     const isOfTemplate = template !== undefined && (code === undefined || syscall === 'open');
     const result = { outcome: isOfTemplate ? retry('template_error') : resultOfSmtpError(error).outcome };
-    if (!isOfTemplate && name !== 'TypeError' && name !== 'ReferenceError')
+    if (!isOfTemplate && name !== 'TypeError' && name !== 'ReferenceError') {
       return this.logFailure(id, 'failed', result);
+    }
     this.logger.error(
       `Delivery ${id}: the mailer failed${template ? ` with the template "${template}"` : ''}: ${stack}`,
     );

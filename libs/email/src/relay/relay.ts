@@ -302,8 +302,9 @@ export class Relay implements EmailTransport {
   private demandsTls(failure: RelayFailure): boolean {
     const { requireTls, relay } = this.settings;
     if (requireTls || relay.secure) return false;
-    if (failure.responseCode === 530)
+    if (failure.responseCode === 530) {
       return this.offeredNoLogin || /\b(?:start)?tls\b|encrypt/i.test(replyText(failure));
+    }
     return failure.responseCode === 538;
   }
 }
