@@ -3,6 +3,7 @@ import type { PreparedStatement } from '../database/host-connection';
 import type { LateWork } from './waiting';
 import type { Gate, Watch } from './watch';
 
+/** The name of a supported database client, or `other` for one without an adapter. */
 export type Client =
   | 'typeorm'
   | 'prisma'
@@ -16,33 +17,31 @@ export type Client =
   | 'other';
 
 /**
- * All that the module knows about a database client. `Handle` lists the members that the adapter uses. A parameter
- * `given` may be an object of any client, and methods only read its properties: `in` and `instanceof` fail for proxies,
- * and if the application has two copies of a client.
+ * All that the module knows about a database client. `Handle` lists the members that the adapter uses. A `candidate`
+ * may be an object of any client, and methods only read its properties: `in` and `instanceof` fail for proxies, and if
+ * the application has two copies of a client.
  */
 export interface ClientAdapter<Handle = any> {
   readonly name: Client;
-  /** For errors: what was passed if it is not in a transaction, and what to pass instead. */
+  /** The wording for errors: what the caller passed if it is not a transaction, and what to pass instead. */
   readonly advice: { readonly passed: string; readonly instead: string };
   readonly errors?: ClientErrors;
-  /** Whether it belongs to this client, as a transaction, a pool or a root client. */
+  /** Whether an object belongs to this client, as a transaction, a pool or a root client. */
   recognizes(given: Partial<Handle>): boolean;
-  /** @returns undefined for a pool or a root client */
+  /** Returns the module's view of the transaction `tx`, or undefined if `tx` is a pool or a root client. */
   open(tx: Handle, opening: Opening<Handle>): ClientTransaction | undefined;
-  /** For a client with several handles for one transaction: the `connection` that they share, even after its end. */
+  /** Returns the `connection` that several handles of one transaction share, even after its end. */
   connectionBehind?(given: Partial<Handle>): object | undefined;
-  /** The properties that `connectionBehind` reads. A handle that refuses all use after a rollback still allows these. */
+  /** The properties that `connectionBehind` reads. A handle that was revoked by a rollback still allows these. */
   readonly probed?: readonly (string | symbol)[];
   /**
-   * What a root client shares with its transactions, and with no other one. A `TransactionHost` borrows only
-   * transactions with its marks.
+   * Returns the objects that a root client shares with its transactions, and with no other client. A `TransactionHost`
+   * borrows only transactions with the same marks as its own client.
    */
   marksOf?(given: Partial<Handle>): readonly unknown[] | undefined;
   /**
-   * The options with which a `TransactionHost` of this client opens the module's transactions; undefined if it
-   * shouldn't.
-   *
-   * @param timeout in ms
+   * Returns the options with which a `TransactionHost` of this client opens the module's transactions, or undefined if
+   * it shouldn't open them.
    */
   hostOptions?(given: Partial<Handle>, timeout: number): object | undefined;
   /** Whether the application can commit this `connection` of a transaction with its method `commit`. */
@@ -54,30 +53,32 @@ export interface ClientAdapter<Handle = any> {
   resolvesEarly?(given: Partial<Handle>): boolean;
 }
 
-/** An error doesn't say which client has thrown it, so it is compared with those of all. */
+/** How to recognize one client's errors. An error doesn't say which client threw it, so all adapters are asked. */
 export interface ClientErrors {
-  /** The client has refused a statement, because the transaction has ended. */
+  /** The signs that the client has refused a statement because the transaction has ended. */
   readonly ended?: ErrorSigns;
-  /** Its pool had no connection in time. */
+  /** The signs that the client's pool had no free connection in time. */
   readonly poolTimeout?: ErrorSigns;
-  /** For an error that has the SQLSTATE of PostgreSQL neither as its `code` nor as that of its `cause`. */
+  /** Tests the SQLSTATE of an error that has it neither as its `code` nor as that of its `cause`. */
   readonly hasSqlState?: (error: unknown, state: string) => boolean;
 }
 
-/** One of these is enough. Most errors of clients have no code, or share it with others. */
+/** The signs of one kind of client error, of which one is enough. Most errors have no code, or share it. */
 export interface ErrorSigns {
   readonly code?: string;
   readonly name?: RegExp;
   readonly message?: RegExp;
 }
 
+/** What an adapter's `open` gets in addition to the transaction. */
 export interface Opening<Handle> {
   /** The same transaction behind the proxy of its {@link Watch}, if it has one. */
   readonly watched: Handle;
-  /** For a client that wraps another one. */
+  /** Returns the view of an inner transaction, for a client that wraps another client. */
   readonly clientOf: (inner: TransactionHandle) => ClientTransaction;
 }
 
+/** Whether an object has a method of this name. It reads the property, because `in` fails for proxies. */
 export const has = <Handle>(given: Handle, method: keyof Handle): boolean => typeof given[method] === 'function';
 
 /**
@@ -87,11 +88,11 @@ export const has = <Handle>(given: Handle, method: keyof Handle): boolean => typ
  */
 export interface OpenTransaction {
   readonly client: Client;
-  /** The same object for all calls in this transaction. */
+  /** Identifies the transaction: it is the same object for all calls in it. */
   readonly connection: object;
   /**
-   * The same object for many transactions, all of one database, such as a part of their pool. Anything else if none is
-   * known.
+   * An object that many transactions of one database share, such as a part of their pool. It may be any other value if
+   * no such object is known.
    */
   readonly origin?: unknown;
   /**
@@ -102,12 +103,12 @@ export interface OpenTransaction {
    * @param name prepares the statement, with clients that can
    */
   query<Row extends object>(text: string, values: readonly (string | null)[], name?: string): Promise<Row[]>;
-  /** The connection of `pg` that it runs on, if the client shows it. */
+  /** Returns the `pg` connection that the transaction runs on, if the client exposes it. */
   pgClient?(): Promise<PoolClient | undefined>;
-  /** Its connection of `pg`, if it has no `pgClient`. Statements can be sent on it, but only the client may close it. */
+  /** Returns the `pg` connection if there is no `pgClient`. It takes statements, but only the client may close it. */
   lentConnection?(): Promise<PoolClient>;
   /**
-   * Like `query` with a name, but sends the statement in the tick of the call.
+   * Runs a prepared statement like `query`, but sends it in the same tick as the call.
    *
    * @param statement a SELECT of one row that ends with its columns
    */
@@ -120,48 +121,48 @@ export interface OpenTransaction {
  */
 export interface ClientTransaction extends OpenTransaction {
   /**
-   * Shows its statements to the gate.
+   * Starts passing the transaction's statements through the gate.
    *
-   * @param handle what the application would get
+   * @param handle the transaction object that the application would get
    */
   watch(gate: Gate, handle: object): Watch | Promise<Watch>;
   /**
-   * Its handle refuses statements after the transaction. Others would send them on a connection that is back in the
-   * pool.
+   * Whether the handle refuses statements after the transaction has ended. Other clients would send them on a
+   * connection that is back in the pool.
    */
   readonly refusesLate?: boolean;
   /** Whether the application has ended the transaction itself. */
   hasEnded?(): boolean;
   /**
-   * For a client that keeps changes in memory. The returned function restores it after a rollback, and tells whether it
-   * could.
+   * Takes a snapshot at a savepoint, if the client keeps changes in memory. The returned function restores that memory
+   * after a rollback, and tells whether it could.
    */
   markMemory?(depth: number): (mayHaveWritten: boolean) => Promise<boolean>;
   /**
-   * For a client whose commit and rollback end only the innermost nested transaction. The returned function makes it
-   * forget those that were opened since, and tells whether there were any.
+   * Notes the nesting depth, if the client's commit and rollback end only the innermost nested transaction. The
+   * returned function makes the client forget those that were opened since, and tells whether there were any.
    */
   nesting?(): () => boolean;
-  /** The client copes if the server closes its connection. A `pgClient` implies that. */
+  /** Whether the client copes if the server closes its connection. A `pgClient` implies that. */
   readonly survivesTermination?: boolean;
   /**
-   * For a client whose `query` doesn't tell how many rows a statement without `RETURNING` has changed.
-   *
-   * @returns that number
+   * Runs a statement without `RETURNING`, and returns the number of changed rows. Only a client whose `query` doesn't
+   * report that number needs this.
    */
   execute?(text: string, values: readonly unknown[]): Promise<number>;
   /**
-   * For a client whose transactions a `TransactionHost` can borrow. It copies the host's root client, so that it waits
-   * before it takes a connection. The copy opens transactions as the original does, so an operation with several
-   * statements stays atomic.
+   * Copies a `TransactionHost`'s root client, so that the copy waits before it takes a connection. A client needs this
+   * if a host can borrow its transactions. The copy opens transactions as the original does, so an operation with
+   * several statements stays atomic.
    */
   waitingCopy?: ((root: any, late: LateWork) => object) | undefined;
 }
 
-// A union of shapes, not of the clients' own types, because most applications have only one of these packages. The
-// members that must be missing are those of pools and root clients. A method with `never` parameters accepts any
-// method.
+/** The type of any method, because `never` parameters accept every signature. */
 type Method = (...given: never[]) => unknown;
+
+// This is a union of shapes, not of the clients' own types, because most applications have only one of these packages.
+// The members that must be missing are those of pools and root clients.
 
 /**
  * A transaction of the application: the object that its database client provides for it. Supported are TypeORM, Prisma,

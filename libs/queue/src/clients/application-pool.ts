@@ -4,10 +4,12 @@ import type { Client, TransactionHandle } from './adapter';
 /** The isolation levels of PostgreSQL, as TypeORM spells them. */
 export type Isolation = 'READ COMMITTED' | 'REPEATABLE READ' | 'SERIALIZABLE';
 
-/** The application's own pool, if the module is configured with one. Today, that is always a `DataSource` of TypeORM. */
+/** The application's own pool, if the module is configured with one. It is always a TypeORM `DataSource`. */
 export interface ApplicationPool {
   readonly client: Client;
   /**
+   * Runs `work` in a new transaction on this pool.
+   *
    * @param onConnection called before the transaction begins
    * @returns the result of `work`, after the commit
    */
@@ -19,18 +21,19 @@ export interface ApplicationPool {
   /** Lends a connection outside any transaction. */
   withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T>;
   /**
-   * Undefined for a handle of another client or pool, and for a transaction that began before the module was
-   * initialized.
+   * Returns the tracked connection behind `tx`. It is undefined for a handle of another client or pool, and for a
+   * transaction that began before the module was initialized.
    */
   followed(tx: unknown): FollowedConnection | undefined;
   /**
    * Calls `listener` when code asks for a connection to the primary, even if none is free.
    *
-   * @returns the function that ends this
+   * @returns the function that removes the listener
    */
   onCheckout(listener: () => void): () => void;
   /**
-   * Call before each transaction, with the same `check`, because the application may have initialized the pool again.
+   * Installs a check of the pool's statements. Call this before each transaction, with the same `check`, because the
+   * application may have initialized the pool again.
    *
    * @param check runs before each statement on a `connection`, and rejects if that must not run
    */
@@ -43,7 +46,11 @@ export interface ApplicationPool {
  */
 export interface FollowedConnection {
   readonly isInTransaction: boolean;
-  /** @throws TransactionRequiredError if no transaction is open */
+  /**
+   * Ties a call such as `record` to the innermost open transaction or savepoint.
+   *
+   * @throws TransactionRequiredError if no transaction is open
+   */
   beginCall(): FollowedCall;
   /** Sets or removes what runs before each COMMIT, which isn't sent if that rejects. */
   beforeCommit(work: (() => Promise<void>) | undefined): void;
@@ -51,13 +58,13 @@ export interface FollowedConnection {
 
 /** A call such as `record`, in the transaction and savepoint that were open when it began. */
 export interface FollowedCall {
-  /** As in `OpenTransaction`. */
+  /** Identifies the transaction: it is the same object for all calls in it. */
   readonly connection: object;
-  /** What channels get. */
+  /** The transaction object that channels get. */
   readonly handle: TransactionHandle;
-  /** Its transaction or savepoint is the innermost one, and is not about to end. */
+  /** Whether the call's transaction or savepoint is the innermost one, and is not about to end. */
   readonly isCurrent: boolean;
-  /** Set it with the first statement. A new savepoint then waits for the call. */
+  /** Whether the call has sent a statement. Once the caller sets this, a new savepoint waits for the call. */
   hasBegun: boolean;
   connect(): Promise<PoolClient>;
   /** Makes a commit wait until `running` has succeeded or failed. */

@@ -6,30 +6,32 @@ import { rowsOf } from './reshaped-results';
 import { delayMethod, type LateWork, waitForStatement } from './waiting';
 import { type Gate, replaceMethod, type Watch } from './watch';
 
-/** A database, or a transaction. */
+/** The members of a Drizzle database or transaction that the adapter uses. */
 interface Database {
   execute(statement: object): Promise<unknown>;
   /** The relational queries, by table. Each has its own `session`. */
   readonly query?: Record<string, object>;
-  /** The result of `withReplicas` has it. */
+  /** The primary database, which only the result of `withReplicas` has. */
   readonly $primary?: Database;
   /** Private. A transaction has no public way to its driver, and all statements go through it. */
   readonly session?: Session;
 }
 
-/** Each transaction has its own. */
+/** Drizzle's private link to its driver. Each transaction has its own session. */
 interface Session {
-  /** Of the driver, such as `pg` or Postgres.js. */
+  /** The client of the driver, such as `pg` or Postgres.js. */
   client?: unknown;
-  /** The same object for a database and its transactions. */
+  /** The SQL dialect, which is the same object for a database and its transactions. */
   readonly dialect?: object;
   transaction(...given: unknown[]): Promise<unknown>;
 }
 
-/** The names with `Async` are those of version 1. */
+/** Matches Drizzle's class name for a PostgreSQL transaction. Version 1 has `Async` in it. */
 const transactionKind = /^Pg(Async)?Transaction$/;
+/** Matches Drizzle's class name for a PostgreSQL database. Version 1 has `Async` in it. */
 const databaseKind = /^Pg(Async)?Database$/;
 
+/** The adapter that lets the module use Drizzle's transactions. */
 export const drizzle: ClientAdapter<Database> = {
   name: 'drizzle',
   advice: { passed: 'Drizzle database', instead: 'the transaction that db.transaction(async (tx) => …) passes to you' },
@@ -51,11 +53,14 @@ export const drizzle: ClientAdapter<Database> = {
     };
   },
   marksOf: ({ session }) => session?.dialect && [session.dialect],
-  // With empty options, Drizzle on Postgres.js sends an invalid `SET TRANSACTION`.
+  // Drizzle on Postgres.js sends an invalid `SET TRANSACTION` if the options are empty.
   hostOptions: (given) => (isOfKind(given, databaseKind) ? { accessMode: 'read write' } : undefined),
 };
 
-/** Drizzle names its classes in a static property, because `instanceof` fails with two copies of it. */
+/**
+ * Returns the names of an object's Drizzle class and its base classes. Drizzle keeps them in a static property, because
+ * `instanceof` fails with two copies of it.
+ */
 function kindsOf(given: object): unknown[] {
   const kinds: unknown[] = [];
   for (let each: unknown = given.constructor; typeof each === 'function'; each = Object.getPrototypeOf(each)) {
@@ -65,21 +70,25 @@ function kindsOf(given: object): unknown[] {
   return kinds;
 }
 
+/** Whether an object is an instance of a Drizzle class whose name matches `pattern`. */
 const isOfKind = (given: object, pattern: RegExp): boolean => kindsOf(given).some((kind) => pattern.test(String(kind)));
 
+/** Passes a Drizzle transaction's statements through the gate, in the way that its driver allows. */
 function watch({ session }: Database, gate: Gate, handle: object): Watch {
   const driver = session?.client;
   if (isPgClient(driver)) return watchPg(driver, gate);
-  if (!isPostgresJsTransaction(driver)) return { isComplete: false, handle: watchedMethods(handle, gate) };
-  session!.client = watchedPostgresJs(driver, gate);
+  if (!session || !isPostgresJsTransaction(driver)) return { isComplete: false, handle: watchedMethods(handle, gate) };
+  session.client = watchedPostgresJs(driver, gate);
   return { isComplete: false };
 }
 
+/** Copies a Drizzle database for late work. The copy waits for the commit before each statement or transaction. */
 function waitingCopy(given: Database, late: LateWork): object {
   // The methods of `withReplicas` ignore `this`.
   const root = given.$primary ?? given;
-  const session = Object.create(root.session!) as Session;
-  session.transaction = (...parts) => late.wait().then(() => root.session!.transaction(...parts));
+  const rootSession = root.session!;
+  const session = Object.create(rootSession) as Session;
+  session.transaction = (...args) => late.wait().then(() => rootSession.transaction(...args));
   replaceMethod(session, 'prepareQuery', (prepare, parts) => {
     const query: object = prepare(...parts);
     delayMethod(query, 'execute', waitForStatement(parts[0].sql, late));

@@ -3,9 +3,10 @@ import { propertyOf } from '../process/thrown';
 import type { ErrorSigns } from './adapter';
 import { adapters } from './registry';
 
+/** Collects the signs by which the adapters recognize one kind of client error. */
 const signsOf = (kind: 'ended' | 'poolTimeout'): ErrorSigns[] => adapters.flatMap(({ errors }) => errors?.[kind] ?? []);
 
-/** Whether its name or message matches. */
+/** Whether an error's name or message matches the signs. */
 function reads(error: unknown, signs: ErrorSigns): boolean {
   return (['name', 'message'] as const).some((part) => {
     const text = propertyOf(error, part);
@@ -15,7 +16,8 @@ function reads(error: unknown, signs: ErrorSigns): boolean {
 
 /** Whether a client has refused a statement because the transaction has ended. */
 export function saysEnded(error: unknown): boolean {
-  const [code, cause] = [propertyOf(error, 'code'), propertyOf(error, 'cause')];
+  const code = propertyOf(error, 'code');
+  const cause = propertyOf(error, 'cause');
   // Some clients wrap the module's own refusal.
   if (cause instanceof TransactionRequiredError) return true;
   // Errors of PostgreSQL have an SQLSTATE, and their text doesn't count.

@@ -5,11 +5,11 @@ import { rowsOf } from './reshaped-results';
 import { delayMethod, type LateWork } from './waiting';
 import { type Gate, replaceMethod, type Watch } from './watch';
 
-/** A root client, or a transaction. */
+/** The members of a Knex instance or transaction that the adapter uses. */
 interface Knex {
   readonly isTransaction?: boolean;
   readonly transaction: unknown;
-  /** Only a transaction has it. */
+  /** Whether the transaction has ended. A root client doesn't have this method. */
   isCompleted(): boolean;
   /** The `client` of the result is private. Nothing else turns `postProcessResponse` off for one statement. */
   raw(sql: string, bindings: unknown[]): PromiseLike<unknown> & { client: object };
@@ -18,16 +18,18 @@ interface Knex {
   /** Typed, but not documented. It is the only way to the connection, and its `query` sees each statement. */
   readonly client: {
     readonly config: object;
-    /** That of a transaction always returns the same connection. */
+    /** Takes a connection. The client of a transaction always returns the same one. */
     acquireConnection(): Promise<Connection>;
   };
 }
 
+/** A `pg` connection that belongs to Knex's pool. */
 interface Connection extends PoolClient {
   /** Private. Knex doesn't use the pool of `pg`, so only this shows that another transaction has the connection now. */
   readonly __knexTxId?: string;
 }
 
+/** The adapter that lets the module use Knex's transactions. */
 export const knex: ClientAdapter<Knex> = {
   name: 'knex',
   advice: { passed: 'Knex instance', instead: 'the transaction that knex.transaction(async (tx) => …) passes to you' },
@@ -55,9 +57,11 @@ export const knex: ClientAdapter<Knex> = {
   resolvesEarly: (given) => has(given, 'isCompleted'),
 };
 
+/** Passes the statements on the connection of a Knex transaction through the gate. */
 const watch = (connection: Connection, gate: Gate): Watch =>
   watchPg(connection, gate, () => Reflect.get(connection, 'release') ?? connection['__knexTxId']);
 
+/** Runs a statement with `$1` parameters in a Knex transaction, and returns its unprocessed rows. */
 async function query<Row>(tx: Knex, text: string, values: readonly unknown[]): Promise<Row[]> {
   // Knex writes parameters as `?`, and escapes a question mark with a backslash, also in literals.
   const bindings: unknown[] = [];
@@ -72,6 +76,7 @@ async function query<Row>(tx: Knex, text: string, values: readonly unknown[]): P
   return rowsOf(await raw);
 }
 
+/** Copies a Knex instance for late work. The copy waits for the commit before it takes a connection. */
 function waitingCopy(root: Knex, { wait, refuseControl }: LateWork): object {
   const copy = root.withUserParams(root.userParams);
   delayMethod(copy.client, 'acquireConnection', wait);

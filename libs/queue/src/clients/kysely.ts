@@ -2,7 +2,7 @@ import { type ClientAdapter, has } from './adapter';
 import type { LateWork } from './waiting';
 import { type Call, type Gate, replaceMethod, sendOnConnection, type Watch } from './watch';
 
-/** A root client, or a transaction. */
+/** The members of a Kysely instance or transaction that the adapter uses. */
 interface Kysely {
   readonly isTransaction: boolean;
   executeQuery(compiled: object): Promise<{ readonly rows: any[] }>;
@@ -12,14 +12,16 @@ interface Kysely {
   getExecutor(): Executor;
 }
 
+/** Kysely's internal query executor, which provides the connection and applies the plugins. */
 interface Executor {
-  /** The same object for a root client and its transactions. */
+  /** The dialect's adapter, which is the same object for a root client and its transactions. */
   readonly adapter: object;
   provideConnection: Call;
   withConnectionProvider(provider: object): Executor;
   withPlugin: (plugin: object) => Executor;
 }
 
+/** The adapter that lets the module use Kysely's transactions. */
 export const kysely: ClientAdapter<Kysely> = {
   name: 'kysely',
   advice: {
@@ -52,9 +54,13 @@ export const kysely: ClientAdapter<Kysely> = {
   },
 };
 
+/** Returns the object that a Kysely instance shares with all of its transactions. */
 const originOf = (given: Partial<Kysely>): object | undefined => given.getExecutor?.().adapter;
 
-/** The executor of a transaction runs one statement at a time, so none can be held for another. */
+/**
+ * Passes a Kysely transaction's statements through the gate. Its executor runs one statement at a time, so none can be
+ * held for another.
+ */
 async function watch(executor: Executor, gate: Gate): Promise<Watch> {
   const takeTurn = (): Promise<object> => executor.provideConnection(async (provided: object) => provided);
   const connection = await takeTurn();
@@ -71,6 +77,7 @@ async function watch(executor: Executor, gate: Gate): Promise<Watch> {
   return { isComplete: true, queued: takeTurn, stop };
 }
 
+/** Copies a Kysely instance for late work. The copy waits for the commit before it takes a connection. */
 function waitingCopy(root: Kysely, { wait, refuseControl }: LateWork): object {
   const executor = root.getExecutor();
   const provider = {

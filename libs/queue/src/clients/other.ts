@@ -2,11 +2,12 @@ import { type ClientAdapter, has } from './adapter';
 import { rowsOf } from './reshaped-results';
 import { type Call, type Gate, nesting, onCall, proxyOf, withInner } from './watch';
 
-/** What the manual asks of a client without an adapter. */
+/** The method that the manual requires of a database client without an adapter. */
 interface Queryable {
   query(text: string, values: readonly unknown[]): Promise<unknown>;
 }
 
+/** The fallback adapter, which accepts any object with `query(text, values)` as a transaction. */
 export const other: ClientAdapter<Queryable> = {
   name: 'other',
   advice: {
@@ -27,7 +28,7 @@ export const other: ClientAdapter<Queryable> = {
   },
 };
 
-/** For a client that we know nothing about, each call of a method counts as a statement. */
+/** Wraps an unknown client's transaction in a proxy that reports each method call to the gate as a statement. */
 export const watchedMethods = (tx: object, gate: Gate): object =>
   proxyOf(tx, (value: Call, name) =>
     onCall(value, (given) => {

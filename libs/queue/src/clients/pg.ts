@@ -5,14 +5,15 @@ import { type ClientAdapter, has } from './adapter';
 import { type Gate, replaceMethod, sendOnConnection, type Watch } from './watch';
 
 /**
- * `database/` reads two private members as well: `connection` in `pg-replies.ts`, and `processID` in
- * `host-connection.ts`.
+ * The members of a `pg` client or pool that the adapter uses. `database/` reads two private members as well:
+ * `connection` in `pg-replies.ts`, and `processID` in `host-connection.ts`.
  */
 interface PgClient extends PoolClient {
-  /** Only a pool has it. */
+  /** The number of connections, which only a pool has. */
   readonly totalCount?: number;
 }
 
+/** The adapter that lets the module use transactions on a `pg` client. */
 export const pg: ClientAdapter<PgClient> = {
   name: 'pg',
   advice: {
@@ -37,7 +38,11 @@ export const pg: ClientAdapter<PgClient> = {
 
 export const isPgClient = (given: unknown): given is PoolClient => has(Object(given) as PoolClient, 'escapeLiteral');
 
-/** @param name prepares the statement, if the connection allows it */
+/**
+ * Runs a statement on a `pg` client with the module's type parsers, and returns its rows.
+ *
+ * @param name prepares the statement, if the connection allows it
+ */
 export async function queryPg<Row extends object>(
   client: PoolClient,
   text: string,
@@ -49,7 +54,10 @@ export async function queryPg<Row extends object>(
   return (await client.query<Row & Record<string, unknown>>(query, [...values])).rows;
 }
 
-/** A cursor of `pg-cursor` ignores `close` until it is sent, and would then block its connection. */
+/**
+ * Delays a cursor's `close` until the cursor has been sent. `pg-cursor` ignores an earlier `close`, and would then
+ * block its connection.
+ */
 function closeAfter(sent: Promise<unknown>, cursor: { close?: unknown } | undefined): void {
   if (typeof cursor?.close !== 'function') return;
   const restore = replaceMethod(cursor, 'close', (close, given) => sent.then(() => close(...given)));
@@ -59,8 +67,8 @@ function closeAfter(sent: Promise<unknown>, cursor: { close?: unknown } | undefi
 /**
  * Watches a connection of `pg`, whose `query` takes a callback, returns a promise, or starts a cursor or stream.
  *
- * @param checkoutOf returns a value that changes each time that the pool hands the connection out. That of `pg` sets a
- *   new `release`
+ * @param checkoutOf returns a value that changes each time that the pool hands the connection out. The pool of `pg`
+ *   sets a new `release`
  */
 export function watchPg(client: object, gate: Gate, checkoutOf = (): unknown => Reflect.get(client, 'release')): Watch {
   const checkout = checkoutOf();
@@ -79,13 +87,15 @@ export function watchPg(client: object, gate: Gate, checkoutOf = (): unknown => 
       return first;
     }
     const text = String(first.text ?? first);
-    const at = given.findIndex((each) => typeof each === 'function');
-    if (at < 0) return sendOnConnection(gate, stop, () => query(...given), text);
+    const callbackIndex = given.findIndex((arg) => typeof arg === 'function');
+    if (callbackIndex < 0) return sendOnConnection(gate, stop, () => query(...given), text);
     const run = (): Promise<unknown> =>
       new Promise((resolve, reject) => {
-        query(...given.with(at, (error: unknown, result: unknown) => (error ? reject(error) : resolve(result))));
+        const settle = (error: unknown, result: unknown): void => (error ? reject(error) : resolve(result));
+        query(...given.with(callbackIndex, settle));
       });
-    return void sendOnConnection(gate, stop, run, text).then((result) => given[at](null, result), given[at]);
+    const sending = sendOnConnection(gate, stop, run, text);
+    return void sending.then((result) => given[callbackIndex](null, result), given[callbackIndex]);
   });
   return { isComplete: true, canHold: true, stop };
 }

@@ -1,17 +1,20 @@
 import { type ClientAdapter, has } from './adapter';
 import { type Call, type Gate, nesting, onCall, proxyOf, replaceMethod, withInner } from './watch';
 
-/** The function `sql`, of a pool or of a transaction. */
+/** The function `sql` of Postgres.js, for a pool or for a transaction. */
 export interface Sql extends Call {
   unsafe(text: string, values: readonly unknown[]): PromiseLike<any[]>;
-  /** Only a transaction has it. */
+  /** The method that opens a savepoint, which only a transaction has. */
   readonly savepoint?: unknown;
   readonly typed?: unknown;
-  /** Each pool has its own function. */
+  /** A function that differs from pool to pool, and so identifies a transaction's pool. */
   readonly array: unknown;
 }
 
-/** All of these are private. Postgres.js has no hook that sees a statement before it is sent, or that can refuse it. */
+/**
+ * The private members of a Postgres.js query that the adapter uses. Postgres.js has no hook that sees a statement
+ * before it is sent, or that can refuse it.
+ */
 interface Query extends Promise<unknown> {
   /** Called when the query is awaited. It passes the query to `handler`, unless it is `executed`. */
   handle(): unknown;
@@ -23,6 +26,7 @@ interface Query extends Promise<unknown> {
   readonly cursorFn?: unknown;
 }
 
+/** The adapter that lets the module use transactions of Postgres.js. */
 export const postgresJs: ClientAdapter<Sql> = {
   name: 'postgres.js',
   advice: { passed: 'sql function', instead: 'the one that sql.begin(async (sql) => …) passes to you' },
@@ -54,7 +58,8 @@ export function watchedPostgresJs(sql: Sql, gate: Gate, isNested = false): objec
     const run = async (): Promise<unknown> => {
       // Postgres.js listens for errors here, and would fail the transaction even for one that our savepoint has undone.
       const listen = query.watch ? 'watch' : 'catch';
-      const restore: (() => void) | undefined = isNested ? undefined : replaceMethod(query, listen, () => restore!());
+      let restore: (() => void) | undefined;
+      if (!isNested) restore = replaceMethod(query, listen, () => restore?.());
       handler(query);
       restore?.();
       // The promise of a cursor may never settle.

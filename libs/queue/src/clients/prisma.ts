@@ -4,12 +4,12 @@ import { rowsOf } from './reshaped-results';
 import { type LateWork, type Wait, waitForStatement } from './waiting';
 import { type Call, type Gate, nesting, onCall, proxyOf, watchedHandle, withInner } from './watch';
 
-/** A root client, or a transaction. */
+/** The members of a Prisma client or transaction that the adapter uses. */
 interface PrismaClient {
   $queryRawUnsafe(text: string, ...values: readonly unknown[]): Promise<unknown>;
   $executeRawUnsafe(text: string, ...values: readonly unknown[]): Promise<number>;
   $transaction(...given: unknown[]): Promise<unknown>;
-  /** Only a root client has it. */
+  /** The method that connects, which only a root client has. */
   readonly $connect?: unknown;
   /** Private. No public member tells which client a transaction belongs to. */
   readonly _engine: unknown;
@@ -21,6 +21,7 @@ interface PrismaClient {
 
 const isPrisma = (given: Partial<PrismaClient>): boolean => has(given, '$queryRawUnsafe');
 
+/** The adapter that lets the module use Prisma's interactive transactions. */
 export const prisma: ClientAdapter<PrismaClient> = {
   name: 'prisma',
   advice: { passed: 'PrismaClient', instead: 'the client that prisma.$transaction(async (tx) => …) passes to you' },
@@ -55,7 +56,10 @@ export const prisma: ClientAdapter<PrismaClient> = {
   },
 };
 
-/** Watches a transaction, one of its models, or an operation. Prisma starts an operation when it is awaited. */
+/**
+ * Wraps a Prisma transaction, model or operation in a proxy that passes its statements through the gate. Prisma starts
+ * an operation when it is awaited.
+ */
 function watched(target: any, gate: Pick<Gate, 'send'>): object {
   const watch = (inner: object): object => watched(inner, gate);
   let started: any;
@@ -63,7 +67,8 @@ function watched(target: any, gate: Pick<Gate, 'send'>): object {
     if (typeof value === 'object' && (value?.findMany ?? value?.$queryRawUnsafe)) return watch(value);
     return onCall(value, (given) => {
       if (['then', 'catch', 'finally'].includes(name)) {
-        return (started ??= gate.send(() => target.then((result: unknown) => result)))[name](...given);
+        started ??= gate.send(() => target.then((result: unknown) => result));
+        return started[name](...given);
       }
       if (nesting.includes(name)) return value.apply(target, withInner(given, watch));
       // The methods of extensions run their operations on `this`.
@@ -74,6 +79,7 @@ function watched(target: any, gate: Pick<Gate, 'send'>): object {
   return proxy;
 }
 
+/** Copies a Prisma client for late work. The copy waits for the commit before each operation or transaction. */
 function waitingCopy(root: PrismaClient, late: LateWork): object {
   const after = (first: Wait): Pick<Gate, 'send'> => ({ send: (run) => first().then(run) });
   return new Proxy(watched(root, after(late.wait)), {

@@ -13,8 +13,8 @@ import { typeorm } from './typeorm/adapter';
 import { behindProxy, watchedHandle } from './watch';
 
 /**
- * In the order in which they are asked. Prisma comes first, because its clients are proxies. MikroORM precedes TypeORM,
- * because both have `getRepository`. `other` takes what is left.
+ * The adapters of all database clients, in the order in which they are asked. Prisma comes first, because its clients
+ * are proxies. MikroORM precedes TypeORM, because both have `getRepository`. `other` takes what is left.
  */
 export const adapters: readonly ClientAdapter[] = [
   prisma,
@@ -29,17 +29,22 @@ export const adapters: readonly ClientAdapter[] = [
   other,
 ];
 
+/** Returns a client's wording for the error that no transaction was passed. */
 const adviceOf = (client: Client): ClientAdapter['advice'] => adapters.find(({ name }) => name === client)!.advice;
 
-/** What to pass instead, as a sentence. */
+/** Returns the sentence that tells a user of this client what to pass as a transaction. */
 export const adviceFor = (client: Client): string => `Pass ${adviceOf(client).instead}.`;
 
-/** @throws TransactionRequiredError */
+/**
+ * Reports that no transaction is open, with advice for this database client.
+ *
+ * @throws TransactionRequiredError always
+ */
 export function refuse(client: Client): never {
   throw new TransactionRequiredError(`No transaction is open on this ${adviceOf(client).passed}. ${adviceFor(client)}`);
 }
 
-/** The answer of the first adapter that has one for this object. */
+/** Asks each adapter about an object, and returns the first truthy answer. */
 export function askAdapters<T>(
   handle: unknown,
   ask: (adapter: ClientAdapter, given: object) => T | undefined,
@@ -64,7 +69,7 @@ export function openTransaction(tx: TransactionHandle): OpenTransaction {
   return clientOf(tx);
 }
 
-/** {@link openTransaction} with what only the rules need. */
+/** Recognizes a transaction like {@link openTransaction}, but also returns the abilities that `transaction/` needs. */
 export function clientOf(tx: TransactionHandle): ClientTransaction {
   if (tx === null || (typeof tx !== 'object' && typeof tx !== 'function')) return refuse('other');
   const given = (Reflect.get(tx, behindProxy) ?? tx) as object;
@@ -74,8 +79,8 @@ export function clientOf(tx: TransactionHandle): ClientTransaction {
 }
 
 /**
- * The `connection` of a transaction whose client has several handles for it. This works after its end too, and never
- * throws.
+ * Returns the `connection` of a transaction whose client has several handles for it. This works after its end too, and
+ * never throws.
  */
 export const connectionBehind = (tx: unknown): object | undefined =>
   askAdapters(tx, (adapter, given) => adapter.connectionBehind?.(given));

@@ -3,7 +3,11 @@ import { TransactionRequiredError } from '../errors';
 // Applications can make their clients rename columns, convert values and wrap results. Statements in their transactions
 // therefore return one row of text, which is read here.
 
-/** @throws TransactionRequiredError */
+/**
+ * Reports that the application's database client has changed a result so that it can't be read.
+ *
+ * @throws TransactionRequiredError always
+ */
 export function refuseResult(found: string): never {
   throw new TransactionRequiredError(
     `The database client of this transaction changes results, and returned ${found}. Roll the transaction back. Let raw queries pass ` +
@@ -11,7 +15,11 @@ export function refuseResult(found: string): never {
   );
 }
 
-/** @throws TransactionRequiredError */
+/**
+ * Returns the rows of a client's result, which is either a list or an object with `rows`.
+ *
+ * @throws TransactionRequiredError for any other result
+ */
 export function rowsOf<Row>(result: unknown): Row[] {
   const rows: unknown = Array.isArray(result) ? result : (Object(result) as { rows?: unknown }).rows;
   return Array.isArray(rows) ? (rows as Row[]) : refuseResult('neither a list of rows nor { rows }');
@@ -35,6 +43,7 @@ export function textColumns(rows: readonly unknown[], names: readonly string[]):
   return refuseResult(`a row without the columns ${names.join(', ')}`);
 }
 
+/** Converts a column's value back to text, if the client has parsed it as an integer or as bytes. */
 function textOf([name, value]: readonly [string, unknown]): string | null {
   if (value === null || value === undefined) return null;
   if (typeof value === 'string') return value;
@@ -43,7 +52,11 @@ function textOf([name, value]: readonly [string, unknown]): string | null {
   return refuseResult(`no text for the text column ${name}`);
 }
 
-/** @throws TransactionRequiredError */
+/**
+ * Parses the rows that a statement has returned as one JSON text.
+ *
+ * @throws TransactionRequiredError if the client has changed the text
+ */
 export function rowsInJson<Row>(text: string): Row[] {
   try {
     return JSON.parse(text) as Row[];

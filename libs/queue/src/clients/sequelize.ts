@@ -3,26 +3,30 @@ import { propertyOf } from '../process/thrown';
 import { type ClientAdapter, has } from './adapter';
 import { watchPg } from './pg';
 
+/** The members of a Sequelize transaction or instance that the adapter uses. */
 interface Transaction {
   readonly afterCommit: unknown;
-  /** Only the root client has it. */
+  /** A method that only the root client has. */
   readonly authenticate?: unknown;
   /** Private. Only the root client runs statements, and the caller passes nothing but the transaction. */
   readonly sequelize: { query(text: string, options: object): Promise<any[]> };
   /** Private. No public member shows the statements of a transaction. */
   readonly connection?: PoolClient;
-  /** The same in version 7. */
+  /** Returns the transaction's connection in version 7. */
   getConnection(): PoolClient;
   /** Private. No public member tells whether the application has called `rollback`. */
   readonly finished?: string;
 }
 
+/** Whether an object is a Sequelize transaction. */
 const isTransaction = (given: Partial<Transaction>): boolean => has(given, 'afterCommit') && Boolean(given.sequelize);
+/** Returns the `pg` connection of a Sequelize transaction, in version 6 or 7. */
 const connectionOf = (tx: Transaction): PoolClient => tx.connection ?? tx.getConnection();
 
-/** The application's option `query` may have other defaults. */
+/** The options that make Sequelize return plain rows and log nothing, whichever defaults the application has set. */
 const plainRows = { type: 'SELECT', logging: false, raw: true, plain: false, nest: false };
 
+/** The adapter that lets the module use Sequelize's transactions. */
 export const sequelize: ClientAdapter<Transaction> = {
   name: 'sequelize',
   advice: {

@@ -7,7 +7,8 @@ import { hasLatestOnlyKey } from '../delivery/handler-rows';
 /**
  * Serializes a value for a jsonb column; see {@link strictJson}.
  *
- * @param limit maximum size in bytes of compact JSON
+ * @param limit the maximum size, in bytes of compact JSON
+ * @param subject what an error message begins with, such as `Event`
  * @throws InvalidDraftError with the path of the invalid part
  */
 export function jsonText(
@@ -25,17 +26,19 @@ export function jsonText(
   return strictJson(value, path, { limit, refuse, tooLarge, mayLeaveOut, isJsonb: true });
 }
 
-/** In bytes of JSON. */
+/** The maximum size of the payload of an event or delivery, in bytes of JSON. */
 export const payloadLimit = 256 * 1_024;
+/** The maximum size of a delivery's recipient, in bytes of JSON. */
 export const recipientLimit = 2 * 1_024;
-/** In characters. */
+/** The maximum length of a delivery's destination, in characters. */
 export const destinationLimit = 500;
+/** The maximum length of a delivery's lane, and of its tenant, in characters. */
 export const laneLimit = 255;
 
 /** A checked event, ready to be inserted. */
 export interface CheckedEvent {
   readonly type: string;
-  /** Null if it has none. The table then stores `{}`, and notes the difference. */
+  /** The payload as JSON, or null if the event has none. The table then stores `{}`, and notes the difference. */
   readonly payload: string | null;
   readonly actor: string | null;
   readonly subject?: string | undefined;
@@ -43,16 +46,16 @@ export interface CheckedEvent {
 
 /** A checked draft, ready to be inserted. JSON values are already serialized. */
 export interface CheckedDraft {
-  /** Null if the caller didn't set one. */
+  /** The delivery id that the caller chose, or null. */
   readonly id: string | null;
   readonly channel: string;
   readonly destination: string;
   readonly recipient: string | null;
   readonly payload: string;
   readonly orderingKey: string | null;
-  /** Empty without a lane. */
+  /** The delivery's lane, or an empty string. */
   readonly lane: string;
-  /** If it is empty, the table stores the lane. */
+  /** The delivery's tenant. If it is empty, the table stores the lane instead. */
   readonly tenant: string;
   readonly notBefore: Date | null;
   readonly deadline: Date | null;
@@ -61,7 +64,11 @@ export interface CheckedDraft {
   readonly subject: string | undefined;
 }
 
-/** @throws InvalidDraftError, before any SQL */
+/**
+ * Validates an event and serializes its payload, before any SQL runs.
+ *
+ * @throws InvalidDraftError
+ */
 export function checkEvent(event: DeliveryEvent): CheckedEvent {
   const subject = 'Event';
   const given = requireObject(event, 'event', subject);
@@ -74,6 +81,7 @@ export function checkEvent(event: DeliveryEvent): CheckedEvent {
   };
 }
 
+/** The properties that a delivery draft may have. */
 const draftKeys = [
   'id',
   'destination',
@@ -101,8 +109,10 @@ export function checkDraftList(channel: string, drafts: unknown): readonly Deliv
 }
 
 /**
- * @param subject begins the messages of errors
- * @throws InvalidDraftError, before any SQL
+ * Validates a channel's draft of a delivery and serializes its JSON values, before any SQL runs.
+ *
+ * @param subject what an error message begins with
+ * @throws InvalidDraftError
  */
 export function checkDraft(
   channel: string,
@@ -150,9 +160,11 @@ export function checkDraft(
   };
 }
 
+/** Returns `value` if it is an object other than an array, and throws an InvalidDraftError otherwise. */
 function requireObject(value: unknown, path: string, subject: string): Record<string, unknown> {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>;
-  const found = Array.isArray(value) ? 'a list' : value === null ? 'null' : typeof value;
+  const typeName = value === null ? 'null' : typeof value;
+  const found = Array.isArray(value) ? 'a list' : typeName;
   throw new InvalidDraftError(path, `must be an object; got ${found}`, subject);
 }
 
@@ -162,10 +174,12 @@ function refuseUnknownKeys(given: object, known: readonly string[], path: string
   throw new InvalidDraftError(`${path}.${unknown.slice(0, 100)}`, `is unknown; known are ${known.join(', ')}`, subject);
 }
 
+/** Validates a text field of an event or draft like {@link requiredText}, but returns null if it is missing. */
 function optionalText(value: unknown, path: string, limit: number, subject: string): string | null {
   return value === undefined || value === null ? null : requiredText(value, path, limit, subject);
 }
 
+/** Validates a text field of an event or draft: it must have 1 to `limit` characters that PostgreSQL can store. */
 function requiredText(value: unknown, path: string, limit: number, subject: string): string {
   const refuse = (at: string, rule: string): never => {
     throw new InvalidDraftError(at, rule, subject);
@@ -177,7 +191,10 @@ function requiredText(value: unknown, path: string, limit: number, subject: stri
   return storableText(value, path, refuse);
 }
 
-/** It only serves operators, so neither its length nor an empty text fails the caller's transaction. */
+/**
+ * Validates the `subject` of an event or draft, and converts a number to text. Only operators use the subject, so
+ * neither its length nor an empty text fails the caller's transaction.
+ */
 function optionalSubject(value: unknown, path: string, subject: string): string | undefined {
   if (value === undefined || value === null || value === '') return undefined;
   if (typeof value === 'string') return requiredText(value, path, Infinity, subject);
@@ -186,6 +203,7 @@ function optionalSubject(value: unknown, path: string, subject: string): string 
   throw new InvalidDraftError(path, `must be text or a number; got ${found}`, subject);
 }
 
+/** Validates the delivery id that a draft may set, which must be a UUID of version 7 in lower case. */
 function optionalId(value: unknown, subject: string): string | null {
   if (value === undefined || value === null) return null;
   const valid = typeof value === 'string' && validate(value) && version(value) === 7 && value === value.toLowerCase();
@@ -197,6 +215,7 @@ function optionalId(value: unknown, subject: string): string | null {
   );
 }
 
+/** Validates an optional date of a draft, and returns a copy of it. */
 function optionalDate(value: unknown, path: string, subject: string): Date | null {
   if (value === undefined || value === null) return null;
   // PostgreSQL can't parse the ISO format that JavaScript uses for years outside 0 to 9999.

@@ -7,6 +7,7 @@ import { takeOrdinals } from '../order/ordinals.sql';
 import { Queue } from '../queue';
 import type { Names } from '../story/names';
 import type { StoryCall } from '../story/story.sql';
+import { hasOne } from './has-one';
 import {
   dedupedRows,
   dedupeHolders,
@@ -29,7 +30,7 @@ import {
 
 /** The result of recording one draft. */
 export interface RecordedDelivery {
-  /** Id of the new delivery, or of the existing one with the same dedupe key. */
+  /** The id of the new delivery, or of the existing one with the same dedupe key. */
   readonly id: string;
   readonly channel: string;
   /**
@@ -40,18 +41,19 @@ export interface RecordedDelivery {
   readonly state: 'inserted' | 'duplicate' | 'deferred';
 }
 
+/** A delivery that is being recorded: its row, the names by which operators find it, and the caller's result. */
 export interface NewDelivery extends DeliveryRow {
-  /** Assigned just before the insert. */
+  /** The delivery's position within its ordering key. It is assigned just before the insert. */
   ordinal: string | null;
   readonly names: Names;
-  /** The result that was returned to the caller; updated in place. */
+  /** The result that the caller gets. It is updated in place when the delivery is inserted. */
   readonly recorded: { -readonly [K in keyof RecordedDelivery]: RecordedDelivery[K] };
 }
 
 /**
- * A try is repeated if the conflicting delivery was deleted before its id could be read. Only a concurrent clean-up of
- * the same keys can make that happen repeatedly. The repeated insert locks its key out of order, so a deadlock (40P01)
- * is possible in this case.
+ * How often the insert of a delivery with a dedupe key is tried. It is repeated if the conflicting delivery was deleted
+ * before its id could be read. Only a concurrent clean-up of the same keys can make that happen repeatedly. The
+ * repeated insert locks its key out of order, so a deadlock (40P01) is possible in this case.
  */
 const dedupeTries = 20;
 
@@ -59,13 +61,21 @@ const dedupeTries = 20;
 @Injectable()
 export class DeliveryInserter {
   private readonly takeOrdinals: GuardedStatement;
+  /** The statements that insert events and deliveries, by the function that stores their story (`plain`: none). */
   private readonly inserts: Record<StoryCall['of'] | 'plain', Inserts>;
+  /** The variants of {@link inserts} that also enter the caller's transaction, which saves a round trip. */
   private readonly shortcuts: typeof this.inserts;
+  /** The statement that assigns ordinals to the held-back deliveries of a batch, and inserts them. */
   private readonly insertOrdered: GuardedStatement;
+  /** The statement that inserts the deliveries whose dedupe key is unused. */
   private readonly insertDeduped: GuardedStatement;
+  /** The statement that finds the existing deliveries with the same dedupe keys. */
   private readonly dedupeHolders: GuardedStatement;
+  /** The statement that finds the events that no savepoint's rollback has removed. */
   private readonly survivingEvents: GuardedStatement;
+  /** The statement that tells clean-up that an event lists a delivery that turned out to be a duplicate. */
   private readonly neverInserted: GuardedStatement;
+  /** The statement that deletes the deliveries that a call inserted before it failed. */
   private readonly takeBackInserted: GuardedStatement;
 
   constructor({ schema }: Queue) {
@@ -117,9 +127,10 @@ export class DeliveryInserter {
   }
 
   /**
-   * {@link takeKeys} and {@link insertPlain} in one statement, for deliveries with a key whose events have been written.
+   * Does the work of {@link takeKeys} and {@link insertPlain} in one statement, for deliveries that have an ordering key
+   * and whose events have been written.
    *
-   * @returns false if it wrote nothing, because one has a dedupe key or an event was rolled back
+   * @returns false if it wrote nothing, because a delivery has a dedupe key or an event was rolled back
    */
   async tryInsertOrdered(tx: CallerTransaction, eventIds: string[], deliveries: NewDelivery[]): Promise<boolean> {
     if (deliveries.some(({ draft }) => draft.dedupeKey !== null)) return false;
@@ -131,7 +142,7 @@ export class DeliveryInserter {
     return true;
   }
 
-  /** Like {@link insertPlain}, as the first statement of a call. */
+  /** Builds the statement that enters the caller's transaction and writes what {@link insertPlain} would write. */
   shortcut(events: NewEvent[], deliveries: NewDelivery[], story: StoryCall | undefined): Shortcut {
     const { statement, values } = insertOf(this.shortcuts, null, events, deliveries, story);
     return { statement, values: values.slice(1) };
@@ -156,6 +167,7 @@ export class DeliveryInserter {
     }
   }
 
+  /** Returns those of `eventIds` that still exist, because no savepoint's rollback has removed them. */
   async surviving(tx: CallerTransaction, eventIds: string[]): Promise<Set<string>> {
     const rows = await tx.query<{ id: string }>(this.survivingEvents, [tx.token, arrayOf(eventIds)]);
     return new Set(rows.map((row) => row.id));
@@ -177,6 +189,7 @@ export class DeliveryInserter {
     await tx.query(this.neverInserted, [tx.token, arrayOf(eventIds)]);
   }
 
+  /** Tries once to insert deliveries with a dedupe key, and returns those that must be tried again. */
   private async tryInsertOnce(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<NewDelivery[]> {
     const inserted = await tx.query<{ id: string }>(this.insertDeduped, dedupedRows(tx.token, deliveries));
     const ids = new Set(inserted.map((row) => row.id));
@@ -185,7 +198,11 @@ export class DeliveryInserter {
     return refused.length > 0 ? this.findHolders(tx, refused) : [];
   }
 
-  /** @returns the deliveries whose key is free again */
+  /**
+   * Marks deliveries whose dedupe key was taken as duplicates of the existing ones.
+   *
+   * @returns the deliveries whose key is free again
+   */
   private async findHolders(tx: CallerTransaction, refused: NewDelivery[]): Promise<NewDelivery[]> {
     const holders = await tx.query<{ draft_id: string; id: string; same: boolean }>(
       this.dedupeHolders,
@@ -203,7 +220,7 @@ export class DeliveryInserter {
 }
 
 /**
- * Deliveries of a key get rising ordinals in the order in which they were recorded.
+ * Assigns rising ordinals to the deliveries of each ordering key, in the order in which they were recorded.
  *
  * @param take runs {@link takeOrdinals}
  */
@@ -217,42 +234,52 @@ export async function giveOrdinals(
   }
 }
 
-function byKey(ordered: readonly NewDelivery[]): Map<string, NewDelivery[]> {
-  const keys = new Map<string, NewDelivery[]>();
+/** The deliveries that share one channel and ordering key. */
+type KeyGroup = [NewDelivery, ...NewDelivery[]];
+
+/** Groups deliveries by channel and ordering key. The keys of the map are those two as a JSON array. */
+function byKey(ordered: readonly NewDelivery[]): Map<string, KeyGroup> {
+  const groups = new Map<string, KeyGroup>();
   for (const delivery of ordered) {
-    const name = JSON.stringify([delivery.draft.channel, delivery.draft.orderingKey]);
-    if (!keys.has(name)) keys.set(name, []);
-    keys.get(name)!.push(delivery);
+    const key = JSON.stringify([delivery.draft.channel, delivery.draft.orderingKey]);
+    const group = groups.get(key);
+    if (group) group.push(delivery);
+    else groups.set(key, [delivery]);
   }
-  return keys;
+  return groups;
 }
 
-/** The parameter of {@link takeOrdinals}. */
-function wantedOf(keys: ReadonlyMap<string, readonly NewDelivery[]>): string {
-  const wanted = [...keys.values()].map((ofKey) => {
-    const { channel, orderingKey } = ofKey[0]!.draft;
-    return { channel, ordering_key: orderingKey, count: ofKey.length };
+/** Builds the JSON parameter of {@link takeOrdinals}, which says how many ordinals each ordering key needs. */
+function wantedOf(groups: ReadonlyMap<string, KeyGroup>): string {
+  const requests = [...groups.values()].map((group) => {
+    const { channel, orderingKey } = group[0].draft;
+    return { channel, ordering_key: orderingKey, count: group.length };
   });
-  return JSON.stringify(wanted);
+  return JSON.stringify(requests);
 }
 
-function countUpTo(last: bigint, ofKey: readonly NewDelivery[]): void {
-  ofKey.forEach((delivery, index) => (delivery.ordinal = String(last - BigInt(ofKey.length - 1 - index))));
+/** Gives the deliveries of one ordering key consecutive ordinals that end with `last`. */
+function countUpTo(last: bigint, group: readonly NewDelivery[]): void {
+  group.forEach((delivery, index) => {
+    delivery.ordinal = String(last - BigInt(group.length - 1 - index));
+  });
 }
 
+/** Chooses the statement that inserts these events and deliveries, and builds its parameters. */
 function insertOf(
   statements: Record<StoryCall['of'] | 'plain', Inserts>,
   token: string | null,
-  events: NewEvent[],
-  deliveries: NewDelivery[],
+  events: readonly NewEvent[],
+  deliveries: readonly NewDelivery[],
   story: StoryCall | undefined,
 ): Shortcut {
-  const isOne = events.length === 1 && deliveries.length === 1 && events[0]!.deliveryIds.length === 1;
+  const isOne = hasOne(events) && hasOne(deliveries) && events[0].deliveryIds.length === 1;
   const { one, many } = statements[story?.of ?? 'plain'];
-  const values = isOne ? oneRow(token, events[0]!, deliveries[0]!) : manyRows(token, events, deliveries);
+  const values = isOne ? oneRow(token, events[0], deliveries[0]) : manyRows(token, events, deliveries);
   return { statement: isOne ? one : many, values: story ? [...values, ...story.values] : values };
 }
 
+/** A row of {@link takeOrdinals}: the highest ordinal that it has reserved for one ordering key. */
 interface OrdinalRow {
   readonly channel: string;
   readonly ordering_key: string;

@@ -35,7 +35,7 @@ import { currentCause } from '../story/cause';
 import { storyCall } from '../story/story.sql';
 import type { ChannelHandler } from '../channel/channel.decorator';
 
-/** The event that `enqueue` records, since its caller has none. */
+/** Creates the event that `enqueue` records, since its caller has none. */
 const enqueued = (channel: string): Omit<NewEvent, 'deliveryIds'> => ({
   id: uuidv7(),
   type: 'delivery_enqueued',
@@ -43,7 +43,7 @@ const enqueued = (channel: string): Omit<NewEvent, 'deliveryIds'> => ({
   actor: null,
 });
 
-/** Deliveries with a `notBefore` don't wake workers. */
+/** Lists the work for which the commit should wake workers. Duplicates and deliveries with a `notBefore` wake none. */
 const dueAtOnce = (deliveries: readonly NewDelivery[], channels: ChannelRegistry): DueWork[] =>
   deliveries
     .filter(({ draft, recorded }) => draft.notBefore === null && recorded.state !== 'duplicate')
@@ -60,20 +60,25 @@ const dueAtOnce = (deliveries: readonly NewDelivery[], channels: ChannelRegistry
       };
     });
 
+/** Whether a delivery has an ordering key or a dedupe key, so that its insert takes a lock. */
 const isKeyed = ({ draft }: NewDelivery): boolean => draft.orderingKey !== null || draft.dedupeKey !== null;
 
 /** Adds to each event the ids of its deliveries, which clean-up needs. */
 function withDeliveryIds(events: Omit<NewEvent, 'deliveryIds'>[], deliveries: NewDelivery[]): NewEvent[] {
-  const caused = new Map(events.map(({ id }) => [id, [] as string[]]));
-  for (const { id, eventId } of deliveries) caused.get(eventId)!.push(id);
-  return events.map(({ id, type, payload, actor }) => ({ id, type, payload, actor, deliveryIds: caused.get(id)! }));
+  const eventsById = new Map<string, NewEvent & { deliveryIds: string[] }>();
+  for (const { id, type, payload, actor } of events) eventsById.set(id, { id, type, payload, actor, deliveryIds: [] });
+  for (const { id, eventId } of deliveries) eventsById.get(eventId)!.deliveryIds.push(id);
+  return [...eventsById.values()];
 }
+
+/** Returns all results if the caller passed a list, and the only result otherwise. */
+const oneOrMany = <T>(input: unknown, results: T[]): T | T[] => (Array.isArray(input) ? results : results[0]!);
 
 /** What `record` wrote for one event. */
 export interface RecordedEvent {
   readonly eventId: string;
   readonly deliveries: readonly RecordedDelivery[];
-  /** Number of further deliveries that queries (`draftsFrom`) produced. They are not listed. */
+  /** The number of further deliveries that queries (`draftsFrom`) produced. They are not listed. */
   readonly queried: number;
 }
 
@@ -85,7 +90,7 @@ export interface RecordedEvent {
  */
 @Injectable()
 export class DeliveryRecorder {
-  /** Deliveries that open `recorder.transaction`s insert just before their commit, by connection. */
+  /** The deliveries that each connection's open batch or `recorder.transaction` will insert at its end. */
   private readonly deferred = new WeakMap<object, NewDelivery[]>();
   private readonly withoutTransaction = new WithoutTransaction();
 
@@ -131,15 +136,15 @@ export class DeliveryRecorder {
     ): Promise<RecordedEvent | RecordedEvent[]> => {
       const all = wanted ?? (await (early ?? fanOutIn(joined.handle)).finish());
       const recorded = await this.recordIn(joined, all, answer, offer);
-      return Array.isArray(given) ? recorded : recorded[0]!;
+      return oneOrMany(given, recorded);
     };
     return this.transactions.join(tx, work, wanted && this.shortcutFor(wanted, offer));
   }
 
   /**
-   * Like {@link record}, in the surrounding transaction: that of {@link transaction}, of a transactional handler or of
-   * `@Transactional()`. Without one, the event commits by itself. It doesn't see a transaction that you opened with
-   * your database client.
+   * Records events like {@link record}, but in the surrounding transaction: that of {@link transaction}, of a
+   * transactional handler or of `@Transactional()`. Without one, the event commits by itself. It doesn't see a
+   * transaction that you opened with your database client.
    *
    * @throws the same errors as {@link record}
    */
@@ -154,9 +159,10 @@ export class DeliveryRecorder {
       (tx) => this.record(tx, events),
       () => this.outside(() => this.recordAlone(events)),
     );
-    return MaybeFloating.of(recorded.then((all) => (Array.isArray(given) ? all : all[0]!)));
+    return MaybeFloating.of(recorded.then((results) => oneOrMany(given, results)));
   }
 
+  /** Records events outside any transaction: with a single statement if possible, and otherwise in a new transaction. */
   private async recordAlone(events: readonly DeliveryEvent[]): Promise<RecordedEvent[]> {
     if (events.length === 0) return [];
     const fanOutIn = (tx: TransactionHandle): Promise<Wanted> =>
@@ -175,8 +181,8 @@ export class DeliveryRecorder {
   }
 
   /**
-   * Calls `work` without a surrounding transaction, also after a rollback. That holds for all that it starts, such as
-   * timers, and includes the transactions of `@Transactional()`. The rest of the async context stays.
+   * Calls `work` without a surrounding transaction, even after a rollback. This also applies to everything that `work`
+   * starts, such as timers, and to the transactions of `@Transactional()`. The rest of the async context is kept.
    *
    * @example
    *   await recorder.outside(() => this.audit.log(entry));
@@ -192,7 +198,7 @@ export class DeliveryRecorder {
     return this.surrounding.outside(work);
   }
 
-  /** The statement that enters the transaction and writes everything, unless keys have to be locked first. */
+  /** Builds the statement that enters the transaction and writes everything, unless keys have to be locked first. */
   private shortcutFor(
     { events, deliveries: byEvent, queries }: Wanted,
     offer: LeaseOffer | undefined,
@@ -207,14 +213,19 @@ export class DeliveryRecorder {
     );
   }
 
+  /** Prepares to lease the deliveries to this process as they are inserted, if they qualify. */
   private offerFor(tx: Transaction, wanted: Wanted): LeaseOffer | undefined {
     if (!this.leases.isOpen || !isLeasable(wanted)) return undefined;
-    const deliveries = wanted.deliveries[0]!;
+    const deliveries = wanted.deliveries[0];
     const story = storyCall(wanted.events, deliveries, currentCause());
-    return this.leases.offer(this.transactions.connectionOf(tx), wanted.events[0]!, deliveries, story);
+    return this.leases.offer(this.transactions.connectionOf(tx), wanted.events[0], deliveries, story);
   }
 
-  /** @param answer of the shortcut, if it has written */
+  /**
+   * Writes the events and deliveries of one call in `tx`, and builds the caller's result.
+   *
+   * @param answer the result of the shortcut statement, if that has written them already
+   */
   private async recordIn(
     tx: CallerTransaction,
     wanted: Wanted,
@@ -225,9 +236,13 @@ export class DeliveryRecorder {
     if (offer) {
       answer ||= await tx.answer(offer.statements.entered, [tx.token, ...offer.values]);
       const ranOn = tx.pgClient ?? (await tx.lentConnection?.());
-      this.noteWritten(tx, deliveries[0]!, this.leases.written(offer, answer, ranOn, tx instanceof SingleStatement));
-    } else if (answer) this.noteWritten(tx, deliveries.flat(), false);
-    else await this.insert(tx, events, deliveries.flat());
+      const isLeased = this.leases.written(offer, answer, ranOn, tx instanceof SingleStatement);
+      this.noteWritten(tx, deliveries[0]!, isLeased);
+    } else if (answer) {
+      this.noteWritten(tx, deliveries.flat(), false);
+    } else {
+      await this.insert(tx, events, deliveries.flat());
+    }
     const queried = queries.length > 0 ? await this.insertQueried(tx, events, queries) : undefined;
     this.commits.note(tx, this.reports.noteRecorded(events));
     return events.map(({ id }, index) => ({
@@ -237,6 +252,7 @@ export class DeliveryRecorder {
     }));
   }
 
+  /** Marks deliveries as inserted. Unless they are leased already, the commit will wake workers for them. */
   private noteWritten(tx: CallerTransaction, deliveries: readonly NewDelivery[], isLeased: boolean): void {
     for (const { recorded } of deliveries) recorded.state = 'inserted';
     if (!isLeased) this.commits.note(tx, dueAtOnce(deliveries, this.channels));
@@ -254,7 +270,7 @@ export class DeliveryRecorder {
     channelClass: Type<C>,
     drafts: readonly DraftOf<C>[],
   ): Promise<RecordedDelivery[]>;
-  /** @returns the number of deliveries that the query produced */
+  /** Records the deliveries that an SQL query produces for one channel, and returns their number. */
   enqueue<C extends AnyChannel>(tx: Transaction, channelClass: Type<C>, query: DraftQuery): Promise<number>;
   enqueue<C extends AnyChannel>(
     tx: Transaction,
@@ -264,6 +280,7 @@ export class DeliveryRecorder {
     return this.transactions.join(tx, (joined) => this.enqueueIn(joined, channelClass, given));
   }
 
+  /** Does the work of {@link enqueue}, once the call has entered the caller's transaction. */
   private async enqueueIn<C extends AnyChannel>(
     tx: CallerTransaction,
     channelClass: Type<C>,
@@ -281,7 +298,7 @@ export class DeliveryRecorder {
     const deliveries = drafts.map((draft) => newDelivery(event.id, namedDraft(name, instance, draft)));
     await this.insert(tx, [event], deliveries, { skipIdleEvent: true });
     const recorded = deliveries.map((delivery) => delivery.recorded);
-    return Array.isArray(given) ? recorded : recorded[0]!;
+    return oneOrMany(given, recorded);
   }
 
   /**
@@ -318,12 +335,12 @@ export class DeliveryRecorder {
     options?: { isolation?: Isolation },
   ): Promise<T>;
   /**
-   * @deprecated Without TypeORM, `tx` is `any` until you declare its type, as in `async (tx: Prisma.TransactionClient) => …` or
-   * `async (tx: PoolClient) => …`.
+   * @deprecated Without TypeORM, `tx` is `any` until you declare its type, as in
+   *   `async (tx: Prisma.TransactionClient) => …` or `async (tx: PoolClient) => …`.
    */
-  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters, typescript/unified-signatures -- like the first, but reported
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters, typescript/unified-signatures -- deprecated
   transaction<T, Tx = EntityManager>(work: (tx: Tx) => Promise<T>, options?: { isolation?: Isolation }): Promise<T>;
-  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- callers declare the type of their client's transaction
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- callers declare their transaction's type
   async transaction<T, Tx = EntityManager>(
     work: (tx: Tx) => Promise<T>,
     options: { isolation?: Isolation } = {},
@@ -352,7 +369,11 @@ export class DeliveryRecorder {
     return this.defer(tx, work, false);
   }
 
-  /** @param isOurs the transaction is rolled back if `work` fails */
+  /**
+   * Runs `work` as a batch: deliveries with an ordering key or a dedupe key are inserted when it ends.
+   *
+   * @param isOurs whether the transaction is rolled back if `work` fails
+   */
   private async defer<T>(tx: Transaction, work: () => Promise<T>, isOurs: boolean): Promise<T> {
     const connection = this.transactions.connectionOf(tx);
     if (this.deferred.has(connection)) return work();
@@ -378,8 +399,8 @@ export class DeliveryRecorder {
   }
 
   /**
-   * The rows of a query can only be checked when it runs, which is after its event was written. If a row is invalid,
-   * everything that this call recorded is deleted again.
+   * Inserts the deliveries that the channels' queries produce. The rows of a query can only be checked when it runs,
+   * which is after its event was written. If a row is invalid, everything that this call recorded is deleted again.
    *
    * @returns the number of deliveries that queries produced, by event id; events without any are missing
    */
@@ -409,7 +430,8 @@ export class DeliveryRecorder {
   }
 
   /**
-   * Starts with the deliveries that can conflict: if one does, nothing else has been written.
+   * Inserts events and their deliveries, or hands those with a key to the open batch. It starts with the deliveries
+   * that can conflict, so that nothing else has been written if one does.
    *
    * @param skipIdleEvent don't write the event if there are no deliveries, or only duplicates
    * @param atOnce don't defer any delivery to the commit
@@ -433,13 +455,17 @@ export class DeliveryRecorder {
     }
     this.commits.note(tx, dueAtOnce(deliveries, this.channels));
     if (!isDeferred || keyed.length === 0) return;
-    // Only now, because deliveries whose event is missing count as rolled back.
+    // The batch gets the deliveries only now, because those whose event is missing count as rolled back.
     const waiting = this.deferred.get(tx.connection);
-    if (waiting) for (const delivery of keyed) waiting.push(delivery);
-    // This call was not awaited, and the batch has ended.
-    else await this.insertDeferred(tx, keyed);
+    if (waiting) {
+      for (const delivery of keyed) waiting.push(delivery);
+    } else {
+      // This call was not awaited, and the batch has ended.
+      await this.insertDeferred(tx, keyed);
+    }
   }
 
+  /** Inserts the deliveries that a batch has held back, except those whose event was rolled back. */
   private async insertDeferred(tx: CallerTransaction, waiting: NewDelivery[]): Promise<void> {
     const eventIds = [...new Set(waiting.map(({ eventId }) => eventId))];
     if (await this.inserter.tryInsertOrdered(tx, eventIds, waiting)) return;
@@ -455,6 +481,7 @@ export class DeliveryRecorder {
 // The type arguments are both inputs (of `send`) and outputs (of `deliveries`), so only `any` accepts every channel.
 type AnyChannel = ChannelHandler<any, any, any>;
 
+/** The delivery that the `send` method of a channel class takes. */
 type Sent<C extends AnyChannel> = Parameters<C['send']>[0];
 
 /**

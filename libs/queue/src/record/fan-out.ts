@@ -12,41 +12,49 @@ import type { NewDelivery } from './delivery-inserter';
 import type { NewEvent } from './insert.sql';
 import type { QueryOfEvent } from './query-inserter';
 
+/** A validated draft, with the names by which operators can find its delivery. */
 type NamedDraft = Pick<NewDelivery, 'draft' | 'names'>;
 
-/** @throws InvalidDraftError */
+/**
+ * Validates a channel's draft, and adds the names by which operators can find its delivery.
+ *
+ * @throws InvalidDraftError
+ */
 export function namedDraft(channel: string, instance: object | null, given: DeliveryDraft, title?: string): NamedDraft {
   const draft = checkDraft(channel, given, title);
   return { draft, names: { ...namesOfDraft(instance, given), subject: draft.subject } };
 }
 
+/** Combines a channel's SQL query for drafts with what its insert needs to know about the channel. */
 export const queryOf = (channel: string, instance: object, query: DraftQuery): Omit<QueryOfEvent, 'eventId'> => ({
   channel,
   query,
   hasAccounts: namingOf(instance).hasAccounts ?? false,
 });
 
+/** Creates the delivery for a validated draft, with an id and the current trace context. */
 export function newDelivery(eventId: string, { draft, names }: NamedDraft): NewDelivery {
   const id = draft.id ?? uuidv7();
   const recorded: NewDelivery['recorded'] = { id, channel: draft.channel, state: 'deferred' };
   return { id, eventId, draft, names, ordinal: null, traceparent: currentTraceparent(), recorded };
 }
 
-/** What the channels want for the events of one call. */
+/** The events of one call, and the deliveries and queries that the channels have returned for them. */
 export interface Wanted {
   readonly events: Omit<NewEvent, 'deliveryIds'>[];
-  /** In the order of the events. */
+  /** One list of deliveries for each event, in the order of the events. */
   readonly deliveries: NewDelivery[][];
   readonly queries: QueryOfEvent[];
 }
 
 /**
  * Calls every channel and checks all drafts before anything is written, so that an invalid draft leaves nothing behind.
- * It can get as far as possible without waiting, which saves the call a round trip if that is the end.
+ * It can run synchronously until a channel has to be awaited. If none has to be, the call saves a round trip.
  */
 export class FanOut {
+  /** The generator that calls the channels, and pauses at each one that has to be awaited. */
   private readonly steps: Generator<unknown, Wanted, unknown>;
-  /** What the steps wait for, or their result. */
+  /** The generator's latest step: either the value that it waits for, or its result. */
   private last: IteratorResult<unknown, Wanted> = { done: false, value: undefined };
 
   constructor(
@@ -58,7 +66,12 @@ export class FanOut {
     this.steps = stepsOf(channels, unwanted, events, tx);
   }
 
-  /** @returns undefined if a channel is asynchronous, or if something is invalid. {@link finish} continues, or throws */
+  /**
+   * Calls the channels without awaiting anything.
+   *
+   * @returns undefined if a channel is asynchronous, or if something is invalid. {@link finish} then continues, or
+   *   throws
+   */
   atOnce(): Wanted | undefined {
     try {
       this.last = this.steps.next();
@@ -71,14 +84,18 @@ export class FanOut {
     return undefined;
   }
 
-  /** @throws InvalidDraftError, and what a channel throws */
+  /**
+   * Calls the remaining channels, and awaits the asynchronous ones.
+   *
+   * @throws InvalidDraftError, and any error that a channel throws
+   */
   async finish(): Promise<Wanted> {
     while (!this.last.done) this.last = this.steps.next(await this.last.value);
     return this.last.value;
   }
 }
 
-/** Yields what has to be awaited. */
+/** Asks each channel for the deliveries of each event, and yields the values that have to be awaited. */
 function* stepsOf(
   channels: readonly Channel[],
   unwanted: UnwantedEvents,
@@ -96,15 +113,17 @@ function* stepsOf(
     const queriesBefore = all.queries.length;
     for (const { name, instance, lanes } of channels) {
       if (instance[tuning]?.ignoresEvents) continue;
-      // It may run statements, so the call has to know first that a transaction is open.
+      // An async channel may run statements, so the call has to know first that a transaction is open.
       // oxlint-disable-next-line typescript/unbound-method -- not called
       if (types.isAsyncFunction(instance.deliveries)) yield;
       const returned: unknown = instance.deliveries(event, tx);
       const wanted = Array.isArray(returned) ? returned : yield returned;
-      if (wanted instanceof DraftQuery) all.queries.push({ eventId: id, ...queryOf(name, instance, wanted) });
-      else {
+      if (wanted instanceof DraftQuery) {
+        all.queries.push({ eventId: id, ...queryOf(name, instance, wanted) });
+      } else {
         for (const draft of checkDraftList(name, wanted)) {
-          deliveries.push(newDelivery(id, namedDraft(name, instance, draft, lanes?.get(draft.lane!)!.declared.title)));
+          const handlerTitle = lanes?.get(draft.lane!)!.declared.title;
+          deliveries.push(newDelivery(id, namedDraft(name, instance, draft, handlerTitle)));
         }
       }
     }

@@ -6,7 +6,10 @@ import type { Batch, CallerTransaction } from '../transaction/caller-transaction
 import { notStored } from '../transaction/refusals';
 import type { NewDelivery } from './delivery-inserter';
 
-/** Adds $2 to a setting and returns all of it. The rollback of a savepoint removes what was added in it. */
+/**
+ * Appends the mark $2 to a setting of the transaction, and returns all marks. Rolling back a savepoint removes the
+ * marks that were added in it, which shows which early inserts were undone.
+ */
 const addMark = new GuardedStatement(
   `marked AS (
   SELECT set_config('deliveries.inserted', concat(current_setting('deliveries.inserted', true), $2::text), true) AS marks WHERE ${isOpen()}
@@ -14,14 +17,16 @@ const addMark = new GuardedStatement(
   { rows: 'SELECT marks FROM marked' },
 );
 
-/** The deliveries with a key that a batch inserts at its end. */
+/** Holds back the deliveries that have an ordering key or a dedupe key, and inserts them at the end of a batch. */
 export class HeldBack implements Batch {
+  /** The deliveries that the batch still has to insert. */
   readonly waiting: NewDelivery[] = [];
   /**
-   * Those that were inserted for a purge. They keep waiting, because the purge may be in a savepoint that is rolled
-   * back.
+   * The deliveries that were inserted early for a purge, each with the mark of that insert. They keep waiting, because
+   * the purge may be in a savepoint that is rolled back.
    */
   private readonly marks = new Map<NewDelivery, string>();
+  /** The insert of held-back deliveries that is running. Only one runs at a time. */
   private inserting: Promise<void> | undefined;
 
   constructor(
@@ -29,7 +34,12 @@ export class HeldBack implements Batch {
     private readonly insert: (tx: CallerTransaction, deliveries: NewDelivery[]) => Promise<void>,
   ) {}
 
-  /** @param onEmpty called in the same tick as the last check, because a call without `await` may add some at any time */
+  /**
+   * Inserts the held-back deliveries until none is left.
+   *
+   * @param onEmpty called in the same tick as the last check, because a call without `await` may add deliveries at any
+   *   time
+   */
   async insertAll(onEmpty?: () => void): Promise<void> {
     while (this.inserting || this.waiting.length > 0) {
       await (this.inserting ?? this.track(this.insertForGood(this.waiting.splice(0))));
@@ -38,8 +48,8 @@ export class HeldBack implements Batch {
   }
 
   /**
-   * Ordered deliveries keep waiting. The purge would refuse them, and so fail a transaction that announces the erasure
-   * itself.
+   * Inserts held-back deliveries early, so that a purge of `channel` finds them. Ordered deliveries keep waiting: the
+   * purge would refuse them, and so fail a transaction that announces the erasure itself.
    */
   async beforePurge(tx: CallerTransaction, channel: string): Promise<void> {
     while (this.inserting) await this.inserting;
@@ -49,10 +59,15 @@ export class HeldBack implements Batch {
     }
   }
 
+  /** Remembers `insert` as the running insert until it settles. */
   private track(insert: Promise<void>): Promise<void> {
-    return (this.inserting = insert.finally(() => (this.inserting = undefined)));
+    this.inserting = insert.finally(() => {
+      this.inserting = undefined;
+    });
+    return this.inserting;
   }
 
+  /** Inserts deliveries that have left the waiting list. If the transaction has ended, the error names their events. */
   private async insertForGood(deliveries: NewDelivery[]): Promise<void> {
     try {
       await this.join(async (tx) => this.insert(tx, await this.missing(tx, deliveries)));
@@ -61,6 +76,7 @@ export class HeldBack implements Batch {
     }
   }
 
+  /** Inserts deliveries before the end of the batch, and leaves a mark that a savepoint's rollback would remove. */
   private async insertEarly(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
     const missing = await this.missing(tx, deliveries);
     if (missing.length === 0) return;
@@ -70,10 +86,14 @@ export class HeldBack implements Batch {
     await tx.query(addMark, [tx.token, mark]);
   }
 
+  /** Returns the deliveries that were not inserted early, or whose early insert was rolled back. */
   private async missing(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<NewDelivery[]> {
     if (this.marks.size === 0) return deliveries;
     const [row] = await tx.query<{ marks: string }>(addMark, [tx.token, '']);
-    const missing = deliveries.filter((each) => !this.marks.has(each) || !row!.marks.includes(this.marks.get(each)!));
+    const missing = deliveries.filter((delivery) => {
+      const mark = this.marks.get(delivery);
+      return mark === undefined || !row!.marks.includes(mark);
+    });
     for (const { id, recorded } of missing) Object.assign(recorded, { id, state: 'deferred' });
     return missing;
   }

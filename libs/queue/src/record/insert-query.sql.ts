@@ -15,9 +15,15 @@ import { anyId } from './insert.sql';
  *   destination (characters), payload (bytes), recipient (bytes), lane and tenant (characters) · traceparent
  */
 export const insertQuery = (schema: string, query: string, first: number, hasAccounts: boolean): GuardedStatement => {
-  const [token, event, channel, destination, payload, recipient, lane, traceparent] = [1, 2, 3, 4, 5, 6, 7, 8].map(
-    (n) => `$${first + n}::text`,
-  );
+  const parameter = (position: number): string => `$${first + position}::text`;
+  const token = parameter(1);
+  const event = parameter(2);
+  const channel = parameter(3);
+  const destination = parameter(4);
+  const payload = parameter(5);
+  const recipient = parameter(6);
+  const lane = parameter(7);
+  const traceparent = parameter(8);
   const parts = `
 source AS MATERIALIZED (
   SELECT d.destination::text AS destination, d.payload::jsonb AS payload, d.recipient::jsonb AS recipient,
@@ -60,20 +66,23 @@ source AS MATERIALIZED (
   const rows = `
 SELECT (SELECT path FROM refused) AS refused, count(*)::integer AS inserted,
        (count(*) FILTER (WHERE lane <> '' AND due_at <= clock_timestamp()))::integer AS due_in_lanes,
-       (count(*) FILTER (WHERE lane = '' AND due_at <= clock_timestamp()))::integer AS due${hasAccounts ? `, ${storeAccounts(schema, event!)}` : ''}
+       (count(*) FILTER (WHERE lane = '' AND due_at <= clock_timestamp()))::integer AS due${hasAccounts ? `, ${storeAccounts(schema, event)}` : ''}
   FROM inserted`;
   return new GuardedStatement(parts, { rows, token });
 };
 
-/** A column that stores the destinations of `inserted` as names. Those that `storedName` would shorten are left out. */
+/**
+ * Builds the result column that stores the destinations of `inserted` as account names, by which operators find the
+ * deliveries. Those that `storedName` would shorten are left out.
+ */
 const storeAccounts = (schema: string, event: string): string => `
        ${schema}.record_story('', (json_agg(json_build_object('event_id', ${event}, 'delivery_id', id, 'kind', 'account', 'name', destination))
          FILTER (WHERE length(destination) <= ${longestName}))::text, NULL, NULL, NULL) AS named`;
 
-/** Nested deeper than the tables allow. */
+/** Builds the SQL condition that a jsonb column is nested deeper than the 200 levels that the tables allow. */
 const isDeep = (column: string): string => `jsonb_path_exists(${column}, '$.**{201}')`;
 
-/** Deletes what a call recorded before it failed. $2 event ids */
+/** Deletes the events that a call recorded before it failed, and their deliveries. $2 is the list of event ids. */
 export const takeBackEvents = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `own AS (

@@ -5,6 +5,7 @@ import { takenSql } from '../order/ordinals.sql';
 import { callWithStory, type StoryCall, storySql } from '../story/story.sql';
 import type { CheckedDraft, CheckedEvent } from './check-draft';
 
+/** An event that is ready to be inserted, with the ids of its deliveries. */
 export interface NewEvent extends CheckedEvent {
   readonly id: string;
   readonly deliveryIds: readonly string[];
@@ -15,29 +16,32 @@ export interface DeliveryRow {
   readonly id: string;
   readonly eventId: string;
   readonly draft: CheckedDraft;
-  /** Position within the ordering key; null without an ordering key. */
+  /** The delivery's position within its ordering key, or null if it has no such key. */
   readonly ordinal: string | null;
-  /** The span that recorded it; null without OpenTelemetry. */
+  /** The W3C trace context of the span that recorded the delivery, or null without OpenTelemetry. */
   readonly traceparent: string | null;
 }
 
+/** The value of a statement's parameter. All values are sent as text, or as NULL. */
 type Text = string | null;
 
 /** A column that an insert writes. */
 interface Column<Row> {
   readonly name: string;
-  /** The value as text. */
+  /** Returns a row's value for this column, as text. */
   readonly of: (row: Row) => Text;
-  /** Converts the text in SQL. */
+  /** Builds the SQL expression that converts the text to the column's type. */
   readonly written: (value: string) => string;
 }
 
+/** Describes a column of an insert whose text value is cast to the SQL type `type`. */
 const column = <Row>(name: string, type: string, of: Column<Row>['of']): Column<Row> => ({
   name,
   of,
   written: (value) => `${value}::${type}`,
 });
 
+/** The columns that the insert of an event writes. */
 const events: readonly Column<NewEvent>[] = [
   column('id', 'uuid', ({ id }) => id),
   column('type', 'text', ({ type }) => type),
@@ -46,7 +50,7 @@ const events: readonly Column<NewEvent>[] = [
   column('delivery_ids', 'uuid[]', ({ deliveryIds }) => arrayOf(deliveryIds)),
 ];
 
-/** Due at this time, or now if it has passed. */
+/** Describes a timestamp column that gets the draft's `notBefore`, or the current time if that is later. */
 const dueColumn = (name: string): Column<DeliveryRow> => ({
   name,
   of: ({ draft }) => textOf(draft.notBefore),
@@ -71,6 +75,7 @@ const deliveries: readonly Column<DeliveryRow>[] = [
   dueColumn('waiting_since'),
 ];
 
+/** The columns of a new delivery that has a dedupe key. */
 const deduped: typeof deliveries = [
   ...deliveries,
   column('dedupe_key', 'text', ({ draft }) => draft.dedupeKey),
@@ -79,31 +84,34 @@ const deduped: typeof deliveries = [
 
 const textOf = (time: Date | null): Text => time && time.toISOString();
 
-/** Without the subquery, a scan of a small table would parse the list again for each row. */
+/**
+ * Builds an `ANY (…)` over the UUIDs in a parameter. Without the subquery, a scan of a small table would parse the list
+ * again for each row.
+ */
 export const anyId = (parameter: string): string => `ANY (ARRAY (SELECT unnest(${parameter}::text::uuid[])))`;
 
-/** Reads the rows of {@link listOf}. */
+/** Builds the FROM item `n`, which reads the rows that {@link listOf} has put into a parameter. */
 const listed = <Row>(columns: readonly Column<Row>[], parameter: string): string =>
   `json_to_recordset(${parameter}::text::json) AS n (${columns.map(({ name }) => `${name} text`).join(', ')})`;
 
 /**
- * Many rows in one parameter. An array for each column would take this process five times as long. JSON values stay
- * text in it, because `json_to_recordset` would turn a JSON null into an SQL NULL.
+ * Serializes many rows into one JSON parameter. An array for each column would take this process five times as long.
+ * JSON values stay text in it, because `json_to_recordset` would turn a JSON null into an SQL NULL.
  */
 const listOf = <Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string =>
   JSON.stringify(rows.map((row) => Object.fromEntries(columns.map(({ name, of }) => [name, of(row)]))));
 
-/** Writes one event with its only delivery, which is what most transactions record. Takes less time than a list. */
+/** Writes one event with its only delivery, which is what most transactions record. It is faster than a list. */
 export const insertOne = (schema: string): GuardedStatement =>
   Object.assign(guardedCall(schema, 'record_one', 17), { cheaper: prepared('deliveries_insert_one', oneSql(schema)) });
 
-/** The statements for one event with one delivery, and for lists. */
+/** A pair of insert statements: one for a single event with a single delivery, and one for lists. */
 export interface Inserts {
   readonly one: GuardedStatement;
   readonly many: GuardedStatement;
 }
 
-/** The statements that write events as the first of a call, and their story if they have one. */
+/** Builds the inserts that also enter the caller's transaction. They store the events' story too, if there is one. */
 export function entering(schema: string, of?: StoryCall['of']): Inserts {
   const statement = (name: string, count: number): GuardedStatement => {
     const values = Array.from({ length: count }, (_, index) => `$${index + 3}`);
@@ -113,7 +121,7 @@ export function entering(schema: string, of?: StoryCall['of']): Inserts {
   return { one: statement('record_one', 16), many: statement('record_many', 2) };
 }
 
-/** The statements that write events, each inside a {@link StoryCall}. */
+/** Builds the inserts that write events and store their story, through a {@link StoryCall}. */
 export function withStory(schema: string, of: StoryCall['of']): Inserts {
   const one = callWithStory(schema, 'record_one', 17, of);
   const many = callWithStory(schema, 'record_many', 3, of);
@@ -123,7 +131,10 @@ export function withStory(schema: string, of: StoryCall['of']): Inserts {
   return { one: Object.assign(one, { cheaper: prepared('deliveries_insert_subject', text) }), many };
 }
 
-/** The same as `record_one`, without its guard. It saves PostgreSQL about 8 % of the CPU time of a small transaction. */
+/**
+ * Inserts one event and its delivery like the function `record_one`, but without checking the transaction's token. That
+ * saves PostgreSQL about 8 % of the CPU time of a small transaction.
+ */
 const oneSql = (schema: string): string => `
 WITH event AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, delivery_ids, occurred_at)
@@ -133,6 +144,7 @@ INSERT INTO ${schema}.deliveries (${deliveries.map(({ name }) => name).join(', '
 VALUES ($5::uuid, $1::uuid, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15,
         greatest(statement_timestamp(), $16::timestamptz), greatest(statement_timestamp(), $16::timestamptz), statement_timestamp())`;
 
+/** Builds the parameters of {@link insertOne}. */
 export const oneRow = (token: Text, event: NewEvent, { id, draft, ordinal, traceparent }: DeliveryRow): Text[] => [
   token,
   event.id,
@@ -156,6 +168,7 @@ export const oneRow = (token: Text, event: NewEvent, { id, draft, ordinal, trace
 /** Writes events and their deliveries. */
 export const insertMany = (schema: string): GuardedStatement => guardedCall(schema, 'record_many', 3);
 
+/** Builds the parameters of {@link insertMany}. */
 export const manyRows = (token: Text, of: readonly NewEvent[], rows: readonly DeliveryRow[]): Text[] => [
   token,
   listOf(events, of),
@@ -163,8 +176,8 @@ export const manyRows = (token: Text, of: readonly NewEvent[], rows: readonly De
 ];
 
 /**
- * A look-up in a JSON object, because a join with the keys could be planned as a nested loop. Names of channels have no
- * spaces.
+ * The SQL expression for the last ordinal that was reserved for the ordering key of row `n`. It looks into a JSON
+ * object, because a join with the keys could be planned as a nested loop. Names of channels have no spaces.
  */
 const lastOrdinal = `((SELECT ordinals FROM latest) ->> (n.channel || ' ' || n.ordering_key))::bigint`;
 
@@ -193,6 +206,7 @@ export const insertOrdered = (schema: string): GuardedStatement => {
   );
 };
 
+/** Builds the parameters of {@link insertOrdered}. */
 export const orderedRows = (
   token: Text,
   keys: string,
@@ -219,7 +233,7 @@ export const insertDeduped = (schema: string): GuardedStatement =>
     { rows: 'SELECT id FROM inserted' },
   );
 
-/** For {@link insertDeduped} and {@link dedupeHolders}. */
+/** Builds the parameters of {@link insertDeduped} and {@link dedupeHolders}. */
 export const dedupedRows = (token: Text, rows: readonly DeliveryRow[]): Text[] => [token, listOf(deduped, rows)];
 
 /**
@@ -242,18 +256,17 @@ export const dedupeHolders = (schema: string): GuardedStatement =>
   );
 
 /**
- * Deletes what a call inserted before it failed.
+ * Deletes the deliveries that a call inserted before it failed. $2 is the list of their ids.
  *
  * It doesn't use ROLLBACK TO SAVEPOINT, because the caller may run other statements of the transaction at the same time
- * (`Promise.all`). Those that arrived after the savepoint would be undone too, although their promises resolved. $2
- * ids
+ * (`Promise.all`). Those that arrived after the savepoint would be undone too, although their promises resolved.
  */
 export const takeBack = (schema: string): GuardedStatement =>
   new GuardedStatement(`deleted AS (DELETE FROM ${schema}.deliveries WHERE id = ${anyId('$2')} AND ${isOpen()})`);
 
 /**
- * For events that were written before their delivery turned out to be a duplicate. To clean-up this looks as if the
- * delivery had been deleted. $2 event ids
+ * Records a removal for events that were written before their delivery turned out to be a duplicate. To clean-up, this
+ * looks as if the delivery had been deleted. $2 is the list of event ids.
  */
 export const neverInserted = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -263,7 +276,10 @@ export const neverInserted = (schema: string): GuardedStatement =>
 )`,
   );
 
-/** Finds the events that still exist in this transaction: rolling back a savepoint removes those recorded in it. $2 ids */
+/**
+ * Finds which of the events in $2 still exist in this transaction. Rolling back a savepoint removes those that were
+ * recorded in it.
+ */
 export const survivingEvents = (schema: string): GuardedStatement =>
   new GuardedStatement(`surviving AS (SELECT id FROM ${schema}.events WHERE id = ${anyId('$2')} AND ${isOpen()})`, {
     rows: 'SELECT id FROM surviving',

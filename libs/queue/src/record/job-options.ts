@@ -43,15 +43,17 @@ const advice = new Map(
   }),
 );
 
-/** Undefined unless it is a common option of another queue. */
+/** Returns what to write instead of a common option of another job queue, or undefined for any other name. */
 export const adviceForJobOption = (name: string): string | undefined => advice.get(name);
 
+/** The names of the ignored job options that this process has already warned of. */
 const warned = new Set<string>();
 
 /**
- * Warns once of each option for a single job. It is no error, because earlier releases ignored such arguments.
+ * Warns, once per option, that job options passed with a single event are ignored. This is not an error, because
+ * earlier releases ignored such arguments.
  *
- * @param place what got the options, such as `emit(…)`
+ * @param place the call that got the options, such as `emit(…)`
  */
 export function warnOfJobOptions(options: unknown, place: string): void {
   if (typeof options !== 'object' || options === null) return;

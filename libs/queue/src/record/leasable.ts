@@ -1,18 +1,32 @@
 import { handlersChannel } from '../delivery/handler-rows';
 import type { Wanted } from './fan-out';
+import { hasOne } from './has-one';
+
+/** The result of a fan-out for exactly one event. */
+type SingleEventFanOut = Wanted & {
+  readonly events: [Wanted['events'][number]];
+  readonly deliveries: [Wanted['deliveries'][number]];
+};
 
 /**
  * Whether `record_leased` can write all that a call records: one event, for handlers that may run at once. A delivery
- * with a recipient could be purged before its commit.
+ * with a recipient doesn't qualify, because it could be purged before its commit.
  */
-export const isLeasable = ({ events, deliveries, queries }: Wanted): boolean =>
-  events.length === 1 &&
-  queries.length === 0 &&
-  deliveries[0]!.length > 0 &&
-  deliveries[0]!.every(
-    ({ draft }) =>
-      draft.channel === handlersChannel &&
-      draft.payload === (events[0]!.payload ?? 'null') &&
-      draft.tenant === '' &&
-      (draft.recipient ?? draft.orderingKey ?? draft.dedupeKey ?? draft.notBefore ?? draft.deadline) === null,
+export function isLeasable(wanted: Wanted): wanted is SingleEventFanOut {
+  const { events, deliveries: deliveriesByEvent, queries } = wanted;
+  return (
+    hasOne(events) &&
+    queries.length === 0 &&
+    deliveriesByEvent.every(
+      (deliveries) =>
+        deliveries.length > 0 &&
+        deliveries.every(
+          ({ draft }) =>
+            draft.channel === handlersChannel &&
+            draft.payload === (events[0].payload ?? 'null') &&
+            draft.tenant === '' &&
+            (draft.recipient ?? draft.orderingKey ?? draft.dedupeKey ?? draft.notBefore ?? draft.deadline) === null,
+        ),
+    )
   );
+}

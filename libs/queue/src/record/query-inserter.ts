@@ -15,10 +15,11 @@ export interface QueryOfEvent {
   readonly eventId: string;
   readonly channel: string;
   readonly query: DraftQuery;
-  /** Operators find its deliveries by their destinations. */
+  /** Whether the destinations are stored as account names, by which operators find the deliveries. */
   readonly hasAccounts: boolean;
 }
 
+/** The rule that an InvalidDraftError states for each column that a channel's query can get wrong. */
 const rules: Readonly<Record<string, string>> = {
   destination: `must have 1 to ${destinationLimit} characters in each row`,
   payload: `is required, with at most ${payloadLimit} bytes of JSON in 200 levels, in each row`,
@@ -29,6 +30,7 @@ const rules: Readonly<Record<string, string>> = {
   deadline: 'must be between the years 1970 and 9999, or infinite for none, in each row',
 };
 
+/** The result row of {@link insertQuery}: the first invalid column if there is one, and counts of deliveries. */
 interface QueryAnswer {
   readonly refused: string | null;
   readonly inserted: number;
@@ -39,13 +41,18 @@ interface QueryAnswer {
 /** Inserts the deliveries that queries produce, on the caller's connection. */
 @Injectable()
 export class QueryInserter {
+  /** The statement that deletes the events of a failed call, and their deliveries. */
   private readonly takeBackEvents: GuardedStatement;
 
   constructor(private readonly queue: Queue) {
     this.takeBackEvents = takeBackEvents(queue.schema);
   }
 
-  /** @throws InvalidDraftError if a row is invalid; nothing is inserted then */
+  /**
+   * Runs a channel's query, and inserts a delivery for each of its rows.
+   *
+   * @throws InvalidDraftError if a row is invalid; nothing is inserted then
+   */
   async insert(
     tx: CallerTransaction,
     { eventId, channel, query, hasAccounts }: QueryOfEvent,

@@ -1,8 +1,8 @@
 import { propertyOf } from '../process/thrown';
 
 /**
- * The rejection of a call such as `emit(a, b)`, which JavaScript allows. Other arguments, such as the index of `map`,
- * are ignored.
+ * Returns a rejected promise if a surplus argument is an event, as in `emit(a, b)`, which JavaScript allows. Other
+ * arguments, such as the index that `map` passes, are ignored.
  */
 export function refuseSecondEvent(argument: unknown): Promise<never> | undefined {
   if (typeof propertyOf(Array.isArray(argument) ? argument[0] : argument, 'type') !== 'string') return undefined;

@@ -1,25 +1,28 @@
 import { excerpt } from '../../../options/src';
 
 /**
- * Maximum nesting depth: far above any real payload, and far below what overflows the stack here or in PostgreSQL's
- * parser.
+ * The maximum nesting depth of a JSON value. It is far above any real payload, and far below what overflows the stack
+ * here or in PostgreSQL's parser.
  */
 export const maxDepth = 200;
 
+/** Throws the caller's error for the value at the path `at`, which breaks `rule`. */
 type Refuse = (at: string, rule: string) => never;
 
+/** The limits that {@link strictJson} enforces, and the functions that throw its errors. */
 export interface JsonRules {
-  /** In bytes. */
+  /** The maximum size of the JSON text, in bytes. */
   readonly limit: number;
   /** Throws the caller's error. The rule begins with "must". */
   readonly refuse: Refuse;
+  /** Throws the caller's error for a value above the limit. The size is `'more'` if the check stopped early. */
   readonly tooLarge: (size: number | 'more') => never;
   /** Whether to leave out properties that are undefined, instead of refusing them. */
   readonly mayLeaveOut: boolean;
   /**
-   * The text goes into a jsonb column, which refuses U+0000 and would replace a lone surrogate. The tables take twice
-   * the limit, measured as PostgreSQL writes it: with a space after each comma and colon, and without exponents, so
-   * that `1e308` has 309 digits.
+   * Whether the text goes into a jsonb column, which refuses U+0000 and would replace a lone surrogate. The tables take
+   * twice the limit, measured as PostgreSQL writes it: with a space after each comma and colon, and without exponents,
+   * so that `1e308` has 309 digits.
    */
   readonly isJsonb: boolean;
 }
@@ -46,27 +49,32 @@ export function strictJson(value: unknown, path: string, rules: JsonRules): stri
   );
 }
 
+/** The state of one traversal of a value by {@link strictJson}. */
 interface Walk {
   readonly rules: JsonRules;
+  /** The objects that contain the current value. They reveal cycles, and their number is the depth. */
   readonly above: Set<object>;
   /**
    * An upper bound of the bytes that are left. Without it, sixty lists that each contain the next one twice would take
    * forever.
    */
   left: number;
-  /** Bytes that PostgreSQL adds to the output of `JSON.stringify`. */
+  /** The number of bytes that PostgreSQL adds to the output of `JSON.stringify`. */
   writtenOut: number;
 }
 
+/** Throws if `bytes` more bytes of JSON would exceed the size limit. */
 function requireRoom(walk: Walk, bytes: number): void {
   if (bytes > walk.left) walk.rules.tooLarge('more');
 }
 
+/** Counts `bytes` of JSON against the size limit, and throws if they exceed it. */
 function spend(walk: Walk, bytes: number): void {
   requireRoom(walk, bytes);
   walk.left -= bytes;
 }
 
+/** Returns a copy of `value` that JSON represents unchanged, or throws for the first part that it can't. */
 function checked(value: unknown, path: string, walk: Walk): unknown {
   const { refuse, isJsonb } = walk.rules;
   if (typeof value === 'object' && value !== null) return checkedObject(value, path, walk);
@@ -90,7 +98,7 @@ function checked(value: unknown, path: string, walk: Walk): unknown {
   }
 }
 
-/** Counts the zeros that PostgreSQL writes instead of an exponent. */
+/** Adds the zeros that PostgreSQL writes instead of a number's exponent to the stored size, and returns the number. */
 function written(value: number, walk: Walk): number {
   if (Number.isSafeInteger(value)) return value;
   const text = String(value);
@@ -102,6 +110,7 @@ function written(value: number, walk: Walk): number {
   return value;
 }
 
+/** Validates and copies an object or array for JSON. It refuses cycles, excessive depth and invalid dates. */
 function checkedObject(value: object, path: string, walk: Walk): unknown {
   const { above } = walk;
   const { refuse } = walk.rules;
@@ -115,14 +124,15 @@ function checkedObject(value: object, path: string, walk: Walk): unknown {
 }
 
 /**
- * With this prototype, `__proto__` is an ordinary key. Objects without any prototype are slower to fill and to
- * serialize.
+ * The empty prototype of copied objects, with which `__proto__` is an ordinary key. Objects without any prototype are
+ * slower to fill and to serialize.
  */
 const noProperties = Object.create(null) as object;
 
+/** Validates and copies the elements or properties of an object, or the result of its `toJSON`. */
 function copied(value: object, path: string, walk: Walk): unknown {
   const { refuse, mayLeaveOut, isJsonb } = walk.rules;
-  // Before `toJSON`, which turns each byte of a Buffer into an element.
+  // The length is checked before `toJSON`, which turns each byte of a Buffer into an element.
   if (Array.isArray(value) || Buffer.isBuffer(value)) requireRoom(walk, value.length);
   const { toJSON } = value as { toJSON?: unknown };
   if (typeof toJSON === 'function') return checked(toJSON.call(value, ''), path, walk);

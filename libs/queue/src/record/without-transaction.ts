@@ -3,15 +3,22 @@ import type { DeliveryEvent } from '../delivery/delivery';
 import { TransactionRequiredError } from '../errors';
 import type { Wanted } from './fan-out';
 
-/** Limits memory if an application makes up its event types. */
+/** How many event types that need a transaction are remembered. It limits memory if types are generated. */
 const mostTypes = 1_000;
 
-/** Asks the channels before a transaction is opened. Most never use their `tx`, and only a call shows which do. */
+/**
+ * Calls the channels for `emit` before a transaction is opened. Most channels never use their `tx`, and only a call
+ * shows which do.
+ */
 export class WithoutTransaction {
-  /** The event types for which a channel has used it. */
+  /** The event types for which a channel has used its `tx`, newest first. */
   private needing: readonly unknown[] = [];
 
-  /** @returns undefined if the channels have to be asked in a transaction */
+  /**
+   * Runs the fan-out with a stand-in for the transaction, which throws on any use.
+   *
+   * @returns undefined if the channels have to be called in a real transaction
+   */
   async ask(
     events: readonly DeliveryEvent[],
     fanOut: (tx: TransactionHandle) => Promise<Wanted>,
@@ -23,12 +30,12 @@ export class WithoutTransaction {
       isUsed = true;
       throw new TransactionRequiredError('recorder.emit opens a transaction now, and calls this channel again in it.');
     };
-    // A function, like the transactions of Knex and Postgres.js.
+    // The stand-in is a function, like the transactions of Knex and Postgres.js.
     const absent: unknown = new Proxy(use, { get: use, has: use, getPrototypeOf: use });
     const wanted = fanOut(absent as TransactionHandle);
     await wanted.catch(() => undefined);
     if (!isUsed) return await wanted;
-    // In a mixed list, it isn't known which type it was.
+    // If the events have several types, it isn't known which one needs the transaction.
     if (new Set(types).size === 1) this.needing = [...new Set([types[0], ...this.needing])].slice(0, mostTypes);
     return undefined;
   }

@@ -10,10 +10,11 @@ import { endedByCallback } from './refusals';
 /** Opens a transaction, runs a function in it, and commits. `tx` is the handle of the application's database client. */
 export type RunTransaction = (run: (tx: any) => Promise<any>) => unknown;
 
+/** How the module opens a transaction for code of the application. */
 export interface TransactionOptions {
-  /** Default `READ COMMITTED`. Can't be set with the option `transaction`. */
+  /** The isolation level, which can't be set together with the option `transaction`. Default: `READ COMMITTED`. */
   readonly isolation?: Isolation | undefined;
-  /** How long it may take, in ms, for clients with a built-in limit. */
+  /** How long the transaction may take, in ms. It only applies to clients with a built-in limit. */
   readonly timeout?: number;
   /** Called before the transaction begins, if the module takes the connection from the application's pool. */
   readonly onConnection?: (client: PoolClient) => void;
@@ -24,6 +25,7 @@ export interface TransactionOptions {
  * the option `transaction` opens them, otherwise the application's pool, and without either a `pg` client.
  */
 export class ApplicationTransactions {
+  /** The module's `pg` pool for application code, which is created on first use if the application has no pool. */
   private pool: ConnectionPool | undefined;
 
   constructor(
@@ -32,7 +34,7 @@ export class ApplicationTransactions {
     private readonly option: RunTransaction | undefined,
   ) {}
 
-  /** @returns the result of `work`, after the commit */
+  /** Runs `work` in a new transaction of the application's client, and returns its result after the commit. */
   async run<T>(work: (tx: any) => Promise<T>, { isolation, onConnection }: TransactionOptions): Promise<T> {
     if (this.option) return withOption(this.option, work, isolation);
     const level = isolation ?? 'READ COMMITTED';
@@ -45,17 +47,18 @@ export class ApplicationTransactions {
    * payloads.
    */
   async withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
-    return await (this.applicationPool
-      ? this.applicationPool.withConnection(work)
-      : (this.pool ??= this.open()).use(work, false));
+    if (this.applicationPool) return await this.applicationPool.withConnection(work);
+    return await this.fallbackPool().use(work, false);
   }
 
+  /** Closes the module's pool for application code, if it was created. */
   async close(): Promise<void> {
     await this.pool?.end();
   }
 
+  /** Runs `work` in a transaction on a `pg` client of the module's pool. */
   private async onClient<T>(work: (client: PoolClient) => Promise<T>, isolation: Isolation): Promise<T> {
-    const client = await (this.pool ??= this.open()).begin({ isolation });
+    const client = await this.fallbackPool().begin({ isolation });
     let failed = true;
     try {
       const result = await work(client);
@@ -68,16 +71,21 @@ export class ApplicationTransactions {
     }
   }
 
-  private open(): ConnectionPool {
-    return new ConnectionPool({
+  /** Returns the module's `pg` pool for application code, and creates it on first use. */
+  private fallbackPool(): ConnectionPool {
+    this.pool ??= new ConnectionPool({
       application_name: 'nest-deliveries transactions',
       ...this.connection(),
       allowExitOnIdle: true,
     });
+    return this.pool;
   }
 }
 
-/** Takes the result from `work`, because not every client returns it. */
+/**
+ * Runs `work` in a transaction that the application's option `transaction` opens. The result is taken from `work`,
+ * because not every client returns it.
+ */
 async function withOption<T>(
   option: RunTransaction,
   work: (tx: unknown) => Promise<T>,
@@ -95,12 +103,13 @@ async function withOption<T>(
   let committed: Promise<T> | undefined;
   await option(async (tx) => {
     committed = undefined;
-    early = askAdapters(tx, (adapter, given) => adapter.resolvesEarly?.(given)) ? clientOf(tx) : undefined;
+    const client = askAdapters(tx, (adapter, given) => adapter.resolvesEarly?.(given)) ? clientOf(tx) : undefined;
+    early = client;
     const restore =
-      early &&
-      beforeCommitMethod(early.connection, async () => {
-        // It also resolves if PostgreSQL answers the COMMIT of an aborted transaction with a rollback.
-        await early!.query(`SELECT '' AS intact`, []);
+      client &&
+      beforeCommitMethod(client.connection, async () => {
+        // `commit()` also resolves if PostgreSQL answers the COMMIT of an aborted transaction with a rollback.
+        await client.query(`SELECT '' AS intact`, []);
         committed = running;
       });
     const running = work(tx);

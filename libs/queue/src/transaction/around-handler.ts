@@ -15,11 +15,11 @@ export type AroundHandler = (
     readonly delivery: Delivery;
     /** The handler's first parameter. Its type differs between handlers. */
     readonly payload: any;
-    /** Starts at 1. */
+    /** The number of this attempt, starting at 1. */
     readonly attempt: number;
-    /** For a recorded event, as in `Handling`. */
+    /** The recorded event that is being handled, if any, as in `Handling`. */
     readonly event?: { readonly type: string; readonly payload: unknown; readonly isStored: true } | undefined;
-    /** For a message of the inbox, as in `Handling`. */
+    /** The inbox message that is being handled, if any, as in `Handling`. */
     readonly message?:
       | { readonly id: string; readonly kind: string | undefined; readonly headers?: Readonly<Record<string, string>> }
       | undefined;

@@ -2,8 +2,9 @@ import type { EntityManager } from 'typeorm';
 import type { TransactionHandle } from '../clients/adapter';
 
 /**
- * TypeScript types a parameter without an annotation by the getter, and checks an annotation or a cast against the
- * setter. Callers leave the key at `any`, which selects the index signature.
+ * The lookup type behind {@link CallbackTransaction}. TypeScript types a parameter without an annotation by the getter,
+ * and checks an annotation or a cast against the setter. Callers leave the key at `any`, which selects the index
+ * signature.
  */
 interface Handles {
   [client: string]: TransactionHandle;
@@ -18,5 +19,8 @@ interface Handles {
  */
 export type CallbackTransaction<Client extends 'typeorm'> = Handles[Client];
 
-/** `never` if `Tx` is `any` because TypeORM, whose `EntityManager` is the default, is not installed. */
+/**
+ * Rules out an overload by becoming `never` if `Tx` is `any`. That happens if TypeORM, whose `EntityManager` is the
+ * default, is not installed.
+ */
 export type IfTyped<Tx> = [unknown, unknown] extends [EntityManager, Tx] ? never : unknown;

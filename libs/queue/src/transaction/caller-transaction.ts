@@ -29,29 +29,40 @@ export type Transaction = TransactionHandle | CallerTransaction;
  * @internal
  */
 export abstract class CallerTransaction {
-  /** What channels get: the caller's own handle. With TypeORM it is the `EntityManager`. */
+  /** The caller's own transaction object, which channels get. With TypeORM it is the `EntityManager`. */
   abstract readonly handle: TransactionHandle;
-  /** The same object for all calls in this transaction. With TypeORM it is the `QueryRunner`. */
+  /** Identifies the transaction: it is the same object for all calls in it. With TypeORM it is the `QueryRunner`. */
   abstract readonly connection: object;
-  /** First parameter of each statement. */
+  /**
+   * The call's fencing token, which each statement takes as its first parameter to check that the transaction is still
+   * open. It is null if that check isn't needed.
+   */
   abstract readonly token: string | null;
   /** PostgreSQL's id of the transaction; undefined if TypeORM reports its end. */
   abstract readonly xid: string | undefined;
   /**
-   * The connection of `pg` that it runs on, if the client shows it. With TypeORM's events, it is set by the first
-   * statement.
+   * The `pg` connection that the transaction runs on, if the client exposes it. With TypeORM's events, it is set by the
+   * first statement.
    */
   declare readonly pgClient?: PoolClient | undefined;
 
-  /** The same for clients that only lend it, such as Knex. */
+  /** Returns the transaction's `pg` connection for clients that only lend it, such as Knex. */
   lentConnection?(): Promise<PoolClient | undefined> | undefined;
 
-  /** @throws TransactionRequiredError if the transaction or savepoint has ended; nothing is written then */
+  /**
+   * Runs a statement in the caller's transaction, and returns its rows.
+   *
+   * @throws TransactionRequiredError if the transaction or savepoint has ended; nothing is written then
+   */
   abstract query<Row extends object>(statement: GuardedStatement, values: readonly unknown[]): Promise<Row[]>;
 
-  /** Like {@link query}, for a statement that returns the answer of a function. */
-  abstract answer(statement: GuardedStatement, values: readonly unknown[]): Promise<string>;
+  /** Runs a statement that calls a database function, like {@link query}, and returns the function's result. */
+  async answer(statement: GuardedStatement, values: readonly unknown[]): Promise<string> {
+    const [row] = await this.query<{ answer: string }>(statement, values);
+    return row!.answer;
+  }
 
+  /** Creates the error for a call whose transaction ended before it could write. */
   abstract tooLate(options?: { cause?: unknown }): TransactionRequiredError;
 }
 
@@ -80,10 +91,10 @@ class FollowedTransaction extends CallerTransaction {
     this.pgClient = client;
     const begin = (): void => this.begin(client);
     const isPrepared = plain.name !== undefined && (await hostConnection(client, begin)).isDirect;
-    // Checked in the same tick as the statement is sent, so that no COMMIT or ROLLBACK can come in between.
+    // The check runs in the same tick as the statement is sent, so that no COMMIT or ROLLBACK can come in between.
     begin();
     const { name, text } = cheaper ?? plain;
-    const query = isPrepared ? namedQuery(name!, text) : { text: plain.text, types: ownTypes };
+    const query = isPrepared && name !== undefined ? namedQuery(name, text) : { text: plain.text, types: ownTypes };
     const result = await client.query<Row & Record<string, unknown>>(
       query,
       values.slice(isPrepared && cheaper ? 1 : 0),
@@ -91,12 +102,9 @@ class FollowedTransaction extends CallerTransaction {
     return result.rows;
   }
 
-  async answer(statement: GuardedStatement, values: readonly unknown[]): Promise<string> {
-    const [row] = await this.query<{ answer: string }>(statement, values);
-    return row!.answer;
-  }
-
   /**
+   * Checks that the call may still send a statement, and marks it as begun.
+   *
    * @throws TransactionRequiredError if the call's transaction or savepoint is not the innermost one, or is about to
    *   end
    */
@@ -141,7 +149,7 @@ class GuardedTransaction extends CallerTransaction {
     return rowsInJson(await this.answer(statement, values));
   }
 
-  async answer({ answered }: GuardedStatement, values: readonly unknown[]): Promise<string> {
+  override async answer({ answered }: GuardedStatement, values: readonly unknown[]): Promise<string> {
     const { text, name } = answered;
     const [answer] = textColumns(await this.open.query(text, values as (string | null)[], name), ['answer']);
     if (typeof answer !== 'string') throw this.tooLate();
@@ -166,19 +174,23 @@ export interface Shortcut {
   readonly values: readonly (string | null)[];
 }
 
-/** How a call can begin. */
+/** The work that a call can combine with entering the transaction: a function call, or a shortcut. */
 type First = FunctionCall | { readonly of?: undefined; readonly shortcut: Shortcut };
 
-/** The call of a function of the schema. */
+/** A call of a database function in the module's schema. */
 export interface FunctionCall {
   readonly of: GuardedFunction;
-  /** As JSON. */
+  /** Returns the function's argument as JSON. */
   argument(): string;
-  /** A `guardedCall` that does the same for less. Without a home, it only checks the token. */
+  /** A cheaper `guardedCall` with the same effect. Without a home, it only checks the token. */
   readonly shortcut?: Shortcut | undefined;
 }
 
-/** @throws TransactionRequiredError if the transaction or savepoint has ended */
+/**
+ * Calls a database function in a transaction that has been entered, and returns the function's result.
+ *
+ * @throws TransactionRequiredError if the transaction or savepoint has ended
+ */
 export function callIn(tx: CallerTransaction, call: FunctionCall): Promise<string> {
   const { of, shortcut } = call;
   return shortcut
@@ -192,26 +204,30 @@ export interface Batch {
   beforePurge(tx: CallerTransaction, channel: string): Promise<void>;
 }
 
+/** The result of entering the caller's transaction. */
 interface Entered {
   readonly joined: CallerTransaction;
-  /** Of the {@link FunctionCall}, if entering has made it. */
+  /** The result of the {@link FunctionCall} or {@link Shortcut}, if the entering statement has run it. */
   readonly answer?: string | null | undefined;
-  /** Whether a later call removes its token from the list. */
+  /** Whether a later call removes this call's token from the transaction's list. */
   readonly spendsToken?: boolean;
 }
 
 /** What the first statement of a call returns. */
 interface Opened extends Pick<Entered, 'answer'> {
   readonly xid?: string | undefined;
-  /** A shortcut leaves it out if it has an answer. */
+  /** Identifies the transaction's database and table of deliveries. A shortcut omits it if it has an answer. */
   readonly home?: string | undefined;
 }
 
+/** Parses the result of a {@link Shortcut}, which is `<xid>=<answer>` or `<xid> <home>`. */
 function readShortcut(rows: readonly object[]): Opened {
-  const [, xid, answer, home] = /^(\d+)(?:=(.+)| (.+))$/s.exec(textColumns(rows, ['answer'])[0] ?? '') ?? [];
+  const [text] = textColumns(rows, ['answer']);
+  const [, xid, answer, home] = /^(\d+)(?:=(.+)| (.+))$/s.exec(text ?? '') ?? [];
   return { xid, answer, home };
 }
 
+/** Parses the result of the ordinary statement that enters a transaction, which may also have called a function. */
 function readOpening(rows: readonly object[], token: string, hasCall: boolean): Opened {
   const [answer, entered] = hasCall
     ? textColumns(rows, ['answer', 'entered'])
@@ -219,31 +235,38 @@ function readOpening(rows: readonly object[], token: string, hasCall: boolean): 
   return { answer, ...readEntered(entered ?? '', token) };
 }
 
+/** The error message for a transaction that belongs to another database than the module's. */
 export const otherDatabase =
   'This transaction belongs to another database than that of DeliveriesModule. Use a separate DeliveriesModule for each database.';
 
 /**
- * How long a second look at the module's database can delay transactions, in ms. They may hold the connections that it
- * needs.
+ * How long rereading the identity of the module's database may delay transactions. The wait is limited, because they
+ * may hold the connections that the read needs.
  */
 const rereadPatience = 250;
 
+/** Returns the part of a home that names the database, without the part that identifies the table. */
 const databaseOf = (home: string): string => home.slice(0, home.lastIndexOf('/'));
 
 /** Runs calls in the transactions of the application. */
 @Injectable()
 export class CallerTransactions {
+  /** The statement that enters a caller's transaction and does nothing else. */
   private readonly opening: PreparedStatement;
+  /** The query that reads the module's {@link home}. */
   private readonly homeText: string;
-  /** Identifies the module's database and its table of deliveries; undefined until it has been read. */
+  /** The module's "home", which identifies its database and its table of deliveries; undefined until it is read. */
   private home: string | undefined;
+  /** Whether the latest read of {@link home} has succeeded. */
   private isHomeCurrent = false;
+  /** The running reread of {@link home}, which concurrent calls share. */
   private rereading: Promise<void> | undefined;
   /**
-   * The `origin`s of transactions that were at home. Only their statements may name a function: elsewhere, that aborts
-   * the transaction.
+   * The `origin`s (usually pools) whose transactions are known to be on the module's database. Only their statements
+   * may name one of the module's functions, because in another database that aborts the transaction.
    */
   private readonly origins = new WeakSet<object>();
+  /** The open batch of each connection. */
   private readonly batches = new WeakMap<object, Batch>();
 
   constructor(
@@ -255,8 +278,8 @@ export class CallerTransactions {
   }
 
   /**
-   * Call at startup. Later, the callers' transactions may hold all connections of a pooler, and would wait for
-   * themselves.
+   * Reads the identity of the module's database and table. Call this at startup: later, the callers' transactions may
+   * hold all connections of a pooler, and would wait for themselves.
    */
   async readHome(): Promise<void> {
     const [row] = await this.database.rows<{ home: string }>(this.homeText).catch(() => []);
@@ -293,7 +316,10 @@ export class CallerTransactions {
       : await this.guarded(tx, openTransaction(tx), token, opened);
   }
 
-  /** Whether a {@link Shortcut} would save this transaction a round trip. With TypeORM's events, entering takes none. */
+  /**
+   * Whether a {@link Shortcut} would save this transaction a round trip. With TypeORM's events it wouldn't, because
+   * entering needs no statement.
+   */
   takesShortcuts(tx: Transaction): tx is TransactionHandle {
     if (tx instanceof CallerTransaction) return false;
     try {
@@ -304,13 +330,14 @@ export class CallerTransactions {
     }
   }
 
+  /** Whether a transaction comes from a pool that is known to be on the module's database. */
   private isAtHome({ origin }: OpenTransaction): boolean {
     return this.origins.has(Object(origin) as object) && this.home !== undefined;
   }
 
   /**
-   * Like {@link join}, but begins with the call of a function. That takes one round trip, or two if the transaction has
-   * not written yet.
+   * Runs `work` like {@link join}, but first calls a database function. That takes one round trip, or two if the
+   * transaction has not written yet.
    *
    * @param work gets what the function returned
    */
@@ -325,7 +352,7 @@ export class CallerTransactions {
   }
 
   /**
-   * The same object for all calls in one transaction.
+   * Returns the object that identifies a transaction, which is the same for all calls in it.
    *
    * @throws TransactionRequiredError if `tx` is not a transaction
    */
@@ -334,10 +361,10 @@ export class CallerTransactions {
   }
 
   /**
-   * The batch inserts before each COMMIT of TypeORM, even in plain SQL, and before `commit()` of Knex and Sequelize.
-   * Other commits can't be seen.
+   * Registers a batch for a connection. The batch inserts before each COMMIT of TypeORM, even in plain SQL, and before
+   * `commit()` of Knex and Sequelize. Other commits can't be seen.
    *
-   * @returns the function that ends it
+   * @returns the function that ends the batch
    */
   beginBatch(connection: object, batch: Batch): () => void {
     const followed = this.queue.applicationPool?.followed(connection);
@@ -356,6 +383,7 @@ export class CallerTransactions {
     await this.batches.get(tx.connection)?.beforePurge(tx, channel);
   }
 
+  /** Enters the caller's transaction, runs `work` in it, and translates the errors of the database client. */
   private async run<T>(
     tx: TransactionHandle,
     work: (tx: CallerTransaction, answer?: string | null) => Promise<T>,
@@ -370,14 +398,17 @@ export class CallerTransactions {
     try {
       return await call;
     } catch (error) {
-      // For example because a channel reads in a transaction that has ended.
+      // A client reports an ended transaction if, for example, a channel reads in it too late.
       throw saysEnded(error) ? joined.tooLate({ cause: error }) : this.queue.explain(error);
     } finally {
       if (spendsToken) spendToken(joined);
     }
   }
 
-  /** Its statement is sent before anything is awaited, so that it can't get into the next transaction of the connection. */
+  /**
+   * Registers a new token in the caller's transaction, and runs `first` in the same statement if it can. The statement
+   * is sent before anything is awaited, so that it can't get into the next transaction of the connection.
+   */
   private async enter(tx: TransactionHandle, first: First | undefined): Promise<Entered> {
     const open = openTransaction(tx);
     const token = newToken();
@@ -396,7 +427,11 @@ export class CallerTransactions {
     return { joined: await this.guarded(tx, open, token, opened), answer: opened.answer, spendsToken: !shortcut };
   }
 
-  /** @throws TransactionRequiredError if the transaction belongs to another database */
+  /**
+   * Checks the result of the entering statement, and returns the transaction for the call's further statements.
+   *
+   * @throws TransactionRequiredError if the transaction belongs to another database
+   */
   private async guarded(
     tx: TransactionHandle,
     open: OpenTransaction,
@@ -404,30 +439,36 @@ export class CallerTransactions {
     { answer, xid, home }: Opened,
   ): Promise<CallerTransaction> {
     if (!xid || !(answer || home)) return refuseResult('an empty row');
-    if (!answer && home !== this.home) await this.requireHome(home!);
+    if (!answer && home && home !== this.home) await this.requireHome(home);
     this.origins.add(Object(open.origin) as object);
     return new GuardedTransaction(tx, open, token, xid, await open.pgClient?.().catch(() => undefined));
   }
 
   /**
-   * Reads the home again, since the tables may have been created anew. Without an answer, the name of the database
-   * decides.
+   * Checks a transaction whose home differs from the known one. It reads the module's home again, since the tables may
+   * have been recreated. If that read fails or is late, only the names of the databases are compared.
    *
-   * @throws TransactionRequiredError
+   * @throws TransactionRequiredError if the transaction belongs to another database
    */
   private async requireHome(found: string): Promise<void> {
     this.isHomeCurrent = false;
-    await (this.rereading ??= withTimeout(
+    this.rereading ??= withTimeout(
       rereadPatience,
-      this.readHome().finally(() => (this.rereading = undefined)),
-    ));
+      this.readHome().finally(() => {
+        this.rereading = undefined;
+      }),
+    );
+    await this.rereading;
     const { home = found, isHomeCurrent } = this;
     if (isHomeCurrent ? home === found : databaseOf(home) === databaseOf(found)) return;
     throw new TransactionRequiredError(otherDatabase);
   }
 }
 
-/** A transaction that the module has opened waits for the call, in case its `await` was forgotten. */
+/**
+ * Starts a call such as `record`, and guards against a forgotten `await`: if the module has opened the transaction,
+ * that waits for the call.
+ */
 function noted<T>(tx: TransactionHandle, start: () => Promise<T>): Promise<T> {
   const scopes = Scope.all().filter(({ statements }) => statements.isOf(tx));
   const shared = scopes.find(({ statements }) => statements.isShared);

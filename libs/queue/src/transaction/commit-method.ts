@@ -2,9 +2,9 @@ import { askAdapters } from '../clients/registry';
 import { replaceMethod } from '../clients/watch';
 
 /**
- * Runs `work` before `tx.commit()`, which doesn't commit if it rejects.
+ * Makes `tx.commit()` run `work` first. If `work` rejects, nothing is committed.
  *
- * @returns the function that ends this; undefined if the client has no such method
+ * @returns the function that restores `commit`; undefined if the client has no such method
  */
 export function beforeCommitMethod(tx: object, work: () => Promise<void>): (() => void) | undefined {
   if (!askAdapters(tx, (adapter, given) => adapter.hasCommitMethod?.(given))) return undefined;

@@ -5,19 +5,22 @@ import type { Scope } from './scope';
 import { controlsIn } from '../database/transaction-control';
 import { patience } from './traps';
 
-// Late work uses a transaction package when the transaction takes no new work. It waits for the outcome, and runs on
-// the pool after a commit.
+// "Late work" is code that uses a transaction package after its transaction has stopped taking new work. It waits for
+// the outcome, and runs on the pool after a commit.
 
-/** By the outermost scope. All of its late work shares one time limit. */
+/** The wait for each transaction's outcome, by its outermost scope. All of its late work shares one time limit. */
 const outcomes = new WeakMap<Scope, Promise<void>>();
 
-/** Runs a call such as `record`. The commit may wait for it, so nothing in it may wait for the commit. */
+/**
+ * Runs a call such as `record`, and marks its async context. The commit may wait for the call, so nothing in it may
+ * wait for the commit.
+ */
 export const asOwnCall = <T>(scope: Scope, call: () => T): T => withAsyncValue(asOwnCall, scope.root, call);
 
 /**
  * Resolves when late work that began in this scope may use the pool.
  *
- * @throws TransactionRequiredError
+ * @throws TransactionRequiredError if the transaction was rolled back, or its commit can't be awaited
  */
 export async function afterCommit(scope: Scope): Promise<void> {
   const { root, statements } = scope;
@@ -31,8 +34,8 @@ export async function afterCommit(scope: Scope): Promise<void> {
 }
 
 /**
- * A hook of the commit may await the late work, so the wait has a limit. It is extended while the transaction waits for
- * the database.
+ * Waits for a transaction to commit or roll back. A hook of the commit may await the late work, so the wait has a
+ * limit. The limit is extended while the transaction waits for the database.
  */
 async function outcomeOf({ kept, statements }: Scope): Promise<void> {
   do await withTimeout(patience, kept);
@@ -40,12 +43,13 @@ async function outcomeOf({ kept, statements }: Scope): Promise<void> {
 }
 
 /**
- * On a pool, a lone BEGIN would leave a connection inside a transaction.
+ * Refuses SQL of late work that controls a transaction, unless it runs from BEGIN to COMMIT. On a pool, a lone BEGIN
+ * would leave a connection inside a transaction.
  *
  * @throws TransactionRequiredError
  */
 export function refuseControl(text: unknown): void {
   const controls = controlsIn(String(text));
-  const isWhole = controls[0]?.does === 'begin' && controls.at(-1)!.does === 'commit';
+  const isWhole = controls[0]?.does === 'begin' && controls.at(-1)?.does === 'commit';
   if (controls.length > 0 && !isWhole) throw committing();
 }

@@ -9,13 +9,15 @@ const logger = new Logger('Deliveries');
  * promise is awaited, it rejects as usual.
  */
 export class MaybeFloating<T> extends Promise<T> {
+  /** Whether the caller has awaited this promise, or attached a handler to it. */
   private isAwaited = false;
 
-  /** `then` returns an ordinary promise. */
+  /** Makes `then` return an ordinary promise. */
   static override get [Symbol.species](): PromiseConstructor {
     return Promise;
   }
 
+  /** Wraps the promise of a call, so that a TransactionRequiredError is logged if the caller doesn't await it. */
   static of<T>(call: Promise<T>): Promise<T> {
     const result = new MaybeFloating<T>((resolve) => resolve(call));
     call.catch((thrown: unknown) => {
@@ -24,7 +26,10 @@ export class MaybeFloating<T> extends Promise<T> {
     return result;
   }
 
-  /** Called by `await`, `Promise.all` and `catch`, because the constructor is not that of a plain promise. */
+  /**
+   * Notes that the promise is awaited. `await`, `Promise.all` and `catch` all call this, because the constructor is not
+   * that of a plain promise.
+   */
   override then<A = T, B = never>(
     onFulfilled?: ((value: T) => A | PromiseLike<A>) | null,
     onRejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
@@ -33,6 +38,7 @@ export class MaybeFloating<T> extends Promise<T> {
     return super.then(onFulfilled, onRejected);
   }
 
+  /** Handles this promise's rejection, and logs a missing `await` unless it is awaited by the next turn. */
   private logIfFloating(message: string): void {
     const log = (): void => {
       if (!this.isAwaited) logger.error(`Missing await: ${message}`);

@@ -7,13 +7,14 @@ import { CallerTransaction } from './caller-transaction';
 import { refuse } from '../clients/registry';
 
 /**
- * A transaction on the module's own connections. No code of the application can end it, so it needs neither a token nor
- * a look at its commit.
+ * A transaction on the module's own connections. No code of the application can end it, so it needs no token, and its
+ * commit doesn't have to be watched.
  */
 export class OwnTransaction extends CallerTransaction {
   readonly connection = this;
   readonly token = null;
   readonly xid = undefined;
+  /** The callbacks to call once this transaction has committed. */
   readonly afterCommit: (() => void)[] = [];
   private hasEnded = false;
 
@@ -21,7 +22,7 @@ export class OwnTransaction extends CallerTransaction {
     super();
   }
 
-  /** See `OwnDatabase.transaction`. */
+  /** Runs `work` in a new transaction of `OwnDatabase.transaction`, and then the {@link afterCommit} callbacks. */
   static async run<T>(database: OwnDatabase, work: (tx: CallerTransaction) => Promise<T>, timeout: number): Promise<T> {
     let tx!: OwnTransaction;
     const result = await database.transaction((statement) => {
@@ -39,11 +40,6 @@ export class OwnTransaction extends CallerTransaction {
   async query<Row extends object>({ plain }: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
     if (this.hasEnded) throw this.tooLate();
     return await this.statement<Row>(plain.text, [...values]);
-  }
-
-  async answer(statement: GuardedStatement, values: readonly unknown[]): Promise<string> {
-    const [row] = await this.query<{ answer: string }>(statement, values);
-    return row!.answer;
   }
 
   tooLate(options?: { cause?: unknown }): TransactionRequiredError {

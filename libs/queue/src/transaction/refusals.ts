@@ -2,24 +2,28 @@ import { hasSqlState } from '../clients/errors';
 import { TransactionRequiredError } from '../errors';
 import { isError } from '../process/thrown';
 
+/** Creates the error for work that goes on after its transaction was rolled back. */
 export const rolledBack = (): TransactionRequiredError =>
   new TransactionRequiredError(
     'This work began in a transaction that was rolled back or has timed out, so it may not write any more. If it should outlive the ' +
       'transaction, start it in recorder.outside(() => …).',
   );
 
+/** Creates the error for a statement that arrives after the callback of its transaction has returned. */
 export const committing = (): TransactionRequiredError =>
   new TransactionRequiredError(
     'This statement was not run, because the callback of its transaction has returned. Await it there, or give it its own transaction ' +
       'in recorder.outside(() => …).',
   );
 
+/** Creates the error for late work that has waited `ms` for the end of its transaction, and gives up. */
 export const commitOverdue = (ms: number): TransactionRequiredError =>
   new TransactionRequiredError(
     `This work was not run, because it has waited ${ms / 1_000} s for the end of the transaction that started it. If a hook of the commit ` +
       'awaits it, await it in the callback instead, or start it in recorder.outside(() => …).',
   );
 
+/** Creates the error for a transaction in which a failed nested call could not be undone by itself. */
 export const damaged = (cause: unknown): TransactionRequiredError =>
   new TransactionRequiredError(
     'The transaction was rolled back, because a call that had joined it failed and could not be undone alone. Await ' +
@@ -28,6 +32,7 @@ export const damaged = (cause: unknown): TransactionRequiredError =>
     { cause },
   );
 
+/** Creates the error for a failed nested call whose savepoint can't restore MikroORM's unflushed changes. */
 export const unflushed = (cause: unknown): TransactionRequiredError =>
   new TransactionRequiredError(
     "The transaction was rolled back, because a call that had joined it failed, and a savepoint can't restore the unflushed changes of " +
@@ -35,6 +40,7 @@ export const unflushed = (cause: unknown): TransactionRequiredError =>
     { cause },
   );
 
+/** Creates the error for a failed nested call whose MikroORM entities could not be read again. */
 export const notReloaded = (cause: unknown): TransactionRequiredError =>
   new TransactionRequiredError(
     'The transaction was rolled back, because a call that had joined it failed, and the entities that it had used could not be read ' +
@@ -42,16 +48,19 @@ export const notReloaded = (cause: unknown): TransactionRequiredError =>
     { cause },
   );
 
+/** Creates the error for a callback that returned while a nested `tx.transaction` was still open. */
 export const nestedStillOpen = (): TransactionRequiredError =>
   new TransactionRequiredError(
     'The transaction was rolled back, because a nested tx.transaction was still open when its callback returned. Await it.',
   );
 
+/** Creates the error for a callback that ended its transaction itself, for example with `tx.rollback()`. */
 export const endedByCallback = (): TransactionRequiredError =>
   new TransactionRequiredError(
     'The transaction ended before its callback did, as after tx.rollback(). Return from the callback to commit, or throw to roll back.',
   );
 
+/** Creates the error for held-back deliveries whose transaction ended before the batch could insert them. */
 export function notStored(deliveries: readonly { readonly eventId: string }[], cause: Error): TransactionRequiredError {
   const ids = [...new Set(deliveries.map(({ eventId }) => eventId))];
   const events = ids.slice(0, 10).join(', ') + (ids.length > 10 ? ` and ${ids.length - 10} more` : '');
@@ -62,9 +71,10 @@ export function notStored(deliveries: readonly { readonly eventId: string }[], c
   );
 }
 
-/** 25P02: in_failed_sql_transaction */
+/** Whether an error is PostgreSQL's "current transaction is aborted" (25P02, `in_failed_sql_transaction`). */
 export const saysAborted = (error: unknown): boolean => hasSqlState(error, '25P02');
 
+/** The explanation that {@link explainAborted} puts in front of PostgreSQL's message. */
 const caughtEarlier =
   'An earlier statement of this transaction failed and its error was caught, so nothing can be committed. Let that error through, ' +
   'or run the statement in a savepoint. If it belongs to a listener or other work that is not awaited, start that work in ' +

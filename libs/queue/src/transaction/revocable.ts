@@ -2,7 +2,7 @@ import type { TransactionHandle } from '../clients/adapter';
 import { clientOf, isProbed } from '../clients/registry';
 import { behindProxy, nesting, watchedHandle } from '../clients/watch';
 
-/** A handle for `tx` that calls `check` before each use, unless its client refuses late statements itself. */
+/** Wraps `tx` in a proxy that calls `check` before each use, unless its client refuses late statements itself. */
 export function revocable(tx: TransactionHandle, check: () => void): TransactionHandle {
   if (clientOf(tx).refusesLate) return tx;
   const apply = (method: any, self: unknown, given: unknown[]): unknown => {
@@ -24,8 +24,8 @@ export function revocable(tx: TransactionHandle, check: () => void): Transaction
 }
 
 /**
- * After a rollback, the client never learns that the function has ended. It would end the savepoint in another
- * transaction.
+ * Opens a nested transaction whose callback gets a revocable handle too. After a rollback, the client never learns that
+ * the callback has ended, because it would then end the savepoint in another transaction.
  */
 function nested(call: (given: unknown[]) => unknown, given: unknown[], check: () => void): unknown {
   const work = given.find((each) => typeof each === 'function') as ((tx: TransactionHandle) => unknown) | undefined;

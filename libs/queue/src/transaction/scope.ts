@@ -8,24 +8,27 @@ import { textColumns } from '../clients/reshaped-results';
 import type { Author, Statements } from './statements';
 import type { CallSite, Traps } from './traps';
 
+/** The isolation levels, from the weakest to the strongest. */
 const byStrength: readonly string[] = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'];
 
 /**
- * A transaction that the module has opened, or the savepoint of a call that has joined one, as the code inside it finds
- * it.
+ * A transaction that the module has opened, or the savepoint of a call that has joined one. The code inside it finds
+ * its scope in the async context.
  */
 export class Scope implements Author {
-  /** Whether it was committed or released. */
+  /** Resolves when the scope ends: to true if it was committed or released, and to false after a rollback. */
   readonly kept: Promise<boolean>;
-  /** Its work is running, so calls can join it. */
+  /** Whether the scope's callback is still running, so that calls can join it. */
   isOpen = true;
+  /** Whether this scope itself was rolled back, regardless of the scopes around it. */
   private isUndone = false;
+  /** Resolves {@link kept} with the scope's outcome. */
   private resolve!: (isKept: boolean) => void;
-  /** Joined calls run one after the other, because savepoints can't overlap. */
+  /** Resolves when the latest joined call has ended. The calls run one at a time, because savepoints can't overlap. */
   private lastCall: Promise<unknown> | undefined;
-  /** The joined calls that have not ended. */
+  /** The call sites of the joined calls that have not ended. */
   private readonly calls = new Set<CallSite>();
-  /** Why it must not be committed. */
+  /** The error that prevents this scope's commit, because a failed call inside it could not be undone. */
   private damage: Error | undefined;
 
   constructor(
@@ -36,40 +39,47 @@ export class Scope implements Author {
     this.kept = new Promise((resolve) => (this.resolve = resolve));
   }
 
-  /** The innermost scope of each module. */
+  /** Returns each module's innermost scope around the calling code. */
   static all(): readonly Scope[] {
     return (asyncValue(Scope) as Scope[] | undefined) ?? [];
   }
 
+  /** Returns one module's innermost scope around the calling code. */
   static of(module: object): Scope | undefined {
     return Scope.all().find((scope) => scope.module === module);
   }
 
-  /** Runs `work` without the scope of one module, or of any. */
+  /** Runs `work` outside the scope of `module`, or outside all scopes if no module is given. */
   static leave<T>(work: () => T, module?: object): T {
     const all = Scope.all();
     if (all.length === 0) return work();
     return withAsyncValue(Scope, module ? all.filter((scope) => scope.module !== module) : [], work);
   }
 
-  /** For the code inside it. It refuses statements after a rollback. */
+  /** The transaction object for the code inside this scope. It refuses statements after a rollback. */
   get tx(): TransactionHandle {
     return this.statements.tx;
   }
 
+  /** The outermost scope, which stands for the whole transaction. */
   get root(): Scope {
     return this.parent?.root ?? this;
   }
 
+  /** Whether this scope, or one around it, was rolled back. */
   get isRolledBack(): boolean {
     return this.isUndone || (this.parent?.isRolledBack ?? false);
   }
 
+  /** Whether this scope is `outer`, or is nested in it. */
   isWithin(outer: Author): boolean {
     return this === outer || (this.parent?.isWithin(outer) ?? false);
   }
 
-  /** Also waits for what `work` has not awaited, which would otherwise use the connection after the transaction. */
+  /**
+   * Runs `work` in this scope. It also waits for the statements and calls that `work` has not awaited, which would
+   * otherwise use the connection after the transaction.
+   */
   async run<T>(work: () => Promise<T>): Promise<T> {
     const { statements, module } = this;
     const scopes = [...Scope.all().filter((scope) => scope.module !== module), this];
@@ -88,6 +98,7 @@ export class Scope implements Author {
     }
   }
 
+  /** Records whether the scope was committed or rolled back, and wakes the work that waits for that. */
   end(isKept: boolean): void {
     this.isOpen = false;
     this.isUndone ||= !isKept;
@@ -96,7 +107,7 @@ export class Scope implements Author {
   }
 
   /**
-   * Runs `work` in a savepoint.
+   * Runs `work` in a savepoint of this scope, after the calls that joined earlier.
    *
    * @throws TransactionRequiredError
    */
@@ -109,7 +120,7 @@ export class Scope implements Author {
     try {
       await before;
       over?.();
-      return await new Scope(this.module, this.statements, this).inSavepoint(work, isolation);
+      return await new Scope(this.module, this.statements, this).inSavepoint(this, work, isolation);
     } catch (error) {
       throw this.statements.explain(error);
     } finally {
@@ -118,18 +129,20 @@ export class Scope implements Author {
     }
   }
 
-  /** @returns the end of the joined calls */
+  /** Stops calls from joining, and warns of those that weren't awaited. The result resolves when they have ended. */
   private close(): Promise<unknown> | undefined {
     this.isOpen = false;
     for (const site of this.calls) this.module.traps.notAwaited(site);
     return this.lastCall;
   }
 
+  /** The number of savepoints down to this scope, which is 0 for the transaction itself. */
   private get depth(): number {
     return this.parent ? this.parent.depth + 1 : 0;
   }
 
-  private async inSavepoint<T>(work: () => Promise<T>, isolation: Isolation | undefined): Promise<T> {
+  /** Runs `work` in this scope's savepoint. If a failure can't be undone, `parent` is prevented from committing. */
+  private async inSavepoint<T>(parent: Scope, work: () => Promise<T>, isolation: Isolation | undefined): Promise<T> {
     const { statements } = this;
     if (this.isRolledBack) throw rolledBack();
     // What a handler's transaction runs first must not be undone with the savepoint.
@@ -137,7 +150,7 @@ export class Scope implements Author {
     if (isolation !== undefined) await this.requireIsolation(isolation);
     // A call whose caller has failed leaves its savepoint behind, and the caller must roll back past it.
     const name = `deliveries_call_${this.depth}`;
-    const { writes } = statements;
+    const writesBefore = statements.writes;
     let restoreMemory: ((mayHaveWritten: boolean) => Promise<boolean>) | undefined;
     statements.beginSavepoint(this);
     try {
@@ -155,19 +168,21 @@ export class Scope implements Author {
       return result;
     } catch (error) {
       this.end(false);
-      if (!(await this.undo(name))) this.parent!.damage ??= damaged(error);
-      else if (restoreMemory) {
-        const damage = await restoreMemory(statements.writes > writes).then(
+      const isUndoneAlone = await this.undo(name);
+      if (!isUndoneAlone) {
+        parent.damage ??= damaged(error);
+      } else if (restoreMemory) {
+        const restoreError = await restoreMemory(statements.writes > writesBefore).then(
           (isRestored) => (isRestored ? undefined : unflushed(error)),
           notReloaded,
         );
-        this.parent!.damage ??= damage;
+        parent.damage ??= restoreError;
       }
       throw error;
     }
   }
 
-  /** @returns whether it has undone this call, and nothing else */
+  /** Rolls back to the savepoint `name`, and returns whether that has undone this call and nothing else. */
   private async undo(name: string): Promise<boolean> {
     try {
       await this.query(`ROLLBACK TO ${name}`);
@@ -180,17 +195,20 @@ export class Scope implements Author {
     }
   }
 
+  /** Runs one of the module's own statements, such as SAVEPOINT, unless the transaction around it has ended. */
   private async query(text: string): Promise<object[]> {
     const { client } = this.statements;
-    if (this.parent!.isRolledBack) throw rolledBack();
+    if (this.parent?.isRolledBack) throw rolledBack();
     if (client.hasEnded?.()) refuse(client.client);
     return await this.statements.own(() => client.query(text, []));
   }
 
+  /** Throws a TransactionRequiredError if the transaction's isolation level is weaker than `needed`. */
   private async requireIsolation(needed: Isolation): Promise<void> {
     const rows = await this.query(`SELECT upper(current_setting('transaction_isolation')) AS level`);
     const [level] = textColumns(rows, ['level']);
-    if (Math.max(0, byStrength.indexOf(level!)) >= byStrength.indexOf(needed)) return;
+    const strength = byStrength.findIndex((name) => name === level);
+    if (Math.max(0, strength) >= byStrength.indexOf(needed)) return;
     throw new TransactionRequiredError(
       `This call of recorder.transaction needs the isolation ${needed}, but the transaction around it has ${level}. Give the outer ` +
         'recorder.transaction or the transactional handler that isolation, or start this call in recorder.outside(() => …).',

@@ -11,6 +11,7 @@ export class SingleStatement extends CallerTransaction {
   readonly connection = this;
   readonly token = null;
   readonly xid = undefined;
+  /** Whether the one statement that this stand-in allows has been sent. */
   private isUsed = false;
 
   constructor(override readonly pgClient: PoolClient) {
@@ -21,7 +22,7 @@ export class SingleStatement extends CallerTransaction {
     return refuse('other');
   }
 
-  /** @param statement calls a function that writes events */
+  /** Sends the call's only statement, which calls a function that writes events and commits by itself. */
   async query<Row extends object>(statement: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
     if (this.isUsed) throw this.tooLate();
     this.isUsed = true;
@@ -34,11 +35,6 @@ export class SingleStatement extends CallerTransaction {
       stopPreparing(this.pgClient);
       return await send();
     }
-  }
-
-  async answer(statement: GuardedStatement, values: readonly unknown[]): Promise<string> {
-    const [row] = await this.query<{ answer: string }>(statement, values);
-    return row!.answer;
   }
 
   tooLate(options?: { cause?: unknown }): TransactionRequiredError {

@@ -7,12 +7,12 @@ import { revocable } from './revocable';
 import type { Traps } from './traps';
 import type { Gate, Watch } from '../clients/watch';
 
-/** Read now, because the application's tests may replace timers with fake ones. */
+/** Waits for the next turn of the event loop. It is read on import, because the application's tests may fake timers. */
 const nextTurn = timers.setImmediate;
 
 /**
- * How many statements in a row a callback may leave behind without `await`. An endless loop must not prevent the
- * commit.
+ * How many statements in a row the commit waits for, if a callback has left them behind without `await`. An endless
+ * loop must not prevent the commit.
  */
 const longestChain = 100;
 
@@ -25,35 +25,46 @@ export interface Author {
 /** The author of the module's own statements, such as SAVEPOINT. */
 const ourselves: Author = { isRolledBack: false, isWithin: () => true };
 
+/** A statement, or a call such as `record`, that is in progress in the transaction. */
 interface Running {
   readonly author: Author | undefined;
-  /** A call such as `record`, which may still send statements. */
+  /** Whether this is a call such as `record`, which may still send statements, rather than a statement. */
   readonly isCall: boolean;
 }
 
 /**
- * Sees the statements of a transaction that the module has opened: whose they are, which are running, and whether one
- * has failed.
+ * Tracks the statements of a transaction that the module has opened: which code sent them, which are running, and
+ * whether one has failed.
  */
 export class Statements implements Gate {
-  /** For the application's code. */
+  /** The transaction object for the application's code. Its statements are tracked, and refused after a rollback. */
   tx!: TransactionHandle;
+  /** The client adapter's view of this transaction. */
   client!: ClientTransaction;
-  /** While it is `finishing`, statements still run, but the transaction packages no longer hand it out. */
+  /**
+   * The transaction's phase. While it is `finishing`, statements still run, but the transaction packages no longer hand
+   * it out.
+   */
   state: 'open' | 'finishing' | 'committing' | 'committed' | 'rolled back' = 'open';
-  /** Whether a transaction package knows it too. */
+  /** Whether a package for `@Transactional()` hands this transaction out too. */
   isShared = false;
+  /** Whether the client's COMMIT or ROLLBACK has failed. */
   hasFailedToEnd = false;
   /** Counts the application's statements other than SELECT. */
   writes = 0;
-  /** Returns what a statement of the application has to wait for. Needs {@link canHold}. */
+  /** A hook that returns what a statement of the application has to wait for. It requires {@link canHold}. */
   hold: ((text: string) => Promise<unknown> | undefined) | undefined;
+  /** The client adapter's interception of this transaction's statements. */
   private watch!: Watch;
+  /** The statements and calls that are in progress in the transaction. */
   private readonly running = new Set<Running>();
+  /** The callbacks to call when the next statement or call finishes. */
   private readonly waiting: (() => void)[] = [];
   /** The open savepoints, and whether each contains statements of other authors. */
   private readonly savepoints = new Map<Author, boolean>();
+  /** Whether a statement has failed, or has run without its result being seen. */
   private mayHaveFailed = false;
+  /** The error of the latest failed statement, other than "current transaction is aborted". */
   private failure: unknown;
 
   private constructor(
@@ -61,6 +72,7 @@ export class Statements implements Gate {
     private readonly traps: Traps,
   ) {}
 
+  /** Starts tracking the statements of a transaction that was just opened. */
   static async of(opened: TransactionHandle, traps: Traps): Promise<Statements> {
     const statements = new Statements(opened, traps);
     statements.watch = await clientOf(opened).watch(statements, opened);
@@ -70,33 +82,37 @@ export class Statements implements Gate {
     return statements;
   }
 
+  /** Whether the transaction has stopped taking the application's statements. */
   get isClosed(): boolean {
     return this.state !== 'open' && this.state !== 'finishing';
   }
 
-  /** It takes no new work, and its outcome is not known yet. */
+  /** Whether the transaction takes no new work, but its outcome is not known yet. */
   get isEnding(): boolean {
     return this.state === 'finishing' || this.state === 'committing';
   }
 
-  /** Whether it is waiting for the database. */
+  /** Whether a statement of the transaction is waiting for the database. */
   get isBusy(): boolean {
     return [...this.running].some(({ isCall }) => !isCall);
   }
 
+  /** Whether this client lets the module see a statement's text, and run other statements before it. */
   get canHold(): boolean {
     return this.watch.canHold ?? false;
   }
 
-  /** The statements of `work`, and of all that it starts, belong to this author. */
+  /** Runs `work` so that its statements, and those of everything that it starts, belong to `author`. */
   by<T>(author: Author, work: () => T): T {
     return withAsyncValue(this, author, work);
   }
 
+  /** Runs `work` so that its statements count as the module's own, not as the application's. */
   own<T>(work: () => T): T {
     return this.by(ourselves, work);
   }
 
+  /** Runs and tracks a statement. It rejects instead if the statement's author may no longer use the transaction. */
   async send<T>(run: () => Promise<T>, text = ''): Promise<T> {
     const { author } = this;
     const running = { author, isCall: false };
@@ -116,22 +132,25 @@ export class Statements implements Gate {
     }
   }
 
+  /** Admits a statement whose end can't be seen, such as a cursor, and returns what it has to wait for. */
   admit(): Promise<unknown> | undefined {
     this.check(this.author);
     this.mayHaveFailed = true;
     return this.heldFor(this.author, '');
   }
 
+  /** Records that the client's COMMIT or ROLLBACK has failed, so the transaction counts as rolled back. */
   noteFailedEnd(): void {
     this.hasFailedToEnd = true;
     this.state = 'rolled back';
   }
 
+  /** Whether `tx` is a handle of the transaction that is tracked here. */
   isOf(tx: TransactionHandle): boolean {
     return tx === this.tx || tx === this.opened || connectionBehind(tx) === this.client.connection;
   }
 
-  /** Lets the end of a callback wait for a call such as `record`. */
+  /** Tracks a call such as `record`, so that the end of the callback waits for it. */
   noteCall(call: Promise<unknown>): void {
     const running = { author: this.author, isCall: true };
     if (!this.watch.isComplete) this.mix(running.author);
@@ -140,20 +159,20 @@ export class Statements implements Gate {
     call.then(finish, finish);
   }
 
-  /** Call before SAVEPOINT is sent. */
+  /** Starts tracking whose statements run in `author`'s savepoint. Call this before SAVEPOINT is sent. */
   beginSavepoint(author: Author): void {
     // Without a known order, a running statement may reach the server after it.
     this.savepoints.set(author, !this.watch.isComplete && this.running.size > 0);
   }
 
-  /** @returns whether statements of other authors may have run in it */
+  /** Stops tracking `author`'s savepoint, and returns whether statements of other authors may have run in it. */
   endSavepoint(author: Author): boolean {
     const isMixed = this.savepoints.get(author) ?? false;
     this.savepoints.delete(author);
     return isMixed;
   }
 
-  /** Drains the callback of the transaction, and then refuses the application's statements. */
+  /** Waits for what the transaction's callback has left running, and then refuses the application's statements. */
   async close(of: Author): Promise<void> {
     const isDrained = await this.drain(of);
     if (!isDrained && this.isShared && !this.isClosed) {
@@ -167,7 +186,7 @@ export class Statements implements Gate {
   /**
    * Waits for what a callback has started without `await`. Clients take some ticks from a call to its statement.
    *
-   * @returns false if it has given up
+   * @returns false if work is still running after {@link longestChain} rounds
    */
   async drain(of: Author): Promise<boolean> {
     for (let round = 0; round < longestChain; round += 1) {
@@ -180,38 +199,42 @@ export class Statements implements Gate {
     return false;
   }
 
-  /** Waits for statements that a rollback or commit could overtake. */
+  /** Waits for an author's running statements, if the client's rollback or commit could overtake them. */
   async flush(of: Author): Promise<void> {
     if (this.watch.isComplete) return;
     await this.waitFor([...this.running].filter(({ author, isCall }) => !isCall && author?.isWithin(of)));
   }
 
   /**
-   * After an SQL error that was caught, PostgreSQL would answer COMMIT with a rollback, which most clients don't
-   * report.
+   * Rejects if the transaction is aborted. After an SQL error that was caught, PostgreSQL would answer COMMIT with a
+   * rollback, which most clients don't report.
    */
   async requireIntact(): Promise<void> {
     const isSure = this.watch.isComplete && !this.mayHaveFailed && this.running.size === 0;
     if (!isSure && !this.client.hasEnded?.()) await this.own(() => this.client.query(`SELECT '' AS intact`, []));
   }
 
+  /** Adds the earlier failure to an error that only says "current transaction is aborted". */
   explain(error: unknown): unknown {
     return explainAborted(error, this.failure);
   }
 
+  /** Stops intercepting the statements of the transaction's connection. */
   stop(): void {
     this.watch.stop?.();
   }
 
-  /** Undefined for the client's own statements, such as COMMIT. */
+  /** The author of the statement that is being sent. It is undefined for the client's own, such as COMMIT. */
   private get author(): Author | undefined {
     return asyncValue(this) as Author | undefined;
   }
 
+  /** Returns the promise that a statement has to wait for before it is sent, if there is one. */
   private heldFor(author: Author | undefined, text: string): Promise<unknown> | undefined {
     return author === ourselves || this.isClosed ? undefined : this.hold?.(text);
   }
 
+  /** Throws if `author` may no longer send statements, and otherwise notes the statement in the open savepoints. */
   private check(author: Author | undefined): void {
     if (author) this.refuseIfRolledBack();
     if (author?.isRolledBack) throw rolledBack();
@@ -223,17 +246,20 @@ export class Statements implements Gate {
     if (this.state === 'rolled back') throw rolledBack();
   }
 
+  /** Marks each open savepoint that `author` is outside of as containing another author's statements. */
   private mix(author: Author | undefined): void {
     for (const savepoint of this.savepoints.keys()) {
       if (!author?.isWithin(savepoint)) this.savepoints.set(savepoint, true);
     }
   }
 
+  /** Removes a statement or call that has ended from the running ones, and wakes the code that waits for it. */
   private finish(running: Running): void {
     this.running.delete(running);
     for (const wake of this.waiting.splice(0)) wake();
   }
 
+  /** Waits until these statements and calls have ended, and warns if that takes long. */
   private async waitFor(all: readonly Running[]): Promise<void> {
     if (all.length === 0) return;
     const over = this.traps.waitForStatements();

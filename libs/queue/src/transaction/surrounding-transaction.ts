@@ -14,18 +14,22 @@ import { Statements } from './statements';
 import type { TransactionPackage } from './transaction-package';
 import { callSite, Traps } from './traps';
 
+/** A callback that runs in a transaction. */
 type Work<T> = (tx: TransactionHandle) => Promise<T>;
 
 /**
- * The transaction around a call: one that this module has opened, or that of `@Transactional()`. Each side can join the
- * other's.
+ * Finds or opens the transaction around a call. That is one that this module has opened, or that of `@Transactional()`,
+ * and each side can join the other's.
  */
 @Injectable()
 export class SurroundingTransaction implements OnApplicationShutdown {
+  /** Logs warnings about uses of transactions that would hang or lose writes under load. */
   readonly traps = new Traps();
   /** Whether other calls and the packages join the transactions that the module opens. */
   private readonly joins: boolean;
+  /** The adapters for the packages that provide `@Transactional()`. */
   private readonly packages: readonly TransactionPackage[];
+  /** Stops listening for checkouts from the application's pool. */
   private unwatchPool: (() => void) | undefined;
 
   constructor(
@@ -40,7 +44,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
   /**
    * Runs `work` in the surrounding transaction, or else in a new one.
    *
-   * @param prepare runs first and last in the transaction. `isUndone`: what was written is rolled back if it rejects
+   * @param prepare wraps `work` inside the transaction. Its `isUndone` says whether a rejection rolls the writes back
    * @throws TransactionRequiredError for work that began in a transaction that was rolled back
    */
   async run<T>(
@@ -85,7 +89,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     return await (tx ? work(tx) : this.inOpenScope(scope, (open) => work(open.tx), alone));
   }
 
-  /** For a call that writes with one statement, which commits by itself. */
+  /** Runs a call that writes with one statement on a borrowed connection, where that statement commits by itself. */
   async single<T>(work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
     return await this.queue
       .withConnection((client) => work(new SingleStatement(client)))
@@ -112,14 +116,15 @@ export class SurroundingTransaction implements OnApplicationShutdown {
       // The option `transaction` may run this again.
       end(false);
       const statements = await Statements.of(opened, this.traps);
-      const own = (scope = new Scope(this, statements));
+      const newScope = new Scope(this, statements);
+      scope = newScope;
       const unwind = statements.client.nesting?.();
       try {
-        const result = await work(opened, own);
+        const result = await work(opened, newScope);
         if (unwind?.()) throw nestedStillOpen();
         return result;
       } catch (error) {
-        own.end(false);
+        newScope.end(false);
         unwind?.();
         throw statements.explain(error);
       }
@@ -146,13 +151,16 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     );
   }
 
-  /** The application's pool may outlive the module. */
+  /** Removes the module's hooks from the packages and from the application's pool, which may outlive the module. */
   onApplicationShutdown(): void {
     for (const each of this.packages) each.close?.();
     this.unwatchPool?.();
   }
 
-  /** Either a transaction that a package has opened, or the module's scope in which the calling code began, or neither. */
+  /**
+   * Finds the transaction around the calling code: either one that a package has opened, or the module's scope in which
+   * the code began, or neither.
+   */
   private find(): { readonly tx?: TransactionHandle; readonly scope?: Scope | undefined } {
     const innermost = Scope.of(this);
     const found = this.ofPackages();
@@ -162,14 +170,17 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     return { scope: hasLeft ? undefined : innermost };
   }
 
-  /** Work that outlives its scope moves to the one around it, once its own is known to be kept. */
+  /**
+   * Runs `work` in the innermost scope that is still open, or calls `otherwise` if there is none. Work that outlives
+   * its scope moves to the one around it, once its own is known to be kept.
+   */
   private async inOpenScope<T>(
     innermost: Scope | undefined,
     work: (scope: Scope) => Promise<T>,
     otherwise: () => Promise<T>,
   ): Promise<T> {
     for (let scope = innermost; scope && scope.statements.state !== 'committed'; scope = scope.parent) {
-      if (innermost!.isRolledBack) break;
+      if (innermost?.isRolledBack) break;
       if (scope.isOpen) return await work(scope);
       await scope.kept.finally(this.traps.waitForTurn(callSite()));
     }
@@ -177,6 +188,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     return await otherwise();
   }
 
+  /** Runs `work` in a new transaction, which a package for `@Transactional()` opens if it can. */
   private async begin<T>(work: Work<T>, options: TransactionOptions): Promise<T> {
     const { queue } = this;
     queue.applicationPool?.checkStatements((connection) => this.checkStatement(connection));
@@ -199,13 +211,14 @@ export class SurroundingTransaction implements OnApplicationShutdown {
 
   /** Warns of a second connection of the application's pool inside a transaction of the same client. */
   private noteCheckout(): void {
-    if (!Scope.of(this)?.isOpen) return;
-    if (this.find().scope?.statements.client.client === this.queue.applicationPool!.client) {
+    const pool = this.queue.applicationPool;
+    if (!pool || !Scope.of(this)?.isOpen) return;
+    if (this.find().scope?.statements.client.client === pool.client) {
       this.traps.secondConnection();
     }
   }
 
-  /** Stops the statements of work that outlives a rollback, on the application's pool. */
+  /** Checks a statement on the application's pool, and refuses it if it belongs to work that outlives a rollback. */
   private checkStatement(connection: object): Promise<void> | undefined {
     const scope = Scope.of(this);
     if (!scope?.statements.isClosed) return undefined;
@@ -216,11 +229,11 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     }
     if (!this.joins || !this.packages.some(({ fallsBackToPool }) => fallsBackToPool)) return undefined;
     // Another transaction that is under way must reach its end, or its connection would return to the pool inside it.
-    if (this.queue.applicationPool!.followed(connection)?.isInTransaction) return undefined;
+    if (this.queue.applicationPool?.followed(connection)?.isInTransaction) return undefined;
     return afterCommit(scope);
   }
 
-  /** The transaction that is current for `@Transactional()`. */
+  /** Returns the transaction that is current for `@Transactional()`, if there is one. */
   private ofPackages(isSeparate = false): TransactionHandle | undefined {
     return this.packages.reduce<TransactionHandle | undefined>(
       (found, each) => found ?? each.current(isSeparate),

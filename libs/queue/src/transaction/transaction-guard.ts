@@ -6,22 +6,29 @@ import { prepared, type PreparedStatement } from '../database/host-connection';
 import { textColumns } from '../clients/reshaped-results';
 import type { WorkerDatabase } from '../database/worker-database';
 
-/** How long to wait for each step of ending a transaction, in ms. */
+/** How long to wait for each step of ending an aborted handler's transaction. */
 export const endPatience = 1_000;
-/** How much later than this process the server gives up, in ms. */
+/** How much longer than this process PostgreSQL waits before it ends a handler's transaction. */
 export const serverMargin = 500;
 
-/** Keeps a lower limit of the application. `SET LOCAL` is safe behind a pooler. $2 in ms */
+/**
+ * Builds the SQL that sets a timeout of the transaction to $2 ms, unless the application has set a lower one. `SET
+ * LOCAL` is safe behind a pooler.
+ */
 const limit = (setting: string): string =>
   `set_config('${setting}', least(nullif(extract(epoch FROM current_setting('${setting}')::interval) * 1000, 0), $2::text::integer)::integer::text, true)`;
 
 /**
- * After a crash or a failover, PostgreSQL gives the ids of lost transactions to others. Both also reset its statistics,
- * so an id only counts together with this value.
+ * The SQL for the server's era: the time when its statistics were last reset. After a crash or a failover, PostgreSQL
+ * gives the ids of lost transactions to others. Both also reset its statistics, so an id only counts together with this
+ * value.
  */
 const era = `coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())::text, '')`;
 
-/** Lets the server end the transaction if this process is frozen or cut off, and enters it. $1 token · $2 time limit */
+/**
+ * Builds the statement that enters a handler's transaction and sets its timeouts, so that the server ends it if this
+ * process is frozen or cut off. $1 is the token, and $2 the time limit in ms.
+ */
 export const beginGuard = (schema: string): PreparedStatement =>
   prepared(
     'deliveries_limit',
@@ -29,23 +36,28 @@ export const beginGuard = (schema: string): PreparedStatement =>
   );
 
 /**
- * By the id of the transaction, because behind a pooler the connection may serve another one by now. $1 that id · $2
- * its era
+ * Builds the statement that cancels or terminates the backend of transaction $1 in era $2. It goes by the id of the
+ * transaction, because behind a pooler the connection may serve another one by now.
  */
 const signalSql = (how: string): string =>
   `SELECT pg_${how}_backend(pid) FROM pg_stat_activity WHERE backend_xid = xid($1::xid8) AND ${era} = $2`;
 
+/** The connections that already have a listener that ignores their `error` events. */
 const guarded = new WeakSet<PoolClient>();
 
 /** Can end a transaction of the application while its code is still running. */
 export class TransactionGuard {
   /** PostgreSQL's id of the transaction, once it has begun. */
   xid: string | undefined;
-  /** The role that it began with. */
+  /** The database role that the transaction began with. */
   role = 'none';
+  /** The server's era when the transaction began. After a crash or failover, its id may be that of another one. */
   private era: string | undefined;
+  /** The `pg` connection that the transaction runs on, if the client exposes it. */
   private connection: PoolClient | undefined;
+  /** Whether the database client copes if the server closes the transaction's connection. */
   private survivesTermination = false;
+  /** Whether {@link abandon} has been called, so that a connection that arrives later is closed at once. */
   private isAbandoned = false;
 
   constructor(
@@ -53,6 +65,7 @@ export class TransactionGuard {
     private readonly statement: PreparedStatement,
   ) {}
 
+  /** Remembers the transaction's connection, so that {@link abandon} can close it. */
   watch(connection: PoolClient | undefined): void {
     this.connection = connection;
     // Drizzle doesn't listen, so the process would end when the server closes the connection.
@@ -60,13 +73,14 @@ export class TransactionGuard {
     if (this.isAbandoned) this.disconnect();
   }
 
+  /** Learns from the client's open transaction which connection it uses, and whether that may be terminated. */
   async attach(open: ClientTransaction): Promise<void> {
     this.survivesTermination = open.survivesTermination ?? false;
     this.watch(await open.pgClient?.());
   }
 
   /**
-   * Takes the transaction's snapshot.
+   * Sets the transaction's timeouts, and reads its id and role. This takes the transaction's snapshot.
    *
    * @param timeout in ms
    * @returns the value of {@link enterColumn}
@@ -80,10 +94,10 @@ export class TransactionGuard {
   }
 
   /**
-   * Closes the connection where the client survives that. Otherwise it cancels the running statement, and lets the
-   * client roll back.
+   * Ends the transaction while its code still runs. It closes the connection if the client survives that. Otherwise it
+   * cancels the running statement, and lets the client roll back.
    *
-   * @param rollBack makes the client end the transaction. Resolves when it has
+   * @param rollBack makes the client end the transaction, and resolves when it has
    */
   async abandon(rollBack: () => Promise<unknown>): Promise<void> {
     this.isAbandoned = true;
@@ -99,7 +113,7 @@ export class TransactionGuard {
     if (!hasEnded && !closes) await this.signal('terminate');
   }
 
-  /** False if that can't be found out. */
+  /** Asks PostgreSQL whether the transaction has committed. The answer is false if that can't be found out. */
   async isCommitted(): Promise<boolean> {
     if (this.xid === undefined) return false;
     const text = `SELECT pg_xact_status($1::xid8) AS status WHERE ${era} = $2`;
@@ -109,14 +123,14 @@ export class TransactionGuard {
     return row?.status === 'committed';
   }
 
-  /** Pools discard a connection that was ended, and it refuses further statements. */
+  /** Closes the transaction's connection. Pools then discard it, and it refuses further statements. */
   private disconnect(): void {
     this.connection?.end().catch(() => undefined);
     // The driver would wait for the server to close the socket. `pg-native` has none.
     this.connection?.connection?.stream.destroy();
   }
 
-  /** If the workers' role may not do that, the limits of the transaction apply. */
+  /** Cancels or terminates the transaction's backend. If the workers' role may not, the transaction's timeouts apply. */
   private async signal(how: 'terminate' | 'cancel'): Promise<void> {
     if (this.xid === undefined) return;
     await withTimeout(

@@ -12,12 +12,12 @@ export type InContext = <T>(work: () => T) => T;
  */
 export interface TransactionPackage {
   /**
-   * The transaction that is current for the package.
+   * Returns the transaction that is current for the package.
    *
-   * @param isSeparate `recorder.transaction` asks, in the mode `separate`
+   * @param isSeparate whether the caller is `recorder.transaction` in the mode `separate`
    */
   current(isSeparate: boolean): TransactionHandle | undefined;
-  /** Called before each transaction that the package may join. */
+  /** Installs the module's hooks in the package. It is called before each transaction that the package may join. */
   prepare?(): void;
   /**
    * Opens a transaction for the module.
@@ -25,13 +25,13 @@ export interface TransactionPackage {
    * @returns the result of `work` after the commit; undefined if this package opens none
    */
   open<T>(work: (tx: TransactionHandle) => Promise<T>, options: TransactionOptions): Promise<T> | undefined;
-  /** @returns the context in which the package hands out the scope's transaction; undefined if it doesn't */
+  /** Returns the context in which the package hands out the scope's transaction, or undefined if it doesn't. */
   share(scope: Scope): InContext | undefined;
   /** Runs `work` without any transaction of the package. */
   leave<T>(work: () => T): T;
   /** Runs `work` without `tx`, for a package that may still hand it out after its commit. */
   leaveEnded?<T>(tx: TransactionHandle, work: () => T): T;
-  /** When a transaction ends, the package gives late work the application's pool, also after a rollback. */
+  /** Whether the package gives late work the application's pool when a transaction ends, even after a rollback. */
   readonly fallsBackToPool?: boolean;
   /** Undoes {@link prepare}. */
   close?(): void;
@@ -42,6 +42,6 @@ export interface PackageModule {
   readonly queue: Queue;
   /** Whether the package may join the transactions that the module opens. */
   readonly joins: boolean;
-  /** The module's innermost scope around the calling code. */
+  /** Returns the module's innermost scope around the calling code. */
   readonly scope: () => Scope | undefined;
 }

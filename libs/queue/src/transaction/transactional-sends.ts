@@ -20,7 +20,8 @@ import { SurroundingTransaction } from './surrounding-transaction';
 import { beginGuard, endPatience, serverMargin, TransactionGuard } from './transaction-guard';
 
 /**
- * Ends a delivery if its claim still holds. The row stays locked until the commit, so no other claim can take over.
+ * Builds the SQL that marks a delivery as succeeded if its claim still holds. The row stays locked until the commit, so
+ * no other claim can take over.
  *
  * $2 id · $3 token · $4 id of the transaction · $5 how long the handler has run, in ms · $6 this process
  *
@@ -34,7 +35,7 @@ const succeed = (schema: string, more = ''): string => `settled AS (
   RETURNING d.id, d.attempts, d.run_started_at
 )`;
 
-/** $7 why it was skipped */
+/** Builds the SQL that settles a delivery as skipped, and records that attempt. $7 is the reason for the skip. */
 const skip = (
   schema: string,
   more = '',
@@ -43,7 +44,7 @@ const skip = (
   SELECT id, attempts, run_started_at, clock_timestamp(), 'skipped', $7::text FROM settled
 )`;
 
-/** The statement for a success, and the same with the handler's output as one more parameter. */
+/** Builds the statement that writes a success, and a variant with the handler's output as one more parameter. */
 function successes(
   schema: string,
   sql: typeof succeed,
@@ -56,26 +57,46 @@ function successes(
   };
 }
 
-/** Makes the database client roll back. */
+/** The error that is thrown inside a handler's transaction to make the database client roll back. */
 class RollBack extends Error {}
 
-/** At these levels, the success can't be written to a row whose lease was renewed after the transaction's snapshot. */
+/**
+ * Matches the isolation levels that keep one snapshot. At these levels, the success can't be written to a row whose
+ * lease was renewed after the transaction's snapshot.
+ */
 const keepsSnapshot = /REPEATABLE\s+READ|SERIALIZABLE/i;
 
 /**
- * PostgreSQL allows SET TRANSACTION only before the first query, and other settings may precede it. The role must be
- * read before it changes.
+ * Matches a handler's SET statement that may run before the module's first query. PostgreSQL allows SET TRANSACTION
+ * only before the first query, and other settings may precede it. A change of role doesn't match, because the role must
+ * be read first.
  */
 const onlySets = /^(?:\s|--.*\n|\/\*[^*]*\*\/)*SET\s(?![^]*\b(?:ROLE|AUTHORIZATION)\b)(?:\s*TRANSACTION|[^;]*;?\s*$)/i;
 
-/** The code has committed the transaction itself. Another attempt would repeat what it wrote. */
+/** The error kind for a handler that committed its transaction itself. Another attempt would repeat what it wrote. */
 export const committedEarlyKind = 'committed_early';
+
+/** How far one run of a handler's transaction has got. */
+interface SendProgress {
+  /** The handler has ended, or won't be called, so the client is about to commit or roll back. */
+  isEnding?: true;
+  /** The delivery's success has been written in the transaction. */
+  isWritten?: true;
+  outcome?: Outcome;
+  /** The module rolls back on purpose, because the handler didn't succeed or the claim was lost. */
+  rollsBack?: true;
+  /** The transaction keeps one snapshot, so it has to begin again with a lease that needs no renewal. */
+  restarts?: true;
+}
 
 /** Runs a send in a transaction of the application's database client, which also writes its success. */
 @Injectable()
 export class TransactionalSends {
+  /** The statement that enters a handler's transaction and sets its timeouts. */
   private readonly beginGuard: PreparedStatement;
+  /** The statements that mark a delivery as succeeded inside the handler's transaction. */
   private readonly succeed: ReturnType<typeof successes>;
+  /** The statements that mark a delivery as skipped inside the handler's transaction. */
   private readonly skip: ReturnType<typeof successes>;
 
   constructor(
@@ -90,9 +111,9 @@ export class TransactionalSends {
   }
 
   /**
-   * Commits if `work` succeeds or skips while the claim holds. If the answer to the commit is lost, this rejects, and
-   * the retry that follows is dropped if the commit has cleared the claim's token. When the attempt is aborted, it ends
-   * the transaction and rejects, without waiting for `work`.
+   * Runs `work` in a new transaction, and commits if it succeeds or skips while the claim holds. If the answer to the
+   * commit is lost, this rejects, and the retry that follows is dropped if the commit has cleared the claim's token.
+   * When the attempt is aborted, it ends the transaction and rejects, without waiting for `work`.
    *
    * @returns the outcome for the channel's `send` to return
    */
@@ -108,7 +129,7 @@ export class TransactionalSends {
     const guard = new TransactionGuard(this.database, this.beginGuard);
     // The option `transaction` may run the transaction again.
     const outputBefore = lease.claim.output;
-    let state: { isEnding?: true; isWritten?: true; outcome?: Outcome; rollsBack?: true; restarts?: true } = {};
+    let state: SendProgress = {};
     let stop!: (reason: unknown) => void;
     const stopped = new Promise<never>((_, reject) => (stop = reject));
     stopped.catch(() => undefined);
@@ -118,16 +139,18 @@ export class TransactionalSends {
       state = {};
       lease.claim.output = outputBefore;
       signal.throwIfAborted();
-      // Before the listeners of `work`, which may want to write.
-      signal.addEventListener('abort', () => state.isEnding ?? scope.end(false));
+      // This listener must come before those of `work`, which may want to write.
+      signal.addEventListener('abort', () => {
+        if (!state.isEnding) scope.end(false);
+      });
       await guard.attach(statements.client);
       if (isolation && hasOption) await statements.client.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`, []);
       if (!isolation && lease.renews && (await this.isOpenedWithSnapshot(statements))) {
         state = { isEnding: true, restarts: true };
         throw new RollBack();
       }
-      // Entered first, so that the success is not written if this transaction ends early, as Prisma's do after their
-      // timeout.
+      // The transaction is entered first, so that the success is not written if it ends early, as Prisma's do after
+      // their timeout.
       const begin = this.beginLate(attempt, statements, () =>
         this.transactions.enterWith(tx, (token) => guard.begin(statements.client, attempt.remaining(), token)),
       );
@@ -155,14 +178,19 @@ export class TransactionalSends {
       );
 
     let result = await Promise.race([ended, aborted(signal)]);
-    // Its connection may be on the way back to the pool, where it must not be closed.
+    // The connection of an ending transaction may be on the way back to the pool, where it must not be closed.
     if (!result && state.isEnding) {
       await withTimeout(
         endPatience,
         ended.then((late) => (result = late)),
       );
     }
-    if (!result) await guard.abandon(() => (stop(signal.reason), ended));
+    if (!result) {
+      await guard.abandon(() => {
+        stop(signal.reason);
+        return ended;
+      });
+    }
     result ??= { error: signal.reason };
 
     if (state.restarts) {
@@ -177,30 +205,32 @@ export class TransactionalSends {
   }
 
   /**
-   * The option `transaction` or a `TransactionHost` may have chosen the isolation, and may have taken the snapshot
-   * already.
+   * Whether the transaction was opened at an isolation level that keeps one snapshot. The option `transaction` or a
+   * `TransactionHost` may have chosen the level, and may have taken the snapshot already.
    */
   private async isOpenedWithSnapshot({ client }: Statements): Promise<boolean> {
     if (this.queue.applicationPool && !this.queue.options.transaction) return false;
     const [level] = textColumns(await client.query('SHOW transaction_isolation', []), ['transaction_isolation']);
-    return keepsSnapshot.test(level!);
+    return typeof level === 'string' && keepsSnapshot.test(level);
   }
 
   /**
    * Delays `first` until the handler's first statement other than SET.
    *
-   * @returns a function that runs it, unless it has run
+   * @returns a function that runs `first`, unless it has run already
    */
   private beginLate<T>(attempt: Attempt, statements: Statements, first: () => Promise<T>): () => Promise<T> {
     let begun: Promise<T> | undefined;
     let covered: Promise<void> | undefined;
-    const begin = (): Promise<T> =>
-      (begun ??= statements.own(async () => {
+    const begin = (): Promise<T> => {
+      begun ??= statements.own(async () => {
         await covered;
         const result = await first();
         statements.hold = undefined;
         return result;
-      }));
+      });
+      return begun;
+    };
     statements.hold = (text) => {
       if (begun || !onlySets.test(text)) return begin();
       if (keepsSnapshot.test(text)) covered ??= leaseOfAttempt(attempt).cover(attempt.remaining());
@@ -209,7 +239,7 @@ export class TransactionalSends {
     return begin;
   }
 
-  /** @returns false if the claim no longer holds */
+  /** Settles the delivery in the handler's transaction, and returns false if the claim no longer holds. */
   private async writeSuccess(
     tx: CallerTransaction,
     { client }: Statements,
@@ -228,6 +258,7 @@ export class TransactionalSends {
   }
 }
 
+/** Resolves when `signal` is aborted. */
 const aborted = (signal: AbortSignal): Promise<undefined> =>
   new Promise((resolve) =>
     signal.aborted ? resolve(undefined) : signal.addEventListener('abort', () => resolve(undefined)),

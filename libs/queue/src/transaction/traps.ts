@@ -2,15 +2,19 @@ import { opensTransactions } from '../clients/packages/frames';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { framesOf, frameText } from '../send/stack-frames';
 
-/** How long work may wait before a warning says for what, in ms. */
+/** How long work may wait on a transaction before a warning says what it is waiting for. */
 export const patience = 10_000;
-/** Limits memory and log. */
+/** How many different warnings about transactions are logged at most, which limits memory and the log. */
 const mostWarnings = 200;
 
 /** Where a call was made. V8 formats the stack only if it is read. */
 export type CallSite = Pick<Error, 'stack'>;
 
-/** @param frames V8's default of 10 ends inside the database client */
+/**
+ * Captures the caller's stack, so that a later warning can name the application's code.
+ *
+ * @param frames how many frames to keep. V8's default of 10 ends inside the database client
+ */
 export function callSite(frames = 40): CallSite {
   const { stackTraceLimit } = Error;
   Reflect.set(Error, 'stackTraceLimit', frames);
@@ -19,6 +23,7 @@ export function callSite(frames = 40): CallSite {
   return site;
 }
 
+/** Describes the innermost frame of the application's code in a call site, for a warning. */
 function placeOf({ stack = '' }: CallSite): string {
   const frame = framesOf(stack, '').find(({ isOfApplication }) => isOfApplication);
   return frame ? frameText(frame) : 'an unknown place';
@@ -35,8 +40,10 @@ function isPropagation({ stack = '' }: CallSite): boolean {
 /** Warns of code that works in a test, but hangs or loses writes under load. Each warning is logged once per place. */
 export class Traps {
   private readonly logger = new DeliveriesLogger();
+  /** The warnings that have been logged, so that none is repeated. */
   private readonly logged = new Set<string>();
 
+  /** Warns that code inside a transaction takes a second connection from the same pool. */
   secondConnection(): void {
     // About 40 frames lie between a package's `REQUIRES_NEW` and this call.
     const site = callSite(80);
@@ -47,6 +54,7 @@ export class Traps {
     );
   }
 
+  /** Warns that a call commits by itself, although it is inside another module's transaction. */
   inOtherModule(): void {
     this.warn(
       `The call at ${placeOf(callSite())} is inside a transaction of another DeliveriesModule, so it commits by itself, even if that ` +
@@ -54,6 +62,7 @@ export class Traps {
     );
   }
 
+  /** Warns that a nested `recorder.transaction` was not awaited by the callback around it. */
   notAwaited(site: CallSite): void {
     this.warn(
       `The recorder.transaction at ${placeOf(site)} joined a transaction whose callback did not await it, so a rollback there undoes it ` +
@@ -61,7 +70,7 @@ export class Traps {
     );
   }
 
-  /** Like the next two, it returns the function to call when the wait is over. */
+  /** Warns if a call waits long for its turn in the surrounding transaction. Call the result when the wait is over. */
   waitForTurn(site: CallSite): () => void {
     return this.warnLater(
       () =>
@@ -70,6 +79,7 @@ export class Traps {
     );
   }
 
+  /** Warns if a transaction waits long for statements that weren't awaited. Call the result when the wait is over. */
   waitForStatements(): () => void {
     return this.warnLater(
       () =>
@@ -78,6 +88,7 @@ export class Traps {
     );
   }
 
+  /** Warns if a call waits long for a database connection. Call the result when the wait is over. */
   waitForConnection(): () => void {
     return this.warnLater(
       () =>
@@ -86,11 +97,13 @@ export class Traps {
     );
   }
 
+  /** Schedules a warning about a long wait, and returns the function that cancels it. */
   private warnLater(text: () => string): () => void {
     const timer = setTimeout(() => this.warn(text()), patience).unref();
     return () => clearTimeout(timer);
   }
 
+  /** Logs a warning, unless it was logged before or too many have been. */
   private warn(text: string): void {
     if (this.logged.has(text) || this.logged.size >= mostWarnings) return;
     this.logged.add(text);

@@ -2,6 +2,7 @@ import { type ClientAdapter, has } from '../adapter';
 import type { EntityManager } from './members';
 import { markEntities } from './unit-of-work';
 
+/** The adapter for MikroORM, which builds on that of the Knex or Kysely transaction inside an `EntityManager`. */
 export const mikroOrm: ClientAdapter<EntityManager> = {
   name: 'mikroorm',
   advice: {
@@ -17,7 +18,7 @@ export const mikroOrm: ClientAdapter<EntityManager> = {
       client: 'mikroorm',
       refusesLate: true,
       markMemory: (depth) => markEntities(em, depth),
-      // That of the inner client can't copy an `EntityManager`.
+      // The inner client's `waitingCopy` can't copy an `EntityManager`.
       waitingCopy: undefined,
     };
   },

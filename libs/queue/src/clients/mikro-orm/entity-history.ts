@@ -3,22 +3,31 @@ import { EntityUses } from './entity-uses';
 import type { EntityManager } from './members';
 import { type HasChanged, unseenChanges } from './unseen-changes';
 
-/** Most transactions take fewer snapshots than this, and their entities are never wrapped. */
+/**
+ * The number of entity snapshots after which a transaction tracks which entities are used, instead of copying all. Most
+ * transactions take fewer, so their entities are never wrapped.
+ */
 const snapshotsBeforeWatching = 1_000;
 
 /** The entities of one transaction, as they were when each of its open savepoints began. */
 export class EntityHistory {
+  /** The state of each entity when the latest savepoint began. */
   private readonly latest: EntityStates = new Map();
-  /** For each open savepoint, outermost first: the states that later savepoints have replaced in `latest`. */
+  /** The states that later savepoints have replaced in `latest`: one map per open savepoint, outermost first. */
   private readonly replaced: Map<object, EntityState | undefined>[] = [];
+  /** A check for each watched entity that finds the changes that its accessors can't see. */
   private readonly unseen = new Map<object, HasChanged>();
+  /** The number of entity snapshots taken in this transaction. */
   private snapshots = 0;
+  /** Tracks which entities are used, once the transaction has taken many snapshots. */
   private uses: EntityUses | undefined;
 
   constructor(private readonly em: EntityManager) {}
 
   /**
-   * @param depth of the savepoint that begins, from 1
+   * Remembers the entities' states at the start of a savepoint.
+   *
+   * @param depth the savepoint's nesting depth, from 1
    * @returns a function that returns the states of this moment, for as long as the savepoint is open
    */
   mark(depth: number): () => EntityStates {
@@ -33,11 +42,16 @@ export class EntityHistory {
     };
   }
 
+  /** Takes new snapshots of the entities that may have changed. */
   private update(): void {
     const used = this.used();
     const states = statesOf(this.em, used);
-    if (!used) this.unseen.clear();
-    if (!used) for (const entity of this.latest.keys()) if (!states.has(entity)) this.replace(entity, undefined);
+    if (!used) {
+      this.unseen.clear();
+      for (const entity of this.latest.keys()) {
+        if (!states.has(entity)) this.replace(entity, undefined);
+      }
+    }
     if (this.snapshots >= snapshotsBeforeWatching) this.uses ??= new EntityUses(this.em.getUnitOfWork());
     this.snapshots += states.size;
     for (const [entity, state] of states) {
@@ -49,7 +63,7 @@ export class EntityHistory {
     this.uses?.reset();
   }
 
-  /** The entities that may have changed since the last update; undefined for all. */
+  /** Returns the entities that may have changed since the last update, or undefined if any may have. */
   private used(): Set<object> | undefined {
     if (!this.uses || this.uses.hasCleared) return undefined;
     // A copy, because the checks read entities too.
@@ -61,12 +75,14 @@ export class EntityHistory {
     return entities;
   }
 
+  /** Sets an entity's latest state, and keeps the previous one for the open savepoints. */
   private replace(entity: object, state: EntityState | undefined): void {
     for (const each of this.replaced) if (!each.has(entity)) each.set(entity, this.latest.get(entity));
     put(this.latest, entity, state);
   }
 }
 
+/** Sets an entity's state in `states`, or removes the entity if `state` is undefined. */
 function put(states: EntityStates, entity: object, state: EntityState | undefined): void {
   if (state) states.set(entity, state);
   else states.delete(entity);

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Collection, Columns, Entity, EntityManager, Helper, Meta, UnitOfWork } from './members';
 
+/** A snapshot of one collection of a MikroORM entity. */
 export interface CollectionState {
   readonly items: readonly object[];
   readonly isLoaded: boolean;
@@ -12,35 +13,43 @@ export interface CollectionState {
   readonly isUnflushed: boolean;
 }
 
-/** An entity at one moment. */
+/** A snapshot of a MikroORM entity, including what the next flush would write for it. */
 export interface EntityState {
   readonly columns: Columns;
-  /** What MikroORM takes for the entity's row. A new entity has none. */
+  /** The values that MikroORM believes the entity's row to have. A new entity has none. */
   readonly stored: Columns | undefined;
-  /** Of an optimistic lock. It is not among the columns. */
+  /** The version of an optimistic lock, which is not among the columns. */
   readonly version: unknown;
   readonly collections: Readonly<Record<string, CollectionState>>;
   /** The columns that the next flush would write. */
   readonly changed: Columns;
-  /** Whether it would insert or delete the entity, and the new entities of each relation, after its name. */
+  /** Whether the next flush would insert or delete the entity, and each relation's name with its new entities. */
   readonly pending: readonly (string | object)[];
-  /** It is new, and will only be inserted if another entity refers to it. */
+  /** Whether the entity is new, and will only be inserted if another entity refers to it. */
   readonly isCascaded: boolean;
 }
 
+/** Snapshots of MikroORM entities, by entity. */
 export type EntityStates = Map<object, EntityState>;
 
+/** Returns MikroORM's private state for an entity. */
 export const helperOf = (entity: Entity): Helper => entity['__helper'];
+/** Returns MikroORM's metadata for an entity's class. */
 export const metaOf = (entity: object): Meta => helperOf(entity)['__meta'];
+/** Returns the values that MikroORM believes an entity's row to have. */
 const storedOf = (entity: object): Columns | undefined => helperOf(entity)['__originalEntityData'];
+/** Whether an entity has no row yet, as far as MikroORM knows. */
 export const isNew = (entity: object): boolean => !storedOf(entity) && helperOf(entity).isInitialized();
 
+/** Whether two lists have identical elements in the same order. A missing list counts as empty. */
 export const isSameList = (a: readonly unknown[] = [], b: readonly unknown[] = []): boolean =>
   a.length === b.length && a.every((each, index) => each === b[index]);
 
+/** Collects the pivot table changes that the next flush would write for these entities. */
 const linksOf = (states: Iterable<EntityState>): Set<string> =>
   new Set([...states].flatMap(({ collections }) => Object.values(collections).flatMap(({ links }) => links)));
 
+/** Whether the next flush would write anything for an entity in this state. */
 export const hasChanges = ({ changed, pending, collections }: EntityState): boolean =>
   pending.length > 0 ||
   Object.keys(changed).length > 0 ||
@@ -58,18 +67,19 @@ export function haveSameChanges(before: EntityStates, now: EntityStates): boolea
   );
 }
 
+/** Returns the `items` that are not among `others`. */
 export function without(items: readonly object[], others: readonly object[] = []): object[] {
   const excluded = new Set(others);
   return items.filter((item) => !excluded.has(item));
 }
 
-/** The columns of `to` that differ. */
+/** Returns the columns of `to` whose values differ from those in `from`, as MikroORM compares them. */
 export function difference(em: EntityManager, entity: object, from: Columns, to: Columns): Columns {
   const all: Columns = em.getComparator().diffEntities(entity.constructor, from, to);
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
 }
 
-/** The states of `entities`, by default of all, and of the new entities that they refer to. */
+/** Takes snapshots of `entities`, by default of all, and of the new entities that they refer to. */
 export function statesOf(em: EntityManager, entities: Iterable<object> = entitiesOf(em.getUnitOfWork())): EntityStates {
   const states: EntityStates = new Map();
   const found = new Set(entities);
@@ -81,12 +91,15 @@ export function statesOf(em: EntityManager, entities: Iterable<object> = entitie
   return states;
 }
 
+/** Lists all entities that a unit of work manages, or is about to insert or delete. */
 function entitiesOf(unit: UnitOfWork): object[] {
   return [...unit.getIdentityMap(), ...unit.getPersistStack(), ...unit.getRemoveStack()];
 }
 
+/** Takes a snapshot of one entity's columns, collections and unflushed changes. */
 function stateOf(em: EntityManager, entity: Entity): EntityState {
-  const [unit, meta] = [em.getUnitOfWork(), metaOf(entity)];
+  const unit = em.getUnitOfWork();
+  const meta = metaOf(entity);
   const isCascaded = (each: object): boolean => isNew(each) && !unit.getPersistStack().has(each);
   const columns: Columns = em.getComparator().prepareEntity(entity);
   const stored = isNew(entity) ? undefined : { ...storedOf(entity) };
@@ -109,33 +122,43 @@ function stateOf(em: EntityManager, entity: Entity): EntityState {
   return { columns, stored, version, collections, changed, pending, isCascaded: isCascaded(entity) };
 }
 
+/** Takes a snapshot of a collection's items and unflushed changes, without loading it. */
 function collectionStateOf(collection: Collection): CollectionState {
   const items: object[] = collection.getItems(false);
   const links = collection.isDirty() ? linksToWrite(collection, items) : [];
   return { items, links, isLoaded: collection.isInitialized(), isUnflushed: links.length > 0 || items.some(isNew) };
 }
 
-/** The other changes of a one-to-many collection show in the columns of its items. */
+/**
+ * Describes the pivot table changes that the next flush would write for a collection. The other changes of a
+ * one-to-many collection show in the columns of its items.
+ */
 function linksToWrite(collection: Collection, items: readonly object[]): string[] {
   const { name, kind, mappedBy, fixedOrder } = collection.property;
-  const [own, stored]: [number, object[] | undefined] = [numberOf(collection.owner), collection.getSnapshot()];
+  const ownerId = numberOf(collection.owner);
+  const stored = collection.getSnapshot();
   if (!stored || (fixedOrder && !mappedBy && !isSameList(items, stored))) {
-    return [`${own}.${name} = ${items.map(numberOf).join()}`];
+    return [`${ownerId}.${name} = ${items.map(numberOf).join()}`];
   }
   if (kind !== 'm:n') return [];
   const link = (sign: string, item: object): string =>
-    mappedBy ? `${numberOf(item)}.${mappedBy} ${sign} ${own}` : `${own}.${name} ${sign} ${numberOf(item)}`;
+    mappedBy ? `${numberOf(item)}.${mappedBy} ${sign} ${ownerId}` : `${ownerId}.${name} ${sign} ${numberOf(item)}`;
   return [
     ...without(items, stored).map((item) => link('+', item)),
     ...without(stored, items).map((item) => link('-', item)),
   ];
 }
 
+/** The ids that {@link numberOf} has given to entities. */
 const numbers = new WeakMap<object, number>();
+/** The highest id that {@link numberOf} has given to an entity. */
 let lastNumber = 0;
 
-/** Identifies an entity, even before it has a key. */
+/** Returns a number that identifies an entity in this process, even before it has a primary key. */
 function numberOf(entity: object): number {
-  if (!numbers.has(entity)) numbers.set(entity, (lastNumber += 1));
-  return numbers.get(entity)!;
+  const knownId = numbers.get(entity);
+  if (knownId !== undefined) return knownId;
+  lastNumber += 1;
+  numbers.set(entity, lastNumber);
+  return lastNumber;
 }

@@ -1,7 +1,8 @@
 import type { UnitOfWork } from './members';
 
-/** An entity or a unit of work can outlive its transaction. It is wrapped once, and reports to its latest watcher. */
+/** The latest watcher of each entity and unit of work. They can outlive their transaction, and are wrapped only once. */
 const watchers = new WeakMap<object, EntityUses>();
+/** The getters that this file has installed on entities, so that no property is wrapped twice. */
 const ownGetters = new WeakSet<object>();
 
 /**
@@ -10,11 +11,15 @@ const ownGetters = new WeakSet<object>();
  * `unseenChanges` finds those.
  */
 export class EntityUses {
+  /** The entities that were used since the last {@link reset}. */
   readonly entities = new Set<object>();
+  /** Whether the unit of work has flushed since the last {@link reset}. */
   hasFlushed = false;
+  /** Whether the unit of work was cleared since the last {@link reset}. */
   hasCleared = false;
-  /** A flush reads and persists every entity. */
+  /** Whether a flush is computing its changes. It reads and persists every entity, which doesn't count as a use. */
   private isComparing = false;
+  /** The watched entities that `em.clear()` has not detached since. */
   private attached = new WeakSet<object>();
 
   constructor(unit: UnitOfWork) {
@@ -22,22 +27,26 @@ export class EntityUses {
     watchers.set(unit, this);
   }
 
+  /** Forgets the uses, flushes and clears that have been seen so far. */
   reset(): void {
     this.entities.clear();
-    this.hasFlushed = this.hasCleared = false;
+    this.hasFlushed = false;
+    this.hasCleared = false;
   }
 
-  /** Turns its properties into accessors, as MikroORM does with some of them. */
+  /** Tracks the uses of an entity by turning its properties into accessors, as MikroORM does with some of them. */
   watch(entity: object): void {
     watchers.set(entity, this);
     this.attached.add(entity);
     for (const name of Object.keys(entity)) EntityUses.wrapProperty(entity, name);
   }
 
+  /** Records that an entity was used, unless a flush is only comparing it. */
   private add(entity: object | undefined): void {
     if (entity && !this.isComparing) this.entities.add(entity);
   }
 
+  /** Wraps the methods that change a unit of work, so that they report to its latest watcher. */
   private static wrapUnit(unit: UnitOfWork): void {
     function around(
       target: any,
@@ -47,10 +56,13 @@ export class EntityUses {
       const method = target[name].bind(target);
       target[name] = (...given: object[]): unknown => run(watchers.get(unit)!, () => method(...given), given[0]);
     }
-    const note = (uses: EntityUses, call: () => unknown, entity?: object): unknown => (uses.add(entity), call());
-    around(unit.getIdentityMap(), 'store', note);
+    const recordUse = (uses: EntityUses, call: () => unknown, entity?: object): unknown => {
+      uses.add(entity);
+      return call();
+    };
+    around(unit.getIdentityMap(), 'store', recordUse);
     for (const name of ['persist', 'remove', 'unsetIdentity', 'scheduleOrphanRemoval', 'cancelOrphanRemoval']) {
-      around(unit, name, note);
+      around(unit, name, recordUse);
     }
     around(unit, 'clear', (uses, call) => {
       uses.hasCleared = true;
@@ -58,7 +70,8 @@ export class EntityUses {
       return call();
     });
     around(unit, 'computeChangeSets', (uses, call) => {
-      uses.hasFlushed = uses.isComparing = true;
+      uses.isComparing = true;
+      uses.hasFlushed = true;
       try {
         return call();
       } finally {
@@ -67,12 +80,13 @@ export class EntityUses {
     });
   }
 
+  /** Replaces a property of an entity with an accessor that reports writes, and reads of objects. */
   private static wrapProperty(entity: object, name: string): void {
     const own: TypedPropertyDescriptor<unknown> = Object.getOwnPropertyDescriptor(entity, name)!;
     if (!own.configurable || !(own.writable ?? own.set) || (own.get && ownGetters.has(own.get))) return;
     function note(): void {
-      const uses = watchers.get(entity)!;
-      if (uses.attached.has(entity)) uses.add(entity);
+      const uses = watchers.get(entity);
+      if (uses?.attached.has(entity)) uses.add(entity);
     }
     function get(): unknown {
       const value = own.get ? own.get.call(entity) : own.value;

@@ -3,11 +3,13 @@
 // unflushed changes. That is what the private ones are for.
 import type { TransactionHandle } from '../adapter';
 
+/** The column values of a MikroORM entity, by property name. */
 export type Columns = Record<string, unknown>;
 
-/** Its properties are the application's, except the private `__helper`. */
+/** A MikroORM entity. Its properties are the application's, except the private `__helper`. */
 export type Entity = Record<string, any>;
 
+/** The members of MikroORM's `EntityManager` that this folder uses. */
 export interface EntityManager {
   readonly schema?: string;
   /** A transaction of Knex in version 6, and of Kysely in version 7. */
@@ -29,7 +31,7 @@ export interface EntityManager {
   getDriver(): { getSchemaName(meta: Meta, options: object): string | undefined };
 }
 
-/** `entity-uses.ts` also wraps the methods that change it. */
+/** The members of MikroORM's `UnitOfWork` that are called here. `entity-uses.ts` also wraps those that change it. */
 export interface UnitOfWork {
   getIdentityMap(): Iterable<object> & { delete(entity: object): void };
   getPersistStack(): ReadonlySet<object>;
@@ -40,11 +42,11 @@ export interface UnitOfWork {
   unsetIdentity(entity: object): void;
 }
 
-/** Private: what `wrap(entity, true)` returns. */
+/** MikroORM's private state for one entity, which `wrap(entity, true)` returns. */
 export interface Helper {
   readonly entity: object;
   readonly __meta: Meta;
-  /** What MikroORM takes for the entity's row. */
+  /** The values that MikroORM believes the entity's row to have. */
   __originalEntityData?: Columns | undefined;
   /** The placeholder for a key that a flush has given to a new entity. */
   readonly __identifier?: unknown;
@@ -54,24 +56,26 @@ export interface Helper {
   getSchema(): string | undefined;
 }
 
+/** MikroORM's metadata for an entity class: its table, keys and properties. */
 export interface Meta {
   /** Private. Names of classes need not be unique. */
   readonly _id: number;
   readonly class: object;
   readonly tableName: string;
   readonly primaryKeys: readonly string[];
-  /** Undefined without an optimistic lock, although MikroORM's types don't say so. */
+  /** The name of the version property. It is undefined without an optimistic lock, despite MikroORM's types. */
   readonly versionProperty: string;
   readonly properties: Readonly<Record<string, Property>>;
   readonly props: readonly Property[];
   readonly relations: readonly Property[];
 }
 
+/** MikroORM's metadata for one property of an entity class. */
 export interface Property {
   readonly name: string;
   readonly kind: string;
   readonly fieldNames?: readonly string[];
-  /** The property that holds its embeddable comes first. */
+  /** The path of an embedded property, which begins with the property that holds its embeddable. */
   readonly embedded?: readonly string[];
   readonly lazy?: boolean;
   readonly ref?: boolean;
@@ -80,6 +84,7 @@ export interface Property {
   readonly fixedOrder?: boolean;
 }
 
+/** The members of MikroORM's `Collection`, a to-many relation, that this folder uses. */
 export interface Collection {
   readonly owner: object;
   getItems(check?: boolean): object[];

@@ -26,16 +26,18 @@ interface Suspect {
   unreadable?: readonly string[];
 }
 
+/** An entity to reload whose row still exists after the rollback. */
 type Existing = Suspect & { readonly copy: Entity };
 
 /**
- * A caller that doesn't await the failed call has changed an entity while its row was read. That change must not be
- * overwritten.
+ * The error for an entity that changed while its row was being read, because the caller didn't await the failed call.
+ * That change must not be overwritten.
  */
 export class ChangedMeanwhile extends Error {}
 
+/** Returns an entity's primary key as a string. */
 const keyOf = (entity: object): string => helperOf(entity).getSerializedPrimaryKey();
-/** The caller's unflushed changes stay unflushed. */
+/** The options for reading rows again: without filters or the cache, and without flushing the caller's changes. */
 const reading = { filters: false, flushMode: 'commit', cache: false };
 
 /**
@@ -53,7 +55,7 @@ export async function reload(
   now: EntityStates,
   mayHaveWritten: boolean,
 ): Promise<boolean> {
-  const deleted = [...before.keys()].filter((entity) => before.get(entity)!.stored && isNew(entity));
+  const deleted = [...before].filter(([entity, { stored }]) => stored && isNew(entity)).map(([entity]) => entity);
   const suspects: Suspect[] = [...new Map([...now, ...statesOf(em, deleted)])]
     .map(([entity, state]) => ({ entity, before: before.get(entity), now: state, mayHaveWritten }))
     .filter(isSuspect);
@@ -80,7 +82,7 @@ export async function reload(
   return true;
 }
 
-/** Makes entities without a row new again, so that they are inserted only if the application persists them once more. */
+/** Makes entities without a row new again, so that they are only inserted if the application persists them again. */
 export function forget(em: EntityManager, entities: readonly Entity[]): void {
   const unit = em.getUnitOfWork();
   // `unsetIdentity` cuts the relations from entities in the map. Those among the forgotten ones must stay.
@@ -95,14 +97,16 @@ export function forget(em: EntityManager, entities: readonly Entity[]): void {
   }
 }
 
+/** Throws if an entity has changed since the snapshots in `earlier` were taken. */
 function requireUnchanged(em: EntityManager, earlier: EntityStates): void {
   const now = statesOf(em, earlier.keys());
   const hasSameColumns = [...earlier].every(([entity, { columns }]) =>
-    isDeepStrictEqual(columns, now.get(entity)!.columns),
+    isDeepStrictEqual(columns, now.get(entity)?.columns),
   );
   if (!hasSameColumns || !haveSameChanges(earlier, now)) throw new ChangedMeanwhile();
 }
 
+/** Whether the failed call may have loaded, written or deleted an entity, so that its row must be read again. */
 function isSuspect(suspect: Suspect): boolean {
   const { entity, before, now } = suspect;
   if (!now.stored) return before?.stored !== undefined;
@@ -113,26 +117,36 @@ function isSuspect(suspect: Suspect): boolean {
   return helperOf(entity).isInitialized() || Object.keys(now.columns).length > metaOf(entity).primaryKeys.length;
 }
 
+/** Returns the names of an entity's collections that the failed call has loaded, or changed and flushed. */
 function changedCollections({ before, now }: Suspect): string[] {
-  return Object.keys(now.collections).filter((name) => {
-    const [earlier, { items, isLoaded }] = [before?.collections[name], now.collections[name]!];
+  const changed = Object.entries(now.collections).filter(([name, { items, isLoaded }]) => {
+    const earlier = before?.collections[name];
     // The caller's unflushed changes are still there, so the call has flushed nothing.
     if (earlier?.isUnflushed) return false;
     return !isSameList(earlier?.items, items) || (isLoaded && !earlier?.isLoaded);
   });
+  return changed.map(([name]) => name);
 }
 
-function byTable(suspects: readonly Suspect[]): Iterable<Suspect[]> {
-  const groups = new Map<string, Suspect[]>();
+/** The entities to reload that have the same schema and class, so that one query reads them. */
+type TableGroup = [Suspect, ...Suspect[]];
+
+/** Groups the entities to reload by their schema and class. */
+function byTable(suspects: readonly Suspect[]): Iterable<TableGroup> {
+  const groups = new Map<string, TableGroup>();
   for (const suspect of suspects) {
     const table = `${helperOf(suspect.entity).getSchema()} ${metaOf(suspect.entity)['_id']}`;
-    if (!groups.get(table)?.push(suspect)) groups.set(table, [suspect]);
+    const group = groups.get(table);
+    if (group) group.push(suspect);
+    else groups.set(table, [suspect]);
   }
   return groups.values();
 }
 
-async function readCopies(fork: EntityManager, group: readonly Suspect[]): Promise<void> {
-  const [meta, schema] = [metaOf(group[0]!.entity), helperOf(group[0]!.entity).getSchema()];
+/** Reads the rows and changed collections of one table's entities through `fork`, and sets each one's `copy`. */
+async function readCopies(fork: EntityManager, group: TableGroup): Promise<void> {
+  const meta = metaOf(group[0].entity);
+  const schema = helperOf(group[0].entity).getSchema();
   const unreadable = await unreadableOf(fork, meta, schema);
   // Without the right to read the key, the call can only have inserted them.
   if (unreadable.some((name) => meta.primaryKeys.includes(name)) && !group.some(({ before }) => before?.stored)) return;
@@ -153,7 +167,7 @@ async function readCopies(fork: EntityManager, group: readonly Suspect[]): Promi
       (each) => each.copy && each.now.collections[name]?.isLoaded && changedCollections(each).includes(name),
     );
     const copiesWith = (isKnown: boolean): Entity[] =>
-      owners.filter((each) => isSelectionKnown(each, name) === isKnown).map(({ copy }) => copy!);
+      owners.filter((owner) => isSelectionKnown(owner, name) === isKnown).flatMap(({ copy }) => (copy ? [copy] : []));
     await fork.populate(copiesWith(true), [name], { schema, filters: false });
     await fork.populate(copiesWith(false), [name], { schema }).catch((error: unknown) => {
       // An error without a code is that of a filter whose argument only the failed call knew. The copies then lack the
@@ -171,8 +185,8 @@ const isSelectionKnown = ({ entity, before, mayHaveWritten }: Suspect, name: str
   !mayHaveWritten || before?.collections[name]?.isLoaded === true || entity[name].isPartial?.() === true;
 
 /**
- * The properties with a column that the role may not read; embeddables count as a whole. A refused SELECT would abort
- * the caller's transaction.
+ * Returns the properties with a column that the role may not read; embeddables count as a whole. A refused SELECT would
+ * abort the caller's transaction.
  */
 async function unreadableOf(fork: EntityManager, meta: Meta, schema: string | undefined): Promise<string[]> {
   const rows = await fork.execute<{ attname: string }>(
@@ -187,8 +201,11 @@ async function unreadableOf(fork: EntityManager, meta: Meta, schema: string | un
   return Object.keys(meta.properties).filter((name) => roots.includes(rootOf(meta, name)));
 }
 
+/** Resets an entity's columns to those of its row, but keeps the caller's unflushed changes. */
 function restoreColumns(em: EntityManager, { entity, before, now, copy, unreadable = [] }: Existing): void {
-  const [meta, helper, comparator] = [metaOf(entity), helperOf(entity), em.getComparator()];
+  const meta = metaOf(entity);
+  const helper = helperOf(entity);
+  const comparator = em.getComparator();
   const row: Columns = comparator.prepareEntity(copy);
   const columns = Object.keys({ ...before?.columns, ...now.columns }).filter(
     (name) => !(now.stored && name in now.changed),
@@ -218,33 +235,43 @@ function restoreColumns(em: EntityManager, { entity, before, now, copy, unreadab
   helper['__originalEntityData'] = { ...now.stored, ...stored };
 }
 
-/** The entity's property that holds a column. */
+/** Returns the top-level property that holds a column, which for an embedded column is its embeddable. */
 function rootOf(meta: Meta, name: string): string {
   const parent: string | undefined = meta.properties[name]?.embedded?.[0];
   return parent === undefined ? name : rootOf(meta, parent);
 }
 
+/** Resets one of an entity's collections to the items that the database has after the rollback. */
 async function restoreCollection(em: EntityManager, suspect: Existing, name: string): Promise<void> {
   const { entity, before, now, copy } = suspect;
-  const [collection, earlier, later] = [entity[name] as Collection, before?.collections[name], now.collections[name]!];
+  const collection: Collection = entity[name];
+  const earlier = before?.collections[name];
+  const later = now.collections[name]!;
   if (!later.isLoaded) {
     for (const item of without(later.items, earlier?.items)) collection.removeWithoutPropagation(item);
     collection.takeSnapshot();
     return;
   }
-  // It becomes unloaded, as it was before the call.
-  if (!copy[name].isInitialized()) return void collection.constructor.create(entity, name, undefined, false);
+  if (!copy[name].isInitialized()) {
+    // The collection becomes unloaded, as it was before the call.
+    collection.constructor.create(entity, name, undefined, false);
+    return;
+  }
   // Keeps the selection and the order with which the application has loaded them.
   const known = earlier?.isLoaded ? earlier.items : later.items;
   const selected = isSelectionKnown(suspect, name) ? new Set(known.map(keyOf)) : undefined;
   const items: object[] = [];
-  for (const each of copy[name].getItems()) {
-    if (selected && !selected.has(keyOf(each))) continue;
-    const [type, key, schema] = [metaOf(each).class, helperOf(each).getPrimaryKey(), helperOf(each).getSchema()];
-    const own = em.getReference(type, key, { schema });
-    if (!helperOf(own).isInitialized()) await em.findOne(type, key, { ...reading, schema });
-    items.push(own);
+  for (const itemCopy of copy[name].getItems()) {
+    if (selected && !selected.has(keyOf(itemCopy))) continue;
+    const type = metaOf(itemCopy).class;
+    const key = helperOf(itemCopy).getPrimaryKey();
+    const schema = helperOf(itemCopy).getSchema();
+    const item = em.getReference(type, key, { schema });
+    if (!helperOf(item).isInitialized()) await em.findOne(type, key, { ...reading, schema });
+    items.push(item);
   }
-  const ordered = [...without(known, without(known, items)), ...(selected ? [] : without(items, known))];
+  const remaining = without(known, without(known, items));
+  const added = selected ? [] : without(items, known);
+  const ordered = [...remaining, ...added];
   if (!isSameList(ordered, later.items)) collection.hydrate(ordered, false, collection.isPartial?.() ?? false);
 }

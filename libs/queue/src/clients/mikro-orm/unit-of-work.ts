@@ -3,10 +3,12 @@ import { type EntityStates, haveSameChanges, helperOf, statesOf } from './entity
 import type { EntityManager } from './members';
 import { ChangedMeanwhile, forget, reload } from './reload';
 
-/** By transaction. */
+/** The history of entity snapshots of each MikroORM transaction. */
 const histories = new WeakMap<object, EntityHistory>();
 
 /**
+ * Takes a snapshot of the entities at a savepoint, so that they can be repaired after a rollback to it.
+ *
  * A savepoint doesn't cover MikroORM's memory. The changes that a failed call left there would be written at the
  * commit, those of its caller would be lost if it has flushed them, and what it has flushed itself would still count as
  * stored.
@@ -14,14 +16,15 @@ const histories = new WeakMap<object, EntityHistory>();
  * Only the last can be repaired. An unflushed change may also be one that the caller made while the call ran, so it is
  * never dropped.
  *
- * @param depth of the savepoint, from 1
+ * @param depth the savepoint's nesting depth, from 1
  * @returns a function to call after the rollback. It tells whether the caller can go on, and rejects if the rows can't
  *   be read
  */
 export function markEntities(em: EntityManager, depth: number): (mayHaveWritten: boolean) => Promise<boolean> {
   const transaction = em.getTransactionContext()!;
-  if (!histories.has(transaction)) histories.set(transaction, new EntityHistory(em));
-  const marked = histories.get(transaction)!.mark(depth);
+  const history = histories.get(transaction) ?? new EntityHistory(em);
+  histories.set(transaction, history);
+  const marked = history.mark(depth);
   return async (mayHaveWritten) => {
     const before = marked();
     let now = statesOf(em);
@@ -39,11 +42,13 @@ export function markEntities(em: EntityManager, depth: number): (mayHaveWritten:
 }
 
 /**
- * The call's new entities that a failed flush has left behind. It has put them into the identity map, or given them a
- * placeholder for a key.
+ * Returns the call's new entities that a failed flush has left behind. The flush has put them into the identity map, or
+ * given them a placeholder for a key.
  */
 function refusedInserts(em: EntityManager, before: EntityStates, now: EntityStates): object[] {
   const mapped = new Set<object>(em.getUnitOfWork().getIdentityMap());
   const wasFlushed = (entity: object): boolean => mapped.has(entity) || helperOf(entity)['__identifier'] !== undefined;
-  return [...now.keys()].filter((entity) => now.get(entity)!.isCascaded && !before.has(entity) && wasFlushed(entity));
+  return [...now]
+    .filter(([entity, { isCascaded }]) => isCascaded && !before.has(entity) && wasFlushed(entity))
+    .map(([entity]) => entity);
 }

@@ -2,6 +2,7 @@ import { types } from 'node:util';
 import { difference, type EntityState, isSameList, metaOf } from './entity-state';
 import type { Entity, EntityManager } from './members';
 
+/** A check of whether an entity, or a value in it, has changed since the check was created. */
 export type HasChanged = () => boolean;
 
 /**
@@ -14,12 +15,16 @@ export function unseenChanges(em: EntityManager, entity: Entity, state: EntitySt
   let isOpaque = false;
   for (const { name, kind, embedded, persist } of metaOf(entity).props) {
     if (embedded || persist === false) continue;
-    const [value, collection] = [entity[name], state.collections[name]];
+    const value = entity[name];
+    const collection = state.collections[name];
     if (collection) {
       const isDirty: boolean = value.isDirty();
       checks.push(() => value.isDirty() !== isDirty || !isSameList(collection.items, value.getItems(false)));
-    } else if (!Object.hasOwn(entity, name)) checks.push(() => entity[name] !== value);
-    else if (kind === 'scalar' || kind === 'embedded') isOpaque ||= !addChecks(value, checks);
+    } else if (!Object.hasOwn(entity, name)) {
+      checks.push(() => entity[name] !== value);
+    } else if (kind === 'scalar' || kind === 'embedded') {
+      isOpaque ||= !addChecks(value, checks);
+    }
   }
   if (isOpaque) {
     const columns = (): EntityState['columns'] => em.getComparator().prepareEntity(entity);
@@ -28,7 +33,7 @@ export function unseenChanges(em: EntityManager, entity: Entity, state: EntitySt
   return () => checks.some((hasChanged) => hasChanged());
 }
 
-/** @returns whether the checks cover all of the value */
+/** Adds checks for changes inside a date, array or plain object, and returns whether they cover all of the value. */
 function addChecks(value: any, checks: HasChanged[], seen = new Set<object>()): boolean {
   if (typeof value !== 'object' || value === null || seen.has(value)) return true;
   seen.add(value);

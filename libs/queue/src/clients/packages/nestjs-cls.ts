@@ -1,4 +1,5 @@
 import type { DiscoveryService } from '@nestjs/core';
+import { dayMs } from '../../../../utils/src';
 import { inOwnContext } from '../../process/own-context';
 import type { InContext, PackageModule, TransactionPackage } from '../../transaction/transaction-package';
 import type { TransactionHandle } from '../adapter';
@@ -14,7 +15,7 @@ import { replaceMethod } from '../watch';
 
 /** The part of `TransactionHost` from `@nestjs-cls/transactional` that is used here. */
 interface TransactionHost {
-  /** The client itself if no transaction is active. */
+  /** The active transaction, or the root client if there is none. */
   readonly tx: TransactionHandle;
   isTransactionActive(): boolean;
   withTransaction<T>(propagation: 'REQUIRES_NEW', options: object, work: () => Promise<T>): Promise<T>;
@@ -25,11 +26,13 @@ interface TransactionHost {
 }
 
 /**
- * Lends the module's transactions to each `TransactionHost` of the same client. Without a `DataSource`, a host may open
- * them too.
+ * The adapter for `@nestjs-cls/transactional`. It lends the module's transactions to each `TransactionHost` of the same
+ * client. Without a `DataSource`, a host may open them too.
  */
 export class NestjsCls implements TransactionPackage {
+  /** The application's `TransactionHost`s, cached once Nest has created all providers. */
   private foundHosts: readonly TransactionHost[] | undefined;
+  /** The cached search for the `TransactionHost` that opens the module's transactions. */
   private opener: Promise<TransactionHost | undefined> | undefined;
 
   constructor(
@@ -38,6 +41,7 @@ export class NestjsCls implements TransactionPackage {
     private readonly transactions: CallerTransactions,
   ) {}
 
+  /** Returns the active transaction of a `TransactionHost`, unless it belongs to another data source. */
   current(): TransactionHandle | undefined {
     return this.hosts
       .filter((host) => host.isTransactionActive())
@@ -45,6 +49,7 @@ export class NestjsCls implements TransactionPackage {
       .find((tx) => this.isOurs(tx));
   }
 
+  /** Opens a transaction through a `TransactionHost`. Returns undefined with a `DataSource`, or without hosts. */
   open<T>(work: (tx: TransactionHandle) => Promise<T>, options: TransactionOptions): Promise<T> | undefined {
     const { queue } = this.module;
     if (queue.dataSource || this.hosts.length === 0) return undefined;
@@ -53,44 +58,52 @@ export class NestjsCls implements TransactionPackage {
     );
   }
 
+  /** Returns a wrapper that lends the scope's transaction to the `TransactionHost`s of the same client. */
   share({ tx, kept }: Scope): InContext | undefined {
     const hosts = this.module.joins ? this.hosts.filter((host) => usesClientOf(host, tx)) : [];
     if (hosts.length === 0) return undefined;
     return (work) => hosts.reduce((inner, host) => () => lend(host, tx, kept, inner), work)();
   }
 
+  /** Runs `work` without the transaction of any `TransactionHost`. */
   leave<T>(work: () => T): T {
     return leaveHosts(this.hosts, work);
   }
 
-  /** A copy of a host's store still has the ended transaction. */
+  /** Runs `work` without the ended transaction `tx`, which a copy of a host's store may still have. */
   leaveEnded<T>(tx: TransactionHandle, work: () => T): T {
     const hosts = this.hosts.filter((host) => storedIn(host) === tx);
     return leaveHosts(hosts, work);
   }
 
+  /** The application's instances of `TransactionHost`. */
   private get hosts(): readonly TransactionHost[] {
     const hosts = this.foundHosts ?? findHosts(this.discovery);
-    // Before that, Nest may still be creating providers.
+    // Until the tables are ready, Nest may still be creating providers.
     if (this.module.queue.start.hasTables) this.foundHosts = hosts;
     return hosts;
   }
 
-  /** An application may have several data sources. */
+  /** Whether `tx` may belong to the module's database. An application may have several TypeORM data sources. */
   private isOurs(tx: TransactionHandle): boolean {
     const runner = queryRunnerOf(tx);
     return !runner || dataSourceOf(runner) === this.module.queue.dataSource;
   }
 
+  /** Finds the `TransactionHost` that can open the module's transactions. The result is cached, but a failure isn't. */
   private openingHost(): Promise<TransactionHost | undefined> {
-    return (this.opener ??= inOwnContext(() => hostAtHome(this.hosts, this.transactions)).catch((error: unknown) => {
+    this.opener ??= inOwnContext(() => hostAtHome(this.hosts, this.transactions)).catch((error: unknown) => {
       this.opener = undefined;
       throw error;
-    }));
+    });
+    return this.opener;
   }
 }
 
-/** Looks at the methods of the class, because most applications don't have this package, and bundlers rename classes. */
+/**
+ * Whether a provider is a `TransactionHost`. It looks at the methods of the class, because most applications don't have
+ * this package, and bundlers rename classes.
+ */
 function isHost(instance: unknown): instance is TransactionHost {
   // Providers may be proxies that throw for other properties.
   const methods = Object((instance as object | undefined)?.constructor?.prototype) as object;
@@ -101,29 +114,31 @@ function isHost(instance: unknown): instance is TransactionHost {
   );
 }
 
+/** Finds the distinct `TransactionHost`s among the application's providers. */
 const findHosts = (discovery: DiscoveryService): TransactionHost[] => [
   ...new Set(discovery.getProviders().flatMap(({ instance }) => (isHost(instance) ? [instance] : []))),
 ];
 
+/** Returns the objects that identify a root client, and that its transactions share with it. */
 const marksOf = (client: unknown): readonly unknown[] =>
   askAdapters(client, (adapter, given) => adapter.marksOf?.(given)) ?? [];
 
 /**
- * Undefined if the module doesn't open its transactions with a host of this client.
- *
- * @param timeout in ms
+ * Returns the options with which a host of this client opens a transaction, or undefined if the module doesn't open its
+ * transactions with such a host.
  */
-const optionsFor = (client: unknown, timeout = 86_400_000): object | undefined =>
+const optionsFor = (client: unknown, timeout = dayMs): object | undefined =>
   askAdapters(client, (adapter, given) => adapter.hostOptions?.(given, timeout));
 
-/** What the host's `tx` would be without {@link divertLateWork}. */
+/** Returns what the host's `tx` would be without {@link divertLateWork}. */
 const storedIn = (host: TransactionHost): TransactionHandle =>
   Reflect.get(Object.getPrototypeOf(host), 'tx', host) as TransactionHandle;
 
 /** Whether the host's repositories can work with `tx`. */
 function usesClientOf(host: TransactionHost, tx: TransactionHandle): boolean {
-  const [own, others] = [marksOf(storedIn(host)), marksOf(tx)];
-  return own[0] !== undefined && own.every((mark, index) => mark === others[index]);
+  const hostMarks = marksOf(storedIn(host));
+  const txMarks = marksOf(tx);
+  return hostMarks[0] !== undefined && hostMarks.every((mark, index) => mark === txMarks[index]);
 }
 
 /** The stores whose transaction was removed by its commit, and not because the application has left it. */
@@ -147,8 +162,8 @@ function lend<T>(host: TransactionHost, tx: TransactionHandle, kept: Promise<boo
 }
 
 /**
- * Changes the host instead of its store, because each `@Transactional()` method and `cls.run` works with a copy of the
- * store.
+ * Patches a host, so that late work waits for the commit and then uses the pool. It changes the host instead of its
+ * store, because each `@Transactional()` method and `cls.run` works with a copy of the store.
  */
 function divertLateWork(host: TransactionHost): void {
   const lender = (): Scope | undefined =>
@@ -180,7 +195,7 @@ function divertLateWork(host: TransactionHost): void {
   });
 }
 
-/** Like the host's `withoutTransaction`, which takes only functions that return a promise. */
+/** Runs `work` without the host's transaction. The host's own `withoutTransaction` takes only async functions. */
 function leaveHost<T>(host: TransactionHost, work: () => T): T {
   if (!host.isTransactionActive()) return work();
   return host.cls.run({ ifNested: 'inherit' }, () => {
@@ -189,10 +204,11 @@ function leaveHost<T>(host: TransactionHost, work: () => T): T {
   });
 }
 
+/** Runs `work` without the transaction of any of these hosts. */
 const leaveHosts = <T>(hosts: readonly TransactionHost[], work: () => T): T =>
   hosts.reduce((inner, host) => () => leaveHost(host, inner), work)();
 
-/** The host that can open transactions on the module's database. It opens a transaction with each to find out. */
+/** Finds the host that can open transactions on the module's database, by opening a transaction with each. */
 async function hostAtHome(
   hosts: readonly TransactionHost[],
   transactions: CallerTransactions,
@@ -208,6 +224,7 @@ async function hostAtHome(
   return undefined;
 }
 
+/** Runs `work` in a new transaction that a `TransactionHost` opens. */
 function openWithHost<T>(
   host: TransactionHost,
   work: (tx: TransactionHandle) => Promise<T>,

@@ -2,6 +2,7 @@ import type { TransactionHandle } from '../adapter';
 import { clientOf } from '../registry';
 import { behindProxy } from '../watch';
 
+/** The signature of the method `query` of a `pg` client. */
 type Query = (
   given: string | { readonly text: string; readonly values?: unknown[] },
   values?: unknown[],
@@ -13,12 +14,18 @@ type Query = (
  */
 export function withPgQuery(tx: TransactionHandle): TransactionHandle {
   return new Proxy(tx, {
-    get: (_, name, receiver) =>
-      name === 'query' ? queryOn(receiver, Reflect.get(tx, name)) : name === behindProxy ? tx : Reflect.get(tx, name),
+    get(_, name, receiver) {
+      if (name === 'query') return queryOn(receiver, Reflect.get(tx, name));
+      return name === behindProxy ? tx : Reflect.get(tx, name);
+    },
   });
 }
 
-/** @param own the client's property `query` */
+/**
+ * Builds a `pg`-style `query` method that runs its statements in `tx`.
+ *
+ * @param own the client's own property `query`, whose members stay available
+ */
 function queryOn(tx: TransactionHandle, own: unknown): Query {
   const query: Query = async (given, values) => {
     const open = clientOf(tx);

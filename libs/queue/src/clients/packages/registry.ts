@@ -4,7 +4,7 @@ import type { PackageModule, TransactionPackage } from '../../transaction/transa
 import { NestjsCls } from './nestjs-cls';
 import { TypeOrmTransactional } from './typeorm-transactional';
 
-/** In the order in which they are asked. */
+/** Creates a module's adapters for the `@Transactional()` packages, in the order in which they are asked. */
 export const packagesOf = (
   module: PackageModule,
   discovery: DiscoveryService,

@@ -12,6 +12,7 @@ import { replaceMethod } from '../watch';
 // it. The transaction can't wait for it, because a subscriber may await the commit. If it was called through a
 // transaction package, it finishes on another connection.
 
+/** The methods of TypeORM's `EntityManager` that can finish on another connection if the commit overtakes them. */
 const operations = [
   'save',
   'remove',
@@ -31,12 +32,15 @@ const operations = [
  * as the package's only if it is the next one, with no `await` in between.
  */
 let handedOut: Scope | undefined;
+/** The entity managers whose methods are already wrapped. */
 const followed = new WeakSet<object>();
 
+/** Forgets that a package has just returned a scope's manager, so that the next call isn't taken for the package's. */
 export function forgetHandOut(): void {
   handedOut = undefined;
 }
 
+/** Records that a package has just returned this scope's manager. The next call on it counts as the package's. */
 export function noteHandOut(scope: Scope): void {
   if (scope.statements.client.client !== 'typeorm') return;
   if (!followed.has(scope.tx)) follow(queryRunnerOf(scope.tx) as QueryRunner);
@@ -45,18 +49,22 @@ export function noteHandOut(scope: Scope): void {
   handedOut = scope;
 }
 
+/** A call such as `save` through a transaction package. If the commit overtakes it, it finishes on another connection. */
 class Operation {
+  /** Whether the call of the entity manager's method has not ended yet. */
   private isRunning = true;
+  /** The query runner on which the operation continues after its transaction has committed. */
   private other: QueryRunner | undefined;
 
   constructor(private readonly scope: Scope) {}
 
-  /** The operation that the calling code is part of, if its transaction takes no more statements. */
+  /** Returns the operation that the calling code is part of, if its transaction takes no more statements. */
   static overtaken(manager: EntityManager): Operation | undefined {
     const operation = asyncValue(manager) as Operation | undefined;
     return operation?.isRunning && operation.scope.statements.isClosed ? operation : undefined;
   }
 
+  /** Runs the operation, and then releases the other connection if it has taken one. */
   async run(call: () => unknown): Promise<unknown> {
     try {
       return await withAsyncValue(this.scope.tx, this, call);
@@ -79,6 +87,7 @@ class Operation {
   }
 }
 
+/** Wraps the methods of a query runner and its manager, so that an operation can continue after the commit. */
 function follow(runner: QueryRunner): void {
   const { manager } = runner;
   // All other methods that run statements begin with `createQueryBuilder`, and so use up the hand-out too.

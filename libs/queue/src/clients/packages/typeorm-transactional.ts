@@ -13,7 +13,7 @@ import type { Scope } from '../../transaction/scope';
 import { forgetHandOut, noteHandOut } from './typeorm-operations';
 import { replaceMethod } from '../watch';
 
-/** The part of the package that is used here. */
+/** The part of typeorm-transactional that is used here. */
 interface Package {
   runInTransaction<T>(
     work: () => Promise<T>,
@@ -21,6 +21,7 @@ interface Package {
   ): Promise<T>;
 }
 
+/** A TypeORM data source that the application may have added to typeorm-transactional. */
 interface AddedDataSource extends DataSource {
   /** Private. Nothing public tells whether the application has added a data source, or under which name. */
   readonly '@transactional/data-source'?: string;
@@ -28,15 +29,21 @@ interface AddedDataSource extends DataSource {
 
 /** Opens transactions through typeorm-transactional, so that its repositories, decorator and hooks use them. */
 export class TypeOrmTransactional implements TransactionPackage {
+  /** The functions that undo this adapter's patches, once {@link prepare} has made them. */
   private restorers: readonly ((() => void) | undefined)[] | undefined;
 
   constructor(private readonly module: PackageModule) {}
 
+  /** Whether the package gives late work the pool, which it does for a data source that was added to it. */
   get fallsBackToPool(): boolean {
     return this.name !== undefined;
   }
 
-  /** @param isSeparate ignores the transaction of a data source with `patch: false` */
+  /**
+   * Returns the entity manager of the package's current transaction on the module's data source.
+   *
+   * @param isSeparate ignores the transaction of a data source with `patch: false`
+   */
   current(isSeparate = false): EntityManager | undefined {
     const { dataSource } = this.module.queue;
     if (!dataSource) return undefined;
@@ -46,18 +53,22 @@ export class TypeOrmTransactional implements TransactionPackage {
     return manager.queryRunner?.isTransactionActive ? manager : undefined;
   }
 
+  /** Patches the package and the data source once, to keep concurrent transactions apart and to divert late work. */
   prepare(): void {
-    if (this.name !== undefined) {
-      this.restorers ??= [separateStores(this.module.scope), ...this.divertLateWork(this.module.queue.dataSource!)];
-    }
+    const { dataSource } = this.module.queue;
+    if (!dataSource || this.name === undefined) return;
+    this.restorers ??= [separateStores(this.module.scope), ...this.divertLateWork(dataSource)];
   }
 
+  /** Opens a transaction through the package. Returns undefined if the data source was not added to it. */
   open<T>(
     work: (tx: EntityManager) => Promise<T>,
     { isolation = 'READ COMMITTED' }: TransactionOptions,
   ): Promise<T> | undefined {
-    if (this.name === undefined) return undefined;
-    const { options } = this.module.queue.dataSource!;
+    const { dataSource } = this.module.queue;
+    const connectionName = this.name;
+    if (!dataSource || connectionName === undefined) return undefined;
+    const { options } = dataSource;
     const inTransaction = async (): Promise<T> => {
       const manager = this.current()!;
       // The package's option would always cost a round trip.
@@ -67,27 +78,27 @@ export class TypeOrmTransactional implements TransactionPackage {
       if (!isDefault) await client.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
       return await work(manager);
     };
-    return withOwnStore(() =>
-      load().runInTransaction(inTransaction, { connectionName: this.name!, propagation: 'REQUIRES_NEW' }),
-    );
+    return withOwnStore(() => load().runInTransaction(inTransaction, { connectionName, propagation: 'REQUIRES_NEW' }));
   }
 
-  /** It can't borrow a transaction, so it shares only those that it has opened. */
+  /** Shares the scope's transaction if the package has opened it. The package can't borrow any other. */
   share(scope: Scope): InContext | undefined {
     return this.current() === scope.tx ? (work) => work() : undefined;
   }
 
+  /** Runs `work` without any transaction of typeorm-transactional. */
   leave<T>(work: () => T): T {
     // Loading the package loads cls-hooked, which replaces `process.namespaces`. Without that, the application hasn't
     // loaded it.
     return this.name !== undefined || 'namespaces' in process ? withoutTransactions(work) : work();
   }
 
+  /** Undoes the patches of the package and the data source. */
   close(): void {
     for (const restore of this.restorers ?? []) restore?.();
   }
 
-  /** That of the data source in the package; undefined if the application has not added it. */
+  /** The data source's name in typeorm-transactional; undefined if the application has not added it. */
   private get name(): string | undefined {
     const dataSource: AddedDataSource | undefined = this.module.queue.dataSource;
     return dataSource?.['@transactional/data-source'];
@@ -96,21 +107,24 @@ export class TypeOrmTransactional implements TransactionPackage {
   /**
    * Gives late work the pool, as the package does after its own callbacks, and makes it wait there for the commit.
    *
-   * @returns the functions that end this
+   * @returns the functions that undo these patches
    */
   private divertLateWork(dataSource: DataSource): (() => void)[] {
     const current = this.module.scope;
-    if (!storage()) return [];
+    const driver = storageDriver();
+    if (!driver) return [];
     return [
-      replaceMethod(common!.getTransactionalContext!()!, 'get', (get, given) => {
-        const [value, scope] = [get(...given) as unknown, current()];
+      replaceMethod(driver, 'get', (get, given) => {
+        const value: unknown = get(...given);
+        const scope = current();
         if (!scope || value !== scope.tx) return value;
         if (scope.statements.isEnding) return null;
         if (!scope.statements.isClosed) noteHandOut(scope);
         return value;
       }),
       replaceMethod(dataSource, 'createQueryRunner', (create, given) => {
-        const [runner, scope] = [create(...given) as QueryRunner, current()];
+        const runner: QueryRunner = create(...given);
+        const scope = current();
         return scope?.statements.isEnding ? waitingRunner(runner, () => afterCommit(scope)) : runner;
       }),
       replaceMethod(dataSource, 'query', async (query, given) => {
@@ -122,6 +136,7 @@ export class TypeOrmTransactional implements TransactionPackage {
   }
 }
 
+/** Returns a repository of the data source. The package patches its `manager` to be the current transaction's. */
 function repositoryOf({ manager }: DataSource): { readonly manager: EntityManager } {
   const { Repository } = loadTypeOrm();
   // Version 0.1 of the package patches only the repositories that `getRepository` returns.
@@ -139,6 +154,7 @@ function loadTypeOrm(): typeof TypeOrm {
   }
 }
 
+/** Loads typeorm-transactional, or throws an error that says how to install it. */
 function load(): Package {
   try {
     return require('typeorm-transactional') as Package;
@@ -152,32 +168,40 @@ function load(): Package {
 }
 
 /**
- * Where the package keeps the current transactions: in an `AsyncLocalStorage`, or in a namespace of cls-hooked. It is
- * private, as is the file `dist/common` that has it. Nothing public leaves a transaction for good, or takes it from
- * late work.
+ * Where typeorm-transactional keeps the current transactions: in an `AsyncLocalStorage`, or in a namespace of
+ * cls-hooked. It is private, as is the file `dist/common` that has it. Nothing public leaves a transaction permanently,
+ * or takes it from late work.
  */
 type Storage =
   | AsyncLocalStorage<{ readonly storage?: Map<string, unknown> } | undefined>
   | { runAndReturn<T>(work: (values: Record<string, unknown>) => T): T };
 
-let common: { getTransactionalContext?(): (Storage & { readonly context?: Storage }) | undefined } | undefined;
+/** The package's wrapper around its storage. Before version 0.5, it is the namespace itself. */
+type StorageDriver = Storage & { readonly context?: Storage };
 
-/** Undefined if the package is not installed or not initialized. */
-function storage(): Storage | undefined {
+/** The package's private module `dist/common` once it is loaded, or an empty object if it can't be. */
+let common: { getTransactionalContext?(): StorageDriver | undefined } | undefined;
+
+/** Returns the storage driver of typeorm-transactional, or undefined if that is not installed or not initialized. */
+function storageDriver(): StorageDriver | undefined {
   try {
     common ??= require('typeorm-transactional/dist/common') as typeof common;
-    const driver = common?.getTransactionalContext?.();
-    // Before version 0.5, it is the namespace itself.
-    return driver?.context ?? driver;
+    return common?.getTransactionalContext?.();
   } catch {
     common ??= {};
     return undefined;
   }
 }
 
+/** Returns the storage in which typeorm-transactional keeps the current transactions, if it has one. */
+function storage(): Storage | undefined {
+  const driver = storageDriver();
+  return driver?.context ?? driver;
+}
+
 /**
- * The package's `NOT_SUPPORTED` won't do: it gives the transaction back to timers once its callback has returned, and
- * until then it can take it from the caller.
+ * Runs `work` without the package's transactions. Its `NOT_SUPPORTED` won't do: that gives the transaction back to
+ * timers once its callback has returned, and until then it can take it from the caller.
  */
 function withoutTransactions<T>(work: () => T): T {
   const found = storage();
@@ -190,8 +214,8 @@ function withoutTransactions<T>(work: () => T): T {
 }
 
 /**
- * With `AsyncLocalStorage`, all that one transaction starts shares a mutable store, where concurrent transactions would
- * find each other.
+ * Runs `work` with a copy of the package's store. With `AsyncLocalStorage`, all that one transaction starts shares a
+ * mutable store, where concurrent transactions would find each other.
  *
  * @param isEnding whether the transaction of a manager takes no more statements
  */
@@ -215,11 +239,12 @@ function withOwnStore<T>(work: () => T, isEnding?: (manager: unknown) => boolean
  * Gives each `@Transactional()` inside the module's transactions its own store. A `REQUIRES_NEW` method would otherwise
  * take over the statements of all that runs beside it.
  *
- * @returns the function that ends this
+ * @returns the function that undoes this patch
  */
 function separateStores(current: () => Scope | undefined): (() => void) | undefined {
-  if (!('getStore' in (storage() ?? {}))) return undefined;
-  return replaceMethod(common!.getTransactionalContext!()!, 'run', (run, given) => {
+  const driver = storageDriver();
+  if (!driver || !('getStore' in (driver.context ?? driver))) return undefined;
+  return replaceMethod(driver, 'run', (run, given) => {
     const scope = current();
     if (!scope) return run(...given);
     return withOwnStore(

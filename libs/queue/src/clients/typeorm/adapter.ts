@@ -5,7 +5,7 @@ import { queryPg, watchPg } from '../pg';
 import { delayMethod, type LateWork, type Wait } from '../waiting';
 import { replaceMethod } from '../watch';
 
-/** A `QueryRunner` or an `EntityManager`. */
+/** A TypeORM object that refers to its data source: a `QueryRunner` or an `EntityManager`. */
 interface OfDataSource {
   readonly dataSource?: object;
   /** The name of `dataSource` in version 0.3. */
@@ -21,13 +21,14 @@ export interface AnyQueryRunner extends OfDataSource {
   transactionDepth?: number;
 }
 
-/** A `QueryRunner`, an `EntityManager` or a `DataSource`. */
+/** The members by which the adapter tells TypeORM's `QueryRunner`, `EntityManager` and `DataSource` apart. */
 interface Handle extends OfDataSource {
   readonly startTransaction?: unknown;
   readonly getRepository?: unknown;
   readonly queryRunner?: unknown;
 }
 
+/** The adapter that lets the module use TypeORM's transactions. */
 export const typeorm: ClientAdapter<Handle> = {
   name: 'typeorm',
   advice: {
@@ -50,8 +51,12 @@ export const typeorm: ClientAdapter<Handle> = {
       refusesLate: true,
       hasEnded: () => hasEnded(runner),
       nesting() {
-        const before = runner.transactionDepth!;
-        return () => runner.transactionDepth! > before && Reflect.set(runner, 'transactionDepth', before);
+        const depthBefore = runner.transactionDepth;
+        return () => {
+          const depth = runner.transactionDepth;
+          if (depth === undefined || depthBefore === undefined) return false;
+          return depth > depthBefore && Reflect.set(runner, 'transactionDepth', depthBefore);
+        };
       },
       // Bypasses the log of an application that logs its queries, which would contain payloads.
       query: async (text, values, name) => queryPg(await runner.connect(), text, values, name),
@@ -66,22 +71,26 @@ export const typeorm: ClientAdapter<Handle> = {
   },
 };
 
-/** The `QueryRunner`, if `tx` is one or the `EntityManager` of one. */
+/** Returns the TypeORM `QueryRunner`, if `tx` is one or is the `EntityManager` of one. */
 export function queryRunnerOf(tx: unknown): AnyQueryRunner | undefined {
   const given = Object(tx) as Handle;
   const runner = (has(given, 'startTransaction') ? given : given.queryRunner) as AnyQueryRunner | undefined;
   return typeof runner?.isTransactionActive === 'boolean' ? runner : undefined;
 }
 
+/** Returns the data source of a query runner or entity manager, in TypeORM 0.3 or 1. */
 export const dataSourceOf = (given: OfDataSource): DataSource => (given.dataSource ?? given.connection) as DataSource;
 
+/** Whether a query runner's transaction has ended, or its connection has been released. */
 const hasEnded = (runner: AnyQueryRunner): boolean => !runner.isTransactionActive || runner.isReleased;
 
+/** Makes a query runner await `wait` before it takes a connection, and returns it. */
 export function waitingRunner(runner: QueryRunner, wait: Wait): QueryRunner {
   delayMethod(runner, 'connect', wait);
   return runner;
 }
 
+/** Copies an entity manager for late work. The copy waits for the commit before it takes a connection. */
 function waitingCopy(root: EntityManager, { wait, refuseControl }: LateWork): object {
   const original = dataSourceOf(root);
   const copy = Object.create(original) as DataSource;

@@ -7,6 +7,7 @@ import { replaceMethod } from '../watch';
 import { dataSourceOf, queryRunnerOf } from './adapter';
 import { type ConnectionState, type Level, TransactionLevels } from './transaction-levels';
 
+/** The subscriber that tracks the transactions of each data source. */
 const followed = new WeakMap<DataSource, TransactionLevels>();
 
 /**
@@ -14,23 +15,28 @@ const followed = new WeakMap<DataSource, TransactionLevels>();
  * modules may still record during shutdown.
  */
 export function followTransactions(dataSource: DataSource): TransactionLevels {
-  let levels = followed.get(dataSource);
-  if (!levels) followed.set(dataSource, (levels = new TransactionLevels()));
+  const levels = followed.get(dataSource) ?? new TransactionLevels();
+  followed.set(dataSource, levels);
   // initialize() replaces the list of subscribers, also when it is called again after destroy().
   if (!dataSource.subscribers.includes(levels)) dataSource.subscribers.push(levels);
   return levels;
 }
 
+/** Returns a query runner's `pg` connection, and takes one from the pool if necessary. */
 const pgClientOf = (runner: QueryRunner): Promise<PoolClient> => runner.connect() as Promise<PoolClient>;
 
-/** The module's `DataSource`. */
+/** Opens and tracks transactions on the TypeORM `DataSource` that the module is configured with. */
 export class TypeOrmPool implements ApplicationPool {
   readonly client = 'typeorm';
+  /** The TypeORM subscriber that runs the check of {@link checkStatements} before each statement. */
   private checker: EntitySubscriberInterface | undefined;
 
   constructor(private readonly dataSource: DataSource) {}
 
-  /** Like `dataSource.transaction`, but saves a round trip if the requested isolation level is already the default. */
+  /**
+   * Runs `work` in a new transaction. Unlike `dataSource.transaction`, it saves a round trip if the requested isolation
+   * level is already the default.
+   */
   async transaction<T>(
     work: (tx: EntityManager) => Promise<T>,
     isolation: Isolation,
@@ -56,6 +62,7 @@ export class TypeOrmPool implements ApplicationPool {
     }
   }
 
+  /** Lends `work` a connection to the primary, outside any transaction. */
   async withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
     const runner = this.dataSource.createQueryRunner('master');
     try {
@@ -65,6 +72,7 @@ export class TypeOrmPool implements ApplicationPool {
     }
   }
 
+  /** Returns the tracked connection behind `tx`, if a transaction has begun on it in this data source. */
   followed(tx: unknown): FollowedConnection | undefined {
     const runner = queryRunnerOf(tx) as QueryRunner | undefined;
     if (!runner || dataSourceOf(runner) !== this.dataSource) return undefined;
@@ -72,7 +80,10 @@ export class TypeOrmPool implements ApplicationPool {
     return state && new FollowedRunner(runner, state);
   }
 
-  /** A subscriber would hear of the request only if the pool still has a connection. */
+  /**
+   * Calls `listener` when code asks for a connection to the primary. It wraps `createQueryRunner`, because a subscriber
+   * would hear of the request only if the pool still has a connection.
+   */
   onCheckout(listener: () => void): () => void {
     return replaceMethod(this.dataSource, 'createQueryRunner', (create, given) => {
       const isReplica = given[0] === 'slave' && this.dataSource.driver.isReplicated;
@@ -81,6 +92,7 @@ export class TypeOrmPool implements ApplicationPool {
     });
   }
 
+  /** Makes the data source run `check` before each statement, which it can refuse or delay. */
   checkStatements(check: (connection: object) => Promise<void> | undefined): void {
     followTransactions(this.dataSource);
     this.checker ??= { beforeQuery: ({ queryRunner }) => check(queryRunner) };
@@ -89,6 +101,7 @@ export class TypeOrmPool implements ApplicationPool {
   }
 }
 
+/** A TypeORM query runner whose transaction and savepoints are tracked. */
 class FollowedRunner implements FollowedConnection {
   constructor(
     private readonly runner: QueryRunner,
@@ -99,17 +112,21 @@ class FollowedRunner implements FollowedConnection {
     return this.state.levels.length > 0;
   }
 
+  /** Ties a call such as `record` to the runner's innermost open transaction or savepoint. */
   beginCall(): FollowedCall {
     const level = this.state.levels.at(-1);
     return this.runner.isReleased || !level ? refuse('typeorm') : new RunnerCall(this.runner, this.state, level);
   }
 
+  /** Sets or removes the function that runs before each COMMIT of this runner. */
   beforeCommit(work: (() => Promise<void>) | undefined): void {
     this.state.beforeCommit = work;
   }
 }
 
+/** A call such as `record` on a TypeORM query runner, tied to the transaction or savepoint in which it began. */
 class RunnerCall implements FollowedCall {
+  /** Whether the call has sent a statement, so that a new savepoint has to wait for it. */
   hasBegun = false;
 
   constructor(
@@ -122,6 +139,7 @@ class RunnerCall implements FollowedCall {
     return this.connection.manager;
   }
 
+  /** Whether the call's transaction or savepoint is the innermost one, and is not about to end. */
   get isCurrent(): boolean {
     const { levels, underWay } = this.state;
     return !this.connection.isReleased && underWay === 0 && levels.at(-1) === this.level;
@@ -131,6 +149,7 @@ class RunnerCall implements FollowedCall {
     return pgClientOf(this.connection);
   }
 
+  /** Makes a commit of the runner wait until `running` has succeeded or failed. */
   delayCommit(running: Promise<unknown>): void {
     const { calls } = this.state;
     const ended = running.catch(() => undefined).then(() => calls.delete(this));

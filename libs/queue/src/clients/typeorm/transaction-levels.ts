@@ -9,15 +9,15 @@ export interface Level {
 /** A running call, for example of `record`. */
 interface Call {
   readonly level: Level;
-  /** It has already run statements. If a savepoint were opened now, the remaining ones would run inside it. */
+  /** Whether the call has run statements. If a savepoint were opened now, the remaining ones would run inside it. */
   readonly hasBegun: boolean;
 }
 
-/** State of a connection. */
+/** The open transaction, savepoints and running calls of one TypeORM connection. */
 export interface ConnectionState {
   /** The transaction and its savepoints, innermost last, as PostgreSQL has confirmed them. */
   levels: Level[];
-  /** Number of statements such as BEGIN, COMMIT and SAVEPOINT that PostgreSQL has not answered yet. */
+  /** The number of statements such as BEGIN, COMMIT and SAVEPOINT that PostgreSQL has not answered yet. */
   underWay: number;
   /** The running calls, with promises that resolve when they have succeeded or failed. */
   readonly calls: Map<Call, Promise<unknown>>;
@@ -35,16 +35,17 @@ export interface ConnectionState {
 export class TransactionLevels implements EntitySubscriberInterface {
   private readonly connections = new WeakMap<QueryRunner, ConnectionState>();
 
-  /** Undefined if no transaction has begun on this connection since the subscriber was added. */
+  /** Returns a runner's transaction state, or undefined if none has begun on it since the subscriber was added. */
   stateOf(runner: QueryRunner): ConnectionState | undefined {
     return this.connections.get(runner);
   }
 
+  /** TypeORM's hook before each statement. It delays a COMMIT, RELEASE or SAVEPOINT until conflicting calls end. */
   beforeQuery({ queryRunner, query }: { queryRunner: QueryRunner; query: string }): Promise<void> | undefined {
     const controls = controlsIn(query);
     if (controls.length === 0) return undefined;
-    let state = this.connections.get(queryRunner);
-    if (!state) this.connections.set(queryRunner, (state = { levels: [], underWay: 0, calls: new Map() }));
+    const state: ConnectionState = this.connections.get(queryRunner) ?? { levels: [], underWay: 0, calls: new Map() };
+    this.connections.set(queryRunner, state);
     const beforeCommit = isCommit(state, controls) ? state.beforeCommit : undefined;
     const mustWait = beforeCommit !== undefined || callsInTheWay(state, controls).length > 0;
     if (mustWait) return waitThenControl(state, controls, beforeCommit);
@@ -52,18 +53,23 @@ export class TransactionLevels implements EntitySubscriberInterface {
     return undefined;
   }
 
+  /** TypeORM's hook after each statement. It updates the connection's open transaction and savepoints. */
   afterQuery({ queryRunner, query, success }: { queryRunner: QueryRunner; query: string; success: boolean }): void {
     const controls = controlsIn(query);
     const state = this.connections.get(queryRunner);
     if (controls.length === 0 || !state) return;
     state.underWay = Math.max(0, state.underWay - 1);
-    if (success) for (const control of controls) state.levels = levelsAfter(state.levels, control);
-    // A failed COMMIT ends the transaction as well. A failed SAVEPOINT aborts it, and PostgreSQL refuses all further
-    // statements.
-    else if (controls.some(({ savepoint }) => savepoint === '')) state.levels = [];
+    if (success) {
+      for (const control of controls) state.levels = levelsAfter(state.levels, control);
+    } else if (controls.some(({ savepoint }) => savepoint === '')) {
+      // A failed COMMIT ends the transaction as well. A failed SAVEPOINT aborts it, and PostgreSQL refuses all further
+      // statements.
+      state.levels = [];
+    }
   }
 }
 
+/** Waits for conflicting calls and for `beforeCommit`, and then counts the control statement as under way. */
 async function waitThenControl(
   state: ConnectionState,
   controls: TransactionControl[],
@@ -71,15 +77,21 @@ async function waitThenControl(
 ): Promise<void> {
   // Other calls may begin while this one waits.
   do {
-    for (let calls; (calls = callsInTheWay(state, controls)).length > 0;) await Promise.all(calls);
+    let blocking = callsInTheWay(state, controls);
+    while (blocking.length > 0) {
+      await Promise.all(blocking);
+      blocking = callsInTheWay(state, controls);
+    }
     await beforeCommit?.();
   } while (callsInTheWay(state, controls).length > 0);
   state.underWay += 1;
 }
 
+/** Whether these control statements commit the connection's open transaction. */
 const isCommit = ({ levels }: ConnectionState, controls: readonly TransactionControl[]): boolean =>
   levels.length > 0 && controls.some(({ does }) => does === 'commit');
 
+/** Returns a promise for the end of each running call that a COMMIT, RELEASE or SAVEPOINT has to wait for. */
 function callsInTheWay(
   { levels, calls }: ConnectionState,
   controls: readonly TransactionControl[],
@@ -93,6 +105,7 @@ function callsInTheWay(
   return [...calls].flatMap(([call, ended]) => (isInTheWay(call) ? [ended] : []));
 }
 
+/** Returns the transaction and savepoints that are open after a control statement has succeeded. */
 function levelsAfter(levels: Level[], { does, savepoint }: TransactionControl): Level[] {
   const outer = () => levels.slice(0, placeOf(savepoint, levels));
   switch (does) {
@@ -111,7 +124,7 @@ function levelsAfter(levels: Level[], { does, savepoint }: TransactionControl): 
   }
 }
 
-/** Index of the innermost savepoint with that name, since PostgreSQL allows duplicates. */
+/** Returns the index of the innermost savepoint with this name (PostgreSQL allows duplicates), or else the length. */
 function placeOf(savepoint: string, levels: readonly Level[]): number {
   const place = levels.findLastIndex((level) => level.savepoint === savepoint);
   return place < 0 ? levels.length : place;
