@@ -27,30 +27,30 @@ export interface ClientAdapter<Handle = any> {
   readonly advice: { readonly passed: string; readonly instead: string };
   readonly errors?: ClientErrors;
   /** Whether an object belongs to this client, as a transaction, a pool or a root client. */
-  recognizes(given: Partial<Handle>): boolean;
+  recognizes(candidate: Partial<Handle>): boolean;
   /** Returns the module's view of the transaction `tx`, or undefined if `tx` is a pool or a root client. */
   open(tx: Handle, opening: Opening<Handle>): ClientTransaction | undefined;
   /** Returns the `connection` that several handles of one transaction share, even after its end. */
-  connectionBehind?(given: Partial<Handle>): object | undefined;
+  connectionBehind?(candidate: Partial<Handle>): object | undefined;
   /** The properties that `connectionBehind` reads. A handle that was revoked by a rollback still allows these. */
-  readonly probed?: readonly (string | symbol)[];
+  readonly probedProperties?: readonly (string | symbol)[];
   /**
    * Returns the objects that a root client shares with its transactions, and with no other client. A `TransactionHost`
    * borrows only transactions with the same marks as its own client.
    */
-  marksOf?(given: Partial<Handle>): readonly unknown[] | undefined;
+  identityMarks?(candidate: Partial<Handle>): readonly unknown[] | undefined;
   /**
    * Returns the options with which a `TransactionHost` of this client opens the module's transactions, or undefined if
    * it shouldn't open them.
    */
-  hostOptions?(given: Partial<Handle>, timeout: number): object | undefined;
+  hostOptions?(candidate: Partial<Handle>, timeout: number): object | undefined;
   /** Whether the application can commit this `connection` of a transaction with its method `commit`. */
-  hasCommitMethod?(given: Partial<Handle>): boolean;
+  hasCommitMethod?(candidate: Partial<Handle>): boolean;
   /**
    * Whether the call that opened this transaction resolves as soon as the callback commits or rolls back, while the
    * callback still runs.
    */
-  resolvesEarly?(given: Partial<Handle>): boolean;
+  resolvesEarly?(candidate: Partial<Handle>): boolean;
 }
 
 /** How to recognize one client's errors. An error doesn't say which client threw it, so all adapters are asked. */
@@ -72,14 +72,15 @@ export interface ErrorSigns {
 
 /** What an adapter's `open` gets in addition to the transaction. */
 export interface Opening<Handle> {
-  /** The same transaction behind the proxy of its {@link Watch}, if it has one. */
+  /** The transaction as its {@link Watch} wraps it, so that the gate sees its statements; else the plain one. */
   readonly watched: Handle;
   /** Returns the view of an inner transaction, for a client that wraps another client. */
   readonly clientOf: (inner: TransactionHandle) => ClientTransaction;
 }
 
 /** Whether an object has a method of this name. It reads the property, because `in` fails for proxies. */
-export const has = <Handle>(given: Handle, method: keyof Handle): boolean => typeof given[method] === 'function';
+export const hasMethod = <Handle>(candidate: Handle, method: keyof Handle): boolean =>
+  typeof candidate[method] === 'function';
 
 /**
  * The caller's open transaction, whichever client opened it.
@@ -159,7 +160,7 @@ export interface ClientTransaction extends OpenTransaction {
 }
 
 /** The type of any method, because `never` parameters accept every signature. */
-type Method = (...given: never[]) => unknown;
+type Method = (...args: never[]) => unknown;
 
 // This is a union of shapes, not of the clients' own types, because most applications have only one of these packages.
 // The members that must be missing are those of pools and root clients.

@@ -2,7 +2,7 @@ import type { ClientAdapter } from './adapter';
 import { watchedMethods } from './other';
 import { isPgClient, watchPg } from './pg';
 import { isPostgresJsTransaction, watchedPostgresJs } from './postgres-js';
-import { rowsOf } from './reshaped-results';
+import { resultRows } from './reshaped-results';
 import { delayMethod, type LateWork, waitForStatement } from './waiting';
 import { type Gate, replaceMethod, type Watch } from './watch';
 
@@ -23,7 +23,7 @@ interface Session {
   client?: unknown;
   /** The SQL dialect, which is the same object for a database and its transactions. */
   readonly dialect?: object;
-  transaction(...given: unknown[]): Promise<unknown>;
+  transaction(...args: unknown[]): Promise<unknown>;
 }
 
 /** Matches Drizzle's class name for a PostgreSQL transaction. Version 1 has `Async` in it. */
@@ -35,7 +35,7 @@ const databaseKind = /^Pg(Async)?Database$/;
 export const drizzle: ClientAdapter<Database> = {
   name: 'drizzle',
   advice: { passed: 'Drizzle database', instead: 'the transaction that db.transaction(async (tx) => …) passes to you' },
-  recognizes: (given) => kindsOf(given).length > 0,
+  recognizes: (candidate) => drizzleClassNames(candidate).length > 0,
   open(tx) {
     if (!isOfKind(tx, transactionKind)) return undefined;
     return {
@@ -43,38 +43,39 @@ export const drizzle: ClientAdapter<Database> = {
       connection: tx,
       origin: tx.session?.dialect,
       pgClient: async () => (isPgClient(tx.session?.client) ? tx.session.client : undefined),
-      watch: (gate, handle) => watch(tx, gate, handle),
+      watch: (gate, handle) => watchDrizzle(tx, gate, handle),
       async query(sql, params) {
         // This is all that `execute` needs of an SQL object.
         const statement = { getSQL: (): object => statement, toQuery: () => ({ sql, params }) };
-        return rowsOf(await tx.execute(statement));
+        return resultRows(await tx.execute(statement));
       },
       waitingCopy,
     };
   },
-  marksOf: ({ session }) => session?.dialect && [session.dialect],
+  identityMarks: ({ session }) => session?.dialect && [session.dialect],
   // Drizzle on Postgres.js sends an invalid `SET TRANSACTION` if the options are empty.
-  hostOptions: (given) => (isOfKind(given, databaseKind) ? { accessMode: 'read write' } : undefined),
+  hostOptions: (candidate) => (isOfKind(candidate, databaseKind) ? { accessMode: 'read write' } : undefined),
 };
 
 /**
  * Returns the names of an object's Drizzle class and its base classes. Drizzle keeps them in a static property, because
  * `instanceof` fails with two copies of it.
  */
-function kindsOf(given: object): unknown[] {
+function drizzleClassNames(candidate: object): unknown[] {
   const kinds: unknown[] = [];
-  for (let each: unknown = given.constructor; typeof each === 'function'; each = Object.getPrototypeOf(each)) {
-    const kind: unknown = Reflect.get(each, Symbol.for('drizzle:entityKind'));
+  for (let type: unknown = candidate.constructor; typeof type === 'function'; type = Object.getPrototypeOf(type)) {
+    const kind: unknown = Reflect.get(type, Symbol.for('drizzle:entityKind'));
     if (kind) kinds.push(kind);
   }
   return kinds;
 }
 
 /** Whether an object is an instance of a Drizzle class whose name matches `pattern`. */
-const isOfKind = (given: object, pattern: RegExp): boolean => kindsOf(given).some((kind) => pattern.test(String(kind)));
+const isOfKind = (candidate: object, pattern: RegExp): boolean =>
+  drizzleClassNames(candidate).some((kind) => pattern.test(String(kind)));
 
 /** Passes a Drizzle transaction's statements through the gate, in the way that its driver allows. */
-function watch({ session }: Database, gate: Gate, handle: object): Watch {
+function watchDrizzle({ session }: Database, gate: Gate, handle: object): Watch {
   const driver = session?.client;
   if (isPgClient(driver)) return watchPg(driver, gate);
   if (!session || !isPostgresJsTransaction(driver)) return { isComplete: false, handle: watchedMethods(handle, gate) };
@@ -83,15 +84,15 @@ function watch({ session }: Database, gate: Gate, handle: object): Watch {
 }
 
 /** Copies a Drizzle database for late work. The copy waits for the commit before each statement or transaction. */
-function waitingCopy(given: Database, late: LateWork): object {
+function waitingCopy(candidate: Database, late: LateWork): object {
   // The methods of `withReplicas` ignore `this`.
-  const root = given.$primary ?? given;
+  const root = candidate.$primary ?? candidate;
   const rootSession = root.session!;
   const session = Object.create(rootSession) as Session;
   session.transaction = (...args) => late.wait().then(() => rootSession.transaction(...args));
-  replaceMethod(session, 'prepareQuery', (prepare, parts) => {
-    const query: object = prepare(...parts);
-    delayMethod(query, 'execute', waitForStatement(parts[0].sql, late));
+  replaceMethod(session, 'prepareQuery', (prepare, args) => {
+    const query: object = prepare(...args);
+    delayMethod(query, 'execute', waitForStatement(args[0].sql, late));
     return query;
   });
   const withSession = (original: object): object => Object.create(original, { session: { value: session } });

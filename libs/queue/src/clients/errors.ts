@@ -4,10 +4,11 @@ import type { ErrorSigns } from './adapter';
 import { adapters } from './registry';
 
 /** Collects the signs by which the adapters recognize one kind of client error. */
-const signsOf = (kind: 'ended' | 'poolTimeout'): ErrorSigns[] => adapters.flatMap(({ errors }) => errors?.[kind] ?? []);
+const collectErrorSigns = (kind: 'ended' | 'poolTimeout'): ErrorSigns[] =>
+  adapters.flatMap(({ errors }) => errors?.[kind] ?? []);
 
 /** Whether an error's name or message matches the signs. */
-function reads(error: unknown, signs: ErrorSigns): boolean {
+function matchesSigns(error: unknown, signs: ErrorSigns): boolean {
   return (['name', 'message'] as const).some((part) => {
     const text = propertyOf(error, part);
     return typeof text === 'string' && signs[part]?.test(text);
@@ -15,20 +16,21 @@ function reads(error: unknown, signs: ErrorSigns): boolean {
 }
 
 /** Whether a client has refused a statement because the transaction has ended. */
-export function saysEnded(error: unknown): boolean {
+export function isEndedError(error: unknown): boolean {
   const code = propertyOf(error, 'code');
   const cause = propertyOf(error, 'cause');
   // Some clients wrap the module's own refusal.
   if (cause instanceof TransactionRequiredError) return true;
   // Errors of PostgreSQL have an SQLSTATE, and their text doesn't count.
-  if (/^[0-9A-Z]{5}$/.test(String(code))) return signsOf('ended').some((signs) => signs.code === code);
-  return signsOf('ended').some((signs) => reads(error, signs)) || (!!cause && saysEnded(cause));
+  if (/^[0-9A-Z]{5}$/.test(String(code))) return collectErrorSigns('ended').some((signs) => signs.code === code);
+  return collectErrorSigns('ended').some((signs) => matchesSigns(error, signs)) || (!!cause && isEndedError(cause));
 }
 
 /** Whether a client's pool had no connection in time. It doesn't look at the error's cause. */
-export const saysPoolTimeout = (error: unknown): boolean => signsOf('poolTimeout').some((signs) => reads(error, signs));
+export const saysPoolTimeout = (error: unknown): boolean =>
+  collectErrorSigns('poolTimeout').some((signs) => matchesSigns(error, signs));
 
 /** Whether PostgreSQL has answered with this SQLSTATE, however the client has wrapped its error. */
 export const hasSqlState = (error: unknown, state: string): boolean =>
-  [error, propertyOf(error, 'cause')].some((each) => propertyOf(each, 'code') === state) ||
+  [error, propertyOf(error, 'cause')].some((candidate) => propertyOf(candidate, 'code') === state) ||
   adapters.some(({ errors }) => errors?.hasSqlState?.(error, state));

@@ -1,7 +1,7 @@
 import type { PoolClient } from 'pg';
-import { type ClientAdapter, has } from './adapter';
+import { type ClientAdapter, hasMethod } from './adapter';
 import { watchPg } from './pg';
-import { rowsOf } from './reshaped-results';
+import { resultRows } from './reshaped-results';
 import { delayMethod, type LateWork } from './waiting';
 import { type Gate, replaceMethod, type Watch } from './watch';
 
@@ -37,32 +37,32 @@ export const knex: ClientAdapter<Knex> = {
     ended: { message: /transaction query (is |was )?already/i },
     poolTimeout: { message: /Timeout acquiring a connection/ },
   },
-  recognizes: (given) => has(given, 'raw') && has(given, 'transaction'),
+  recognizes: (candidate) => hasMethod(candidate, 'raw') && hasMethod(candidate, 'transaction'),
   open(tx) {
     if (!tx.isTransaction) return undefined;
     return {
       client: 'knex',
       connection: tx,
       origin: tx.client?.config,
-      watch: async (gate) => watch(await tx.client.acquireConnection(), gate),
+      watch: async (gate) => watchKnex(await tx.client.acquireConnection(), gate),
       lentConnection: () => tx.client.acquireConnection(),
       refusesLate: true,
       hasEnded: () => tx.isCompleted(),
-      query: (text, values) => query(tx, text, values),
+      query: (text, values) => queryKnex(tx, text, values),
       waitingCopy,
     };
   },
-  marksOf: ({ client }) => client?.config && [client.config],
-  hasCommitMethod: (given) => has(given, 'isCompleted'),
-  resolvesEarly: (given) => has(given, 'isCompleted'),
+  identityMarks: ({ client }) => client?.config && [client.config],
+  hasCommitMethod: (candidate) => hasMethod(candidate, 'isCompleted'),
+  resolvesEarly: (candidate) => hasMethod(candidate, 'isCompleted'),
 };
 
 /** Passes the statements on the connection of a Knex transaction through the gate. */
-const watch = (connection: Connection, gate: Gate): Watch =>
+const watchKnex = (connection: Connection, gate: Gate): Watch =>
   watchPg(connection, gate, () => Reflect.get(connection, 'release') ?? connection['__knexTxId']);
 
 /** Runs a statement with `$1` parameters in a Knex transaction, and returns its unprocessed rows. */
-async function query<Row>(tx: Knex, text: string, values: readonly unknown[]): Promise<Row[]> {
+async function queryKnex<Row>(tx: Knex, text: string, values: readonly unknown[]): Promise<Row[]> {
   // Knex writes parameters as `?`, and escapes a question mark with a backslash, also in literals.
   const bindings: unknown[] = [];
   const sql = text.replaceAll(/'[^']*'|\?|\$(\d+)/g, (found, number?: string) => {
@@ -73,16 +73,16 @@ async function query<Row>(tx: Knex, text: string, values: readonly unknown[]): P
   const raw = tx.raw(sql, bindings);
   // The application's `postProcessResponse` may return anything.
   raw.client = Object.create(raw.client, { postProcessResponse: { value: (result: unknown) => result } });
-  return rowsOf(await raw);
+  return resultRows(await raw);
 }
 
 /** Copies a Knex instance for late work. The copy waits for the commit before it takes a connection. */
 function waitingCopy(root: Knex, { wait, refuseControl }: LateWork): object {
   const copy = root.withUserParams(root.userParams);
   delayMethod(copy.client, 'acquireConnection', wait);
-  replaceMethod(copy.client, 'query', async (send, given) => {
-    refuseControl(given[1].sql);
-    return await send(...given);
+  replaceMethod(copy.client, 'query', async (send, args) => {
+    refuseControl(args[1].sql);
+    return await send(...args);
   });
   return copy;
 }

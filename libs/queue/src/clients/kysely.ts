@@ -1,4 +1,4 @@
-import { type ClientAdapter, has } from './adapter';
+import { type ClientAdapter, hasMethod } from './adapter';
 import type { LateWork } from './waiting';
 import { type Call, type Gate, replaceMethod, sendOnConnection, type Watch } from './watch';
 
@@ -29,14 +29,14 @@ export const kysely: ClientAdapter<Kysely> = {
     instead: 'the transaction that db.transaction().execute(async (tx) => …) passes to you',
   },
   errors: { ended: { message: /transaction (is|was) already/i } },
-  recognizes: (given) => has(given, 'executeQuery'),
+  recognizes: (candidate) => hasMethod(candidate, 'executeQuery'),
   open(tx) {
     if (!tx.isTransaction) return undefined;
     return {
       client: 'kysely',
       connection: tx,
-      origin: originOf(tx),
-      watch: (gate) => watch(tx.getExecutor(), gate),
+      origin: kyselyOrigin(tx),
+      watch: (gate) => watchKysely(tx.getExecutor(), gate),
       async query(sql, parameters) {
         const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] };
         // Plugins may rename columns.
@@ -48,30 +48,30 @@ export const kysely: ClientAdapter<Kysely> = {
       waitingCopy,
     };
   },
-  marksOf(given) {
-    const origin = originOf(given);
+  identityMarks(candidate) {
+    const origin = kyselyOrigin(candidate);
     return origin && [origin];
   },
 };
 
 /** Returns the object that a Kysely instance shares with all of its transactions. */
-const originOf = (given: Partial<Kysely>): object | undefined => given.getExecutor?.().adapter;
+const kyselyOrigin = (candidate: Partial<Kysely>): object | undefined => candidate.getExecutor?.().adapter;
 
 /**
  * Passes a Kysely transaction's statements through the gate. Its executor runs one statement at a time, so none can be
  * held for another.
  */
-async function watch(executor: Executor, gate: Gate): Promise<Watch> {
+async function watchKysely(executor: Executor, gate: Gate): Promise<Watch> {
   const takeTurn = (): Promise<object> => executor.provideConnection(async (provided: object) => provided);
   const connection = await takeTurn();
   const stop = (): void => restorers.forEach((restore) => restore());
   const restorers: (() => void)[] = [
-    replaceMethod(connection, 'executeQuery', (execute, given) =>
-      sendOnConnection(gate, stop, () => execute(...given), given[0].sql),
+    replaceMethod(connection, 'executeQuery', (execute, args) =>
+      sendOnConnection(gate, stop, () => execute(...args), args[0].sql),
     ),
-    replaceMethod(connection, 'streamQuery', (stream, given) => {
+    replaceMethod(connection, 'streamQuery', (stream, args) => {
       void gate.admit();
-      return stream(...given);
+      return stream(...args);
     }),
   ];
   return { isComplete: true, queued: takeTurn, stop };
@@ -81,7 +81,7 @@ async function watch(executor: Executor, gate: Gate): Promise<Watch> {
 function waitingCopy(root: Kysely, { wait, refuseControl }: LateWork): object {
   const executor = root.getExecutor();
   const provider = {
-    provideConnection: (...given: unknown[]) => wait().then(() => executor.provideConnection(...given)),
+    provideConnection: (...args: unknown[]) => wait().then(() => executor.provideConnection(...args)),
   };
   const plugin = {
     transformQuery({ node }: { node: { sqlFragments?: string[] } }): object {

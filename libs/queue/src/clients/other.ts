@@ -1,6 +1,6 @@
-import { type ClientAdapter, has } from './adapter';
-import { rowsOf } from './reshaped-results';
-import { type Call, type Gate, nesting, onCall, proxyOf, withInner } from './watch';
+import { type ClientAdapter, hasMethod } from './adapter';
+import { resultRows } from './reshaped-results';
+import { type Call, type Gate, nestingMethods, interceptCalls, wrapProperties, withWatchedCallback } from './watch';
 
 /** The method that the manual requires of a database client without an adapter. */
 interface Queryable {
@@ -17,23 +17,26 @@ export const other: ClientAdapter<Queryable> = {
   },
   recognizes: () => true,
   open(tx, { watched }) {
-    if (!has(tx, 'query')) return undefined;
+    if (!hasMethod(tx, 'query')) return undefined;
     return {
       client: 'other',
       connection: tx,
       origin: tx,
       watch: (gate, handle) => ({ isComplete: false, handle: watchedMethods(handle, gate) }),
-      query: async (text, values) => rowsOf(await watched.query(text, values)),
+      query: async (text, values) => resultRows(await watched.query(text, values)),
     };
   },
 };
 
 /** Wraps an unknown client's transaction in a proxy that reports each method call to the gate as a statement. */
 export const watchedMethods = (tx: object, gate: Gate): object =>
-  proxyOf(tx, (value: Call, name) =>
-    onCall(value, (given) => {
-      if (name === 'query') return gate.send(async () => await value.apply(tx, given));
+  wrapProperties(tx, (value: Call, name) =>
+    interceptCalls(value, (args) => {
+      if (name === 'query') return gate.send(async () => await value.apply(tx, args));
       void gate.admit();
-      return value.apply(tx, nesting.includes(name) ? withInner(given, (inner) => watchedMethods(inner, gate)) : given);
+      return value.apply(
+        tx,
+        nestingMethods.includes(name) ? withWatchedCallback(args, (inner) => watchedMethods(inner, gate)) : args,
+      );
     }),
   );

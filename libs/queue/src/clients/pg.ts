@@ -1,7 +1,7 @@
 import type { PoolClient } from 'pg';
 import { hostConnection, knownConnection, namedQuery, selectPrepared } from '../database/host-connection';
 import { ownTypes } from '../database/type-parsers';
-import { type ClientAdapter, has } from './adapter';
+import { type ClientAdapter, hasMethod } from './adapter';
 import { type Gate, replaceMethod, sendOnConnection, type Watch } from './watch';
 
 /**
@@ -21,7 +21,7 @@ export const pg: ClientAdapter<PgClient> = {
     instead: 'a client of pool.connect() after BEGIN, and use the same client until COMMIT',
   },
   errors: { poolTimeout: { message: /timeout exceeded when trying to connect/ } },
-  recognizes: (given) => given.totalCount !== undefined || isPgClient(given),
+  recognizes: (candidate) => candidate.totalCount !== undefined || isPgClient(candidate),
   open(client) {
     if (client.totalCount !== undefined) return undefined;
     return {
@@ -36,7 +36,8 @@ export const pg: ClientAdapter<PgClient> = {
   },
 };
 
-export const isPgClient = (given: unknown): given is PoolClient => has(Object(given) as PoolClient, 'escapeLiteral');
+export const isPgClient = (candidate: unknown): candidate is PoolClient =>
+  hasMethod(Object(candidate) as PoolClient, 'escapeLiteral');
 
 /**
  * Runs a statement on a `pg` client with the module's type parsers, and returns its rows.
@@ -60,42 +61,46 @@ export async function queryPg<Row extends object>(
  */
 function closeAfter(sent: Promise<unknown>, cursor: { close?: unknown } | undefined): void {
   if (typeof cursor?.close !== 'function') return;
-  const restore = replaceMethod(cursor, 'close', (close, given) => sent.then(() => close(...given)));
+  const restore = replaceMethod(cursor, 'close', (close, args) => sent.then(() => close(...args)));
   void sent.then(restore);
 }
 
 /**
  * Watches a connection of `pg`, whose `query` takes a callback, returns a promise, or starts a cursor or stream.
  *
- * @param checkoutOf returns a value that changes each time that the pool hands the connection out. The pool of `pg`
- *   sets a new `release`
+ * @param currentCheckout returns a value that changes each time that the pool hands the connection out. The pool of
+ *   `pg` sets a new `release`
  */
-export function watchPg(client: object, gate: Gate, checkoutOf = (): unknown => Reflect.get(client, 'release')): Watch {
-  const checkout = checkoutOf();
-  const stop: () => void = replaceMethod(client, 'query', (query, given) => {
+export function watchPg(
+  client: object,
+  gate: Gate,
+  currentCheckout = (): unknown => Reflect.get(client, 'release'),
+): Watch {
+  const checkout = currentCheckout();
+  const stop: () => void = replaceMethod(client, 'query', (query, args) => {
     // Some clients return the connection to the pool without a ROLLBACK if their COMMIT fails.
-    if (gate.hasFailedToEnd && checkoutOf() !== checkout) {
+    if (gate.hasFailedToEnd && currentCheckout() !== checkout) {
       stop();
-      return query(...given);
+      return query(...args);
     }
-    const [first] = given;
+    const [first] = args;
     if (!first || first.submit || first.callback) {
-      const send = (): unknown => query(...given);
+      const send = (): unknown => query(...args);
       const sent = gate.admit()?.then(send, send);
       if (!sent) return send();
       closeAfter(sent, first?.cursor ?? first);
       return first;
     }
     const text = String(first.text ?? first);
-    const callbackIndex = given.findIndex((arg) => typeof arg === 'function');
-    if (callbackIndex < 0) return sendOnConnection(gate, stop, () => query(...given), text);
+    const callbackIndex = args.findIndex((arg) => typeof arg === 'function');
+    if (callbackIndex < 0) return sendOnConnection(gate, stop, () => query(...args), text);
     const run = (): Promise<unknown> =>
       new Promise((resolve, reject) => {
         const settle = (error: unknown, result: unknown): void => (error ? reject(error) : resolve(result));
-        query(...given.with(callbackIndex, settle));
+        query(...args.with(callbackIndex, settle));
       });
     const sending = sendOnConnection(gate, stop, run, text);
-    return void sending.then((result) => given[callbackIndex](null, result), given[callbackIndex]);
+    return void sending.then((result) => args[callbackIndex](null, result), args[callbackIndex]);
   });
   return { isComplete: true, canHold: true, stop };
 }

@@ -1,5 +1,13 @@
-import { type ClientAdapter, has } from './adapter';
-import { type Call, type Gate, nesting, onCall, proxyOf, replaceMethod, withInner } from './watch';
+import { type ClientAdapter, hasMethod } from './adapter';
+import {
+  type Call,
+  type Gate,
+  nestingMethods,
+  interceptCalls,
+  wrapProperties,
+  replaceMethod,
+  withWatchedCallback,
+} from './watch';
 
 /** The function `sql` of Postgres.js, for a pool or for a transaction. */
 export interface Sql extends Call {
@@ -31,9 +39,9 @@ export const postgresJs: ClientAdapter<Sql> = {
   name: 'postgres.js',
   advice: { passed: 'sql function', instead: 'the one that sql.begin(async (sql) => …) passes to you' },
   errors: { ended: { message: /transaction has ended/i } },
-  recognizes: (given) => has(given, 'unsafe'),
+  recognizes: (candidate) => hasMethod(candidate, 'unsafe'),
   open(sql, { watched }) {
-    if (!has(sql, 'savepoint')) return undefined;
+    if (!hasMethod(sql, 'savepoint')) return undefined;
     return {
       client: 'postgres.js',
       connection: sql,
@@ -45,8 +53,8 @@ export const postgresJs: ClientAdapter<Sql> = {
   },
 };
 
-export function isPostgresJsTransaction(given: unknown): given is Sql {
-  const { savepoint, typed } = Object(given) as Partial<Sql>;
+export function isPostgresJsTransaction(candidate: unknown): candidate is Sql {
+  const { savepoint, typed } = Object(candidate) as Partial<Sql>;
   return Boolean(savepoint && typed);
 }
 
@@ -74,10 +82,12 @@ export function watchedPostgresJs(sql: Sql, gate: Gate, isNested = false): objec
     return query;
   };
   const wrap = (value: Call, name: string): unknown =>
-    onCall(value, (given) => {
-      if (nesting.includes(name)) return value(...withInner(given, (inner) => watchedPostgresJs(inner, gate, true)));
+    interceptCalls(value, (args) => {
+      if (nestingMethods.includes(name)) {
+        return value(...withWatchedCallback(args, (inner) => watchedPostgresJs(inner, gate, true)));
+      }
       if (name === 'notify') void gate.admit();
-      return watchQuery(value(...given));
+      return watchQuery(value(...args));
     });
-  return proxyOf(sql, wrap, { apply: (_, __, given) => watchQuery(sql(...given)) });
+  return wrapProperties(sql, wrap, { apply: (_, __, args) => watchQuery(sql(...args)) });
 }

@@ -1,14 +1,22 @@
 import { isError } from '../process/thrown';
-import { type ClientAdapter, has } from './adapter';
-import { rowsOf } from './reshaped-results';
+import { type ClientAdapter, hasMethod } from './adapter';
+import { resultRows } from './reshaped-results';
 import { type LateWork, type Wait, waitForStatement } from './waiting';
-import { type Call, type Gate, nesting, onCall, proxyOf, watchedHandle, withInner } from './watch';
+import {
+  type Call,
+  type Gate,
+  nestingMethods,
+  interceptCalls,
+  wrapProperties,
+  watchedHandle,
+  withWatchedCallback,
+} from './watch';
 
 /** The members of a Prisma client or transaction that the adapter uses. */
 interface PrismaClient {
   $queryRawUnsafe(text: string, ...values: readonly unknown[]): Promise<unknown>;
   $executeRawUnsafe(text: string, ...values: readonly unknown[]): Promise<number>;
-  $transaction(...given: unknown[]): Promise<unknown>;
+  $transaction(...args: unknown[]): Promise<unknown>;
   /** The method that connects, which only a root client has. */
   readonly $connect?: unknown;
   /** Private. No public member tells which client a transaction belongs to. */
@@ -19,7 +27,7 @@ interface PrismaClient {
   readonly _activeProvider: unknown;
 }
 
-const isPrisma = (given: Partial<PrismaClient>): boolean => has(given, '$queryRawUnsafe');
+const isPrisma = (candidate: Partial<PrismaClient>): boolean => hasMethod(candidate, '$queryRawUnsafe');
 
 /** The adapter that lets the module use Prisma's interactive transactions. */
 export const prisma: ClientAdapter<PrismaClient> = {
@@ -35,21 +43,21 @@ export const prisma: ClientAdapter<PrismaClient> = {
   },
   recognizes: isPrisma,
   open(tx, opening) {
-    if (has(tx, '$connect')) return undefined;
+    if (hasMethod(tx, '$connect')) return undefined;
     return {
       client: 'prisma',
       connection: tx,
       origin: tx['_engine'],
-      watch: (gate, handle) => ({ isComplete: false, handle: watched(handle, gate) }),
-      query: async (text, values) => rowsOf(await opening.watched.$queryRawUnsafe(text, ...values)),
+      watch: (gate, handle) => ({ isComplete: false, handle: watchedPrisma(handle, gate) }),
+      query: async (text, values) => resultRows(await opening.watched.$queryRawUnsafe(text, ...values)),
       execute: (text, values) => opening.watched.$executeRawUnsafe(text, ...values),
       survivesTermination: true,
       waitingCopy,
     };
   },
-  marksOf: (given) => (isPrisma(given) ? [given['_engine'], given['_extensions']] : undefined),
-  hostOptions(given, timeout) {
-    if (!isPrisma(given) || !String(given['_activeProvider']).startsWith('postgres')) return undefined;
+  identityMarks: (candidate) => (isPrisma(candidate) ? [candidate['_engine'], candidate['_extensions']] : undefined),
+  hostOptions(candidate, timeout) {
+    if (!isPrisma(candidate) || !String(candidate['_activeProvider']).startsWith('postgres')) return undefined;
     // By default, Prisma waits 2 s for a connection, and ends a transaction after 5 s. Those of the module have no such
     // limits.
     return { timeout, maxWait: timeout };
@@ -60,19 +68,19 @@ export const prisma: ClientAdapter<PrismaClient> = {
  * Wraps a Prisma transaction, model or operation in a proxy that passes its statements through the gate. Prisma starts
  * an operation when it is awaited.
  */
-function watched(target: any, gate: Pick<Gate, 'send'>): object {
-  const watch = (inner: object): object => watched(inner, gate);
+function watchedPrisma(target: any, gate: Pick<Gate, 'send'>): object {
+  const watch = (inner: object): object => watchedPrisma(inner, gate);
   let started: any;
-  const proxy: object = proxyOf(target, (value, name) => {
+  const proxy: object = wrapProperties(target, (value, name) => {
     if (typeof value === 'object' && (value?.findMany ?? value?.$queryRawUnsafe)) return watch(value);
-    return onCall(value, (given) => {
+    return interceptCalls(value, (args) => {
       if (['then', 'catch', 'finally'].includes(name)) {
         started ??= gate.send(() => target.then((result: unknown) => result));
-        return started[name](...given);
+        return started[name](...args);
       }
-      if (nesting.includes(name)) return value.apply(target, withInner(given, watch));
+      if (nestingMethods.includes(name)) return value.apply(target, withWatchedCallback(args, watch));
       // The methods of extensions run their operations on `this`.
-      const result = value.apply(proxy, given);
+      const result = value.apply(proxy, args);
       return result?.[Symbol.toStringTag] === 'PrismaPromise' && !result[watchedHandle] ? watch(result) : result;
     });
   });
@@ -82,13 +90,13 @@ function watched(target: any, gate: Pick<Gate, 'send'>): object {
 /** Copies a Prisma client for late work. The copy waits for the commit before each operation or transaction. */
 function waitingCopy(root: PrismaClient, late: LateWork): object {
   const after = (first: Wait): Pick<Gate, 'send'> => ({ send: (run) => first().then(run) });
-  return new Proxy(watched(root, after(late.wait)), {
+  return new Proxy(watchedPrisma(root, after(late.wait)), {
     get(target, name) {
-      if (name === '$transaction') return (...given: unknown[]) => late.wait().then(() => root.$transaction(...given));
+      if (name === '$transaction') return (...args: unknown[]) => late.wait().then(() => root.$transaction(...args));
       if (!/^\$(query|execute)Raw/.test(String(name))) return Reflect.get(target, name);
       const raw = Reflect.get(root, name) as Call;
-      return onCall(raw, (given) =>
-        watched(raw.apply(root, given), after(waitForStatement(given[0].sql ?? given[0], late))),
+      return interceptCalls(raw, (args) =>
+        watchedPrisma(raw.apply(root, args), after(waitForStatement(args[0].sql ?? args[0], late))),
       );
     },
   });

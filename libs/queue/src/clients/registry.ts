@@ -30,10 +30,10 @@ export const adapters: readonly ClientAdapter[] = [
 ];
 
 /** Returns a client's wording for the error that no transaction was passed. */
-const adviceOf = (client: Client): ClientAdapter['advice'] => adapters.find(({ name }) => name === client)!.advice;
+const clientAdvice = (client: Client): ClientAdapter['advice'] => adapters.find(({ name }) => name === client)!.advice;
 
 /** Returns the sentence that tells a user of this client what to pass as a transaction. */
-export const adviceFor = (client: Client): string => `Pass ${adviceOf(client).instead}.`;
+export const adviceFor = (client: Client): string => `Pass ${clientAdvice(client).instead}.`;
 
 /**
  * Reports that no transaction is open, with advice for this database client.
@@ -41,17 +41,19 @@ export const adviceFor = (client: Client): string => `Pass ${adviceOf(client).in
  * @throws TransactionRequiredError always
  */
 export function refuse(client: Client): never {
-  throw new TransactionRequiredError(`No transaction is open on this ${adviceOf(client).passed}. ${adviceFor(client)}`);
+  throw new TransactionRequiredError(
+    `No transaction is open on this ${clientAdvice(client).passed}. ${adviceFor(client)}`,
+  );
 }
 
 /** Asks each adapter about an object, and returns the first truthy answer. */
 export function askAdapters<T>(
   handle: unknown,
-  ask: (adapter: ClientAdapter, given: object) => T | undefined,
+  ask: (adapter: ClientAdapter, candidate: object) => T | undefined,
 ): T | undefined {
-  const given = Object(handle) as object;
+  const candidate = Object(handle) as object;
   for (const adapter of adapters) {
-    const answer = ask(adapter, given);
+    const answer = ask(adapter, candidate);
     if (answer) return answer;
   }
   return undefined;
@@ -72,10 +74,10 @@ export function openTransaction(tx: TransactionHandle): OpenTransaction {
 /** Recognizes a transaction like {@link openTransaction}, but also returns the abilities that `transaction/` needs. */
 export function clientOf(tx: TransactionHandle): ClientTransaction {
   if (tx === null || (typeof tx !== 'object' && typeof tx !== 'function')) return refuse('other');
-  const given = (Reflect.get(tx, behindProxy) ?? tx) as object;
-  const watched: unknown = Reflect.get(tx, watchedHandle) ?? given;
-  const adapter = adapters.find((each) => each.recognizes(given))!;
-  return adapter.open(given, { watched, clientOf }) ?? refuse(adapter.name);
+  const candidate = (Reflect.get(tx, behindProxy) ?? tx) as object;
+  const watched: unknown = Reflect.get(tx, watchedHandle) ?? candidate;
+  const adapter = adapters.find((entry) => entry.recognizes(candidate))!;
+  return adapter.open(candidate, { watched, clientOf }) ?? refuse(adapter.name);
 }
 
 /**
@@ -83,7 +85,8 @@ export function clientOf(tx: TransactionHandle): ClientTransaction {
  * never throws.
  */
 export const connectionBehind = (tx: unknown): object | undefined =>
-  askAdapters(tx, (adapter, given) => adapter.connectionBehind?.(given));
+  askAdapters(tx, (adapter, candidate) => adapter.connectionBehind?.(candidate));
 
 /** Whether {@link connectionBehind} reads this property. */
-export const isProbed = (name: string | symbol): boolean => adapters.some(({ probed }) => probed?.includes(name));
+export const isProbed = (name: string | symbol): boolean =>
+  adapters.some(({ probedProperties }) => probedProperties?.includes(name));

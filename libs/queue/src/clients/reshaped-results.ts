@@ -20,7 +20,7 @@ export function refuseResult(found: string): never {
  *
  * @throws TransactionRequiredError for any other result
  */
-export function rowsOf<Row>(result: unknown): Row[] {
+export function resultRows<Row>(result: unknown): Row[] {
   const rows: unknown = Array.isArray(result) ? result : (Object(result) as { rows?: unknown }).rows;
   return Array.isArray(rows) ? (rows as Row[]) : refuseResult('neither a list of rows nor { rows }');
 }
@@ -36,15 +36,17 @@ export function textColumns(rows: readonly unknown[], names: readonly string[]):
   if (typeof row !== 'object' || row === null) return refuseResult('no row');
   const columns = (row instanceof Map ? [...row] : Object.entries(row)) as [string, unknown][];
   const named = names.map((name) => columns.find(([key]) => key.toLowerCase() === name));
-  if (named.every((column) => column !== undefined)) return named.map(textOf);
-  if (columns.length >= names.length) return columns.slice(0, names.length).map(textOf);
+  if (named.every((column) => column !== undefined)) return named.map(columnText);
+  if (columns.length >= names.length) return columns.slice(0, names.length).map(columnText);
   // Some hooks drop columns that are null.
-  if (columns.every((column) => named.includes(column))) return named.map((column) => (column ? textOf(column) : null));
+  if (columns.every((column) => named.includes(column))) {
+    return named.map((column) => (column ? columnText(column) : null));
+  }
   return refuseResult(`a row without the columns ${names.join(', ')}`);
 }
 
 /** Converts a column's value back to text, if the client has parsed it as an integer or as bytes. */
-function textOf([name, value]: readonly [string, unknown]): string | null {
+function columnText([name, value]: readonly [string, unknown]): string | null {
   if (value === null || value === undefined) return null;
   if (typeof value === 'string') return value;
   if (typeof value === 'bigint' || Number.isSafeInteger(value)) return (value as number | bigint).toString();
@@ -57,7 +59,7 @@ function textOf([name, value]: readonly [string, unknown]): string | null {
  *
  * @throws TransactionRequiredError if the client has changed the text
  */
-export function rowsInJson<Row>(text: string): Row[] {
+export function parseJsonRows<Row>(text: string): Row[] {
   try {
     return JSON.parse(text) as Row[];
   } catch {

@@ -1,6 +1,6 @@
 import type { PoolClient } from 'pg';
 import { propertyOf } from '../process/thrown';
-import { type ClientAdapter, has } from './adapter';
+import { type ClientAdapter, hasMethod } from './adapter';
 import { watchPg } from './pg';
 
 /** The members of a Sequelize transaction or instance that the adapter uses. */
@@ -19,9 +19,10 @@ interface Transaction {
 }
 
 /** Whether an object is a Sequelize transaction. */
-const isTransaction = (given: Partial<Transaction>): boolean => has(given, 'afterCommit') && Boolean(given.sequelize);
+const isTransaction = (candidate: Partial<Transaction>): boolean =>
+  hasMethod(candidate, 'afterCommit') && Boolean(candidate.sequelize);
 /** Returns the `pg` connection of a Sequelize transaction, in version 6 or 7. */
-const connectionOf = (tx: Transaction): PoolClient => tx.connection ?? tx.getConnection();
+const pgConnection = (tx: Transaction): PoolClient => tx.connection ?? tx.getConnection();
 
 /** The options that make Sequelize return plain rows and log nothing, whichever defaults the application has set. */
 const plainRows = { type: 'SELECT', logging: false, raw: true, plain: false, nest: false };
@@ -38,19 +39,19 @@ export const sequelize: ClientAdapter<Transaction> = {
     poolTimeout: { name: /^SequelizeConnectionAcquireTimeoutError$/ },
     hasSqlState: (error, state) => propertyOf(propertyOf(error, 'original'), 'code') === state,
   },
-  recognizes: (given) => isTransaction(given) || has(given, 'authenticate'),
+  recognizes: (candidate) => isTransaction(candidate) || hasMethod(candidate, 'authenticate'),
   open(tx) {
     if (!isTransaction(tx)) return undefined;
     return {
       client: 'sequelize',
       connection: tx,
       origin: tx.sequelize,
-      watch: (gate) => watchPg(connectionOf(tx), gate),
-      lentConnection: async () => connectionOf(tx),
+      watch: (gate) => watchPg(pgConnection(tx), gate),
+      lentConnection: async () => pgConnection(tx),
       refusesLate: true,
       hasEnded: () => tx.finished !== undefined,
       query: (text, bind) => tx.sequelize.query(text, { bind, transaction: tx, ...plainRows }),
     };
   },
-  hasCommitMethod: (given) => has(given, 'afterCommit'),
+  hasCommitMethod: (candidate) => hasMethod(candidate, 'afterCommit'),
 };

@@ -1,21 +1,22 @@
 import { replaceMethod } from './watch';
 
-/** Rejects if the work must not run. */
+/** Waits until late work may use the pool, and rejects if it must not run. */
 export type Wait = () => Promise<void>;
 
-/** What a waiting copy of a client asks before it uses the pool. */
+/** The checks that a waiting copy of a client runs before late work uses the pool. */
 export interface LateWork {
-  /** Call before a connection is taken. */
+  /** Waits for the commit. Call it before a connection is taken. */
   readonly wait: Wait;
-  /** Call for each statement outside a transaction of the copy. It throws for one such as a lone BEGIN. */
+  /** Throws for a statement such as a lone BEGIN. Call it for each one outside a transaction of the copy. */
   readonly refuseControl: (text: unknown) => void;
 }
 
+/** Replaces a method of `object` with one that awaits `wait` first. */
 export function delayMethod(object: object, name: string, wait: Wait): void {
-  replaceMethod(object, name, (call, given) => wait().then(() => call(...given)));
+  replaceMethod(object, name, (call, args) => wait().then(() => call(...args)));
 }
 
-/** Both steps of {@link LateWork}, for one statement. */
+/** Combines both checks of {@link LateWork} into one wait, for the statement `text`. */
 export const waitForStatement =
   (text: unknown, { wait, refuseControl }: LateWork): Wait =>
   async () => {

@@ -1,71 +1,78 @@
 import { types } from 'node:util';
 
-// What adapters build on to see the statements of a transaction.
+// This file has the helpers with which adapters intercept the statements of a transaction.
 
-/** Decides about each statement, in the async context of the code that runs it. */
+/** Allows, delays or refuses each statement of a transaction, in the async context of the code that runs it. */
 export interface Gate {
   /** Runs the statement, or rejects. */
   send<T>(run: () => Promise<T>, text?: string): Promise<T>;
   /**
-   * For a statement whose end can't be seen, such as a cursor.
+   * Admits a statement whose end can't be seen, such as a cursor.
    *
-   * @returns what it has to wait for
+   * @returns what the statement has to wait for
    * @throws TransactionRequiredError
    */
   admit(): Promise<unknown> | undefined;
-  /** The application's code has ended, and the client is about to commit or roll back. */
+  /** Whether the application's code has ended, and the client is about to commit or roll back. */
   readonly isClosed: boolean;
-  /** The client's COMMIT or ROLLBACK has failed. */
+  /** Whether the client's COMMIT or ROLLBACK has failed. */
   readonly hasFailedToEnd: boolean;
-  noteFailedEnd(): void;
+  markCommitOrRollbackFailed(): void;
 }
 
+/** An adapter's interception of one transaction's statements, and how much of them the gate can see. */
 export interface Watch {
-  /** The gate sees every statement, in the order in which the server gets them. */
+  /** Whether the gate sees every statement, in the order in which the server gets them. */
   readonly isComplete: boolean;
-  /** The gate sees the text of a statement, and can run others before it. */
+  /** Whether the gate sees the text of a statement, and can run others before it. */
   readonly canHold?: boolean;
-  /** What the application must use for its statements to be seen. */
+  /** The transaction object that the application must use for its statements to be seen. */
   readonly handle?: object;
   /** Waits for the statements that the client has queued before the gate. */
   readonly queued?: () => Promise<unknown>;
+  /** Ends the interception. */
   readonly stop?: () => void;
 }
 
-/** The proxies that this package puts around a transaction return it under this key. */
+/** The key under which this package's proxies return the transaction that they wrap. */
 export const behindProxy = Symbol('transaction');
-/** Under this key they return {@link Watch.handle}. */
+/** The key under which this package's proxies of a transaction return {@link Watch.handle}. */
 export const watchedHandle = Symbol('watched transaction');
 
-/** The methods that run a function with a new handle, in a savepoint. */
-export const nesting: readonly unknown[] = ['transaction', '$transaction', 'savepoint', 'begin'];
+/** The names of the clients' methods that run a function with a new handle, in a savepoint. */
+export const nestingMethods: readonly unknown[] = ['transaction', '$transaction', 'savepoint', 'begin'];
 
-export type Call = (...given: any[]) => any;
+/** Any function or method of a database client. */
+export type Call = (...args: any[]) => any;
 
 /**
  * Replaces a method of one object.
  *
  * @returns the function that restores it
  */
-export function replaceMethod(object: object, name: string, by: (original: Call, given: any[]) => unknown): () => void {
-  const own = Object.getOwnPropertyDescriptor(object, name)?.value as Call | undefined;
-  const original: Call = (...given) => Reflect.apply(own ?? Object.getPrototypeOf(object)[name], object, given);
+export function replaceMethod(
+  object: object,
+  name: string,
+  handler: (original: Call, args: any[]) => unknown,
+): () => void {
+  const ownMethod = Object.getOwnPropertyDescriptor(object, name)?.value as Call | undefined;
+  const original: Call = (...args) => Reflect.apply(ownMethod ?? Object.getPrototypeOf(object)[name], object, args);
   let isActive = true;
-  const replacement: Call = (...given) => (isActive ? by(original, given) : original(...given));
+  const replacement: Call = (...args) => (isActive ? handler(original, args) : original(...args));
   Reflect.set(object, name, replacement);
   return () => {
     isActive = false;
     // Other code may have wrapped the replacement.
     if (Reflect.get(object, name) !== replacement) return;
-    if (own) Reflect.set(object, name, own);
+    if (ownMethod) Reflect.set(object, name, ownMethod);
     else Reflect.deleteProperty(object, name);
   };
 }
 
 /**
- * Stops watching with the answer to the client's last statement, because the pool may hand the connection on right
- * after it. A failed COMMIT is not the last: most clients then send ROLLBACK, and a statement behind that would commit
- * by itself.
+ * Sends a statement through the gate. Stops watching with the answer to the client's last statement, because the pool
+ * may hand the connection on right after it. A failed COMMIT is not the last: most clients then send ROLLBACK, and a
+ * statement behind that would commit by itself.
  */
 export function sendOnConnection<T>(gate: Gate, stop: () => void, run: () => Promise<T>, text: string): Promise<T> {
   const isLast = gate.isClosed && /^\s*(COMMIT|END|ROLLBACK|ABORT)\b(?!.*\bTO\b)/i.test(text);
@@ -76,14 +83,14 @@ export function sendOnConnection<T>(gate: Gate, stop: () => void, run: () => Pro
       stop();
       return result;
     } catch (error) {
-      gate.noteFailedEnd();
+      gate.markCommitOrRollbackFailed();
       throw error;
     }
   }, text);
 }
 
-/** A proxy that passes each public property through `wrap`. */
-export function proxyOf(
+/** Creates a proxy that passes each public property through `wrap`. */
+export function wrapProperties(
   target: object,
   wrap: (value: any, name: string) => unknown,
   traps?: ProxyHandler<any>,
@@ -101,10 +108,10 @@ export function proxyOf(
   return proxy;
 }
 
-/** Keeps the properties of a function, and leaves other values as they are. */
-export const onCall = (value: unknown, call: (given: any[]) => unknown): unknown =>
-  typeof value === 'function' ? new Proxy(value, { apply: (_, __, given) => call(given) }) : value;
+/** Redirects the calls of a function to `call`, and keeps its properties. Other values are returned as they are. */
+export const interceptCalls = (value: unknown, call: (args: any[]) => unknown): unknown =>
+  typeof value === 'function' ? new Proxy(value, { apply: (_, __, args) => call(args) }) : value;
 
-/** Gives the callback of a nested transaction a watched handle too. */
-export const withInner = (given: unknown[], watch: (inner: any) => object): unknown[] =>
-  given.map((each) => (typeof each === 'function' ? (inner: object): unknown => each(watch(inner)) : each));
+/** Wraps the callback among a nested transaction's arguments, so that it gets a watched handle too. */
+export const withWatchedCallback = (args: unknown[], watch: (inner: any) => object): unknown[] =>
+  args.map((arg) => (typeof arg === 'function' ? (inner: object): unknown => arg(watch(inner)) : arg));

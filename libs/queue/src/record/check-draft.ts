@@ -31,9 +31,9 @@ export const payloadLimit = 256 * 1_024;
 /** The maximum size of a delivery's recipient, in bytes of JSON. */
 export const recipientLimit = 2 * 1_024;
 /** The maximum length of a delivery's destination, in characters. */
-export const destinationLimit = 500;
+export const maxDestinationLength = 500;
 /** The maximum length of a delivery's lane, and of its tenant, in characters. */
-export const laneLimit = 255;
+export const maxLaneLength = 255;
 
 /** A checked event, ready to be inserted. */
 export interface CheckedEvent {
@@ -71,13 +71,14 @@ export interface CheckedDraft {
  */
 export function checkEvent(event: DeliveryEvent): CheckedEvent {
   const subject = 'Event';
-  const given = requireObject(event, 'event', subject);
-  refuseUnknownKeys(given, ['type', 'payload', 'actor', 'subject'], 'event', subject);
+  const fields = requireObject(event, 'event', subject);
+  refuseUnknownKeys(fields, ['type', 'payload', 'actor', 'subject'], 'event', subject);
   return {
-    type: requiredText(given['type'], 'event.type', 200, subject),
-    payload: given['payload'] === undefined ? null : jsonText(given['payload'], 'event.payload', payloadLimit, subject),
-    actor: optionalText(given['actor'], 'event.actor', 200, subject),
-    subject: optionalSubject(given['subject'], 'event.subject', subject),
+    type: requiredText(fields['type'], 'event.type', 200, subject),
+    payload:
+      fields['payload'] === undefined ? null : jsonText(fields['payload'], 'event.payload', payloadLimit, subject),
+    actor: optionalText(fields['actor'], 'event.actor', 200, subject),
+    subject: optionalSubject(fields['subject'], 'event.subject', subject),
   };
 }
 
@@ -119,15 +120,15 @@ export function checkDraft(
   draft: DeliveryDraft,
   subject = `Draft of channel "${channel}"`,
 ): CheckedDraft {
-  const given = requireObject(draft, 'draft', subject);
-  refuseUnknownKeys(given, draftKeys, 'draft', subject);
-  const dedupeKey = optionalText(given['dedupeKey'], 'dedupeKey', 255, subject);
-  const dedupeDigest = optionalText(given['dedupeDigest'], 'dedupeDigest', 128, subject);
+  const fields = requireObject(draft, 'draft', subject);
+  refuseUnknownKeys(fields, draftKeys, 'draft', subject);
+  const dedupeKey = optionalText(fields['dedupeKey'], 'dedupeKey', 255, subject);
+  const dedupeDigest = optionalText(fields['dedupeDigest'], 'dedupeDigest', 128, subject);
   if (dedupeDigest !== null && dedupeKey === null) {
     throw new InvalidDraftError('dedupeDigest', 'requires a dedupeKey', subject);
   }
-  const orderingKey = optionalText(given['orderingKey'], 'orderingKey', 255, subject);
-  const notBefore = optionalDate(given['notBefore'], 'notBefore', subject);
+  const orderingKey = optionalText(fields['orderingKey'], 'orderingKey', 255, subject);
+  const notBefore = optionalDate(fields['notBefore'], 'notBefore', subject);
   if (orderingKey !== null && notBefore !== null && !hasLatestOnlyKey({ channel, orderingKey })) {
     throw new InvalidDraftError(
       'notBefore',
@@ -135,28 +136,28 @@ export function checkDraft(
       subject,
     );
   }
-  const lane = optionalText(given['lane'], 'lane', laneLimit, subject);
-  const tenant = optionalText(given['tenant'], 'tenant', laneLimit, subject);
+  const lane = optionalText(fields['lane'], 'lane', maxLaneLength, subject);
+  const tenant = optionalText(fields['tenant'], 'tenant', maxLaneLength, subject);
   if (tenant !== null && lane === null) throw new InvalidDraftError('tenant', 'requires a lane', subject);
   return {
-    id: optionalId(given['id'], subject),
+    id: optionalId(fields['id'], subject),
     channel,
-    destination: requiredText(given['destination'], 'destination', destinationLimit, subject),
+    destination: requiredText(fields['destination'], 'destination', maxDestinationLength, subject),
     recipient:
-      given['recipient'] === undefined
+      fields['recipient'] === undefined
         ? null
         : // Without its id, a recipient couldn't be found to delete the person's data.
-          jsonText(given['recipient'], 'recipient', recipientLimit, subject, { mayLeaveOut: false }),
-    payload: jsonText(given['payload'], 'payload', payloadLimit, subject),
+          jsonText(fields['recipient'], 'recipient', recipientLimit, subject, { mayLeaveOut: false }),
+    payload: jsonText(fields['payload'], 'payload', payloadLimit, subject),
     orderingKey,
     lane: lane ?? '',
     tenant: tenant ?? '',
     notBefore,
     // `pg` returns Infinity for the timestamp 'infinity'.
-    deadline: given['deadline'] === Infinity ? null : optionalDate(given['deadline'], 'deadline', subject),
+    deadline: fields['deadline'] === Infinity ? null : optionalDate(fields['deadline'], 'deadline', subject),
     dedupeKey,
     dedupeDigest,
-    subject: optionalSubject(given['subject'], 'subject', subject),
+    subject: optionalSubject(fields['subject'], 'subject', subject),
   };
 }
 
@@ -168,8 +169,8 @@ function requireObject(value: unknown, path: string, subject: string): Record<st
   throw new InvalidDraftError(path, `must be an object; got ${found}`, subject);
 }
 
-function refuseUnknownKeys(given: object, known: readonly string[], path: string, subject: string): void {
-  const unknown = Object.keys(given).find((key) => !known.includes(key));
+function refuseUnknownKeys(fields: object, known: readonly string[], path: string, subject: string): void {
+  const unknown = Object.keys(fields).find((key) => !known.includes(key));
   if (unknown === undefined) return;
   throw new InvalidDraftError(`${path}.${unknown.slice(0, 100)}`, `is unknown; known are ${known.join(', ')}`, subject);
 }

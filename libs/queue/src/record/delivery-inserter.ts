@@ -9,23 +9,23 @@ import type { Names } from '../story/names';
 import type { StoryCall } from '../story/story.sql';
 import { hasOne } from './has-one';
 import {
-  dedupedRows,
+  dedupedValues,
   dedupeHolders,
   type DeliveryRow,
-  entering,
+  enteringInserts,
   insertDeduped,
   type Inserts,
   insertMany,
   insertOne,
   insertOrdered,
-  manyRows,
-  neverInserted,
+  insertManyValues,
+  recordRemovals,
   type NewEvent,
-  oneRow,
-  orderedRows,
+  insertOneValues,
+  insertOrderedValues,
   survivingEvents,
-  takeBack,
-  withStory,
+  deleteDeliveries,
+  insertsWithStory,
 } from './insert.sql';
 
 /** The result of recording one draft. */
@@ -55,7 +55,7 @@ export interface NewDelivery extends DeliveryRow {
  * before its id could be read. Only a concurrent clean-up of the same keys can make that happen repeatedly. The
  * repeated insert locks its key out of order, so a deadlock (40P01) is possible in this case.
  */
-const dedupeTries = 20;
+const maxDedupeTries = 20;
 
 /** Writes events and deliveries on the caller's connection. */
 @Injectable()
@@ -76,26 +76,26 @@ export class DeliveryInserter {
   /** The statement that tells clean-up that an event lists a delivery that turned out to be a duplicate. */
   private readonly neverInserted: GuardedStatement;
   /** The statement that deletes the deliveries that a call inserted before it failed. */
-  private readonly takeBackInserted: GuardedStatement;
+  private readonly deleteDeliveries: GuardedStatement;
 
   constructor({ schema }: Queue) {
     this.takeOrdinals = takeOrdinals(schema);
     this.inserts = {
       plain: { one: insertOne(schema), many: insertMany(schema) },
-      record_subject: withStory(schema, 'record_subject'),
-      record_story: withStory(schema, 'record_story'),
+      record_subject: insertsWithStory(schema, 'record_subject'),
+      record_story: insertsWithStory(schema, 'record_story'),
     };
     this.shortcuts = {
-      plain: entering(schema),
-      record_subject: entering(schema, 'record_subject'),
-      record_story: entering(schema, 'record_story'),
+      plain: enteringInserts(schema),
+      record_subject: enteringInserts(schema, 'record_subject'),
+      record_story: enteringInserts(schema, 'record_story'),
     };
     this.insertOrdered = insertOrdered(schema);
     this.insertDeduped = insertDeduped(schema);
     this.dedupeHolders = dedupeHolders(schema);
     this.survivingEvents = survivingEvents(schema);
-    this.neverInserted = neverInserted(schema);
-    this.takeBackInserted = takeBack(schema);
+    this.neverInserted = recordRemovals(schema);
+    this.deleteDeliveries = deleteDeliveries(schema);
   }
 
   /**
@@ -105,11 +105,11 @@ export class DeliveryInserter {
    *
    * @throws DedupeConflictError
    */
-  async takeKeys(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
+  async lockKeys(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
     const ordered = deliveries.filter(({ draft }) => draft.orderingKey !== null);
-    if (ordered.length > 0) await giveOrdinals(ordered, (wanted) => tx.query(this.takeOrdinals, [tx.token, wanted]));
-    const once = deliveries.filter(({ draft }) => draft.dedupeKey !== null);
-    if (once.length > 0) await this.insertOnce(tx, once);
+    if (ordered.length > 0) await giveOrdinals(ordered, (request) => tx.query(this.takeOrdinals, [tx.token, request]));
+    const withDedupeKey = deliveries.filter(({ draft }) => draft.dedupeKey !== null);
+    if (withDedupeKey.length > 0) await this.insertWithDedupeKeys(tx, withDedupeKey);
   }
 
   /** Inserts events with their story, and the deliveries that have no dedupe key. */
@@ -121,30 +121,33 @@ export class DeliveryInserter {
   ): Promise<void> {
     const plain = deliveries.filter(({ draft }) => draft.dedupeKey === null);
     if (events.length === 0 && plain.length === 0) return;
-    const { statement, values } = insertOf(this.inserts, tx.token, events, plain, story);
+    const { statement, values } = buildInsert(this.inserts, tx.token, events, plain, story);
     await tx.query(statement, values);
     for (const { recorded } of plain) recorded.state = 'inserted';
   }
 
   /**
-   * Does the work of {@link takeKeys} and {@link insertPlain} in one statement, for deliveries that have an ordering key
-   * and whose events have been written.
+   * Inserts ordered deliveries whose events have been written. One statement does the work of both `lockKeys` and
+   * `insertPlain`.
    *
    * @returns false if it wrote nothing, because a delivery has a dedupe key or an event was rolled back
    */
   async tryInsertOrdered(tx: CallerTransaction, eventIds: string[], deliveries: NewDelivery[]): Promise<boolean> {
     if (deliveries.some(({ draft }) => draft.dedupeKey !== null)) return false;
-    const keys = byKey(deliveries);
-    for (const ofKey of keys.values()) countUpTo(0n, ofKey);
-    const rows = await tx.query(this.insertOrdered, orderedRows(tx.token, wantedOf(keys), eventIds, deliveries));
+    const keys = groupByOrderingKey(deliveries);
+    for (const group of keys.values()) assignOrdinalsEndingAt(0n, group);
+    const rows = await tx.query(
+      this.insertOrdered,
+      insertOrderedValues(tx.token, ordinalRequestJson(keys), eventIds, deliveries),
+    );
     if (rows.length === 0) return false;
     for (const { recorded } of deliveries) recorded.state = 'inserted';
     return true;
   }
 
   /** Builds the statement that enters the caller's transaction and writes what {@link insertPlain} would write. */
-  shortcut(events: NewEvent[], deliveries: NewDelivery[], story: StoryCall | undefined): Shortcut {
-    const { statement, values } = insertOf(this.shortcuts, null, events, deliveries, story);
+  buildShortcut(events: NewEvent[], deliveries: NewDelivery[], story: StoryCall | undefined): Shortcut {
+    const { statement, values } = buildInsert(this.shortcuts, null, events, deliveries, story);
     return { statement, values: values.slice(1) };
   }
 
@@ -153,49 +156,49 @@ export class DeliveryInserter {
    *
    * @throws DedupeConflictError if a key exists with different content; none of `deliveries` is inserted then
    */
-  private async insertOnce(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
-    let open = deliveries;
+  private async insertWithDedupeKeys(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
+    let remaining = deliveries;
     try {
-      for (let tries = 0; open.length > 0; tries += 1) {
-        if (tries === dedupeTries) throw new DedupeUnsettledError(open[0]!.draft.channel, dedupeTries);
-        open = await this.tryInsertOnce(tx, open);
+      for (let tries = 0; remaining.length > 0; tries += 1) {
+        if (tries === maxDedupeTries) throw new DedupeUnsettledError(remaining[0]!.draft.channel, maxDedupeTries);
+        remaining = await this.tryInsertWithDedupeKeys(tx, remaining);
       }
     } catch (error) {
       // Any other error has aborted the transaction, including the inserts.
-      if (error instanceof DeliveriesError) await this.takeBack(tx, deliveries);
+      if (error instanceof DeliveriesError) await this.deleteInserted(tx, deliveries);
       throw error;
     }
   }
 
   /** Returns those of `eventIds` that still exist, because no savepoint's rollback has removed them. */
-  async surviving(tx: CallerTransaction, eventIds: string[]): Promise<Set<string>> {
+  async findSurvivingEvents(tx: CallerTransaction, eventIds: string[]): Promise<Set<string>> {
     const rows = await tx.query<{ id: string }>(this.survivingEvents, [tx.token, arrayOf(eventIds)]);
     return new Set(rows.map((row) => row.id));
   }
 
   /** Deletes the deliveries that were inserted before another one conflicted. */
-  private async takeBack(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
+  private async deleteInserted(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
     const inserted = deliveries.filter(({ recorded }) => recorded.state === 'inserted');
     if (inserted.length === 0) return;
-    await tx.query(this.takeBackInserted, [tx.token, arrayOf(inserted.map(({ id }) => id))]);
+    await tx.query(this.deleteDeliveries, [tx.token, arrayOf(inserted.map(({ id }) => id))]);
   }
 
   /**
    * Tells clean-up not to wait for these deliveries: their events already list them, but they turned out to be
    * duplicates.
    */
-  async noteNeverInserted(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
+  async reportDuplicatesToCleanUp(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
     const eventIds = [...new Set(deliveries.map(({ eventId }) => eventId))];
     await tx.query(this.neverInserted, [tx.token, arrayOf(eventIds)]);
   }
 
   /** Tries once to insert deliveries with a dedupe key, and returns those that must be tried again. */
-  private async tryInsertOnce(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<NewDelivery[]> {
-    const inserted = await tx.query<{ id: string }>(this.insertDeduped, dedupedRows(tx.token, deliveries));
+  private async tryInsertWithDedupeKeys(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<NewDelivery[]> {
+    const inserted = await tx.query<{ id: string }>(this.insertDeduped, dedupedValues(tx.token, deliveries));
     const ids = new Set(inserted.map((row) => row.id));
     for (const { id, recorded } of deliveries) if (ids.has(id)) recorded.state = 'inserted';
     const refused = deliveries.filter(({ id }) => !ids.has(id));
-    return refused.length > 0 ? this.findHolders(tx, refused) : [];
+    return refused.length > 0 ? this.resolveDuplicates(tx, refused) : [];
   }
 
   /**
@@ -203,14 +206,14 @@ export class DeliveryInserter {
    *
    * @returns the deliveries whose key is free again
    */
-  private async findHolders(tx: CallerTransaction, refused: NewDelivery[]): Promise<NewDelivery[]> {
+  private async resolveDuplicates(tx: CallerTransaction, refused: NewDelivery[]): Promise<NewDelivery[]> {
     const holders = await tx.query<{ draft_id: string; id: string; same: boolean }>(
       this.dedupeHolders,
-      dedupedRows(tx.token, refused),
+      dedupedValues(tx.token, refused),
     );
-    const holderOf = new Map(holders.map((holder) => [holder.draft_id, holder]));
+    const holdersByDraftId = new Map(holders.map((holder) => [holder.draft_id, holder]));
     return refused.filter(({ id, draft, recorded }) => {
-      const holder = holderOf.get(id);
+      const holder = holdersByDraftId.get(id);
       if (!holder) return true;
       if (!holder.same) throw new DedupeConflictError(draft.channel, draft.dedupeKey!, holder.id);
       Object.assign(recorded, { id: holder.id, state: 'duplicate' });
@@ -226,11 +229,11 @@ export class DeliveryInserter {
  */
 export async function giveOrdinals(
   ordered: readonly NewDelivery[],
-  take: (wanted: string) => Promise<OrdinalRow[]>,
+  take: (request: string) => Promise<OrdinalRow[]>,
 ): Promise<void> {
-  const keys = byKey(ordered);
-  for (const row of await take(wantedOf(keys))) {
-    countUpTo(BigInt(row.last_ordinal), keys.get(JSON.stringify([row.channel, row.ordering_key]))!);
+  const keys = groupByOrderingKey(ordered);
+  for (const row of await take(ordinalRequestJson(keys))) {
+    assignOrdinalsEndingAt(BigInt(row.last_ordinal), keys.get(JSON.stringify([row.channel, row.ordering_key]))!);
   }
 }
 
@@ -238,7 +241,7 @@ export async function giveOrdinals(
 type KeyGroup = [NewDelivery, ...NewDelivery[]];
 
 /** Groups deliveries by channel and ordering key. The keys of the map are those two as a JSON array. */
-function byKey(ordered: readonly NewDelivery[]): Map<string, KeyGroup> {
+function groupByOrderingKey(ordered: readonly NewDelivery[]): Map<string, KeyGroup> {
   const groups = new Map<string, KeyGroup>();
   for (const delivery of ordered) {
     const key = JSON.stringify([delivery.draft.channel, delivery.draft.orderingKey]);
@@ -250,7 +253,7 @@ function byKey(ordered: readonly NewDelivery[]): Map<string, KeyGroup> {
 }
 
 /** Builds the JSON parameter of {@link takeOrdinals}, which says how many ordinals each ordering key needs. */
-function wantedOf(groups: ReadonlyMap<string, KeyGroup>): string {
+function ordinalRequestJson(groups: ReadonlyMap<string, KeyGroup>): string {
   const requests = [...groups.values()].map((group) => {
     const { channel, orderingKey } = group[0].draft;
     return { channel, ordering_key: orderingKey, count: group.length };
@@ -259,14 +262,14 @@ function wantedOf(groups: ReadonlyMap<string, KeyGroup>): string {
 }
 
 /** Gives the deliveries of one ordering key consecutive ordinals that end with `last`. */
-function countUpTo(last: bigint, group: readonly NewDelivery[]): void {
+function assignOrdinalsEndingAt(last: bigint, group: readonly NewDelivery[]): void {
   group.forEach((delivery, index) => {
     delivery.ordinal = String(last - BigInt(group.length - 1 - index));
   });
 }
 
 /** Chooses the statement that inserts these events and deliveries, and builds its parameters. */
-function insertOf(
+function buildInsert(
   statements: Record<StoryCall['of'] | 'plain', Inserts>,
   token: string | null,
   events: readonly NewEvent[],
@@ -275,7 +278,7 @@ function insertOf(
 ): Shortcut {
   const isOne = hasOne(events) && hasOne(deliveries) && events[0].deliveryIds.length === 1;
   const { one, many } = statements[story?.of ?? 'plain'];
-  const values = isOne ? oneRow(token, events[0], deliveries[0]) : manyRows(token, events, deliveries);
+  const values = isOne ? insertOneValues(token, events[0], deliveries[0]) : insertManyValues(token, events, deliveries);
   return { statement: isOne ? one : many, values: story ? [...values, ...story.values] : values };
 }
 

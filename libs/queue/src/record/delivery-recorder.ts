@@ -7,8 +7,8 @@ import { UnwantedEvents } from '../channel/unwanted-events';
 import type { TransactionHandle } from '../clients/adapter';
 import type { Isolation } from '../clients/application-pool';
 import { type DeliveryDraft, type DeliveryEvent, DraftQuery } from '../delivery/delivery';
-import { FanOut, namedDraft, newDelivery, queryOf, type Wanted } from './fan-out';
-import { QueryInserter, type QueryOfEvent } from './query-inserter';
+import { FanOut, namedDraft, newDelivery, describeQuery, type FanOutResult } from './fan-out';
+import { QueryInserter, type EventQuery } from './query-inserter';
 import type { DueWork } from '../delivery/due-work';
 import { claimPathOf } from '../delivery/row';
 import { DeliveryInserter, type NewDelivery, type RecordedDelivery } from './delivery-inserter';
@@ -28,15 +28,15 @@ import { SingleStatement } from '../transaction/single-statement';
 import { type LeaseOffer, RecordedLeases } from '../lease/recorded-leases';
 import { warnOfJobOptions } from './job-options';
 import { isLeasable } from './leasable';
-import { HeldBack } from './held-back';
+import { HeldBackDeliveries } from './held-back';
 import { refuseSecondEvent } from './second-event';
-import { WithoutTransaction } from './without-transaction';
+import { TransactionlessFanOut } from './without-transaction';
 import { currentCause } from '../story/cause';
 import { storyCall } from '../story/story.sql';
 import type { ChannelHandler } from '../channel/channel.decorator';
 
 /** Creates the event that `enqueue` records, since its caller has none. */
-const enqueued = (channel: string): Omit<NewEvent, 'deliveryIds'> => ({
+const newEnqueuedEvent = (channel: string): Omit<NewEvent, 'deliveryIds'> => ({
   id: uuidv7(),
   type: 'delivery_enqueued',
   payload: JSON.stringify({ channel }),
@@ -44,7 +44,7 @@ const enqueued = (channel: string): Omit<NewEvent, 'deliveryIds'> => ({
 });
 
 /** Lists the work for which the commit should wake workers. Duplicates and deliveries with a `notBefore` wake none. */
-const dueAtOnce = (deliveries: readonly NewDelivery[], channels: ChannelRegistry): DueWork[] =>
+const workDueNow = (deliveries: readonly NewDelivery[], channels: ChannelRegistry): DueWork[] =>
   deliveries
     .filter(({ draft, recorded }) => draft.notBefore === null && recorded.state !== 'duplicate')
     .map(({ eventId, draft: { channel, orderingKey, lane, tenant } }) => {
@@ -92,7 +92,7 @@ export interface RecordedEvent {
 export class DeliveryRecorder {
   /** The deliveries that each connection's open batch or `recorder.transaction` will insert at its end. */
   private readonly deferred = new WeakMap<object, NewDelivery[]>();
-  private readonly withoutTransaction = new WithoutTransaction();
+  private readonly withoutTransaction = new TransactionlessFanOut();
 
   constructor(
     private readonly transactions: CallerTransactions,
@@ -118,27 +118,27 @@ export class DeliveryRecorder {
   record(tx: Transaction, events: readonly DeliveryEvent[]): Promise<RecordedEvent[]>;
   record(
     tx: Transaction,
-    given: DeliveryEvent | readonly DeliveryEvent[],
+    input: DeliveryEvent | readonly DeliveryEvent[],
     surplus?: unknown,
   ): Promise<RecordedEvent | RecordedEvent[]> {
     const refused = refuseSecondEvent(surplus);
     if (refused) return refused;
     warnOfJobOptions(surplus, 'record(…)');
-    const events: readonly DeliveryEvent[] = Array.isArray(given) ? given : [given];
-    const fanOutIn = (handle: TransactionHandle): FanOut =>
+    const events: readonly DeliveryEvent[] = Array.isArray(input) ? input : [input];
+    const fanOut = (handle: TransactionHandle): FanOut =>
       new FanOut(this.channels.all(), this.unwanted, events, handle);
-    const early = this.transactions.takesShortcuts(tx) ? fanOutIn(tx) : undefined;
-    const wanted = early?.atOnce();
-    const offer = wanted && this.offerFor(tx, wanted);
+    const earlyFanOut = this.transactions.takesShortcuts(tx) ? fanOut(tx) : undefined;
+    const plan = earlyFanOut?.trySync();
+    const offer = plan && this.prepareLeaseOffer(tx, plan);
     const work = async (
       joined: CallerTransaction,
       answer?: string | null,
     ): Promise<RecordedEvent | RecordedEvent[]> => {
-      const all = wanted ?? (await (early ?? fanOutIn(joined.handle)).finish());
-      const recorded = await this.recordIn(joined, all, answer, offer);
-      return oneOrMany(given, recorded);
+      const all = plan ?? (await (earlyFanOut ?? fanOut(joined.handle)).finish());
+      const recorded = await this.writeRecords(joined, all, answer, offer);
+      return oneOrMany(input, recorded);
     };
-    return this.transactions.join(tx, work, wanted && this.shortcutFor(wanted, offer));
+    return this.transactions.join(tx, work, plan && this.buildShortcut(plan, offer));
   }
 
   /**
@@ -150,28 +150,28 @@ export class DeliveryRecorder {
    */
   emit(event: DeliveryEvent): Promise<RecordedEvent>;
   emit(events: readonly DeliveryEvent[]): Promise<RecordedEvent[]>;
-  emit(given: DeliveryEvent | readonly DeliveryEvent[], surplus?: unknown): Promise<RecordedEvent | RecordedEvent[]> {
+  emit(input: DeliveryEvent | readonly DeliveryEvent[], surplus?: unknown): Promise<RecordedEvent | RecordedEvent[]> {
     const refused = refuseSecondEvent(surplus);
     if (refused) return refused;
     warnOfJobOptions(surplus, 'emit(…)');
-    const events: readonly DeliveryEvent[] = Array.isArray(given) ? given : [given];
+    const events: readonly DeliveryEvent[] = Array.isArray(input) ? input : [input];
     const recorded = this.surrounding.use(
       (tx) => this.record(tx, events),
-      () => this.outside(() => this.recordAlone(events)),
+      () => this.outside(() => this.recordWithoutTransaction(events)),
     );
-    return MaybeFloating.of(recorded.then((results) => oneOrMany(given, results)));
+    return MaybeFloating.of(recorded.then((results) => oneOrMany(input, results)));
   }
 
-  /** Records events outside any transaction: with a single statement if possible, and otherwise in a new transaction. */
-  private async recordAlone(events: readonly DeliveryEvent[]): Promise<RecordedEvent[]> {
+  /** Records events outside any transaction: with one statement if possible, or else in a new transaction. */
+  private async recordWithoutTransaction(events: readonly DeliveryEvent[]): Promise<RecordedEvent[]> {
     if (events.length === 0) return [];
-    const fanOutIn = (tx: TransactionHandle): Promise<Wanted> =>
+    const fanOut = (tx: TransactionHandle): Promise<FanOutResult> =>
       new FanOut(this.channels.all(), this.unwanted, events, tx).finish();
-    const wanted = await this.withoutTransaction.ask(events, fanOutIn);
+    const plan = await this.withoutTransaction.tryFanOut(events, fanOut);
     const work = async (tx: CallerTransaction): Promise<RecordedEvent[]> =>
-      this.recordIn(tx, wanted ?? (await fanOutIn(tx.handle)));
-    if (wanted?.queries.length === 0 && !wanted.deliveries.flat().some(isKeyed)) {
-      return await this.surrounding.single(work);
+      this.writeRecords(tx, plan ?? (await fanOut(tx.handle)));
+    if (plan?.queries.length === 0 && !plan.deliveries.flat().some(isKeyed)) {
+      return await this.surrounding.runSingleStatement(work);
     }
     return await this.surrounding.run(
       (tx) => this.transactions.join(tx, work),
@@ -199,14 +199,14 @@ export class DeliveryRecorder {
   }
 
   /** Builds the statement that enters the transaction and writes everything, unless keys have to be locked first. */
-  private shortcutFor(
-    { events, deliveries: byEvent, queries }: Wanted,
+  private buildShortcut(
+    { events, deliveries: byEvent, queries }: FanOutResult,
     offer: LeaseOffer | undefined,
   ): Shortcut | undefined {
     if (offer) return { statement: offer.statements.entering, values: offer.values };
     const deliveries = byEvent.flat();
     if (events.length === 0 || queries.length > 0 || deliveries.some(isKeyed)) return undefined;
-    return this.inserter.shortcut(
+    return this.inserter.buildShortcut(
       withDeliveryIds(events, deliveries),
       deliveries,
       storyCall(events, deliveries, currentCause()),
@@ -214,11 +214,11 @@ export class DeliveryRecorder {
   }
 
   /** Prepares to lease the deliveries to this process as they are inserted, if they qualify. */
-  private offerFor(tx: Transaction, wanted: Wanted): LeaseOffer | undefined {
-    if (!this.leases.isOpen || !isLeasable(wanted)) return undefined;
-    const deliveries = wanted.deliveries[0];
-    const story = storyCall(wanted.events, deliveries, currentCause());
-    return this.leases.offer(this.transactions.connectionOf(tx), wanted.events[0], deliveries, story);
+  private prepareLeaseOffer(tx: Transaction, plan: FanOutResult): LeaseOffer | undefined {
+    if (!this.leases.isOpen || !isLeasable(plan)) return undefined;
+    const deliveries = plan.deliveries[0];
+    const story = storyCall(plan.events, deliveries, currentCause());
+    return this.leases.offer(this.transactions.connectionOf(tx), plan.events[0], deliveries, story);
   }
 
   /**
@@ -226,20 +226,20 @@ export class DeliveryRecorder {
    *
    * @param answer the result of the shortcut statement, if that has written them already
    */
-  private async recordIn(
+  private async writeRecords(
     tx: CallerTransaction,
-    wanted: Wanted,
+    plan: FanOutResult,
     answer?: string | null,
-    offer = answer ? undefined : this.offerFor(tx, wanted),
+    offer = answer ? undefined : this.prepareLeaseOffer(tx, plan),
   ): Promise<RecordedEvent[]> {
-    const { events, deliveries, queries } = wanted;
+    const { events, deliveries, queries } = plan;
     if (offer) {
       answer ||= await tx.answer(offer.statements.entered, [tx.token, ...offer.values]);
-      const ranOn = tx.pgClient ?? (await tx.lentConnection?.());
-      const isLeased = this.leases.written(offer, answer, ranOn, tx instanceof SingleStatement);
-      this.noteWritten(tx, deliveries[0]!, isLeased);
+      const pgClient = tx.pgClient ?? (await tx.lentConnection?.());
+      const isLeased = this.leases.written(offer, answer, pgClient, tx instanceof SingleStatement);
+      this.markInserted(tx, deliveries[0]!, isLeased);
     } else if (answer) {
-      this.noteWritten(tx, deliveries.flat(), false);
+      this.markInserted(tx, deliveries.flat(), false);
     } else {
       await this.insert(tx, events, deliveries.flat());
     }
@@ -253,9 +253,9 @@ export class DeliveryRecorder {
   }
 
   /** Marks deliveries as inserted. Unless they are leased already, the commit will wake workers for them. */
-  private noteWritten(tx: CallerTransaction, deliveries: readonly NewDelivery[], isLeased: boolean): void {
+  private markInserted(tx: CallerTransaction, deliveries: readonly NewDelivery[], isLeased: boolean): void {
     for (const { recorded } of deliveries) recorded.state = 'inserted';
-    if (!isLeased) this.commits.note(tx, dueAtOnce(deliveries, this.channels));
+    if (!isLeased) this.commits.note(tx, workDueNow(deliveries, this.channels));
   }
 
   /**
@@ -275,30 +275,34 @@ export class DeliveryRecorder {
   enqueue<C extends AnyChannel>(
     tx: Transaction,
     channelClass: Type<C>,
-    given: DraftOf<C> | readonly DraftOf<C>[] | DraftQuery,
+    input: DraftOf<C> | readonly DraftOf<C>[] | DraftQuery,
   ): Promise<RecordedDelivery | RecordedDelivery[] | number> {
-    return this.transactions.join(tx, (joined) => this.enqueueIn(joined, channelClass, given));
+    return this.transactions.join(tx, (joined) => this.enqueueInTransaction(joined, channelClass, input));
   }
 
   /** Does the work of {@link enqueue}, once the call has entered the caller's transaction. */
-  private async enqueueIn<C extends AnyChannel>(
+  private async enqueueInTransaction<C extends AnyChannel>(
     tx: CallerTransaction,
     channelClass: Type<C>,
-    given: DraftOf<C> | readonly DraftOf<C>[] | DraftQuery,
+    input: DraftOf<C> | readonly DraftOf<C>[] | DraftQuery,
   ): Promise<RecordedDelivery | RecordedDelivery[] | number> {
     const { name, instance } = this.channels.of(channelClass);
-    const event = enqueued(name);
-    if (given instanceof DraftQuery) {
+    const event = newEnqueuedEvent(name);
+    if (input instanceof DraftQuery) {
       await this.insert(tx, [event], []);
-      const queried = await this.insertQueried(tx, [event], [{ eventId: event.id, ...queryOf(name, instance, given) }]);
-      if (!queried.has(event.id)) await this.queries.takeBack(tx, [event.id]);
+      const queried = await this.insertQueried(
+        tx,
+        [event],
+        [{ eventId: event.id, ...describeQuery(name, instance, input) }],
+      );
+      if (!queried.has(event.id)) await this.queries.deleteRecorded(tx, [event.id]);
       return queried.get(event.id) ?? 0;
     }
-    const drafts = (Array.isArray(given) ? given : [given]) as readonly DeliveryDraft[];
+    const drafts = (Array.isArray(input) ? input : [input]) as readonly DeliveryDraft[];
     const deliveries = drafts.map((draft) => newDelivery(event.id, namedDraft(name, instance, draft)));
     await this.insert(tx, [event], deliveries, { skipIdleEvent: true });
     const recorded = deliveries.map((delivery) => delivery.recorded);
-    return oneOrMany(given, recorded);
+    return oneOrMany(input, recorded);
   }
 
   /**
@@ -309,7 +313,7 @@ export class DeliveryRecorder {
    */
   enqueueAtOnce(tx: Transaction, channel: string, draft: DeliveryDraft): Promise<RecordedDelivery> {
     return this.transactions.join(tx, async (joined) => {
-      const event = enqueued(channel);
+      const event = newEnqueuedEvent(channel);
       const delivery = newDelivery(event.id, namedDraft(channel, null, draft));
       await this.insert(joined, [event], [delivery], { skipIdleEvent: true, atOnce: true });
       return delivery.recorded;
@@ -347,7 +351,7 @@ export class DeliveryRecorder {
   ): Promise<T> {
     return await this.surrounding.run(
       (tx) => work(tx as Tx),
-      (...given) => this.defer(...given),
+      (...args) => this.runBatch(...args),
       options.isolation,
     );
   }
@@ -366,31 +370,31 @@ export class DeliveryRecorder {
    *   after which the transaction is still usable
    */
   batch<T>(tx: Transaction, work: () => Promise<T>): Promise<T> {
-    return this.defer(tx, work, false);
+    return this.runBatch(tx, work, false);
   }
 
   /**
    * Runs `work` as a batch: deliveries with an ordering key or a dedupe key are inserted when it ends.
    *
-   * @param isOurs whether the transaction is rolled back if `work` fails
+   * @param rollsBackOnError whether the transaction is rolled back if `work` fails
    */
-  private async defer<T>(tx: Transaction, work: () => Promise<T>, isOurs: boolean): Promise<T> {
+  private async runBatch<T>(tx: Transaction, work: () => Promise<T>, rollsBackOnError: boolean): Promise<T> {
     const connection = this.transactions.connectionOf(tx);
     if (this.deferred.has(connection)) return work();
-    const held = new HeldBack(
+    const heldBack = new HeldBackDeliveries(
       (insert) => this.transactions.join(tx, insert),
       (joined, deliveries) => this.insertDeferred(joined, deliveries),
     );
-    this.deferred.set(connection, held.waiting);
-    const insertWaiting = (): Promise<void> => held.insertAll(() => this.deferred.delete(connection));
-    const endBatch = this.transactions.beginBatch(connection, held);
+    this.deferred.set(connection, heldBack.waiting);
+    const insertWaiting = (): Promise<void> => heldBack.insertAll(() => this.deferred.delete(connection));
+    const endBatch = this.transactions.beginBatch(connection, heldBack);
     try {
       const result = await work();
       await insertWaiting();
       return result;
     } catch (error) {
       // The caller may handle the error and commit. If the transaction was aborted, this fails as well.
-      if (!isOurs) await insertWaiting().catch(() => undefined);
+      if (!rollsBackOnError) await insertWaiting().catch(() => undefined);
       throw error;
     } finally {
       this.deferred.delete(connection);
@@ -407,19 +411,19 @@ export class DeliveryRecorder {
   private async insertQueried(
     tx: CallerTransaction,
     events: readonly { readonly id: string }[],
-    queries: readonly QueryOfEvent[],
+    queries: readonly EventQuery[],
   ): Promise<Map<string, number>> {
     const inserted = new Map<string, number>();
     try {
-      for (const each of queries) {
-        const { count, due } = await this.queries.insert(tx, each);
-        if (count > 0) inserted.set(each.eventId, count + (inserted.get(each.eventId) ?? 0));
+      for (const query of queries) {
+        const { count, due } = await this.queries.insert(tx, query);
+        if (count > 0) inserted.set(query.eventId, count + (inserted.get(query.eventId) ?? 0));
         this.commits.note(tx, due);
       }
     } catch (error) {
       // Any other error has aborted the transaction, including the inserts.
       if (error instanceof DeliveriesError) {
-        await this.queries.takeBack(
+        await this.queries.deleteRecorded(
           tx,
           events.map(({ id }) => id),
         );
@@ -444,16 +448,16 @@ export class DeliveryRecorder {
   ): Promise<void> {
     const isDeferred = !atOnce && this.deferred.has(tx.connection);
     const keyed = deliveries.filter(isKeyed);
-    if (!isDeferred && keyed.length > 0) await this.inserter.takeKeys(tx, keyed);
+    if (!isDeferred && keyed.length > 0) await this.inserter.lockKeys(tx, keyed);
     const ready = isDeferred ? deliveries.filter((delivery) => !isKeyed(delivery)) : deliveries;
-    const idle = deliveries.every(({ recorded }) => recorded.state === 'duplicate');
-    if (!(skipIdleEvent && idle)) {
+    const hasNothingNew = deliveries.every(({ recorded }) => recorded.state === 'duplicate');
+    if (!(skipIdleEvent && hasNothingNew)) {
       // A duplicate belongs to an earlier event.
       const fresh = deliveries.filter(({ recorded }) => recorded.state !== 'duplicate');
       const story = storyCall(events, fresh, currentCause());
       await this.inserter.insertPlain(tx, withDeliveryIds(events, fresh), ready, story);
     }
-    this.commits.note(tx, dueAtOnce(deliveries, this.channels));
+    this.commits.note(tx, workDueNow(deliveries, this.channels));
     if (!isDeferred || keyed.length === 0) return;
     // The batch gets the deliveries only now, because those whose event is missing count as rolled back.
     const waiting = this.deferred.get(tx.connection);
@@ -469,12 +473,12 @@ export class DeliveryRecorder {
   private async insertDeferred(tx: CallerTransaction, waiting: NewDelivery[]): Promise<void> {
     const eventIds = [...new Set(waiting.map(({ eventId }) => eventId))];
     if (await this.inserter.tryInsertOrdered(tx, eventIds, waiting)) return;
-    const surviving = await this.inserter.surviving(tx, eventIds);
-    const still = waiting.filter(({ eventId }) => surviving.has(eventId));
-    await this.inserter.takeKeys(tx, still);
-    await this.inserter.insertPlain(tx, [], still);
-    const duplicates = still.filter(({ recorded }) => recorded.state === 'duplicate');
-    if (duplicates.length > 0) await this.inserter.noteNeverInserted(tx, duplicates);
+    const surviving = await this.inserter.findSurvivingEvents(tx, eventIds);
+    const survivors = waiting.filter(({ eventId }) => surviving.has(eventId));
+    await this.inserter.lockKeys(tx, survivors);
+    await this.inserter.insertPlain(tx, [], survivors);
+    const duplicates = survivors.filter(({ recorded }) => recorded.state === 'duplicate');
+    if (duplicates.length > 0) await this.inserter.reportDuplicatesToCleanUp(tx, duplicates);
   }
 }
 

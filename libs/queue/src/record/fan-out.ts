@@ -10,7 +10,7 @@ import { namesOfDraft, namingOf } from '../story/names';
 import { checkDraft, checkDraftList, checkEvent } from './check-draft';
 import type { NewDelivery } from './delivery-inserter';
 import type { NewEvent } from './insert.sql';
-import type { QueryOfEvent } from './query-inserter';
+import type { EventQuery } from './query-inserter';
 
 /** A validated draft, with the names by which operators can find its delivery. */
 type NamedDraft = Pick<NewDelivery, 'draft' | 'names'>;
@@ -20,13 +20,18 @@ type NamedDraft = Pick<NewDelivery, 'draft' | 'names'>;
  *
  * @throws InvalidDraftError
  */
-export function namedDraft(channel: string, instance: object | null, given: DeliveryDraft, title?: string): NamedDraft {
-  const draft = checkDraft(channel, given, title);
-  return { draft, names: { ...namesOfDraft(instance, given), subject: draft.subject } };
+export function namedDraft(
+  channel: string,
+  instance: object | null,
+  rawDraft: DeliveryDraft,
+  title?: string,
+): NamedDraft {
+  const draft = checkDraft(channel, rawDraft, title);
+  return { draft, names: { ...namesOfDraft(instance, rawDraft), subject: draft.subject } };
 }
 
 /** Combines a channel's SQL query for drafts with what its insert needs to know about the channel. */
-export const queryOf = (channel: string, instance: object, query: DraftQuery): Omit<QueryOfEvent, 'eventId'> => ({
+export const describeQuery = (channel: string, instance: object, query: DraftQuery): Omit<EventQuery, 'eventId'> => ({
   channel,
   query,
   hasAccounts: namingOf(instance).hasAccounts ?? false,
@@ -40,11 +45,11 @@ export function newDelivery(eventId: string, { draft, names }: NamedDraft): NewD
 }
 
 /** The events of one call, and the deliveries and queries that the channels have returned for them. */
-export interface Wanted {
+export interface FanOutResult {
   readonly events: Omit<NewEvent, 'deliveryIds'>[];
   /** One list of deliveries for each event, in the order of the events. */
   readonly deliveries: NewDelivery[][];
-  readonly queries: QueryOfEvent[];
+  readonly queries: EventQuery[];
 }
 
 /**
@@ -53,9 +58,9 @@ export interface Wanted {
  */
 export class FanOut {
   /** The generator that calls the channels, and pauses at each one that has to be awaited. */
-  private readonly steps: Generator<unknown, Wanted, unknown>;
+  private readonly steps: Generator<unknown, FanOutResult, unknown>;
   /** The generator's latest step: either the value that it waits for, or its result. */
-  private last: IteratorResult<unknown, Wanted> = { done: false, value: undefined };
+  private lastStep: IteratorResult<unknown, FanOutResult> = { done: false, value: undefined };
 
   constructor(
     channels: readonly Channel[],
@@ -63,7 +68,7 @@ export class FanOut {
     events: readonly DeliveryEvent[],
     tx: TransactionHandle,
   ) {
-    this.steps = stepsOf(channels, unwanted, events, tx);
+    this.steps = fanOutSteps(channels, unwanted, events, tx);
   }
 
   /**
@@ -72,15 +77,15 @@ export class FanOut {
    * @returns undefined if a channel is asynchronous, or if something is invalid. {@link finish} then continues, or
    *   throws
    */
-  atOnce(): Wanted | undefined {
+  trySync(): FanOutResult | undefined {
     try {
-      this.last = this.steps.next();
+      this.lastStep = this.steps.next();
     } catch (error) {
-      this.last = { done: false, value: Promise.reject(error) };
+      this.lastStep = { done: false, value: Promise.reject(error) };
     }
-    if (this.last.done) return this.last.value;
+    if (this.lastStep.done) return this.lastStep.value;
     // `finish` is not called if no transaction is open.
-    if (this.last.value instanceof Promise) this.last.value.catch(() => undefined);
+    if (this.lastStep.value instanceof Promise) this.lastStep.value.catch(() => undefined);
     return undefined;
   }
 
@@ -89,46 +94,46 @@ export class FanOut {
    *
    * @throws InvalidDraftError, and any error that a channel throws
    */
-  async finish(): Promise<Wanted> {
-    while (!this.last.done) this.last = this.steps.next(await this.last.value);
-    return this.last.value;
+  async finish(): Promise<FanOutResult> {
+    while (!this.lastStep.done) this.lastStep = this.steps.next(await this.lastStep.value);
+    return this.lastStep.value;
   }
 }
 
 /** Asks each channel for the deliveries of each event, and yields the values that have to be awaited. */
-function* stepsOf(
+function* fanOutSteps(
   channels: readonly Channel[],
   unwanted: UnwantedEvents,
-  given: readonly DeliveryEvent[],
+  events: readonly DeliveryEvent[],
   tx: TransactionHandle,
-): Generator<unknown, Wanted, unknown> {
-  const all: Wanted = {
-    events: given.map((event) => ({ id: uuidv7(), ...checkEvent(event) })),
+): Generator<unknown, FanOutResult, unknown> {
+  const result: FanOutResult = {
+    events: events.map((event) => ({ id: uuidv7(), ...checkEvent(event) })),
     deliveries: [],
     queries: [],
   };
-  for (const [index, event] of given.entries()) {
-    const { id, type } = all.events[index]!;
+  for (const [index, event] of events.entries()) {
+    const { id, type } = result.events[index]!;
     const deliveries: NewDelivery[] = [];
-    const queriesBefore = all.queries.length;
+    const queriesBefore = result.queries.length;
     for (const { name, instance, lanes } of channels) {
       if (instance[tuning]?.ignoresEvents) continue;
       // An async channel may run statements, so the call has to know first that a transaction is open.
       // oxlint-disable-next-line typescript/unbound-method -- not called
       if (types.isAsyncFunction(instance.deliveries)) yield;
       const returned: unknown = instance.deliveries(event, tx);
-      const wanted = Array.isArray(returned) ? returned : yield returned;
-      if (wanted instanceof DraftQuery) {
-        all.queries.push({ eventId: id, ...queryOf(name, instance, wanted) });
+      const drafts = Array.isArray(returned) ? returned : yield returned;
+      if (drafts instanceof DraftQuery) {
+        result.queries.push({ eventId: id, ...describeQuery(name, instance, drafts) });
       } else {
-        for (const draft of checkDraftList(name, wanted)) {
+        for (const draft of checkDraftList(name, drafts)) {
           const handlerTitle = lanes?.get(draft.lane!)!.declared.title;
           deliveries.push(newDelivery(id, namedDraft(name, instance, draft, handlerTitle)));
         }
       }
     }
-    unwanted.note(type, deliveries.length + all.queries.length - queriesBefore);
-    all.deliveries.push(deliveries);
+    unwanted.note(type, deliveries.length + result.queries.length - queriesBefore);
+    result.deliveries.push(deliveries);
   }
-  return all;
+  return result;
 }

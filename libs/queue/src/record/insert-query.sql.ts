@@ -5,17 +5,22 @@ import { anyId } from './insert.sql';
 /**
  * Inserts the deliveries that the caller's query produces, and adds their ids to their event, in one statement.
  *
- * - `absent` provides the columns that the query may omit: a column name refers to the query's own column if it has one,
- *   and to the column of `absent` otherwise.
+ * - `absent` provides the columns that the query may omit: each name refers to the query's own column if it has one,
+ *   otherwise to the column of `absent`.
  * - The query runs once. If any row is invalid, nothing is inserted.
  * - Ids are UUIDs of version 7 (RFC 9562, section 5.7): 48 bits of milliseconds over a random UUID, and the version.
  *   PostgreSQL has a function for them only from version 18 on.
  *
- * @param first number of parameters of `query`. The statement's own follow: token · event id · channel · limits of
- *   destination (characters), payload (bytes), recipient (bytes), lane and tenant (characters) · traceparent
+ * @param queryParameterCount number of parameters of `query`. The statement's own follow: token · event id · channel ·
+ *   limits of destination (characters), payload (bytes), recipient (bytes), lane and tenant (characters) · traceparent
  */
-export const insertQuery = (schema: string, query: string, first: number, hasAccounts: boolean): GuardedStatement => {
-  const parameter = (position: number): string => `$${first + position}::text`;
+export const insertQuery = (
+  schema: string,
+  query: string,
+  queryParameterCount: number,
+  hasAccounts: boolean,
+): GuardedStatement => {
+  const parameter = (position: number): string => `$${queryParameterCount + position}::text`;
   const token = parameter(1);
   const event = parameter(2);
   const channel = parameter(3);
@@ -37,8 +42,8 @@ source AS MATERIALIZED (
 ), refused AS MATERIALIZED (
   SELECT path FROM (
     SELECT CASE WHEN destination IS NULL OR length(destination) NOT BETWEEN 1 AND ${destination}::integer THEN 'destination'
-                WHEN payload IS NULL OR octet_length(payload::text) > ${payload}::integer OR ${isDeep('payload')} THEN 'payload'
-                WHEN octet_length(recipient::text) > ${recipient}::integer OR ${isDeep('recipient')} THEN 'recipient'
+                WHEN payload IS NULL OR octet_length(payload::text) > ${payload}::integer OR ${isTooDeepSql('payload')} THEN 'payload'
+                WHEN octet_length(recipient::text) > ${recipient}::integer OR ${isTooDeepSql('recipient')} THEN 'recipient'
                 WHEN length(lane) > ${lane}::integer THEN 'lane'
                 WHEN length(tenant) > ${lane}::integer OR (tenant <> '' AND lane = '') THEN 'tenant'
                 WHEN not_before >= timestamptz '10000-01-01 00:00+00' THEN 'not_before'
@@ -66,7 +71,7 @@ source AS MATERIALIZED (
   const rows = `
 SELECT (SELECT path FROM refused) AS refused, count(*)::integer AS inserted,
        (count(*) FILTER (WHERE lane <> '' AND due_at <= clock_timestamp()))::integer AS due_in_lanes,
-       (count(*) FILTER (WHERE lane = '' AND due_at <= clock_timestamp()))::integer AS due${hasAccounts ? `, ${storeAccounts(schema, event)}` : ''}
+       (count(*) FILTER (WHERE lane = '' AND due_at <= clock_timestamp()))::integer AS due${hasAccounts ? `, ${storeAccountsSql(schema, event)}` : ''}
   FROM inserted`;
   return new GuardedStatement(parts, { rows, token });
 };
@@ -75,15 +80,15 @@ SELECT (SELECT path FROM refused) AS refused, count(*)::integer AS inserted,
  * Builds the result column that stores the destinations of `inserted` as account names, by which operators find the
  * deliveries. Those that `storedName` would shorten are left out.
  */
-const storeAccounts = (schema: string, event: string): string => `
+const storeAccountsSql = (schema: string, event: string): string => `
        ${schema}.record_story('', (json_agg(json_build_object('event_id', ${event}, 'delivery_id', id, 'kind', 'account', 'name', destination))
          FILTER (WHERE length(destination) <= ${longestName}))::text, NULL, NULL, NULL) AS named`;
 
 /** Builds the SQL condition that a jsonb column is nested deeper than the 200 levels that the tables allow. */
-const isDeep = (column: string): string => `jsonb_path_exists(${column}, '$.**{201}')`;
+const isTooDeepSql = (column: string): string => `jsonb_path_exists(${column}, '$.**{201}')`;
 
 /** Deletes the events that a call recorded before it failed, and their deliveries. $2 is the list of event ids. */
-export const takeBackEvents = (schema: string): GuardedStatement =>
+export const deleteEvents = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `own AS (
   SELECT id, delivery_ids FROM ${schema}.events WHERE id = ${anyId('$2')} AND ${isOpen()}

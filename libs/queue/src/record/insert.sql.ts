@@ -23,26 +23,26 @@ export interface DeliveryRow {
 }
 
 /** The value of a statement's parameter. All values are sent as text, or as NULL. */
-type Text = string | null;
+type SqlText = string | null;
 
 /** A column that an insert writes. */
 interface Column<Row> {
   readonly name: string;
   /** Returns a row's value for this column, as text. */
-  readonly of: (row: Row) => Text;
+  readonly readValue: (row: Row) => SqlText;
   /** Builds the SQL expression that converts the text to the column's type. */
-  readonly written: (value: string) => string;
+  readonly toSql: (value: string) => string;
 }
 
 /** Describes a column of an insert whose text value is cast to the SQL type `type`. */
-const column = <Row>(name: string, type: string, of: Column<Row>['of']): Column<Row> => ({
+const column = <Row>(name: string, type: string, readValue: Column<Row>['readValue']): Column<Row> => ({
   name,
-  of,
-  written: (value) => `${value}::${type}`,
+  readValue,
+  toSql: (value) => `${value}::${type}`,
 });
 
 /** The columns that the insert of an event writes. */
-const events: readonly Column<NewEvent>[] = [
+const eventColumns: readonly Column<NewEvent>[] = [
   column('id', 'uuid', ({ id }) => id),
   column('type', 'text', ({ type }) => type),
   column('payload', 'jsonb', ({ payload }) => payload),
@@ -53,12 +53,15 @@ const events: readonly Column<NewEvent>[] = [
 /** Describes a timestamp column that gets the draft's `notBefore`, or the current time if that is later. */
 const dueColumn = (name: string): Column<DeliveryRow> => ({
   name,
-  of: ({ draft }) => textOf(draft.notBefore),
-  written: (value) => `greatest(clock_timestamp(), ${value}::timestamptz)`,
+  readValue: ({ draft }) => isoTimestamp(draft.notBefore),
+  toSql: (value) => `greatest(clock_timestamp(), ${value}::timestamptz)`,
 });
 
-/** The columns of a new delivery. The functions `record_one` and `record_many`, and `oneSql`, list their values too. */
-const deliveries: readonly Column<DeliveryRow>[] = [
+/**
+ * The columns of a new delivery. The functions `record_one` and `record_many`, and `insertOneSql`, list their values
+ * too.
+ */
+const deliveryColumns: readonly Column<DeliveryRow>[] = [
   column('id', 'uuid', ({ id }) => id),
   column('event_id', 'uuid', ({ eventId }) => eventId),
   column('channel', 'text', ({ draft }) => draft.channel),
@@ -70,19 +73,19 @@ const deliveries: readonly Column<DeliveryRow>[] = [
   column('ordering_key', 'text', ({ draft }) => draft.orderingKey),
   column('ordinal', 'bigint', ({ ordinal }) => ordinal),
   column('traceparent', 'text', ({ traceparent }) => traceparent),
-  column('deadline', 'timestamptz', ({ draft }) => textOf(draft.deadline)),
+  column('deadline', 'timestamptz', ({ draft }) => isoTimestamp(draft.deadline)),
   dueColumn('due_at'),
   dueColumn('waiting_since'),
 ];
 
 /** The columns of a new delivery that has a dedupe key. */
-const deduped: typeof deliveries = [
-  ...deliveries,
+const dedupedColumns: typeof deliveryColumns = [
+  ...deliveryColumns,
   column('dedupe_key', 'text', ({ draft }) => draft.dedupeKey),
   column('dedupe_digest', 'text', ({ draft }) => draft.dedupeDigest),
 ];
 
-const textOf = (time: Date | null): Text => time && time.toISOString();
+const isoTimestamp = (time: Date | null): SqlText => time && time.toISOString();
 
 /**
  * Builds an `ANY (…)` over the UUIDs in a parameter. Without the subquery, a scan of a small table would parse the list
@@ -90,20 +93,22 @@ const textOf = (time: Date | null): Text => time && time.toISOString();
  */
 export const anyId = (parameter: string): string => `ANY (ARRAY (SELECT unnest(${parameter}::text::uuid[])))`;
 
-/** Builds the FROM item `n`, which reads the rows that {@link listOf} has put into a parameter. */
-const listed = <Row>(columns: readonly Column<Row>[], parameter: string): string =>
+/** Builds the FROM item `n`, which reads the rows that {@link rowsToJson} has put into a parameter. */
+const recordsetSql = <Row>(columns: readonly Column<Row>[], parameter: string): string =>
   `json_to_recordset(${parameter}::text::json) AS n (${columns.map(({ name }) => `${name} text`).join(', ')})`;
 
 /**
  * Serializes many rows into one JSON parameter. An array for each column would take this process five times as long.
  * JSON values stay text in it, because `json_to_recordset` would turn a JSON null into an SQL NULL.
  */
-const listOf = <Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string =>
-  JSON.stringify(rows.map((row) => Object.fromEntries(columns.map(({ name, of }) => [name, of(row)]))));
+const rowsToJson = <Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string =>
+  JSON.stringify(rows.map((row) => Object.fromEntries(columns.map(({ name, readValue }) => [name, readValue(row)]))));
 
 /** Writes one event with its only delivery, which is what most transactions record. It is faster than a list. */
 export const insertOne = (schema: string): GuardedStatement =>
-  Object.assign(guardedCall(schema, 'record_one', 17), { cheaper: prepared('deliveries_insert_one', oneSql(schema)) });
+  Object.assign(guardedCall(schema, 'record_one', 17), {
+    cheaper: prepared('deliveries_insert_one', insertOneSql(schema)),
+  });
 
 /** A pair of insert statements: one for a single event with a single delivery, and one for lists. */
 export interface Inserts {
@@ -112,22 +117,22 @@ export interface Inserts {
 }
 
 /** Builds the inserts that also enter the caller's transaction. They store the events' story too, if there is one. */
-export function entering(schema: string, of?: StoryCall['of']): Inserts {
+export function enteringInserts(schema: string, storyFunction?: StoryCall['of']): Inserts {
   const statement = (name: string, count: number): GuardedStatement => {
     const values = Array.from({ length: count }, (_, index) => `$${index + 3}`);
     const call = `${schema}.${name}(NULL, ${values.join(', ')})`;
-    return enteringCall(schema, of ? storySql(schema, of, call, count + 2) : call);
+    return enteringCall(schema, storyFunction ? storySql(schema, storyFunction, call, count + 2) : call);
   };
   return { one: statement('record_one', 16), many: statement('record_many', 2) };
 }
 
 /** Builds the inserts that write events and store their story, through a {@link StoryCall}. */
-export function withStory(schema: string, of: StoryCall['of']): Inserts {
-  const one = callWithStory(schema, 'record_one', 17, of);
-  const many = callWithStory(schema, 'record_many', 3, of);
+export function insertsWithStory(schema: string, storyFunction: StoryCall['of']): Inserts {
+  const one = callWithStory(schema, 'record_one', 17, storyFunction);
+  const many = callWithStory(schema, 'record_many', 3, storyFunction);
   // `record_story` looks for the events, and can't see what another part of the same statement inserts.
-  if (of === 'record_story') return { one, many };
-  const text = `${oneSql(schema)} RETURNING ${storySql(schema, of, `''`, 16)}`;
+  if (storyFunction === 'record_story') return { one, many };
+  const text = `${insertOneSql(schema)} RETURNING ${storySql(schema, storyFunction, `''`, 16)}`;
   return { one: Object.assign(one, { cheaper: prepared('deliveries_insert_subject', text) }), many };
 }
 
@@ -135,17 +140,21 @@ export function withStory(schema: string, of: StoryCall['of']): Inserts {
  * Inserts one event and its delivery like the function `record_one`, but without checking the transaction's token. That
  * saves PostgreSQL about 8 % of the CPU time of a small transaction.
  */
-const oneSql = (schema: string): string => `
+const insertOneSql = (schema: string): string => `
 WITH event AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, delivery_ids, occurred_at)
   VALUES ($1::uuid, $2, $3, $4, ARRAY[$5::uuid], statement_timestamp())
 )
-INSERT INTO ${schema}.deliveries (${deliveries.map(({ name }) => name).join(', ')}, created_at)
+INSERT INTO ${schema}.deliveries (${deliveryColumns.map(({ name }) => name).join(', ')}, created_at)
 VALUES ($5::uuid, $1::uuid, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15,
         greatest(statement_timestamp(), $16::timestamptz), greatest(statement_timestamp(), $16::timestamptz), statement_timestamp())`;
 
 /** Builds the parameters of {@link insertOne}. */
-export const oneRow = (token: Text, event: NewEvent, { id, draft, ordinal, traceparent }: DeliveryRow): Text[] => [
+export const insertOneValues = (
+  token: SqlText,
+  event: NewEvent,
+  { id, draft, ordinal, traceparent }: DeliveryRow,
+): SqlText[] => [
   token,
   event.id,
   event.type,
@@ -161,25 +170,25 @@ export const oneRow = (token: Text, event: NewEvent, { id, draft, ordinal, trace
   draft.orderingKey,
   ordinal,
   traceparent,
-  textOf(draft.deadline),
-  textOf(draft.notBefore),
+  isoTimestamp(draft.deadline),
+  isoTimestamp(draft.notBefore),
 ];
 
 /** Writes events and their deliveries. */
 export const insertMany = (schema: string): GuardedStatement => guardedCall(schema, 'record_many', 3);
 
 /** Builds the parameters of {@link insertMany}. */
-export const manyRows = (token: Text, of: readonly NewEvent[], rows: readonly DeliveryRow[]): Text[] => [
-  token,
-  listOf(events, of),
-  listOf(deliveries, rows),
-];
+export const insertManyValues = (
+  token: SqlText,
+  newEvents: readonly NewEvent[],
+  rows: readonly DeliveryRow[],
+): SqlText[] => [token, rowsToJson(eventColumns, newEvents), rowsToJson(deliveryColumns, rows)];
 
 /**
  * The SQL expression for the last ordinal that was reserved for the ordering key of row `n`. It looks into a JSON
  * object, because a join with the keys could be planned as a nested loop. Names of channels have no spaces.
  */
-const lastOrdinal = `((SELECT ordinals FROM latest) ->> (n.channel || ' ' || n.ordering_key))::bigint`;
+const lastOrdinalSql = `((SELECT ordinals FROM latest) ->> (n.channel || ' ' || n.ordering_key))::bigint`;
 
 /**
  * Takes ordinals and inserts the deliveries that a batch has held back. If one of their events was rolled back, it
@@ -190,16 +199,16 @@ const lastOrdinal = `((SELECT ordinals FROM latest) ->> (n.channel || ' ' || n.o
  */
 export const insertOrdered = (schema: string): GuardedStatement => {
   const allExist = `(SELECT count(id) = cardinality($3::text::uuid[]) FROM ${schema}.events WHERE id = ${anyId('$3')})`;
-  const values = deliveries.map(
-    ({ name, written }) => written(`n.${name}`) + (name === 'ordinal' ? ` + ${lastOrdinal}` : ''),
+  const values = deliveryColumns.map(
+    ({ name, toSql }) => toSql(`n.${name}`) + (name === 'ordinal' ? ` + ${lastOrdinalSql}` : ''),
   );
   return new GuardedStatement(
     `${takenSql(schema, `${isOpen()} AND ${allExist}`)}, latest AS MATERIALIZED (
   SELECT jsonb_object_agg(channel || ' ' || ordering_key, last_ordinal) AS ordinals FROM taken HAVING count(*) > 0
 ), inserted AS (
-  INSERT INTO ${schema}.deliveries (${deliveries.map(({ name }) => name).join(', ')}, created_at)
+  INSERT INTO ${schema}.deliveries (${deliveryColumns.map(({ name }) => name).join(', ')}, created_at)
   SELECT ${values.join(', ')}, clock_timestamp()
-    FROM ${listed(deliveries, '$4')}
+    FROM ${recordsetSql(deliveryColumns, '$4')}
    WHERE EXISTS (SELECT FROM latest)
 )`,
     { rows: 'SELECT true AS is_inserted FROM latest' },
@@ -207,12 +216,12 @@ export const insertOrdered = (schema: string): GuardedStatement => {
 };
 
 /** Builds the parameters of {@link insertOrdered}. */
-export const orderedRows = (
-  token: Text,
+export const insertOrderedValues = (
+  token: SqlText,
   keys: string,
   eventIds: readonly string[],
   rows: readonly DeliveryRow[],
-): Text[] => [token, keys, arrayOf(eventIds), listOf(deliveries, rows)];
+): SqlText[] => [token, keys, arrayOf(eventIds), rowsToJson(deliveryColumns, rows)];
 
 /**
  * Inserts deliveries whose dedupe key is not used by a retained delivery of their channel. Waits for an open
@@ -222,9 +231,9 @@ export const orderedRows = (
 export const insertDeduped = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `inserted AS (
-  INSERT INTO ${schema}.deliveries (${deduped.map(({ name }) => name).join(', ')}, created_at)
-  SELECT ${deduped.map(({ name, written }) => written(`n.${name}`)).join(', ')}, clock_timestamp()
-    FROM ${listed(deduped, '$2')}
+  INSERT INTO ${schema}.deliveries (${dedupedColumns.map(({ name }) => name).join(', ')}, created_at)
+  SELECT ${dedupedColumns.map(({ name, toSql }) => toSql(`n.${name}`)).join(', ')}, clock_timestamp()
+    FROM ${recordsetSql(dedupedColumns, '$2')}
    WHERE ${isOpen()}
    ORDER BY n.channel, n.dedupe_key, n.id
   ON CONFLICT (channel, dedupe_key) WHERE dedupe_key IS NOT NULL DO NOTHING
@@ -234,7 +243,10 @@ export const insertDeduped = (schema: string): GuardedStatement =>
   );
 
 /** Builds the parameters of {@link insertDeduped} and {@link dedupeHolders}. */
-export const dedupedRows = (token: Text, rows: readonly DeliveryRow[]): Text[] => [token, listOf(deduped, rows)];
+export const dedupedValues = (token: SqlText, rows: readonly DeliveryRow[]): SqlText[] => [
+  token,
+  rowsToJson(dedupedColumns, rows),
+];
 
 /**
  * Finds the deliveries that use the dedupe keys, and whether they are the same: same destination, same recipient, and
@@ -248,7 +260,7 @@ export const dedupeHolders = (schema: string): GuardedStatement =>
          CASE WHEN n.dedupe_digest IS NOT NULL OR d.dedupe_digest IS NOT NULL
               THEN n.dedupe_digest IS NOT DISTINCT FROM d.dedupe_digest
               ELSE d.payload = n.payload::jsonb END AS same
-    FROM ${listed(deduped, '$2')}
+    FROM ${recordsetSql(dedupedColumns, '$2')}
     JOIN ${schema}.deliveries d ON d.channel = n.channel AND d.dedupe_key = n.dedupe_key
    WHERE ${isOpen()}
 )`,
@@ -261,14 +273,14 @@ export const dedupeHolders = (schema: string): GuardedStatement =>
  * It doesn't use ROLLBACK TO SAVEPOINT, because the caller may run other statements of the transaction at the same time
  * (`Promise.all`). Those that arrived after the savepoint would be undone too, although their promises resolved.
  */
-export const takeBack = (schema: string): GuardedStatement =>
+export const deleteDeliveries = (schema: string): GuardedStatement =>
   new GuardedStatement(`deleted AS (DELETE FROM ${schema}.deliveries WHERE id = ${anyId('$2')} AND ${isOpen()})`);
 
 /**
  * Records a removal for events that were written before their delivery turned out to be a duplicate. To clean-up, this
  * looks as if the delivery had been deleted. $2 is the list of event ids.
  */
-export const neverInserted = (schema: string): GuardedStatement =>
+export const recordRemovals = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `removal AS (
   INSERT INTO ${schema}.delivery_removals (event_id, removed_at)

@@ -1,19 +1,19 @@
 import { handlersChannel } from '../delivery/handler-rows';
-import type { Wanted } from './fan-out';
+import type { FanOutResult } from './fan-out';
 import { hasOne } from './has-one';
 
 /** The result of a fan-out for exactly one event. */
-type SingleEventFanOut = Wanted & {
-  readonly events: [Wanted['events'][number]];
-  readonly deliveries: [Wanted['deliveries'][number]];
+type SingleEventFanOut = FanOutResult & {
+  readonly events: [FanOutResult['events'][number]];
+  readonly deliveries: [FanOutResult['deliveries'][number]];
 };
 
 /**
  * Whether `record_leased` can write all that a call records: one event, for handlers that may run at once. A delivery
  * with a recipient doesn't qualify, because it could be purged before its commit.
  */
-export function isLeasable(wanted: Wanted): wanted is SingleEventFanOut {
-  const { events, deliveries: deliveriesByEvent, queries } = wanted;
+export function isLeasable(plan: FanOutResult): plan is SingleEventFanOut {
+  const { events, deliveries: deliveriesByEvent, queries } = plan;
   return (
     hasOne(events) &&
     queries.length === 0 &&

@@ -5,13 +5,13 @@ import type { DueWork } from '../delivery/due-work';
 import type { DraftQuery } from '../delivery/delivery';
 import { InvalidDraftError } from '../errors';
 import { Queue } from '../queue';
-import { destinationLimit, laneLimit, payloadLimit, recipientLimit } from './check-draft';
-import { insertQuery, takeBackEvents } from './insert-query.sql';
+import { maxDestinationLength, maxLaneLength, payloadLimit, recipientLimit } from './check-draft';
+import { insertQuery, deleteEvents } from './insert-query.sql';
 import { arrayOf } from '../delivery/row';
 import { currentTraceparent } from '../process/tracing';
 
 /** A channel's query, and the event that its deliveries belong to. */
-export interface QueryOfEvent {
+export interface EventQuery {
   readonly eventId: string;
   readonly channel: string;
   readonly query: DraftQuery;
@@ -20,18 +20,18 @@ export interface QueryOfEvent {
 }
 
 /** The rule that an InvalidDraftError states for each column that a channel's query can get wrong. */
-const rules: Readonly<Record<string, string>> = {
-  destination: `must have 1 to ${destinationLimit} characters in each row`,
+const rulesByColumn: Readonly<Record<string, string>> = {
+  destination: `must have 1 to ${maxDestinationLength} characters in each row`,
   payload: `is required, with at most ${payloadLimit} bytes of JSON in 200 levels, in each row`,
   recipient: `must be at most ${recipientLimit} bytes of JSON in 200 levels, in each row`,
-  lane: `must have at most ${laneLimit} characters in each row`,
-  tenant: `must have at most ${laneLimit} characters in each row, and requires a lane`,
+  lane: `must have at most ${maxLaneLength} characters in each row`,
+  tenant: `must have at most ${maxLaneLength} characters in each row, and requires a lane`,
   not_before: 'must be before the year 10000 in each row',
   deadline: 'must be between the years 1970 and 9999, or infinite for none, in each row',
 };
 
 /** The result row of {@link insertQuery}: the first invalid column if there is one, and counts of deliveries. */
-interface QueryAnswer {
+interface InsertQueryRow {
   readonly refused: string | null;
   readonly inserted: number;
   readonly due: number;
@@ -42,10 +42,10 @@ interface QueryAnswer {
 @Injectable()
 export class QueryInserter {
   /** The statement that deletes the events of a failed call, and their deliveries. */
-  private readonly takeBackEvents: GuardedStatement;
+  private readonly deleteEventsStatement: GuardedStatement;
 
   constructor(private readonly queue: Queue) {
-    this.takeBackEvents = takeBackEvents(queue.schema);
+    this.deleteEventsStatement = deleteEvents(queue.schema);
   }
 
   /**
@@ -55,11 +55,11 @@ export class QueryInserter {
    */
   async insert(
     tx: CallerTransaction,
-    { eventId, channel, query, hasAccounts }: QueryOfEvent,
+    { eventId, channel, query, hasAccounts }: EventQuery,
   ): Promise<{ count: number; due: DueWork[] }> {
     const { sql, parameters } = query;
-    const limits = [destinationLimit, payloadLimit, recipientLimit, laneLimit];
-    const [row] = await tx.query<QueryAnswer>(insertQuery(this.queue.schema, sql, parameters.length, hasAccounts), [
+    const limits = [maxDestinationLength, payloadLimit, recipientLimit, maxLaneLength];
+    const [row] = await tx.query<InsertQueryRow>(insertQuery(this.queue.schema, sql, parameters.length, hasAccounts), [
       ...parameters,
       tx.token,
       eventId,
@@ -68,7 +68,9 @@ export class QueryInserter {
       currentTraceparent(),
     ]);
     const { refused, inserted, due: plain, due_in_lanes: inLanes } = row!;
-    if (refused !== null) throw new InvalidDraftError(refused, rules[refused]!, `Query of channel "${channel}"`);
+    if (refused !== null) {
+      throw new InvalidDraftError(refused, rulesByColumn[refused]!, `Query of channel "${channel}"`);
+    }
     const due: DueWork[] = [
       { channel, path: 'plain', count: plain },
       { channel, path: 'lane', count: inLanes },
@@ -77,7 +79,7 @@ export class QueryInserter {
   }
 
   /** Deletes events and their deliveries. */
-  async takeBack(tx: CallerTransaction, eventIds: readonly string[]): Promise<void> {
-    await tx.query(this.takeBackEvents, [tx.token, arrayOf(eventIds)]);
+  async deleteRecorded(tx: CallerTransaction, eventIds: readonly string[]): Promise<void> {
+    await tx.query(this.deleteEventsStatement, [tx.token, arrayOf(eventIds)]);
   }
 }

@@ -37,11 +37,11 @@ export interface JsonRules {
  * @param path how errors name the value, for example `payload`
  */
 export function strictJson(value: unknown, path: string, rules: JsonRules): string {
-  const walk: Walk = { rules, above: new Set(), left: rules.limit, writtenOut: 0 };
-  const text = JSON.stringify(checked(value, path, walk));
+  const traversal: Traversal = { rules, ancestors: new Set(), remainingBytes: rules.limit, extraStoredBytes: 0 };
+  const text = JSON.stringify(copyValue(value, path, traversal));
   const size = Buffer.byteLength(text);
   if (size > rules.limit) return rules.tooLarge(size);
-  const stored = size + walk.writtenOut;
+  const stored = size + traversal.extraStoredBytes;
   if (!rules.isJsonb || stored <= 2 * rules.limit) return text;
   return rules.refuse(
     path,
@@ -50,43 +50,43 @@ export function strictJson(value: unknown, path: string, rules: JsonRules): stri
 }
 
 /** The state of one traversal of a value by {@link strictJson}. */
-interface Walk {
+interface Traversal {
   readonly rules: JsonRules;
   /** The objects that contain the current value. They reveal cycles, and their number is the depth. */
-  readonly above: Set<object>;
+  readonly ancestors: Set<object>;
   /**
    * An upper bound of the bytes that are left. Without it, sixty lists that each contain the next one twice would take
    * forever.
    */
-  left: number;
+  remainingBytes: number;
   /** The number of bytes that PostgreSQL adds to the output of `JSON.stringify`. */
-  writtenOut: number;
+  extraStoredBytes: number;
 }
 
 /** Throws if `bytes` more bytes of JSON would exceed the size limit. */
-function requireRoom(walk: Walk, bytes: number): void {
-  if (bytes > walk.left) walk.rules.tooLarge('more');
+function requireBytesLeft(traversal: Traversal, bytes: number): void {
+  if (bytes > traversal.remainingBytes) traversal.rules.tooLarge('more');
 }
 
 /** Counts `bytes` of JSON against the size limit, and throws if they exceed it. */
-function spend(walk: Walk, bytes: number): void {
-  requireRoom(walk, bytes);
-  walk.left -= bytes;
+function countBytes(traversal: Traversal, bytes: number): void {
+  requireBytesLeft(traversal, bytes);
+  traversal.remainingBytes -= bytes;
 }
 
 /** Returns a copy of `value` that JSON represents unchanged, or throws for the first part that it can't. */
-function checked(value: unknown, path: string, walk: Walk): unknown {
-  const { refuse, isJsonb } = walk.rules;
-  if (typeof value === 'object' && value !== null) return checkedObject(value, path, walk);
+function copyValue(value: unknown, path: string, traversal: Traversal): unknown {
+  const { refuse, isJsonb } = traversal.rules;
+  if (typeof value === 'object' && value !== null) return copyObject(value, path, traversal);
   // Users of Prisma often give BigInt a `toJSON`.
-  if (typeof value === 'bigint' && 'toJSON' in BigInt.prototype) return checkedObject(Object(value), path, walk);
-  spend(walk, typeof value === 'string' ? value.length : 1);
+  if (typeof value === 'bigint' && 'toJSON' in BigInt.prototype) return copyObject(Object(value), path, traversal);
+  countBytes(traversal, typeof value === 'string' ? value.length : 1);
   switch (typeof value) {
     case 'string':
       return isJsonb ? storableText(value, path, refuse) : value;
     case 'number':
       if (!Number.isFinite(value)) return refuse(path, `must be a finite number; got ${value}`);
-      return isJsonb ? written(value, walk) : value;
+      return isJsonb ? countExpandedDigits(value, traversal) : value;
     case 'boolean':
     case 'object': // null
       return value;
@@ -99,27 +99,27 @@ function checked(value: unknown, path: string, walk: Walk): unknown {
 }
 
 /** Adds the zeros that PostgreSQL writes instead of a number's exponent to the stored size, and returns the number. */
-function written(value: number, walk: Walk): number {
+function countExpandedDigits(value: number, traversal: Traversal): number {
   if (Number.isSafeInteger(value)) return value;
   const text = String(value);
   const [, digits, exponent] = /^-?([\d.]+)e([+-]\d+)$/.exec(text) ?? [];
   if (digits === undefined) return value;
   const power = Number(exponent);
   const length = power > 0 ? power + 1 : digits.replace('.', '').length + 1 - power;
-  walk.writtenOut += length + (value < 0 ? 1 : 0) - text.length;
+  traversal.extraStoredBytes += length + (value < 0 ? 1 : 0) - text.length;
   return value;
 }
 
 /** Validates and copies an object or array for JSON. It refuses cycles, excessive depth and invalid dates. */
-function checkedObject(value: object, path: string, walk: Walk): unknown {
-  const { above } = walk;
-  const { refuse } = walk.rules;
-  if (above.has(value)) return refuse(path, 'must not contain itself');
-  if (above.size >= maxDepth) return refuse(path, `must not nest deeper than ${maxDepth} levels`);
+function copyObject(value: object, path: string, traversal: Traversal): unknown {
+  const { ancestors } = traversal;
+  const { refuse } = traversal.rules;
+  if (ancestors.has(value)) return refuse(path, 'must not contain itself');
+  if (ancestors.size >= maxDepth) return refuse(path, `must not nest deeper than ${maxDepth} levels`);
   if (value instanceof Date && Number.isNaN(value.getTime())) return refuse(path, 'must be a valid date');
-  above.add(value);
-  const copy = copied(value, path, walk);
-  above.delete(value);
+  ancestors.add(value);
+  const copy = copyMembers(value, path, traversal);
+  ancestors.delete(value);
   return copy;
 }
 
@@ -127,38 +127,38 @@ function checkedObject(value: object, path: string, walk: Walk): unknown {
  * The empty prototype of copied objects, with which `__proto__` is an ordinary key. Objects without any prototype are
  * slower to fill and to serialize.
  */
-const noProperties = Object.create(null) as object;
+const emptyPrototype = Object.create(null) as object;
 
 /** Validates and copies the elements or properties of an object, or the result of its `toJSON`. */
-function copied(value: object, path: string, walk: Walk): unknown {
-  const { refuse, mayLeaveOut, isJsonb } = walk.rules;
+function copyMembers(value: object, path: string, traversal: Traversal): unknown {
+  const { refuse, mayLeaveOut, isJsonb } = traversal.rules;
   // The length is checked before `toJSON`, which turns each byte of a Buffer into an element.
-  if (Array.isArray(value) || Buffer.isBuffer(value)) requireRoom(walk, value.length);
+  if (Array.isArray(value) || Buffer.isBuffer(value)) requireBytesLeft(traversal, value.length);
   const { toJSON } = value as { toJSON?: unknown };
-  if (typeof toJSON === 'function') return checked(toJSON.call(value, ''), path, walk);
-  spend(walk, 1);
+  if (typeof toJSON === 'function') return copyValue(toJSON.call(value, ''), path, traversal);
+  countBytes(traversal, 1);
   if (Array.isArray(value)) {
-    walk.writtenOut += Math.max(0, value.length - 1);
-    return Array.from(value, (element, index) => checked(element, `${path}[${index}]`, walk));
+    traversal.extraStoredBytes += Math.max(0, value.length - 1);
+    return Array.from(value, (element, index) => copyValue(element, `${path}[${index}]`, traversal));
   }
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype !== null && Object.prototype.toString.call(value) !== '[object Object]') {
     return refuse(path, `must be a plain object or an array; got a ${value.constructor?.name ?? 'special object'}`);
   }
-  const copy = Object.create(noProperties) as Record<string, unknown>;
+  const copy = Object.create(emptyPrototype) as Record<string, unknown>;
   let properties = 0;
   for (const key of Object.keys(value)) {
     const element = (value as Record<string, unknown>)[key];
     if (element === undefined && mayLeaveOut) continue;
-    spend(walk, key.length);
+    countBytes(traversal, key.length);
     const isName = /^[A-Za-z_$][\w$]*$/.test(key);
     const shownKey = excerpt(key);
     if (!isName && isJsonb) storableText(key, `the key ${JSON.stringify(shownKey)} in ${path}`, refuse);
-    copy[key] = checked(element, isName ? `${path}.${shownKey}` : `${path}[${JSON.stringify(shownKey)}]`, walk);
+    copy[key] = copyValue(element, isName ? `${path}.${shownKey}` : `${path}[${JSON.stringify(shownKey)}]`, traversal);
     properties += 1;
   }
   if (Object.getOwnPropertySymbols(value).length > 0) return refuse(path, 'must not have symbols as keys');
-  walk.writtenOut += Math.max(0, 2 * properties - 1);
+  traversal.extraStoredBytes += Math.max(0, 2 * properties - 1);
   return copy;
 }
 

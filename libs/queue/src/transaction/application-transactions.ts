@@ -5,7 +5,7 @@ import { DeliveriesOptionsError } from '../errors';
 import { ConnectionPool } from '../database/connection-pool';
 import { beforeCommitMethod } from './commit-method';
 import { askAdapters, clientOf } from '../clients/registry';
-import { endedByCallback } from './refusals';
+import { endedByCallbackError } from './refusals';
 
 /** Opens a transaction, runs a function in it, and commits. `tx` is the handle of the application's database client. */
 export type RunTransaction = (run: (tx: any) => Promise<any>) => unknown;
@@ -36,10 +36,10 @@ export class ApplicationTransactions {
 
   /** Runs `work` in a new transaction of the application's client, and returns its result after the commit. */
   async run<T>(work: (tx: any) => Promise<T>, { isolation, onConnection }: TransactionOptions): Promise<T> {
-    if (this.option) return withOption(this.option, work, isolation);
+    if (this.option) return runWithTransactionOption(this.option, work, isolation);
     const level = isolation ?? 'READ COMMITTED';
     if (this.applicationPool) return this.applicationPool.transaction(work, level, onConnection);
-    return this.onClient(work, level);
+    return this.runOnPgClient(work, level);
   }
 
   /**
@@ -57,7 +57,7 @@ export class ApplicationTransactions {
   }
 
   /** Runs `work` in a transaction on a `pg` client of the module's pool. */
-  private async onClient<T>(work: (client: PoolClient) => Promise<T>, isolation: Isolation): Promise<T> {
+  private async runOnPgClient<T>(work: (client: PoolClient) => Promise<T>, isolation: Isolation): Promise<T> {
     const client = await this.fallbackPool().begin({ isolation });
     let failed = true;
     try {
@@ -86,7 +86,7 @@ export class ApplicationTransactions {
  * Runs `work` in a transaction that the application's option `transaction` opens. The result is taken from `work`,
  * because not every client returns it.
  */
-async function withOption<T>(
+async function runWithTransactionOption<T>(
   option: RunTransaction,
   work: (tx: unknown) => Promise<T>,
   isolation: Isolation | undefined,
@@ -99,12 +99,14 @@ async function withOption<T>(
   }
   let done: { readonly result: T } | undefined;
   // Some clients, such as Knex, resolve as soon as the callback calls `tx.commit()` or `tx.rollback()`.
-  let early: ClientTransaction | undefined;
+  let earlyResolvingClient: ClientTransaction | undefined;
   let committed: Promise<T> | undefined;
   await option(async (tx) => {
     committed = undefined;
-    const client = askAdapters(tx, (adapter, given) => adapter.resolvesEarly?.(given)) ? clientOf(tx) : undefined;
-    early = client;
+    const client = askAdapters(tx, (adapter, candidate) => adapter.resolvesEarly?.(candidate))
+      ? clientOf(tx)
+      : undefined;
+    earlyResolvingClient = client;
     const restore =
       client &&
       beforeCommitMethod(client.connection, async () => {
@@ -122,7 +124,7 @@ async function withOption<T>(
   });
   if (done) return done.result;
   if (committed) return await committed;
-  if (early?.hasEnded?.()) throw endedByCallback();
+  if (earlyResolvingClient?.hasEnded?.()) throw endedByCallbackError();
   throw new DeliveriesOptionsError(
     'DeliveriesModule: transaction must run the function that it is given and wait for the commit. Write, for example, ' +
       'transaction: (run) => prisma.$transaction(run).',

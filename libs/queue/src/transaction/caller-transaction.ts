@@ -3,7 +3,7 @@ import type { PoolClient } from 'pg';
 import { withTimeout } from '../../../utils/src';
 import type { OpenTransaction, TransactionHandle } from '../clients/adapter';
 import type { FollowedCall } from '../clients/application-pool';
-import { saysEnded } from '../clients/errors';
+import { isEndedError } from '../clients/errors';
 import { TransactionRequiredError } from '../errors';
 import { Queue } from '../queue';
 import type { GuardedFunction } from '../database/guarded-function';
@@ -14,7 +14,7 @@ import { asOwnCall } from './late-work';
 import { MaybeFloating } from './maybe-floating';
 import { adviceFor, connectionBehind, openTransaction } from '../clients/registry';
 import { OwnDatabase } from '../database/own-database';
-import { refuseResult, rowsInJson, textColumns } from '../clients/reshaped-results';
+import { refuseResult, parseJsonRows, textColumns } from '../clients/reshaped-results';
 import { Scope } from './scope';
 import { newToken, spendToken, takeSpentToken } from './tokens';
 import { ownTypes } from '../database/type-parsers';
@@ -89,7 +89,7 @@ class FollowedTransaction extends CallerTransaction {
   async query<Row extends object>({ plain, cheaper }: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
     const client = await this.call.connect();
     this.pgClient = client;
-    const begin = (): void => this.begin(client);
+    const begin = (): void => this.beginStatement(client);
     const isPrepared = plain.name !== undefined && (await hostConnection(client, begin)).isDirect;
     // The check runs in the same tick as the statement is sent, so that no COMMIT or ROLLBACK can come in between.
     begin();
@@ -108,7 +108,7 @@ class FollowedTransaction extends CallerTransaction {
    * @throws TransactionRequiredError if the call's transaction or savepoint is not the innermost one, or is about to
    *   end
    */
-  private begin(client: Partial<PoolClient>): void {
+  private beginStatement(client: Partial<PoolClient>): void {
     if (!this.call.isCurrent) throw this.tooLate();
     // `I` means idle: the caller ended the transaction with the `pg` client, which TypeORM doesn't notice. Older
     // versions of `pg` can't tell.
@@ -146,7 +146,7 @@ class GuardedTransaction extends CallerTransaction {
   }
 
   async query<Row extends object>(statement: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {
-    return rowsInJson(await this.answer(statement, values));
+    return parseJsonRows(await this.answer(statement, values));
   }
 
   override async answer({ answered }: GuardedStatement, values: readonly unknown[]): Promise<string> {
@@ -175,7 +175,7 @@ export interface Shortcut {
 }
 
 /** The work that a call can combine with entering the transaction: a function call, or a shortcut. */
-type First = FunctionCall | { readonly of?: undefined; readonly shortcut: Shortcut };
+type FirstStatement = FunctionCall | { readonly of?: undefined; readonly shortcut: Shortcut };
 
 /** A call of a database function in the module's schema. */
 export interface FunctionCall {
@@ -205,7 +205,7 @@ export interface Batch {
 }
 
 /** The result of entering the caller's transaction. */
-interface Entered {
+interface EnteredTransaction {
   readonly joined: CallerTransaction;
   /** The result of the {@link FunctionCall} or {@link Shortcut}, if the entering statement has run it. */
   readonly answer?: string | null | undefined;
@@ -214,21 +214,21 @@ interface Entered {
 }
 
 /** What the first statement of a call returns. */
-interface Opened extends Pick<Entered, 'answer'> {
+interface EnterResult extends Pick<EnteredTransaction, 'answer'> {
   readonly xid?: string | undefined;
   /** Identifies the transaction's database and table of deliveries. A shortcut omits it if it has an answer. */
   readonly home?: string | undefined;
 }
 
 /** Parses the result of a {@link Shortcut}, which is `<xid>=<answer>` or `<xid> <home>`. */
-function readShortcut(rows: readonly object[]): Opened {
+function readShortcut(rows: readonly object[]): EnterResult {
   const [text] = textColumns(rows, ['answer']);
   const [, xid, answer, home] = /^(\d+)(?:=(.+)| (.+))$/s.exec(text ?? '') ?? [];
   return { xid, answer, home };
 }
 
 /** Parses the result of the ordinary statement that enters a transaction, which may also have called a function. */
-function readOpening(rows: readonly object[], token: string, hasCall: boolean): Opened {
+function readOpening(rows: readonly object[], token: string, hasCall: boolean): EnterResult {
   const [answer, entered] = hasCall
     ? textColumns(rows, ['answer', 'entered'])
     : [null, ...textColumns(rows, ['entered'])];
@@ -236,25 +236,25 @@ function readOpening(rows: readonly object[], token: string, hasCall: boolean): 
 }
 
 /** The error message for a transaction that belongs to another database than the module's. */
-export const otherDatabase =
+export const otherDatabaseMessage =
   'This transaction belongs to another database than that of DeliveriesModule. Use a separate DeliveriesModule for each database.';
 
 /**
  * How long rereading the identity of the module's database may delay transactions. The wait is limited, because they
  * may hold the connections that the read needs.
  */
-const rereadPatience = 250;
+const rereadTimeoutMs = 250;
 
 /** Returns the part of a home that names the database, without the part that identifies the table. */
-const databaseOf = (home: string): string => home.slice(0, home.lastIndexOf('/'));
+const databasePartOfHome = (home: string): string => home.slice(0, home.lastIndexOf('/'));
 
 /** Runs calls in the transactions of the application. */
 @Injectable()
 export class CallerTransactions {
   /** The statement that enters a caller's transaction and does nothing else. */
-  private readonly opening: PreparedStatement;
+  private readonly enterStatement: PreparedStatement;
   /** The query that reads the module's {@link home}. */
-  private readonly homeText: string;
+  private readonly homeQuery: string;
   /** The module's "home", which identifies its database and its table of deliveries; undefined until it is read. */
   private home: string | undefined;
   /** Whether the latest read of {@link home} has succeeded. */
@@ -265,7 +265,7 @@ export class CallerTransactions {
    * The `origin`s (usually pools) whose transactions are known to be on the module's database. Only their statements
    * may name one of the module's functions, because in another database that aborts the transaction.
    */
-  private readonly origins = new WeakSet<object>();
+  private readonly homeOrigins = new WeakSet<object>();
   /** The open batch of each connection. */
   private readonly batches = new WeakMap<object, Batch>();
 
@@ -273,8 +273,8 @@ export class CallerTransactions {
     private readonly queue: Queue,
     private readonly database: OwnDatabase,
   ) {
-    this.opening = prepared('deliveries_enter', `SELECT ${enterColumn(queue.schema, '$2')}`);
-    this.homeText = `SELECT ${homeSql(queue.schema)} AS home`;
+    this.enterStatement = prepared('deliveries_enter', `SELECT ${enterColumn(queue.schema, '$2')}`);
+    this.homeQuery = `SELECT ${homeSql(queue.schema)} AS home`;
   }
 
   /**
@@ -282,7 +282,7 @@ export class CallerTransactions {
    * hold all connections of a pooler, and would wait for themselves.
    */
   async readHome(): Promise<void> {
-    const [row] = await this.database.rows<{ home: string }>(this.homeText).catch(() => []);
+    const [row] = await this.database.rows<{ home: string }>(this.homeQuery).catch(() => []);
     this.home = row?.home ?? this.home;
     this.isHomeCurrent = row !== undefined;
   }
@@ -298,7 +298,9 @@ export class CallerTransactions {
     work: (tx: CallerTransaction, answer?: string | null) => Promise<T>,
     shortcut?: Shortcut,
   ): Promise<T> {
-    return tx instanceof CallerTransaction ? work(tx) : noted(tx, () => this.run(tx, work, shortcut && { shortcut }));
+    return tx instanceof CallerTransaction
+      ? work(tx)
+      : startTrackedCall(tx, () => this.run(tx, work, shortcut && { shortcut }));
   }
 
   /**
@@ -313,7 +315,7 @@ export class CallerTransactions {
     const followed = this.queue.applicationPool?.followed(tx);
     return followed
       ? new FollowedTransaction(followed.beginCall())
-      : await this.guarded(tx, openTransaction(tx), token, opened);
+      : await this.toGuardedTransaction(tx, openTransaction(tx), token, opened);
   }
 
   /**
@@ -332,7 +334,7 @@ export class CallerTransactions {
 
   /** Whether a transaction comes from a pool that is known to be on the module's database. */
   private isAtHome({ origin }: OpenTransaction): boolean {
-    return this.origins.has(Object(origin) as object) && this.home !== undefined;
+    return this.homeOrigins.has(Object(origin) as object) && this.home !== undefined;
   }
 
   /**
@@ -348,7 +350,7 @@ export class CallerTransactions {
   ): Promise<T> {
     const answered = async (joined: CallerTransaction, answer?: string | null): Promise<T> =>
       work(answer ?? (await callIn(joined, first)), joined);
-    return tx instanceof CallerTransaction ? answered(tx) : noted(tx, () => this.run(tx, answered, first));
+    return tx instanceof CallerTransaction ? answered(tx) : startTrackedCall(tx, () => this.run(tx, answered, first));
   }
 
   /**
@@ -387,10 +389,10 @@ export class CallerTransactions {
   private async run<T>(
     tx: TransactionHandle,
     work: (tx: CallerTransaction, answer?: string | null) => Promise<T>,
-    first?: First,
+    first?: FirstStatement,
   ): Promise<T> {
     const followed = this.queue.applicationPool?.followed(tx)?.beginCall();
-    const { joined, answer, spendsToken }: Entered = followed
+    const { joined, answer, spendsToken }: EnteredTransaction = followed
       ? { joined: new FollowedTransaction(followed) }
       : await this.enter(tx, first);
     const call = work(joined, answer);
@@ -399,7 +401,7 @@ export class CallerTransactions {
       return await call;
     } catch (error) {
       // A client reports an ended transaction if, for example, a channel reads in it too late.
-      throw saysEnded(error) ? joined.tooLate({ cause: error }) : this.queue.explain(error);
+      throw isEndedError(error) ? joined.tooLate({ cause: error }) : this.queue.explain(error);
     } finally {
       if (spendsToken) spendToken(joined);
     }
@@ -409,22 +411,26 @@ export class CallerTransactions {
    * Registers a new token in the caller's transaction, and runs `first` in the same statement if it can. The statement
    * is sent before anything is awaited, so that it can't get into the next transaction of the connection.
    */
-  private async enter(tx: TransactionHandle, first: First | undefined): Promise<Entered> {
+  private async enter(tx: TransactionHandle, first: FirstStatement | undefined): Promise<EnteredTransaction> {
     const open = openTransaction(tx);
     const token = newToken();
     const shortcut = this.isAtHome(open) ? first?.shortcut : undefined;
     const opening =
-      (shortcut?.statement.answered as PreparedStatement | undefined) ?? first?.of?.opening ?? this.opening;
-    const given = shortcut?.values ?? (first?.of && [first.argument()]);
-    const values = given ? [token, this.home ?? null, ...given] : [token];
+      (shortcut?.statement.answered as PreparedStatement | undefined) ?? first?.of?.opening ?? this.enterStatement;
+    const callValues = shortcut?.values ?? (first?.of && [first.argument()]);
+    const values = callValues ? [token, this.home ?? null, ...callValues] : [token];
     if (!shortcut) values.push(takeSpentToken(open.connection));
     const entered = open.atOnce?.(opening, values) ?? open.query(opening.text, values);
     const rows = await entered.catch((error: unknown) => {
-      if (!saysEnded(error)) throw this.queue.explain(error);
+      if (!isEndedError(error)) throw this.queue.explain(error);
       throw new TransactionRequiredError(`This transaction has ended. ${adviceFor(open.client)}`, { cause: error });
     });
-    const opened = shortcut ? readShortcut(rows) : readOpening(rows, token, given !== undefined);
-    return { joined: await this.guarded(tx, open, token, opened), answer: opened.answer, spendsToken: !shortcut };
+    const opened = shortcut ? readShortcut(rows) : readOpening(rows, token, callValues !== undefined);
+    return {
+      joined: await this.toGuardedTransaction(tx, open, token, opened),
+      answer: opened.answer,
+      spendsToken: !shortcut,
+    };
   }
 
   /**
@@ -432,15 +438,15 @@ export class CallerTransactions {
    *
    * @throws TransactionRequiredError if the transaction belongs to another database
    */
-  private async guarded(
+  private async toGuardedTransaction(
     tx: TransactionHandle,
     open: OpenTransaction,
     token: string,
-    { answer, xid, home }: Opened,
+    { answer, xid, home }: EnterResult,
   ): Promise<CallerTransaction> {
     if (!xid || !(answer || home)) return refuseResult('an empty row');
     if (!answer && home && home !== this.home) await this.requireHome(home);
-    this.origins.add(Object(open.origin) as object);
+    this.homeOrigins.add(Object(open.origin) as object);
     return new GuardedTransaction(tx, open, token, xid, await open.pgClient?.().catch(() => undefined));
   }
 
@@ -453,15 +459,15 @@ export class CallerTransactions {
   private async requireHome(found: string): Promise<void> {
     this.isHomeCurrent = false;
     this.rereading ??= withTimeout(
-      rereadPatience,
+      rereadTimeoutMs,
       this.readHome().finally(() => {
         this.rereading = undefined;
       }),
     );
     await this.rereading;
     const { home = found, isHomeCurrent } = this;
-    if (isHomeCurrent ? home === found : databaseOf(home) === databaseOf(found)) return;
-    throw new TransactionRequiredError(otherDatabase);
+    if (isHomeCurrent ? home === found : databasePartOfHome(home) === databasePartOfHome(found)) return;
+    throw new TransactionRequiredError(otherDatabaseMessage);
   }
 }
 
@@ -469,10 +475,10 @@ export class CallerTransactions {
  * Starts a call such as `record`, and guards against a forgotten `await`: if the module has opened the transaction,
  * that waits for the call.
  */
-function noted<T>(tx: TransactionHandle, start: () => Promise<T>): Promise<T> {
-  const scopes = Scope.all().filter(({ statements }) => statements.isOf(tx));
+function startTrackedCall<T>(tx: TransactionHandle, start: () => Promise<T>): Promise<T> {
+  const scopes = Scope.all().filter(({ statements }) => statements.ownsHandle(tx));
   const shared = scopes.find(({ statements }) => statements.isShared);
   const call = shared ? asOwnCall(shared, start) : start();
-  for (const { statements } of scopes) statements.noteCall(call);
+  for (const { statements } of scopes) statements.trackCall(call);
   return MaybeFloating.of(call);
 }

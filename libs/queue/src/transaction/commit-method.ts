@@ -7,6 +7,6 @@ import { replaceMethod } from '../clients/watch';
  * @returns the function that restores `commit`; undefined if the client has no such method
  */
 export function beforeCommitMethod(tx: object, work: () => Promise<void>): (() => void) | undefined {
-  if (!askAdapters(tx, (adapter, given) => adapter.hasCommitMethod?.(given))) return undefined;
-  return replaceMethod(tx, 'commit', (commit, given) => work().then(() => commit(...given)));
+  if (!askAdapters(tx, (adapter, candidate) => adapter.hasCommitMethod?.(candidate))) return undefined;
+  return replaceMethod(tx, 'commit', (commit, args) => work().then(() => commit(...args)));
 }

@@ -1,9 +1,9 @@
 import { withTimeout } from '../../../utils/src';
 import { asyncValue, withAsyncValue } from '../process/async-values';
-import { commitOverdue, committing, rolledBack } from './refusals';
+import { commitOverdueError, committingError, rolledBackError } from './refusals';
 import type { Scope } from './scope';
 import { controlsIn } from '../database/transaction-control';
-import { patience } from './traps';
+import { longWaitMs } from './traps';
 
 // "Late work" is code that uses a transaction package after its transaction has stopped taking new work. It waits for
 // the outcome, and runs on the pool after a commit.
@@ -25,20 +25,20 @@ export const asOwnCall = <T>(scope: Scope, call: () => T): T => withAsyncValue(a
 export async function afterCommit(scope: Scope): Promise<void> {
   const { root, statements } = scope;
   if (statements.isEnding && !scope.isRolledBack) {
-    if (asyncValue(asOwnCall) === root) throw committing();
-    if (!outcomes.has(root)) outcomes.set(root, outcomeOf(root));
+    if (asyncValue(asOwnCall) === root) throw committingError();
+    if (!outcomes.has(root)) outcomes.set(root, waitForOutcome(root));
     await outcomes.get(root);
   }
-  if (scope.isRolledBack || statements.state === 'rolled back') throw rolledBack();
-  if (statements.isEnding) throw commitOverdue(patience);
+  if (scope.isRolledBack || statements.state === 'rolled back') throw rolledBackError();
+  if (statements.isEnding) throw commitOverdueError(longWaitMs);
 }
 
 /**
  * Waits for a transaction to commit or roll back. A hook of the commit may await the late work, so the wait has a
  * limit. The limit is extended while the transaction waits for the database.
  */
-async function outcomeOf({ kept, statements }: Scope): Promise<void> {
-  do await withTimeout(patience, kept);
+async function waitForOutcome({ kept, statements }: Scope): Promise<void> {
+  do await withTimeout(longWaitMs, kept);
   while (statements.isEnding && statements.isBusy);
 }
 
@@ -51,5 +51,5 @@ async function outcomeOf({ kept, statements }: Scope): Promise<void> {
 export function refuseControl(text: unknown): void {
   const controls = controlsIn(String(text));
   const isWhole = controls[0]?.does === 'begin' && controls.at(-1)?.does === 'commit';
-  if (controls.length > 0 && !isWhole) throw committing();
+  if (controls.length > 0 && !isWhole) throw committingError();
 }

@@ -3,19 +3,19 @@ import type { Isolation } from '../clients/application-pool';
 import { TransactionRequiredError } from '../errors';
 import { asyncValue, withAsyncValue } from '../process/async-values';
 import { refuse } from '../clients/registry';
-import { damaged, notReloaded, rolledBack, unflushed } from './refusals';
+import { notUndoneError, notReloadedError, rolledBackError, unflushedChangesError } from './refusals';
 import { textColumns } from '../clients/reshaped-results';
-import type { Author, Statements } from './statements';
-import type { CallSite, Traps } from './traps';
+import type { StatementAuthor, StatementTracker } from './statements';
+import type { CallSite, MisuseWarnings } from './traps';
 
 /** The isolation levels, from the weakest to the strongest. */
-const byStrength: readonly string[] = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'];
+const isolationLevelsByStrength: readonly string[] = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'];
 
 /**
  * A transaction that the module has opened, or the savepoint of a call that has joined one. The code inside it finds
  * its scope in the async context.
  */
-export class Scope implements Author {
+export class Scope implements StatementAuthor {
   /** Resolves when the scope ends: to true if it was committed or released, and to false after a rollback. */
   readonly kept: Promise<boolean>;
   /** Whether the scope's callback is still running, so that calls can join it. */
@@ -23,20 +23,20 @@ export class Scope implements Author {
   /** Whether this scope itself was rolled back, regardless of the scopes around it. */
   private isUndone = false;
   /** Resolves {@link kept} with the scope's outcome. */
-  private resolve!: (isKept: boolean) => void;
+  private resolveKept!: (isKept: boolean) => void;
   /** Resolves when the latest joined call has ended. The calls run one at a time, because savepoints can't overlap. */
   private lastCall: Promise<unknown> | undefined;
   /** The call sites of the joined calls that have not ended. */
-  private readonly calls = new Set<CallSite>();
+  private readonly pendingCallSites = new Set<CallSite>();
   /** The error that prevents this scope's commit, because a failed call inside it could not be undone. */
-  private damage: Error | undefined;
+  private fatalError: Error | undefined;
 
   constructor(
-    private readonly module: { readonly traps: Traps },
-    readonly statements: Statements,
+    private readonly module: { readonly warnings: MisuseWarnings },
+    readonly statements: StatementTracker,
     readonly parent?: Scope,
   ) {
-    this.kept = new Promise((resolve) => (this.resolve = resolve));
+    this.kept = new Promise((resolve) => (this.resolveKept = resolve));
   }
 
   /** Returns each module's innermost scope around the calling code. */
@@ -72,7 +72,7 @@ export class Scope implements Author {
   }
 
   /** Whether this scope is `outer`, or is nested in it. */
-  isWithin(outer: Author): boolean {
+  isWithin(outer: StatementAuthor): boolean {
     return this === outer || (this.parent?.isWithin(outer) ?? false);
   }
 
@@ -84,9 +84,9 @@ export class Scope implements Author {
     const { statements, module } = this;
     const scopes = [...Scope.all().filter((scope) => scope.module !== module), this];
     try {
-      const result = await withAsyncValue(Scope, scopes, () => statements.by(this, work));
+      const result = await withAsyncValue(Scope, scopes, () => statements.runAs(this, work));
       await this.close();
-      if (this.damage) throw this.damage;
+      if (this.fatalError) throw this.fatalError;
       await (this.parent ? statements.drain(this) : statements.close(this));
       return result;
     } catch (error) {
@@ -103,7 +103,7 @@ export class Scope implements Author {
     this.isOpen = false;
     this.isUndone ||= !isKept;
     if (!this.parent) this.statements.state = this.isUndone ? 'rolled back' : 'committed';
-    this.resolve(isKept);
+    this.resolveKept(isKept);
   }
 
   /**
@@ -112,27 +112,27 @@ export class Scope implements Author {
    * @throws TransactionRequiredError
    */
   async join<T>(work: () => Promise<T>, isolation: Isolation | undefined, site: CallSite): Promise<T> {
-    const before = this.lastCall;
-    const over = this.calls.size > 0 ? this.module.traps.waitForTurn(site) : undefined;
-    let next!: () => void;
-    this.lastCall = new Promise<void>((resolve) => (next = resolve));
-    this.calls.add(site);
+    const previousCall = this.lastCall;
+    const cancelWarning = this.pendingCallSites.size > 0 ? this.module.warnings.watchWaitForTurn(site) : undefined;
+    let releaseTurn!: () => void;
+    this.lastCall = new Promise<void>((resolve) => (releaseTurn = resolve));
+    this.pendingCallSites.add(site);
     try {
-      await before;
-      over?.();
+      await previousCall;
+      cancelWarning?.();
       return await new Scope(this.module, this.statements, this).inSavepoint(this, work, isolation);
     } catch (error) {
       throw this.statements.explain(error);
     } finally {
-      this.calls.delete(site);
-      next();
+      this.pendingCallSites.delete(site);
+      releaseTurn();
     }
   }
 
   /** Stops calls from joining, and warns of those that weren't awaited. The result resolves when they have ended. */
   private close(): Promise<unknown> | undefined {
     this.isOpen = false;
-    for (const site of this.calls) this.module.traps.notAwaited(site);
+    for (const site of this.pendingCallSites) this.module.warnings.warnOfMissingAwait(site);
     return this.lastCall;
   }
 
@@ -144,7 +144,7 @@ export class Scope implements Author {
   /** Runs `work` in this scope's savepoint. If a failure can't be undone, `parent` is prevented from committing. */
   private async inSavepoint<T>(parent: Scope, work: () => Promise<T>, isolation: Isolation | undefined): Promise<T> {
     const { statements } = this;
-    if (this.isRolledBack) throw rolledBack();
+    if (this.isRolledBack) throw rolledBackError();
     // What a handler's transaction runs first must not be undone with the savepoint.
     await statements.hold?.('');
     if (isolation !== undefined) await this.requireIsolation(isolation);
@@ -168,22 +168,22 @@ export class Scope implements Author {
       return result;
     } catch (error) {
       this.end(false);
-      const isUndoneAlone = await this.undo(name);
+      const isUndoneAlone = await this.rollBackToSavepoint(name);
       if (!isUndoneAlone) {
-        parent.damage ??= damaged(error);
+        parent.fatalError ??= notUndoneError(error);
       } else if (restoreMemory) {
         const restoreError = await restoreMemory(statements.writes > writesBefore).then(
-          (isRestored) => (isRestored ? undefined : unflushed(error)),
-          notReloaded,
+          (isRestored) => (isRestored ? undefined : unflushedChangesError(error)),
+          notReloadedError,
         );
-        parent.damage ??= restoreError;
+        parent.fatalError ??= restoreError;
       }
       throw error;
     }
   }
 
   /** Rolls back to the savepoint `name`, and returns whether that has undone this call and nothing else. */
-  private async undo(name: string): Promise<boolean> {
+  private async rollBackToSavepoint(name: string): Promise<boolean> {
     try {
       await this.query(`ROLLBACK TO ${name}`);
       const isMixed = this.statements.endSavepoint(this);
@@ -198,17 +198,17 @@ export class Scope implements Author {
   /** Runs one of the module's own statements, such as SAVEPOINT, unless the transaction around it has ended. */
   private async query(text: string): Promise<object[]> {
     const { client } = this.statements;
-    if (this.parent?.isRolledBack) throw rolledBack();
+    if (this.parent?.isRolledBack) throw rolledBackError();
     if (client.hasEnded?.()) refuse(client.client);
-    return await this.statements.own(() => client.query(text, []));
+    return await this.statements.runAsModule(() => client.query(text, []));
   }
 
   /** Throws a TransactionRequiredError if the transaction's isolation level is weaker than `needed`. */
   private async requireIsolation(needed: Isolation): Promise<void> {
     const rows = await this.query(`SELECT upper(current_setting('transaction_isolation')) AS level`);
     const [level] = textColumns(rows, ['level']);
-    const strength = byStrength.findIndex((name) => name === level);
-    if (Math.max(0, strength) >= byStrength.indexOf(needed)) return;
+    const strength = isolationLevelsByStrength.findIndex((name) => name === level);
+    if (Math.max(0, strength) >= isolationLevelsByStrength.indexOf(needed)) return;
     throw new TransactionRequiredError(
       `This call of recorder.transaction needs the isolation ${needed}, but the transaction around it has ${level}. Give the outer ` +
         'recorder.transaction or the transactional handler that isolation, or start this call in recorder.outside(() => …).',

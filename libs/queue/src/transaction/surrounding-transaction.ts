@@ -2,17 +2,17 @@ import { Injectable, type OnApplicationShutdown } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import type { TransactionHandle } from '../clients/adapter';
 import type { Isolation } from '../clients/application-pool';
-import { packagesOf } from '../clients/packages/registry';
+import { createTransactionPackages } from '../clients/packages/registry';
 import { Queue } from '../queue';
 import type { TransactionOptions } from './application-transactions';
 import { type CallerTransaction, CallerTransactions } from './caller-transaction';
 import { afterCommit } from './late-work';
-import { nestedStillOpen, rolledBack } from './refusals';
+import { nestedStillOpenError, rolledBackError } from './refusals';
 import { Scope } from './scope';
 import { SingleStatement } from './single-statement';
-import { Statements } from './statements';
+import { StatementTracker } from './statements';
 import type { TransactionPackage } from './transaction-package';
-import { callSite, Traps } from './traps';
+import { callSite, MisuseWarnings } from './traps';
 
 /** A callback that runs in a transaction. */
 type Work<T> = (tx: TransactionHandle) => Promise<T>;
@@ -24,7 +24,7 @@ type Work<T> = (tx: TransactionHandle) => Promise<T>;
 @Injectable()
 export class SurroundingTransaction implements OnApplicationShutdown {
   /** Logs warnings about uses of transactions that would hang or lose writes under load. */
-  readonly traps = new Traps();
+  readonly warnings = new MisuseWarnings();
   /** Whether other calls and the packages join the transactions that the module opens. */
   private readonly joins: boolean;
   /** The adapters for the packages that provide `@Transactional()`. */
@@ -38,7 +38,11 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     discovery: DiscoveryService,
   ) {
     this.joins = queue.options.nestedTransactions === 'join';
-    this.packages = packagesOf({ queue, joins: this.joins, scope: () => Scope.of(this) }, discovery, transactions);
+    this.packages = createTransactionPackages(
+      { queue, joins: this.joins, scope: () => Scope.of(this) },
+      discovery,
+      transactions,
+    );
   }
 
   /**
@@ -52,28 +56,30 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     prepare: (tx: TransactionHandle, work: () => Promise<T>, isUndone: boolean) => Promise<T>,
     isolation: Isolation | undefined,
   ): Promise<T> {
-    const inNew = async (): Promise<T> => {
-      const over = this.traps.waitForConnection();
+    const runInNewTransaction = async (): Promise<T> => {
+      const cancelWarning = this.warnings.watchWaitForConnection();
       const checked = async (scope: Scope): Promise<T> => {
-        over();
+        cancelWarning();
         const result = await this.surround(scope, work);
         await scope.statements.requireIntact();
         return result;
       };
-      return await this.open((tx, scope) => prepare(tx, () => checked(scope), true), { isolation }).finally(over);
+      return await this.open((tx, scope) => prepare(tx, () => checked(scope), true), { isolation }).finally(
+        cancelWarning,
+      );
     };
-    const { tx, scope } = this.joins ? this.find() : { tx: this.ofPackages(true), scope: undefined };
+    const { tx, scope } = this.joins ? this.find() : { tx: this.packageTransaction(true), scope: undefined };
     if (tx) return await prepare(tx, () => work(tx), false);
     if (!scope) {
-      if (this.joins) this.noteOtherModule();
-      return await inNew();
+      if (this.joins) this.warnIfInOtherModule();
+      return await runInNewTransaction();
     }
     const site = callSite();
     const joined = (): Promise<T> => prepare(scope.tx, () => work(scope.tx), true);
     // A package may still have the ended transaction, which the option `transaction` could join.
     const afterwards = this.packages.reduceRight(
-      (inner, each) => () => each.leaveEnded?.(scope.tx, inner) ?? inner(),
-      inNew,
+      (inner, adapter) => () => adapter.leaveEnded?.(scope.tx, inner) ?? inner(),
+      runInNewTransaction,
     );
     return await this.inOpenScope(scope, (open) => open.join(joined, isolation, site), afterwards);
   }
@@ -85,20 +91,20 @@ export class SurroundingTransaction implements OnApplicationShutdown {
    */
   async use<T>(work: Work<T>, alone: () => Promise<T>): Promise<T> {
     const { tx, scope } = this.find();
-    if (!tx && !scope) this.noteOtherModule();
+    if (!tx && !scope) this.warnIfInOtherModule();
     return await (tx ? work(tx) : this.inOpenScope(scope, (open) => work(open.tx), alone));
   }
 
   /** Runs a call that writes with one statement on a borrowed connection, where that statement commits by itself. */
-  async single<T>(work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
+  async runSingleStatement<T>(work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
     return await this.queue
       .withConnection((client) => work(new SingleStatement(client)))
-      .finally(this.traps.waitForConnection());
+      .finally(this.warnings.watchWaitForConnection());
   }
 
   /** Calls `work` without the transactions of any module or package, but with the rest of the async context. */
   outside<T>(work: () => T): T {
-    return Scope.leave(this.packages.reduceRight((inner, each) => () => each.leave(inner), work));
+    return Scope.leave(this.packages.reduceRight((inner, adapter) => () => adapter.leave(inner), work));
   }
 
   /**
@@ -115,13 +121,13 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     const inTransaction = async (opened: TransactionHandle): Promise<T> => {
       // The option `transaction` may run this again.
       end(false);
-      const statements = await Statements.of(opened, this.traps);
+      const statements = await StatementTracker.start(opened, this.warnings);
       const newScope = new Scope(this, statements);
       scope = newScope;
       const unwind = statements.client.nesting?.();
       try {
         const result = await work(opened, newScope);
-        if (unwind?.()) throw nestedStillOpen();
+        if (unwind?.()) throw nestedStillOpenError();
         return result;
       } catch (error) {
         newScope.end(false);
@@ -141,7 +147,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
 
   /** Runs code of the application with a new transaction as its surrounding one. */
   surround<T>(scope: Scope, work: Work<T>): Promise<T> {
-    const contexts = this.packages.flatMap((each) => each.share(scope) ?? []);
+    const contexts = this.packages.flatMap((adapter) => adapter.share(scope) ?? []);
     scope.statements.isShared = contexts.length > 0;
     return scope.run(
       contexts.reduceRight(
@@ -153,7 +159,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
 
   /** Removes the module's hooks from the packages and from the application's pool, which may outlive the module. */
   onApplicationShutdown(): void {
-    for (const each of this.packages) each.close?.();
+    for (const adapter of this.packages) adapter.close?.();
     this.unwatchPool?.();
   }
 
@@ -163,7 +169,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
    */
   private find(): { readonly tx?: TransactionHandle; readonly scope?: Scope | undefined } {
     const innermost = Scope.of(this);
-    const found = this.ofPackages();
+    const found = this.packageTransaction();
     if (found && found !== innermost?.tx) return { tx: found };
     // Code can leave a shared transaction through its package.
     const hasLeft = !found && innermost?.statements.state === 'open' && innermost.statements.isShared;
@@ -182,9 +188,9 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     for (let scope = innermost; scope && scope.statements.state !== 'committed'; scope = scope.parent) {
       if (innermost?.isRolledBack) break;
       if (scope.isOpen) return await work(scope);
-      await scope.kept.finally(this.traps.waitForTurn(callSite()));
+      await scope.kept.finally(this.warnings.watchWaitForTurn(callSite()));
     }
-    if (innermost?.isRolledBack) throw rolledBack();
+    if (innermost?.isRolledBack) throw rolledBackError();
     return await otherwise();
   }
 
@@ -192,29 +198,29 @@ export class SurroundingTransaction implements OnApplicationShutdown {
   private async begin<T>(work: Work<T>, options: TransactionOptions): Promise<T> {
     const { queue } = this;
     queue.applicationPool?.checkStatements((connection) => this.checkStatement(connection));
-    this.unwatchPool ??= queue.applicationPool?.onCheckout(() => this.noteCheckout());
-    if (this.joins) for (const each of this.packages) each.prepare?.();
-    for (const each of this.joins && !queue.options.transaction ? this.packages : []) {
-      const opened = each.open(work, options);
+    this.unwatchPool ??= queue.applicationPool?.onCheckout(() => this.warnIfSecondConnection());
+    if (this.joins) for (const adapter of this.packages) adapter.prepare?.();
+    for (const adapter of this.joins && !queue.options.transaction ? this.packages : []) {
+      const opened = adapter.open(work, options);
       if (opened) return await opened;
     }
     return await queue.transaction(work, options);
   }
 
   /** Warns of a call that is about to commit by itself, although its code is inside another module's transaction. */
-  private noteOtherModule(): void {
-    const own = Scope.of(this);
-    if (Scope.all().some((scope) => scope !== own && scope.isOpen)) {
-      this.traps.inOtherModule();
+  private warnIfInOtherModule(): void {
+    const ownScope = Scope.of(this);
+    if (Scope.all().some((scope) => scope !== ownScope && scope.isOpen)) {
+      this.warnings.warnOfOtherModule();
     }
   }
 
   /** Warns of a second connection of the application's pool inside a transaction of the same client. */
-  private noteCheckout(): void {
+  private warnIfSecondConnection(): void {
     const pool = this.queue.applicationPool;
     if (!pool || !Scope.of(this)?.isOpen) return;
     if (this.find().scope?.statements.client.client === pool.client) {
-      this.traps.secondConnection();
+      this.warnings.warnOfSecondConnection();
     }
   }
 
@@ -225,7 +231,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     const isRolledBack = scope.isRolledBack || scope.statements.hasFailedToEnd;
     // The client would send it after the ROLLBACK.
     if (connection === scope.statements.client.connection) {
-      return isRolledBack ? Promise.reject(rolledBack()) : undefined;
+      return isRolledBack ? Promise.reject(rolledBackError()) : undefined;
     }
     if (!this.joins || !this.packages.some(({ fallsBackToPool }) => fallsBackToPool)) return undefined;
     // Another transaction that is under way must reach its end, or its connection would return to the pool inside it.
@@ -234,9 +240,9 @@ export class SurroundingTransaction implements OnApplicationShutdown {
   }
 
   /** Returns the transaction that is current for `@Transactional()`, if there is one. */
-  private ofPackages(isSeparate = false): TransactionHandle | undefined {
+  private packageTransaction(isSeparate = false): TransactionHandle | undefined {
     return this.packages.reduce<TransactionHandle | undefined>(
-      (found, each) => found ?? each.current(isSeparate),
+      (found, adapter) => found ?? adapter.current(isSeparate),
       undefined,
     );
   }

@@ -2,34 +2,34 @@
 // would grow with each call, and an import would be quadratic.
 
 /** The number of transaction tokens that this process has created. */
-let calls = 0;
+let tokenCount = 0;
 /** The tokens of the calls that have ended, by connection. Later calls remove them from the transaction's list. */
-const spent = new WeakMap<object, string[]>();
+const spentTokens = new WeakMap<object, string[]>();
 /** The transactions whose token must stay valid after their call has ended. */
-const kept = new WeakSet<object>();
+const keepingToken = new WeakSet<object>();
 
 /**
  * Creates the fencing token for one call in a transaction. Tokens are never reused, because the rollback of a savepoint
  * brings back those that were removed in it.
  */
-export const newToken = (): string => `;${(calls += 1).toString(36)};`;
+export const newToken = (): string => `;${(tokenCount += 1).toString(36)};`;
 
 /** Returns the token of an ended call, for the next call to remove, or an empty string if there is none. */
-export const takeSpentToken = (connection: object): string => spent.get(connection)?.pop() ?? '';
+export const takeSpentToken = (connection: object): string => spentTokens.get(connection)?.pop() ?? '';
 
 /**
  * Queues the token of an ended call for removal. Use this only for a call that began with {@link takeSpentToken}, so
  * that no more tokens wait than calls have run at once.
  */
 export function spendToken(tx: { readonly connection: object; readonly token: string | null }): void {
-  if (kept.has(tx)) return;
-  const tokens = spent.get(tx.connection) ?? [];
+  if (keepingToken.has(tx)) return;
+  const tokens = spentTokens.get(tx.connection) ?? [];
   tokens.push(tx.token!);
-  spent.set(tx.connection, tokens);
+  spentTokens.set(tx.connection, tokens);
 }
 
 /** Keeps a call's token valid after the call, because application code gets its transaction and may use it later. */
 export function keepToken<Tx extends object>(tx: Tx): Tx {
-  kept.add(tx);
+  keepingToken.add(tx);
   return tx;
 }

@@ -7,15 +7,15 @@ import { textColumns } from '../clients/reshaped-results';
 import type { WorkerDatabase } from '../database/worker-database';
 
 /** How long to wait for each step of ending an aborted handler's transaction. */
-export const endPatience = 1_000;
+export const endTimeoutMs = 1_000;
 /** How much longer than this process PostgreSQL waits before it ends a handler's transaction. */
-export const serverMargin = 500;
+export const serverMarginMs = 500;
 
 /**
  * Builds the SQL that sets a timeout of the transaction to $2 ms, unless the application has set a lower one. `SET
  * LOCAL` is safe behind a pooler.
  */
-const limit = (setting: string): string =>
+const setTimeoutSql = (setting: string): string =>
   `set_config('${setting}', least(nullif(extract(epoch FROM current_setting('${setting}')::interval) * 1000, 0), $2::text::integer)::integer::text, true)`;
 
 /**
@@ -32,18 +32,18 @@ const era = `coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())
 export const beginGuard = (schema: string): PreparedStatement =>
   prepared(
     'deliveries_limit',
-    `SELECT pg_current_xact_id()::text AS xid, ${era} AS era, current_setting('role') AS role, concat(${limit('statement_timeout')}, ${limit('idle_in_transaction_session_timeout')}) AS limits, ${enterColumn(schema)}`,
+    `SELECT pg_current_xact_id()::text AS xid, ${era} AS era, current_setting('role') AS role, concat(${setTimeoutSql('statement_timeout')}, ${setTimeoutSql('idle_in_transaction_session_timeout')}) AS limits, ${enterColumn(schema)}`,
   );
 
 /**
  * Builds the statement that cancels or terminates the backend of transaction $1 in era $2. It goes by the id of the
  * transaction, because behind a pooler the connection may serve another one by now.
  */
-const signalSql = (how: string): string =>
-  `SELECT pg_${how}_backend(pid) FROM pg_stat_activity WHERE backend_xid = xid($1::xid8) AND ${era} = $2`;
+const signalSql = (action: string): string =>
+  `SELECT pg_${action}_backend(pid) FROM pg_stat_activity WHERE backend_xid = xid($1::xid8) AND ${era} = $2`;
 
 /** The connections that already have a listener that ignores their `error` events. */
-const guarded = new WeakSet<PoolClient>();
+const errorSafeConnections = new WeakSet<PoolClient>();
 
 /** Can end a transaction of the application while its code is still running. */
 export class TransactionGuard {
@@ -69,7 +69,9 @@ export class TransactionGuard {
   watch(connection: PoolClient | undefined): void {
     this.connection = connection;
     // Drizzle doesn't listen, so the process would end when the server closes the connection.
-    if (connection && !guarded.has(connection)) guarded.add(connection.on('error', () => undefined));
+    if (connection && !errorSafeConnections.has(connection)) {
+      errorSafeConnections.add(connection.on('error', () => undefined));
+    }
     if (this.isAbandoned) this.disconnect();
   }
 
@@ -87,7 +89,7 @@ export class TransactionGuard {
    */
   async begin(open: OpenTransaction, timeout: number, token: string): Promise<string> {
     const { text, name } = this.statement;
-    const rows = await open.query(text, [token, String(Math.ceil(timeout) + serverMargin)], name);
+    const rows = await open.query(text, [token, String(Math.ceil(timeout) + serverMarginMs)], name);
     const columns = textColumns(rows, ['xid', 'era', 'role', 'limits', 'entered']);
     [this.xid, this.era, this.role] = columns as [string, string, string];
     return columns.at(-1) ?? '';
@@ -107,7 +109,7 @@ export class TransactionGuard {
     await this.signal(closes ? 'terminate' : 'cancel');
     let hasEnded = false;
     await withTimeout(
-      endPatience,
+      endTimeoutMs,
       rollBack().then(() => (hasEnded = true)),
     );
     if (!hasEnded && !closes) await this.signal('terminate');
@@ -130,12 +132,12 @@ export class TransactionGuard {
     this.connection?.connection?.stream.destroy();
   }
 
-  /** Cancels or terminates the transaction's backend. If the workers' role may not, the transaction's timeouts apply. */
-  private async signal(how: 'terminate' | 'cancel'): Promise<void> {
+  /** Cancels or terminates the transaction's backend. If the workers' role may not, its timeouts apply. */
+  private async signal(action: 'terminate' | 'cancel'): Promise<void> {
     if (this.xid === undefined) return;
     await withTimeout(
-      endPatience,
-      this.database.query(`deliveries_${how}`, signalSql(how), [this.xid, this.era]).catch(() => undefined),
+      endTimeoutMs,
+      this.database.query(`deliveries_${action}`, signalSql(action), [this.xid, this.era]).catch(() => undefined),
     );
   }
 }

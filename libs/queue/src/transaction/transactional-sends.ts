@@ -12,12 +12,12 @@ import { claimLostKind, failed, type Outcome, retry, writableKind } from '../del
 import { byId, stillPending } from '../delivery/row';
 import { Queue } from '../queue';
 import { claimOfAttempt, leaseOfAttempt } from '../send/send';
-import { queryAs } from './own-role';
+import { queryAsRole } from './own-role';
 import { textColumns } from '../clients/reshaped-results';
 import type { Scope } from './scope';
-import type { Statements } from './statements';
+import type { StatementTracker } from './statements';
 import { SurroundingTransaction } from './surrounding-transaction';
-import { beginGuard, endPatience, serverMargin, TransactionGuard } from './transaction-guard';
+import { beginGuard, endTimeoutMs, serverMarginMs, TransactionGuard } from './transaction-guard';
 
 /**
  * Builds the SQL that marks a delivery as succeeded if its claim still holds. The row stays locked until the commit, so
@@ -25,29 +25,29 @@ import { beginGuard, endPatience, serverMargin, TransactionGuard } from './trans
  *
  * $2 id · $3 token · $4 id of the transaction · $5 how long the handler has run, in ms · $6 this process
  *
- * @param more further assignments, each followed by a comma
+ * @param extraAssignments further assignments, each followed by a comma
  */
-const succeed = (schema: string, more = ''): string => `settled AS (
+const succeedSql = (schema: string, extraAssignments = ''): string => `settled AS (
   UPDATE ${schema}.deliveries d
-     SET status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false,${more}${storeRun('clock_timestamp()', '$5::text::float8', '$6::text')}
+     SET status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false,${extraAssignments}${storeRun('clock_timestamp()', '$5::text::float8', '$6::text')}
    WHERE ${byId('d', '$2::text::uuid')} AND d.claim_token = $3::text::uuid AND ${stillPending('d')}
      AND d.lease_expires_at > clock_timestamp() AND ${isOpen()} AND pg_current_xact_id() = $4::text::xid8
   RETURNING d.id, d.attempts, d.run_started_at
 )`;
 
 /** Builds the SQL that settles a delivery as skipped, and records that attempt. $7 is the reason for the skip. */
-const skip = (
+const skipSql = (
   schema: string,
-  more = '',
-): string => `${succeed(schema, more).replace('last_error = NULL', 'last_error = $7::text')}, attempt AS (
+  extraAssignments = '',
+): string => `${succeedSql(schema, extraAssignments).replace('last_error = NULL', 'last_error = $7::text')}, attempt AS (
   INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
   SELECT id, attempts, run_started_at, clock_timestamp(), 'skipped', $7::text FROM settled
 )`;
 
 /** Builds the statement that writes a success, and a variant with the handler's output as one more parameter. */
-function successes(
+function successStatements(
   schema: string,
-  sql: typeof succeed,
+  sql: typeof succeedSql,
   outputParameter: string,
 ): Record<'plain' | 'withOutput', GuardedStatement> {
   const rows = 'SELECT attempts FROM settled';
@@ -64,14 +64,15 @@ class RollBack extends Error {}
  * Matches the isolation levels that keep one snapshot. At these levels, the success can't be written to a row whose
  * lease was renewed after the transaction's snapshot.
  */
-const keepsSnapshot = /REPEATABLE\s+READ|SERIALIZABLE/i;
+const snapshotIsolationPattern = /REPEATABLE\s+READ|SERIALIZABLE/i;
 
 /**
  * Matches a handler's SET statement that may run before the module's first query. PostgreSQL allows SET TRANSACTION
  * only before the first query, and other settings may precede it. A change of role doesn't match, because the role must
  * be read first.
  */
-const onlySets = /^(?:\s|--.*\n|\/\*[^*]*\*\/)*SET\s(?![^]*\b(?:ROLE|AUTHORIZATION)\b)(?:\s*TRANSACTION|[^;]*;?\s*$)/i;
+const earlySetPattern =
+  /^(?:\s|--.*\n|\/\*[^*]*\*\/)*SET\s(?![^]*\b(?:ROLE|AUTHORIZATION)\b)(?:\s*TRANSACTION|[^;]*;?\s*$)/i;
 
 /** The error kind for a handler that committed its transaction itself. Another attempt would repeat what it wrote. */
 export const committedEarlyKind = 'committed_early';
@@ -95,9 +96,9 @@ export class TransactionalSends {
   /** The statement that enters a handler's transaction and sets its timeouts. */
   private readonly beginGuard: PreparedStatement;
   /** The statements that mark a delivery as succeeded inside the handler's transaction. */
-  private readonly succeed: ReturnType<typeof successes>;
+  private readonly succeed: ReturnType<typeof successStatements>;
   /** The statements that mark a delivery as skipped inside the handler's transaction. */
-  private readonly skip: ReturnType<typeof successes>;
+  private readonly skip: ReturnType<typeof successStatements>;
 
   constructor(
     private readonly queue: Queue,
@@ -106,8 +107,8 @@ export class TransactionalSends {
     private readonly database: WorkerDatabase,
   ) {
     this.beginGuard = beginGuard(queue.schema);
-    this.succeed = successes(queue.schema, succeed, '$7');
-    this.skip = successes(queue.schema, skip, '$8');
+    this.succeed = successStatements(queue.schema, succeedSql, '$7');
+    this.skip = successStatements(queue.schema, skipSql, '$8');
   }
 
   /**
@@ -124,7 +125,7 @@ export class TransactionalSends {
   ): Promise<Outcome> {
     const { signal } = attempt;
     const lease = leaseOfAttempt(attempt);
-    if (keepsSnapshot.test(isolation ?? '')) await lease.cover(attempt.remaining());
+    if (snapshotIsolationPattern.test(isolation ?? '')) await lease.cover(attempt.remaining());
     const hasOption = this.queue.options.transaction !== undefined;
     const guard = new TransactionGuard(this.database, this.beginGuard);
     // The option `transaction` may run the transaction again.
@@ -167,9 +168,9 @@ export class TransactionalSends {
       throw new RollBack();
     };
     const ended = this.surrounding
-      .open((...given) => Promise.race([inTransaction(...given), stopped]), {
+      .open((...args) => Promise.race([inTransaction(...args), stopped]), {
         isolation: hasOption ? undefined : isolation,
-        timeout: Math.ceil(attempt.remaining()) + serverMargin,
+        timeout: Math.ceil(attempt.remaining()) + serverMarginMs,
         onConnection: (connection) => guard.watch(connection),
       })
       .then(
@@ -177,11 +178,11 @@ export class TransactionalSends {
         (error: unknown) => ({ error }),
       );
 
-    let result = await Promise.race([ended, aborted(signal)]);
+    let result = await Promise.race([ended, whenAborted(signal)]);
     // The connection of an ending transaction may be on the way back to the pool, where it must not be closed.
     if (!result && state.isEnding) {
       await withTimeout(
-        endPatience,
+        endTimeoutMs,
         ended.then((late) => (result = late)),
       );
     }
@@ -208,10 +209,10 @@ export class TransactionalSends {
    * Whether the transaction was opened at an isolation level that keeps one snapshot. The option `transaction` or a
    * `TransactionHost` may have chosen the level, and may have taken the snapshot already.
    */
-  private async isOpenedWithSnapshot({ client }: Statements): Promise<boolean> {
+  private async isOpenedWithSnapshot({ client }: StatementTracker): Promise<boolean> {
     if (this.queue.applicationPool && !this.queue.options.transaction) return false;
     const [level] = textColumns(await client.query('SHOW transaction_isolation', []), ['transaction_isolation']);
-    return typeof level === 'string' && keepsSnapshot.test(level);
+    return typeof level === 'string' && snapshotIsolationPattern.test(level);
   }
 
   /**
@@ -219,11 +220,11 @@ export class TransactionalSends {
    *
    * @returns a function that runs `first`, unless it has run already
    */
-  private beginLate<T>(attempt: Attempt, statements: Statements, first: () => Promise<T>): () => Promise<T> {
+  private beginLate<T>(attempt: Attempt, statements: StatementTracker, first: () => Promise<T>): () => Promise<T> {
     let begun: Promise<T> | undefined;
     let covered: Promise<void> | undefined;
     const begin = (): Promise<T> => {
-      begun ??= statements.own(async () => {
+      begun ??= statements.runAsModule(async () => {
         await covered;
         const result = await first();
         statements.hold = undefined;
@@ -232,8 +233,8 @@ export class TransactionalSends {
       return begun;
     };
     statements.hold = (text) => {
-      if (begun || !onlySets.test(text)) return begin();
-      if (keepsSnapshot.test(text)) covered ??= leaseOfAttempt(attempt).cover(attempt.remaining());
+      if (begun || !earlySetPattern.test(text)) return begin();
+      if (snapshotIsolationPattern.test(text)) covered ??= leaseOfAttempt(attempt).cover(attempt.remaining());
       return covered;
     };
     return begin;
@@ -242,7 +243,7 @@ export class TransactionalSends {
   /** Settles the delivery in the handler's transaction, and returns false if the claim no longer holds. */
   private async writeSuccess(
     tx: CallerTransaction,
-    { client }: Statements,
+    { client }: StatementTracker,
     attempt: Attempt,
     { xid, role }: TransactionGuard,
     outcome: Outcome,
@@ -252,14 +253,14 @@ export class TransactionalSends {
     if (outcome.type === 'skipped') values.push(writableKind(outcome.reason));
     const { plain, withOutput } = outcome.type === 'skipped' ? this.skip : this.succeed;
     const rows = await (output === undefined
-      ? queryAs(role, client, tx, plain, values)
-      : queryAs(role, client, tx, withOutput, [...values, output]));
+      ? queryAsRole(role, client, tx, plain, values)
+      : queryAsRole(role, client, tx, withOutput, [...values, output]));
     return rows.length > 0;
   }
 }
 
 /** Resolves when `signal` is aborted. */
-const aborted = (signal: AbortSignal): Promise<undefined> =>
+const whenAborted = (signal: AbortSignal): Promise<undefined> =>
   new Promise((resolve) =>
     signal.aborted ? resolve(undefined) : signal.addEventListener('abort', () => resolve(undefined)),
   );

@@ -3,9 +3,9 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import { framesOf, frameText } from '../send/stack-frames';
 
 /** How long work may wait on a transaction before a warning says what it is waiting for. */
-export const patience = 10_000;
+export const longWaitMs = 10_000;
 /** How many different warnings about transactions are logged at most, which limits memory and the log. */
-const mostWarnings = 200;
+const maxWarnings = 200;
 
 /** Where a call was made. V8 formats the stack only if it is read. */
 export type CallSite = Pick<Error, 'stack'>;
@@ -24,7 +24,7 @@ export function callSite(frames = 40): CallSite {
 }
 
 /** Describes the innermost frame of the application's code in a call site, for a warning. */
-function placeOf({ stack = '' }: CallSite): string {
+function describeCallSite({ stack = '' }: CallSite): string {
   const frame = framesOf(stack, '').find(({ isOfApplication }) => isOfApplication);
   return frame ? frameText(frame) : 'an unknown place';
 }
@@ -38,74 +38,74 @@ function isPropagation({ stack = '' }: CallSite): boolean {
 }
 
 /** Warns of code that works in a test, but hangs or loses writes under load. Each warning is logged once per place. */
-export class Traps {
+export class MisuseWarnings {
   private readonly logger = new DeliveriesLogger();
   /** The warnings that have been logged, so that none is repeated. */
   private readonly logged = new Set<string>();
 
   /** Warns that code inside a transaction takes a second connection from the same pool. */
-  secondConnection(): void {
+  warnOfSecondConnection(): void {
     // About 40 frames lie between a package's `REQUIRES_NEW` and this call.
     const site = callSite(80);
     if (isPropagation(site)) return;
     this.warn(
-      `The code at ${placeOf(site)} takes a second connection inside a transaction. Its statements are not part of the transaction, and ` +
+      `The code at ${describeCallSite(site)} takes a second connection inside a transaction. Its statements are not part of the transaction, and ` +
         "concurrent requests can deadlock the pool. Use the transaction's tx, or recorder.outside(() => …) if this is deliberate.",
     );
   }
 
   /** Warns that a call commits by itself, although it is inside another module's transaction. */
-  inOtherModule(): void {
+  warnOfOtherModule(): void {
     this.warn(
-      `The call at ${placeOf(callSite())} is inside a transaction of another DeliveriesModule, so it commits by itself, even if that ` +
+      `The call at ${describeCallSite(callSite())} is inside a transaction of another DeliveriesModule, so it commits by itself, even if that ` +
         "transaction rolls back. Use that module's recorder, or recorder.outside(() => …) if this is deliberate.",
     );
   }
 
   /** Warns that a nested `recorder.transaction` was not awaited by the callback around it. */
-  notAwaited(site: CallSite): void {
+  warnOfMissingAwait(site: CallSite): void {
     this.warn(
-      `The recorder.transaction at ${placeOf(site)} joined a transaction whose callback did not await it, so a rollback there undoes it ` +
+      `The recorder.transaction at ${describeCallSite(site)} joined a transaction whose callback did not await it, so a rollback there undoes it ` +
         "too. Await it, or start independent work (a queue, loader or listener) in recorder.outside(() => …), or set nestedTransactions: 'separate'.",
     );
   }
 
   /** Warns if a call waits long for its turn in the surrounding transaction. Call the result when the wait is over. */
-  waitForTurn(site: CallSite): () => void {
+  watchWaitForTurn(site: CallSite): () => void {
     return this.warnLater(
       () =>
-        `The call at ${placeOf(site)} has waited ${patience / 1_000} s for its turn in the surrounding transaction. If an earlier call in ` +
+        `The call at ${describeCallSite(site)} has waited ${longWaitMs / 1_000} s for its turn in the surrounding transaction. If an earlier call in ` +
         'that transaction awaits this one, as with a DataLoader, neither will end. Start it in recorder.outside(() => …).',
     );
   }
 
   /** Warns if a transaction waits long for statements that weren't awaited. Call the result when the wait is over. */
-  waitForStatements(): () => void {
+  watchWaitForStatements(): () => void {
     return this.warnLater(
       () =>
-        `A transaction has waited ${patience / 1_000} s for statements that its callback did not await. Await them, or give them their ` +
+        `A transaction has waited ${longWaitMs / 1_000} s for statements that its callback did not await. Await them, or give them their ` +
         'own transaction in recorder.outside(() => …).',
     );
   }
 
   /** Warns if a call waits long for a database connection. Call the result when the wait is over. */
-  waitForConnection(): () => void {
+  watchWaitForConnection(): () => void {
     return this.warnLater(
       () =>
-        `recorder.transaction or recorder.emit has waited ${patience / 1_000} s for the database. If code inside your transactions takes a ` +
+        `recorder.transaction or recorder.emit has waited ${longWaitMs / 1_000} s for the database. If code inside your transactions takes a ` +
         'second connection, the pool may be deadlocked. Run their statements on tx, and record their events with recorder.record(tx, …).',
     );
   }
 
   /** Schedules a warning about a long wait, and returns the function that cancels it. */
   private warnLater(text: () => string): () => void {
-    const timer = setTimeout(() => this.warn(text()), patience).unref();
+    const timer = setTimeout(() => this.warn(text()), longWaitMs).unref();
     return () => clearTimeout(timer);
   }
 
   /** Logs a warning, unless it was logged before or too many have been. */
   private warn(text: string): void {
-    if (this.logged.has(text) || this.logged.size >= mostWarnings) return;
+    if (this.logged.has(text) || this.logged.size >= maxWarnings) return;
     this.logged.add(text);
     this.logger.warn(text);
   }

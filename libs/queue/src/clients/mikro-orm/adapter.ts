@@ -1,4 +1,4 @@
-import { type ClientAdapter, has } from '../adapter';
+import { type ClientAdapter, hasMethod } from '../adapter';
 import type { EntityManager } from './members';
 import { markEntities } from './unit-of-work';
 
@@ -9,7 +9,7 @@ export const mikroOrm: ClientAdapter<EntityManager> = {
     passed: 'EntityManager',
     instead: 'the EntityManager that em.transactional(async (em) => …) passes to you',
   },
-  recognizes: (given) => has(given, 'getTransactionContext'),
+  recognizes: (candidate) => hasMethod(candidate, 'getTransactionContext'),
   open(em, { clientOf }) {
     const inner = em.getTransactionContext();
     if (!inner) return undefined;

@@ -1,4 +1,4 @@
-import { type EntityState, type EntityStates, hasChanges, statesOf } from './entity-state';
+import { type EntityState, type EntityStates, hasChanges, snapshotEntities } from './entity-state';
 import { EntityUses } from './entity-uses';
 import type { EntityManager } from './members';
 import { type HasChanged, unseenChanges } from './unseen-changes';
@@ -16,9 +16,9 @@ export class EntityHistory {
   /** The states that later savepoints have replaced in `latest`: one map per open savepoint, outermost first. */
   private readonly replaced: Map<object, EntityState | undefined>[] = [];
   /** A check for each watched entity that finds the changes that its accessors can't see. */
-  private readonly unseen = new Map<object, HasChanged>();
+  private readonly changeChecks = new Map<object, HasChanged>();
   /** The number of entity snapshots taken in this transaction. */
-  private snapshots = 0;
+  private snapshotCount = 0;
   /** Tracks which entities are used, once the transaction has taken many snapshots. */
   private uses: EntityUses | undefined;
 
@@ -37,38 +37,38 @@ export class EntityHistory {
     this.replaced.push(replaced);
     return () => {
       const states = new Map(this.latest);
-      for (const [entity, state] of replaced) put(states, entity, state);
+      for (const [entity, state] of replaced) setOrDelete(states, entity, state);
       return states;
     };
   }
 
   /** Takes new snapshots of the entities that may have changed. */
   private update(): void {
-    const used = this.used();
-    const states = statesOf(this.em, used);
+    const used = this.findUsedEntities();
+    const states = snapshotEntities(this.em, used);
     if (!used) {
-      this.unseen.clear();
+      this.changeChecks.clear();
       for (const entity of this.latest.keys()) {
         if (!states.has(entity)) this.replace(entity, undefined);
       }
     }
-    if (this.snapshots >= snapshotsBeforeWatching) this.uses ??= new EntityUses(this.em.getUnitOfWork());
-    this.snapshots += states.size;
+    if (this.snapshotCount >= snapshotsBeforeWatching) this.uses ??= new EntityUses(this.em.getUnitOfWork());
+    this.snapshotCount += states.size;
     for (const [entity, state] of states) {
       this.replace(entity, state);
       if (!this.uses) continue;
       this.uses.watch(entity);
-      this.unseen.set(entity, unseenChanges(this.em, entity, state));
+      this.changeChecks.set(entity, unseenChanges(this.em, entity, state));
     }
     this.uses?.reset();
   }
 
   /** Returns the entities that may have changed since the last update, or undefined if any may have. */
-  private used(): Set<object> | undefined {
+  private findUsedEntities(): Set<object> | undefined {
     if (!this.uses || this.uses.hasCleared) return undefined;
     // A copy, because the checks read entities too.
     const entities = new Set(this.uses.entities);
-    for (const [entity, hasChanged] of this.unseen) if (hasChanged()) entities.add(entity);
+    for (const [entity, hasChanged] of this.changeChecks) if (hasChanged()) entities.add(entity);
     if (this.uses.hasFlushed) {
       for (const [entity, state] of this.latest) if (!state.isCascaded && hasChanges(state)) entities.add(entity);
     }
@@ -77,13 +77,15 @@ export class EntityHistory {
 
   /** Sets an entity's latest state, and keeps the previous one for the open savepoints. */
   private replace(entity: object, state: EntityState | undefined): void {
-    for (const each of this.replaced) if (!each.has(entity)) each.set(entity, this.latest.get(entity));
-    put(this.latest, entity, state);
+    for (const savepointStates of this.replaced) {
+      if (!savepointStates.has(entity)) savepointStates.set(entity, this.latest.get(entity));
+    }
+    setOrDelete(this.latest, entity, state);
   }
 }
 
 /** Sets an entity's state in `states`, or removes the entity if `state` is undefined. */
-function put(states: EntityStates, entity: object, state: EntityState | undefined): void {
+function setOrDelete(states: EntityStates, entity: object, state: EntityState | undefined): void {
   if (state) states.set(entity, state);
   else states.delete(entity);
 }

@@ -33,20 +33,20 @@ export interface EntityState {
 export type EntityStates = Map<object, EntityState>;
 
 /** Returns MikroORM's private state for an entity. */
-export const helperOf = (entity: Entity): Helper => entity['__helper'];
+export const entityHelper = (entity: Entity): Helper => entity['__helper'];
 /** Returns MikroORM's metadata for an entity's class. */
-export const metaOf = (entity: object): Meta => helperOf(entity)['__meta'];
+export const entityMetadata = (entity: object): Meta => entityHelper(entity)['__meta'];
 /** Returns the values that MikroORM believes an entity's row to have. */
-const storedOf = (entity: object): Columns | undefined => helperOf(entity)['__originalEntityData'];
+const storedColumns = (entity: object): Columns | undefined => entityHelper(entity)['__originalEntityData'];
 /** Whether an entity has no row yet, as far as MikroORM knows. */
-export const isNew = (entity: object): boolean => !storedOf(entity) && helperOf(entity).isInitialized();
+export const isNew = (entity: object): boolean => !storedColumns(entity) && entityHelper(entity).isInitialized();
 
 /** Whether two lists have identical elements in the same order. A missing list counts as empty. */
 export const isSameList = (a: readonly unknown[] = [], b: readonly unknown[] = []): boolean =>
-  a.length === b.length && a.every((each, index) => each === b[index]);
+  a.length === b.length && a.every((item, index) => item === b[index]);
 
 /** Collects the pivot table changes that the next flush would write for these entities. */
-const linksOf = (states: Iterable<EntityState>): Set<string> =>
+const pendingLinks = (states: Iterable<EntityState>): Set<string> =>
   new Set([...states].flatMap(({ collections }) => Object.values(collections).flatMap(({ links }) => links)));
 
 /** Whether the next flush would write anything for an entity in this state. */
@@ -63,7 +63,7 @@ export function haveSameChanges(before: EntityStates, now: EntityStates): boolea
     isDeepStrictEqual(a?.changed ?? {}, b?.changed ?? {}) && isSameList(a?.pending, b?.pending);
   return (
     [...new Set([...earlier.keys(), ...now.keys()])].every((entity) => isSame(earlier.get(entity), now.get(entity))) &&
-    isDeepStrictEqual(linksOf(earlier.values()), linksOf(now.values()))
+    isDeepStrictEqual(pendingLinks(earlier.values()), pendingLinks(now.values()))
   );
 }
 
@@ -74,38 +74,41 @@ export function without(items: readonly object[], others: readonly object[] = []
 }
 
 /** Returns the columns of `to` whose values differ from those in `from`, as MikroORM compares them. */
-export function difference(em: EntityManager, entity: object, from: Columns, to: Columns): Columns {
+export function changedColumns(em: EntityManager, entity: object, from: Columns, to: Columns): Columns {
   const all: Columns = em.getComparator().diffEntities(entity.constructor, from, to);
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
 }
 
 /** Takes snapshots of `entities`, by default of all, and of the new entities that they refer to. */
-export function statesOf(em: EntityManager, entities: Iterable<object> = entitiesOf(em.getUnitOfWork())): EntityStates {
+export function snapshotEntities(
+  em: EntityManager,
+  entities: Iterable<object> = managedEntities(em.getUnitOfWork()),
+): EntityStates {
   const states: EntityStates = new Map();
   const found = new Set(entities);
   for (const entity of found) {
-    const state = stateOf(em, entity);
+    const state = snapshotEntity(em, entity);
     states.set(entity, state);
-    for (const each of state.pending) if (typeof each === 'object' && isNew(each)) found.add(each);
+    for (const item of state.pending) if (typeof item === 'object' && isNew(item)) found.add(item);
   }
   return states;
 }
 
 /** Lists all entities that a unit of work manages, or is about to insert or delete. */
-function entitiesOf(unit: UnitOfWork): object[] {
+function managedEntities(unit: UnitOfWork): object[] {
   return [...unit.getIdentityMap(), ...unit.getPersistStack(), ...unit.getRemoveStack()];
 }
 
 /** Takes a snapshot of one entity's columns, collections and unflushed changes. */
-function stateOf(em: EntityManager, entity: Entity): EntityState {
+function snapshotEntity(em: EntityManager, entity: Entity): EntityState {
   const unit = em.getUnitOfWork();
-  const meta = metaOf(entity);
-  const isCascaded = (each: object): boolean => isNew(each) && !unit.getPersistStack().has(each);
+  const meta = entityMetadata(entity);
+  const isCascaded = (item: object): boolean => isNew(item) && !unit.getPersistStack().has(item);
   const columns: Columns = em.getComparator().prepareEntity(entity);
-  const stored = isNew(entity) ? undefined : { ...storedOf(entity) };
-  const changed = difference(em, entity, stored ?? {}, columns);
+  const stored = isNew(entity) ? undefined : { ...storedColumns(entity) };
+  const changed = changedColumns(em, entity, stored ?? {}, columns);
   // A reference may have no stored data, not even its key.
-  if (!helperOf(entity).isInitialized()) for (const key of meta.primaryKeys) delete changed[key];
+  if (!entityHelper(entity).isInitialized()) for (const key of meta.primaryKeys) delete changed[key];
 
   const collections: Record<string, CollectionState> = {};
   let pending: (string | object)[] = stored ? [] : ['insert'];
@@ -113,8 +116,8 @@ function stateOf(em: EntityManager, entity: Entity): EntityState {
   for (const { name, kind } of meta.relations) {
     const value = entity[name];
     if (!value || kind === 'embedded') continue;
-    if (value.getItems) collections[name] = collectionStateOf(value);
-    const target: object | undefined = collections[name] ? undefined : helperOf(value)?.entity;
+    if (value.getItems) collections[name] = snapshotCollection(value);
+    const target: object | undefined = collections[name] ? undefined : entityHelper(value)?.entity;
     const inserted = collections[name]?.items.filter(isCascaded) ?? (target && isNew(target) ? [target] : []);
     if (inserted.length > 0) pending = [...pending, name, ...inserted];
   }
@@ -123,7 +126,7 @@ function stateOf(em: EntityManager, entity: Entity): EntityState {
 }
 
 /** Takes a snapshot of a collection's items and unflushed changes, without loading it. */
-function collectionStateOf(collection: Collection): CollectionState {
+function snapshotCollection(collection: Collection): CollectionState {
   const items: object[] = collection.getItems(false);
   const links = collection.isDirty() ? linksToWrite(collection, items) : [];
   return { items, links, isLoaded: collection.isInitialized(), isUnflushed: links.length > 0 || items.some(isNew) };
@@ -135,30 +138,30 @@ function collectionStateOf(collection: Collection): CollectionState {
  */
 function linksToWrite(collection: Collection, items: readonly object[]): string[] {
   const { name, kind, mappedBy, fixedOrder } = collection.property;
-  const ownerId = numberOf(collection.owner);
+  const ownerId = entityId(collection.owner);
   const stored = collection.getSnapshot();
   if (!stored || (fixedOrder && !mappedBy && !isSameList(items, stored))) {
-    return [`${ownerId}.${name} = ${items.map(numberOf).join()}`];
+    return [`${ownerId}.${name} = ${items.map(entityId).join()}`];
   }
   if (kind !== 'm:n') return [];
   const link = (sign: string, item: object): string =>
-    mappedBy ? `${numberOf(item)}.${mappedBy} ${sign} ${ownerId}` : `${ownerId}.${name} ${sign} ${numberOf(item)}`;
+    mappedBy ? `${entityId(item)}.${mappedBy} ${sign} ${ownerId}` : `${ownerId}.${name} ${sign} ${entityId(item)}`;
   return [
     ...without(items, stored).map((item) => link('+', item)),
     ...without(stored, items).map((item) => link('-', item)),
   ];
 }
 
-/** The ids that {@link numberOf} has given to entities. */
-const numbers = new WeakMap<object, number>();
-/** The highest id that {@link numberOf} has given to an entity. */
-let lastNumber = 0;
+/** The ids that {@link entityId} has given to entities. */
+const entityIds = new WeakMap<object, number>();
+/** The highest id that {@link entityId} has given to an entity. */
+let lastEntityId = 0;
 
 /** Returns a number that identifies an entity in this process, even before it has a primary key. */
-function numberOf(entity: object): number {
-  const knownId = numbers.get(entity);
+function entityId(entity: object): number {
+  const knownId = entityIds.get(entity);
   if (knownId !== undefined) return knownId;
-  lastNumber += 1;
-  numbers.set(entity, lastNumber);
-  return lastNumber;
+  lastEntityId += 1;
+  entityIds.set(entity, lastEntityId);
+  return lastEntityId;
 }

@@ -1,9 +1,9 @@
 import type { UnitOfWork } from './members';
 
-/** The latest watcher of each entity and unit of work. They can outlive their transaction, and are wrapped only once. */
+/** The latest watcher of each entity and unit of work. Both can outlive a transaction, and are wrapped once. */
 const watchers = new WeakMap<object, EntityUses>();
 /** The getters that this file has installed on entities, so that no property is wrapped twice. */
-const ownGetters = new WeakSet<object>();
+const installedGetters = new WeakSet<object>();
 
 /**
  * Collects the entities that may have changed, because MikroORM only finds changes by comparing all of them. It misses
@@ -54,7 +54,7 @@ export class EntityUses {
       run: (uses: EntityUses, call: () => unknown, entity?: object) => unknown,
     ): void {
       const method = target[name].bind(target);
-      target[name] = (...given: object[]): unknown => run(watchers.get(unit)!, () => method(...given), given[0]);
+      target[name] = (...args: object[]): unknown => run(watchers.get(unit)!, () => method(...args), args[0]);
     }
     const recordUse = (uses: EntityUses, call: () => unknown, entity?: object): unknown => {
       uses.add(entity);
@@ -82,24 +82,30 @@ export class EntityUses {
 
   /** Replaces a property of an entity with an accessor that reports writes, and reads of objects. */
   private static wrapProperty(entity: object, name: string): void {
-    const own: TypedPropertyDescriptor<unknown> = Object.getOwnPropertyDescriptor(entity, name)!;
-    if (!own.configurable || !(own.writable ?? own.set) || (own.get && ownGetters.has(own.get))) return;
-    function note(): void {
+    const descriptor: TypedPropertyDescriptor<unknown> = Object.getOwnPropertyDescriptor(entity, name)!;
+    if (
+      !descriptor.configurable ||
+      !(descriptor.writable ?? descriptor.set) ||
+      (descriptor.get && installedGetters.has(descriptor.get))
+    ) {
+      return;
+    }
+    function reportUse(): void {
       const uses = watchers.get(entity);
       if (uses?.attached.has(entity)) uses.add(entity);
     }
     function get(): unknown {
-      const value = own.get ? own.get.call(entity) : own.value;
+      const value = descriptor.get ? descriptor.get.call(entity) : descriptor.value;
       // The reader can change an object in place.
-      if (typeof value === 'object' && value !== null) note();
+      if (typeof value === 'object' && value !== null) reportUse();
       return value;
     }
     function set(value: unknown): void {
-      note();
-      if (own.set) own.set.call(entity, value);
-      else own.value = value;
+      reportUse();
+      if (descriptor.set) descriptor.set.call(entity, value);
+      else descriptor.value = value;
     }
-    ownGetters.add(get);
+    installedGetters.add(get);
     Object.defineProperty(entity, name, { get, set });
   }
 }

@@ -1,7 +1,7 @@
 import { EntityHistory } from './entity-history';
-import { type EntityStates, haveSameChanges, helperOf, statesOf } from './entity-state';
+import { type EntityStates, haveSameChanges, entityHelper, snapshotEntities } from './entity-state';
 import type { EntityManager } from './members';
-import { ChangedMeanwhile, forget, reload } from './reload';
+import { ConcurrentChangeError, detachEntities, reloadEntities } from './reload';
 
 /** The history of entity snapshots of each MikroORM transaction. */
 const histories = new WeakMap<object, EntityHistory>();
@@ -27,15 +27,15 @@ export function markEntities(em: EntityManager, depth: number): (mayHaveWritten:
   const marked = history.mark(depth);
   return async (mayHaveWritten) => {
     const before = marked();
-    let now = statesOf(em);
+    let now = snapshotEntities(em);
     const refused = refusedInserts(em, before, now);
-    forget(em, refused);
-    if (refused.length > 0) now = statesOf(em);
+    detachEntities(em, refused);
+    if (refused.length > 0) now = snapshotEntities(em);
     if (!haveSameChanges(before, now)) return false;
     try {
-      return !(await reload(em, before, now, mayHaveWritten)) || haveSameChanges(before, statesOf(em));
+      return !(await reloadEntities(em, before, now, mayHaveWritten)) || haveSameChanges(before, snapshotEntities(em));
     } catch (error) {
-      if (error instanceof ChangedMeanwhile) return false;
+      if (error instanceof ConcurrentChangeError) return false;
       throw error;
     }
   };
@@ -47,7 +47,8 @@ export function markEntities(em: EntityManager, depth: number): (mayHaveWritten:
  */
 function refusedInserts(em: EntityManager, before: EntityStates, now: EntityStates): object[] {
   const mapped = new Set<object>(em.getUnitOfWork().getIdentityMap());
-  const wasFlushed = (entity: object): boolean => mapped.has(entity) || helperOf(entity)['__identifier'] !== undefined;
+  const wasFlushed = (entity: object): boolean =>
+    mapped.has(entity) || entityHelper(entity)['__identifier'] !== undefined;
   return [...now]
     .filter(([entity, { isCascaded }]) => isCascaded && !before.has(entity) && wasFlushed(entity))
     .map(([entity]) => entity);

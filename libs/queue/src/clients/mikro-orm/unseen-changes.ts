@@ -1,5 +1,5 @@
 import { types } from 'node:util';
-import { difference, type EntityState, isSameList, metaOf } from './entity-state';
+import { changedColumns, type EntityState, isSameList, entityMetadata } from './entity-state';
 import type { Entity, EntityManager } from './members';
 
 /** A check of whether an entity, or a value in it, has changed since the check was created. */
@@ -13,7 +13,7 @@ export type HasChanged = () => boolean;
 export function unseenChanges(em: EntityManager, entity: Entity, state: EntityState): HasChanged {
   const checks: HasChanged[] = [];
   let isOpaque = false;
-  for (const { name, kind, embedded, persist } of metaOf(entity).props) {
+  for (const { name, kind, embedded, persist } of entityMetadata(entity).props) {
     if (embedded || persist === false) continue;
     const value = entity[name];
     const collection = state.collections[name];
@@ -28,7 +28,7 @@ export function unseenChanges(em: EntityManager, entity: Entity, state: EntitySt
   }
   if (isOpaque) {
     const columns = (): EntityState['columns'] => em.getComparator().prepareEntity(entity);
-    checks.push(() => Object.keys(difference(em, entity, state.columns, columns())).length > 0);
+    checks.push(() => Object.keys(changedColumns(em, entity, state.columns, columns())).length > 0);
   }
   return () => checks.some((hasChanged) => hasChanged());
 }
@@ -44,6 +44,8 @@ function addChecks(value: any, checks: HasChanged[], seen = new Set<object>()): 
   }
   if (!Array.isArray(value) && value.constructor?.name !== 'Object') return false;
   const entries = Object.entries(value);
-  checks.push(() => Object.keys(value).length !== entries.length || entries.some(([key, each]) => value[key] !== each));
-  return entries.every(([, each]) => addChecks(each, checks, seen));
+  checks.push(
+    () => Object.keys(value).length !== entries.length || entries.some(([key, element]) => value[key] !== element),
+  );
+  return entries.every(([, element]) => addChecks(element, checks, seen));
 }

@@ -4,13 +4,13 @@ import { inOwnContext } from '../../process/own-context';
 import type { InContext, PackageModule, TransactionPackage } from '../../transaction/transaction-package';
 import type { TransactionHandle } from '../adapter';
 import type { TransactionOptions } from '../../transaction/application-transactions';
-import { type CallerTransactions, otherDatabase } from '../../transaction/caller-transaction';
+import { type CallerTransactions, otherDatabaseMessage } from '../../transaction/caller-transaction';
 import { afterCommit, refuseControl } from '../../transaction/late-work';
 import { askAdapters, openTransaction } from '../registry';
 import { dataSourceOf, queryRunnerOf } from '../typeorm/adapter';
 import { withPgQuery } from './pg-query';
 import { Scope } from '../../transaction/scope';
-import { noteHandOut } from './typeorm-operations';
+import { recordHandOut } from './typeorm-operations';
 import { replaceMethod } from '../watch';
 
 /** The part of `TransactionHost` from `@nestjs-cls/transactional` that is used here. */
@@ -45,8 +45,8 @@ export class NestjsCls implements TransactionPackage {
   current(): TransactionHandle | undefined {
     return this.hosts
       .filter((host) => host.isTransactionActive())
-      .map(storedIn)
-      .find((tx) => this.isOurs(tx));
+      .map(storedTransaction)
+      .find((tx) => this.isOnOwnDataSource(tx));
   }
 
   /** Opens a transaction through a `TransactionHost`. Returns undefined with a `DataSource`, or without hosts. */
@@ -62,7 +62,7 @@ export class NestjsCls implements TransactionPackage {
   share({ tx, kept }: Scope): InContext | undefined {
     const hosts = this.module.joins ? this.hosts.filter((host) => usesClientOf(host, tx)) : [];
     if (hosts.length === 0) return undefined;
-    return (work) => hosts.reduce((inner, host) => () => lend(host, tx, kept, inner), work)();
+    return (work) => hosts.reduce((inner, host) => () => lendTransaction(host, tx, kept, inner), work)();
   }
 
   /** Runs `work` without the transaction of any `TransactionHost`. */
@@ -72,7 +72,7 @@ export class NestjsCls implements TransactionPackage {
 
   /** Runs `work` without the ended transaction `tx`, which a copy of a host's store may still have. */
   leaveEnded<T>(tx: TransactionHandle, work: () => T): T {
-    const hosts = this.hosts.filter((host) => storedIn(host) === tx);
+    const hosts = this.hosts.filter((host) => storedTransaction(host) === tx);
     return leaveHosts(hosts, work);
   }
 
@@ -85,14 +85,14 @@ export class NestjsCls implements TransactionPackage {
   }
 
   /** Whether `tx` may belong to the module's database. An application may have several TypeORM data sources. */
-  private isOurs(tx: TransactionHandle): boolean {
+  private isOnOwnDataSource(tx: TransactionHandle): boolean {
     const runner = queryRunnerOf(tx);
     return !runner || dataSourceOf(runner) === this.module.queue.dataSource;
   }
 
   /** Finds the `TransactionHost` that can open the module's transactions. The result is cached, but a failure isn't. */
   private openingHost(): Promise<TransactionHost | undefined> {
-    this.opener ??= inOwnContext(() => hostAtHome(this.hosts, this.transactions)).catch((error: unknown) => {
+    this.opener ??= inOwnContext(() => findHostOnOwnDatabase(this.hosts, this.transactions)).catch((error: unknown) => {
       this.opener = undefined;
       throw error;
     });
@@ -120,41 +120,41 @@ const findHosts = (discovery: DiscoveryService): TransactionHost[] => [
 ];
 
 /** Returns the objects that identify a root client, and that its transactions share with it. */
-const marksOf = (client: unknown): readonly unknown[] =>
-  askAdapters(client, (adapter, given) => adapter.marksOf?.(given)) ?? [];
+const clientMarks = (client: unknown): readonly unknown[] =>
+  askAdapters(client, (adapter, candidate) => adapter.identityMarks?.(candidate)) ?? [];
 
 /**
  * Returns the options with which a host of this client opens a transaction, or undefined if the module doesn't open its
  * transactions with such a host.
  */
-const optionsFor = (client: unknown, timeout = dayMs): object | undefined =>
-  askAdapters(client, (adapter, given) => adapter.hostOptions?.(given, timeout));
+const hostOptionsFor = (client: unknown, timeout = dayMs): object | undefined =>
+  askAdapters(client, (adapter, candidate) => adapter.hostOptions?.(candidate, timeout));
 
 /** Returns what the host's `tx` would be without {@link divertLateWork}. */
-const storedIn = (host: TransactionHost): TransactionHandle =>
+const storedTransaction = (host: TransactionHost): TransactionHandle =>
   Reflect.get(Object.getPrototypeOf(host), 'tx', host) as TransactionHandle;
 
 /** Whether the host's repositories can work with `tx`. */
 function usesClientOf(host: TransactionHost, tx: TransactionHandle): boolean {
-  const hostMarks = marksOf(storedIn(host));
-  const txMarks = marksOf(tx);
+  const hostMarks = clientMarks(storedTransaction(host));
+  const txMarks = clientMarks(tx);
   return hostMarks[0] !== undefined && hostMarks.every((mark, index) => mark === txMarks[index]);
 }
 
 /** The stores whose transaction was removed by its commit, and not because the application has left it. */
-const committedIn = new WeakMap<object, TransactionHandle>();
+const committedByStore = new WeakMap<object, TransactionHandle>();
 
 /**
  * Runs `work` with `tx` as the host's transaction. After a rollback it stays there, so that work that goes on fails
  * instead of writing through the pool.
  */
-function lend<T>(host: TransactionHost, tx: TransactionHandle, kept: Promise<boolean>, work: () => T): T {
+function lendTransaction<T>(host: TransactionHost, tx: TransactionHandle, kept: Promise<boolean>, work: () => T): T {
   if (!Object.hasOwn(host, 'tx')) divertLateWork(host);
   return host.cls.run({ ifNested: 'inherit' }, () => {
     host.setTxInstance(tx);
     const remove = (): void => {
       host.setTxInstance(undefined);
-      committedIn.set(host.cls.get(), tx);
+      committedByStore.set(host.cls.get(), tx);
     };
     void kept.then((isKept) => isKept && remove());
     return work();
@@ -168,30 +168,33 @@ function lend<T>(host: TransactionHost, tx: TransactionHandle, kept: Promise<boo
 function divertLateWork(host: TransactionHost): void {
   const lender = (): Scope | undefined =>
     Scope.all().find(({ tx, isRolledBack, statements }) => {
-      if (!isRolledBack) return tx === storedIn(host);
+      if (!isRolledBack) return tx === storedTransaction(host);
       // Until its caller has committed, `tx` itself refuses the work of a nested call that was undone.
-      return statements.state === 'committed' && (tx === storedIn(host) || tx === committedIn.get(host.cls.get()));
+      return (
+        statements.state === 'committed' &&
+        (tx === storedTransaction(host) || tx === committedByStore.get(host.cls.get()))
+      );
     });
   const get = (): unknown => {
     const scope = lender();
-    if (!scope) return storedIn(host);
+    if (!scope) return storedTransaction(host);
     const { state, client } = scope.statements;
     if (state === 'open') {
-      noteHandOut(scope);
+      recordHandOut(scope);
       return scope.tx;
     }
-    const root = leaveHost(host, () => storedIn(host));
+    const root = leaveHost(host, () => storedTransaction(host));
     if (state === 'committed' && !scope.isRolledBack) return root;
     const late = { wait: () => afterCommit(scope), refuseControl };
     return client.waitingCopy?.(root, late) ?? scope.tx;
   };
   Object.defineProperty(host, 'tx', { get, configurable: true });
-  replaceMethod(host, 'withTransaction', (call, given) => {
-    const [propagation] = given;
+  replaceMethod(host, 'withTransaction', (call, args) => {
+    const [propagation] = args;
     const joinsOrOpens = typeof propagation !== 'string' || propagation === 'REQUIRED' || propagation === 'NESTED';
     const scope = joinsOrOpens ? lender() : undefined;
-    if (!scope || scope.statements.state === 'open') return call(...given);
-    return afterCommit(scope).then(() => leaveHost(host, () => call(...given)));
+    if (!scope || scope.statements.state === 'open') return call(...args);
+    return afterCommit(scope).then(() => leaveHost(host, () => call(...args)));
   });
 }
 
@@ -209,16 +212,16 @@ const leaveHosts = <T>(hosts: readonly TransactionHost[], work: () => T): T =>
   hosts.reduce((inner, host) => () => leaveHost(host, inner), work)();
 
 /** Finds the host that can open transactions on the module's database, by opening a transaction with each. */
-async function hostAtHome(
+async function findHostOnOwnDatabase(
   hosts: readonly TransactionHost[],
   transactions: CallerTransactions,
 ): Promise<TransactionHost | undefined> {
-  for (const host of hosts.filter(({ tx }) => optionsFor(tx))) {
+  for (const host of hosts.filter(({ tx }) => hostOptionsFor(tx))) {
     try {
       await openWithHost(host, (tx) => transactions.join(tx, async () => undefined), {});
       return host;
     } catch (error) {
-      if (Object(error).message !== otherDatabase) throw error;
+      if (Object(error).message !== otherDatabaseMessage) throw error;
     }
   }
   return undefined;
@@ -230,7 +233,7 @@ function openWithHost<T>(
   work: (tx: TransactionHandle) => Promise<T>,
   { isolation, timeout }: TransactionOptions,
 ): Promise<T> {
-  return host.withTransaction('REQUIRES_NEW', optionsFor(host.tx, timeout)!, async () => {
+  return host.withTransaction('REQUIRES_NEW', hostOptionsFor(host.tx, timeout)!, async () => {
     // Each client spells its option differently.
     if (isolation) await openTransaction(host.tx).query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`, []);
     return await work(withPgQuery(host.tx));

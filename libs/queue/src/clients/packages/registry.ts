@@ -5,7 +5,7 @@ import { NestjsCls } from './nestjs-cls';
 import { TypeOrmTransactional } from './typeorm-transactional';
 
 /** Creates a module's adapters for the `@Transactional()` packages, in the order in which they are asked. */
-export const packagesOf = (
+export const createTransactionPackages = (
   module: PackageModule,
   discovery: DiscoveryService,
   transactions: CallerTransactions,

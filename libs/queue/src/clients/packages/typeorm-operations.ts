@@ -4,7 +4,7 @@ import { TransactionRequiredError } from '../../errors';
 import { asyncValue, withAsyncValue } from '../../process/async-values';
 import { propertyOf } from '../../process/thrown';
 import { afterCommit, refuseControl } from '../../transaction/late-work';
-import { committing } from '../../transaction/refusals';
+import { committingError } from '../../transaction/refusals';
 import type { Scope } from '../../transaction/scope';
 import { replaceMethod } from '../watch';
 
@@ -13,7 +13,7 @@ import { replaceMethod } from '../watch';
 // transaction package, it finishes on another connection.
 
 /** The methods of TypeORM's `EntityManager` that can finish on another connection if the commit overtakes them. */
-const operations = [
+const resumableMethods = [
   'save',
   'remove',
   'softRemove',
@@ -33,7 +33,7 @@ const operations = [
  */
 let handedOut: Scope | undefined;
 /** The entity managers whose methods are already wrapped. */
-const followed = new WeakSet<object>();
+const wrappedManagers = new WeakSet<object>();
 
 /** Forgets that a package has just returned a scope's manager, so that the next call isn't taken for the package's. */
 export function forgetHandOut(): void {
@@ -41,20 +41,20 @@ export function forgetHandOut(): void {
 }
 
 /** Records that a package has just returned this scope's manager. The next call on it counts as the package's. */
-export function noteHandOut(scope: Scope): void {
+export function recordHandOut(scope: Scope): void {
   if (scope.statements.client.client !== 'typeorm') return;
-  if (!followed.has(scope.tx)) follow(queryRunnerOf(scope.tx) as QueryRunner);
-  followed.add(scope.tx);
+  if (!wrappedManagers.has(scope.tx)) wrapRunner(queryRunnerOf(scope.tx) as QueryRunner);
+  wrappedManagers.add(scope.tx);
   if (!handedOut) void Promise.resolve().then(forgetHandOut);
   handedOut = scope;
 }
 
-/** A call such as `save` through a transaction package. If the commit overtakes it, it finishes on another connection. */
+/** A transaction package's call such as `save`, which moves to another connection if a commit overtakes it. */
 class Operation {
   /** Whether the call of the entity manager's method has not ended yet. */
   private isRunning = true;
   /** The query runner on which the operation continues after its transaction has committed. */
-  private other: QueryRunner | undefined;
+  private fallbackRunner: QueryRunner | undefined;
 
   constructor(private readonly scope: Scope) {}
 
@@ -71,34 +71,34 @@ class Operation {
     } finally {
       this.isRunning = false;
       // A subscriber may have left a transaction open.
-      if (this.other?.isTransactionActive) await this.other.query('ROLLBACK').catch(() => undefined);
-      await this.other?.release();
+      if (this.fallbackRunner?.isTransactionActive) await this.fallbackRunner.query('ROLLBACK').catch(() => undefined);
+      await this.fallbackRunner?.release();
     }
   }
 
   /** Calls a method of the other connection's runner or manager, after the commit. */
-  async forward(to: 'runner' | 'manager', name: string, given: unknown[]): Promise<unknown> {
-    if (name === 'query') refuseControl(given[0]);
+  async forward(to: 'runner' | 'manager', name: string, args: unknown[]): Promise<unknown> {
+    if (name === 'query') refuseControl(args[0]);
     await afterCommit(this.scope);
-    if (!this.isRunning) throw committing();
-    this.other ??= (this.scope.statements.client.origin as DataSource).createQueryRunner('master');
-    const target = to === 'runner' ? this.other : this.other.manager;
-    return await Reflect.apply(Reflect.get(target, name), target, given);
+    if (!this.isRunning) throw committingError();
+    this.fallbackRunner ??= (this.scope.statements.client.origin as DataSource).createQueryRunner('master');
+    const target = to === 'runner' ? this.fallbackRunner : this.fallbackRunner.manager;
+    return await Reflect.apply(Reflect.get(target, name), target, args);
   }
 }
 
 /** Wraps the methods of a query runner and its manager, so that an operation can continue after the commit. */
-function follow(runner: QueryRunner): void {
+function wrapRunner(runner: QueryRunner): void {
   const { manager } = runner;
   // All other methods that run statements begin with `createQueryBuilder`, and so use up the hand-out too.
-  for (const name of [...operations, 'transaction', 'createQueryBuilder']) {
-    replaceMethod(manager, name, (call, given) => {
-      const scope = handedOut?.tx === manager && operations.includes(name) ? handedOut : undefined;
+  for (const name of [...resumableMethods, 'transaction', 'createQueryBuilder']) {
+    replaceMethod(manager, name, (call, args) => {
+      const scope = handedOut?.tx === manager && resumableMethods.includes(name) ? handedOut : undefined;
       const overtaken = name === 'createQueryBuilder' ? undefined : Operation.overtaken(manager);
       forgetHandOut();
       try {
-        if (overtaken) return overtaken.forward('manager', name, given);
-        return scope ? new Operation(scope).run(() => call(...given)) : call(...given);
+        if (overtaken) return overtaken.forward('manager', name, args);
+        return scope ? new Operation(scope).run(() => call(...args)) : call(...args);
       } finally {
         // With typeorm-transactional, TypeORM itself asks the package for the manager.
         forgetHandOut();
@@ -106,10 +106,10 @@ function follow(runner: QueryRunner): void {
     });
   }
   for (const name of ['query', 'startTransaction', 'commitTransaction', 'rollbackTransaction']) {
-    replaceMethod(runner, name, async (call, given) => {
-      const forward = (): Promise<unknown> | undefined => Operation.overtaken(manager)?.forward('runner', name, given);
+    replaceMethod(runner, name, async (call, args) => {
+      const forward = (): Promise<unknown> | undefined => Operation.overtaken(manager)?.forward('runner', name, args);
       try {
-        return await (forward() ?? call(...given));
+        return await (forward() ?? call(...args));
       } catch (error) {
         // The transaction has closed while a subscriber delayed the statement.
         const again = propertyOf(error, 'driverError') instanceof TransactionRequiredError && forward();

@@ -10,7 +10,7 @@ import { knownConnection } from '../../database/host-connection';
 import { DeliveriesOptionsError } from '../../errors';
 import { afterCommit, refuseControl } from '../../transaction/late-work';
 import type { Scope } from '../../transaction/scope';
-import { forgetHandOut, noteHandOut } from './typeorm-operations';
+import { forgetHandOut, recordHandOut } from './typeorm-operations';
 import { replaceMethod } from '../watch';
 
 /** The part of typeorm-transactional that is used here. */
@@ -48,7 +48,7 @@ export class TypeOrmTransactional implements TransactionPackage {
     const { dataSource } = this.module.queue;
     if (!dataSource) return undefined;
     // The package always patches repositories, but the data source only by default.
-    const { manager } = this.name === undefined || isSeparate ? dataSource : repositoryOf(dataSource);
+    const { manager } = this.name === undefined || isSeparate ? dataSource : anyRepository(dataSource);
     forgetHandOut();
     return manager.queryRunner?.isTransactionActive ? manager : undefined;
   }
@@ -78,7 +78,9 @@ export class TypeOrmTransactional implements TransactionPackage {
       if (!isDefault) await client.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
       return await work(manager);
     };
-    return withOwnStore(() => load().runInTransaction(inTransaction, { connectionName, propagation: 'REQUIRES_NEW' }));
+    return withOwnStore(() =>
+      loadPackage().runInTransaction(inTransaction, { connectionName, propagation: 'REQUIRES_NEW' }),
+    );
   }
 
   /** Shares the scope's transaction if the package has opened it. The package can't borrow any other. */
@@ -114,30 +116,30 @@ export class TypeOrmTransactional implements TransactionPackage {
     const driver = storageDriver();
     if (!driver) return [];
     return [
-      replaceMethod(driver, 'get', (get, given) => {
-        const value: unknown = get(...given);
+      replaceMethod(driver, 'get', (get, args) => {
+        const value: unknown = get(...args);
         const scope = current();
         if (!scope || value !== scope.tx) return value;
         if (scope.statements.isEnding) return null;
-        if (!scope.statements.isClosed) noteHandOut(scope);
+        if (!scope.statements.isClosed) recordHandOut(scope);
         return value;
       }),
-      replaceMethod(dataSource, 'createQueryRunner', (create, given) => {
-        const runner: QueryRunner = create(...given);
+      replaceMethod(dataSource, 'createQueryRunner', (create, args) => {
+        const runner: QueryRunner = create(...args);
         const scope = current();
         return scope?.statements.isEnding ? waitingRunner(runner, () => afterCommit(scope)) : runner;
       }),
-      replaceMethod(dataSource, 'query', async (query, given) => {
-        const [text, , runner] = given;
+      replaceMethod(dataSource, 'query', async (query, args) => {
+        const [text, , runner] = args;
         if (current()?.statements.isEnding && !runner && !this.current(true)) refuseControl(text);
-        return await query(...given);
+        return await query(...args);
       }),
     ];
   }
 }
 
 /** Returns a repository of the data source. The package patches its `manager` to be the current transaction's. */
-function repositoryOf({ manager }: DataSource): { readonly manager: EntityManager } {
+function anyRepository({ manager }: DataSource): { readonly manager: EntityManager } {
   const { Repository } = loadTypeOrm();
   // Version 0.1 of the package patches only the repositories that `getRepository` returns.
   return 'manager' in Repository.prototype ? new Repository(Object, manager) : manager.getRepository(Object);
@@ -155,7 +157,7 @@ function loadTypeOrm(): typeof TypeOrm {
 }
 
 /** Loads typeorm-transactional, or throws an error that says how to install it. */
-function load(): Package {
+function loadPackage(): Package {
   try {
     return require('typeorm-transactional') as Package;
   } catch (cause) {
@@ -180,15 +182,15 @@ type Storage =
 type StorageDriver = Storage & { readonly context?: Storage };
 
 /** The package's private module `dist/common` once it is loaded, or an empty object if it can't be. */
-let common: { getTransactionalContext?(): StorageDriver | undefined } | undefined;
+let commonModule: { getTransactionalContext?(): StorageDriver | undefined } | undefined;
 
 /** Returns the storage driver of typeorm-transactional, or undefined if that is not installed or not initialized. */
 function storageDriver(): StorageDriver | undefined {
   try {
-    common ??= require('typeorm-transactional/dist/common') as typeof common;
-    return common?.getTransactionalContext?.();
+    commonModule ??= require('typeorm-transactional/dist/common') as typeof commonModule;
+    return commonModule?.getTransactionalContext?.();
   } catch {
-    common ??= {};
+    commonModule ??= {};
     return undefined;
   }
 }
@@ -244,11 +246,11 @@ function withOwnStore<T>(work: () => T, isEnding?: (manager: unknown) => boolean
 function separateStores(current: () => Scope | undefined): (() => void) | undefined {
   const driver = storageDriver();
   if (!driver || !('getStore' in (driver.context ?? driver))) return undefined;
-  return replaceMethod(driver, 'run', (run, given) => {
+  return replaceMethod(driver, 'run', (run, args) => {
     const scope = current();
-    if (!scope) return run(...given);
+    if (!scope) return run(...args);
     return withOwnStore(
-      () => run(...given),
+      () => run(...args),
       (manager) => manager === scope.tx && scope.statements.isClosed,
     );
   });

@@ -1,19 +1,19 @@
 import type { PoolClient } from 'pg';
 import type { DataSource, EntityManager, QueryRunner } from 'typeorm';
-import { type ClientAdapter, has } from '../adapter';
+import { type ClientAdapter, hasMethod } from '../adapter';
 import { queryPg, watchPg } from '../pg';
 import { delayMethod, type LateWork, type Wait } from '../waiting';
 import { replaceMethod } from '../watch';
 
 /** A TypeORM object that refers to its data source: a `QueryRunner` or an `EntityManager`. */
-interface OfDataSource {
+interface DataSourceChild {
   readonly dataSource?: object;
   /** The name of `dataSource` in version 0.3. */
   readonly connection?: object;
 }
 
 /** The part of `QueryRunner` that versions 0.3 and 1 have in common. */
-export interface AnyQueryRunner extends OfDataSource {
+export interface AnyQueryRunner extends DataSourceChild {
   readonly isTransactionActive: boolean;
   readonly isReleased: boolean;
   connect(): Promise<PoolClient>;
@@ -22,7 +22,7 @@ export interface AnyQueryRunner extends OfDataSource {
 }
 
 /** The members by which the adapter tells TypeORM's `QueryRunner`, `EntityManager` and `DataSource` apart. */
-interface Handle extends OfDataSource {
+interface Handle extends DataSourceChild {
   readonly startTransaction?: unknown;
   readonly getRepository?: unknown;
   readonly queryRunner?: unknown;
@@ -38,7 +38,7 @@ export const typeorm: ClientAdapter<Handle> = {
       'QueryRunner after await startTransaction()',
   },
   errors: { ended: { name: /AlreadyReleasedError$/, message: /already released/i } },
-  recognizes: (given) => queryRunnerOf(given) !== undefined || has(given, 'getRepository'),
+  recognizes: (candidate) => queryRunnerOf(candidate) !== undefined || hasMethod(candidate, 'getRepository'),
   open(tx) {
     const runner = queryRunnerOf(tx);
     if (!runner || hasEnded(runner)) return undefined;
@@ -64,22 +64,24 @@ export const typeorm: ClientAdapter<Handle> = {
     };
   },
   connectionBehind: queryRunnerOf,
-  probed: ['queryRunner', 'startTransaction'],
-  marksOf(given) {
-    const runner = queryRunnerOf(given);
-    return (runner ?? given.getRepository) ? [dataSourceOf(runner ?? given)] : undefined;
+  probedProperties: ['queryRunner', 'startTransaction'],
+  identityMarks(candidate) {
+    const runner = queryRunnerOf(candidate);
+    return (runner ?? candidate.getRepository) ? [dataSourceOf(runner ?? candidate)] : undefined;
   },
 };
 
 /** Returns the TypeORM `QueryRunner`, if `tx` is one or is the `EntityManager` of one. */
 export function queryRunnerOf(tx: unknown): AnyQueryRunner | undefined {
-  const given = Object(tx) as Handle;
-  const runner = (has(given, 'startTransaction') ? given : given.queryRunner) as AnyQueryRunner | undefined;
+  const candidate = Object(tx) as Handle;
+  const isRunner = hasMethod(candidate, 'startTransaction');
+  const runner = (isRunner ? candidate : candidate.queryRunner) as AnyQueryRunner | undefined;
   return typeof runner?.isTransactionActive === 'boolean' ? runner : undefined;
 }
 
 /** Returns the data source of a query runner or entity manager, in TypeORM 0.3 or 1. */
-export const dataSourceOf = (given: OfDataSource): DataSource => (given.dataSource ?? given.connection) as DataSource;
+export const dataSourceOf = (candidate: DataSourceChild): DataSource =>
+  (candidate.dataSource ?? candidate.connection) as DataSource;
 
 /** Whether a query runner's transaction has ended, or its connection has been released. */
 const hasEnded = (runner: AnyQueryRunner): boolean => !runner.isTransactionActive || runner.isReleased;
@@ -95,9 +97,9 @@ function waitingCopy(root: EntityManager, { wait, refuseControl }: LateWork): ob
   const original = dataSourceOf(root);
   const copy = Object.create(original) as DataSource;
   copy.createQueryRunner = (mode) => waitingRunner(original.createQueryRunner(mode), wait);
-  replaceMethod(copy, 'query', async (query, given) => {
-    refuseControl(given[0]);
-    return await query(...given);
+  replaceMethod(copy, 'query', async (query, args) => {
+    refuseControl(args[0]);
+    return await query(...args);
   });
   return copy.createEntityManager();
 }

@@ -8,22 +8,22 @@ import { dataSourceOf, queryRunnerOf } from './adapter';
 import { type ConnectionState, type Level, TransactionLevels } from './transaction-levels';
 
 /** The subscriber that tracks the transactions of each data source. */
-const followed = new WeakMap<DataSource, TransactionLevels>();
+const levelsByDataSource = new WeakMap<DataSource, TransactionLevels>();
 
 /**
  * Starts tracking the transactions of a DataSource. The subscriber stays after this module has closed, because other
  * modules may still record during shutdown.
  */
 export function followTransactions(dataSource: DataSource): TransactionLevels {
-  const levels = followed.get(dataSource) ?? new TransactionLevels();
-  followed.set(dataSource, levels);
+  const levels = levelsByDataSource.get(dataSource) ?? new TransactionLevels();
+  levelsByDataSource.set(dataSource, levels);
   // initialize() replaces the list of subscribers, also when it is called again after destroy().
   if (!dataSource.subscribers.includes(levels)) dataSource.subscribers.push(levels);
   return levels;
 }
 
 /** Returns a query runner's `pg` connection, and takes one from the pool if necessary. */
-const pgClientOf = (runner: QueryRunner): Promise<PoolClient> => runner.connect() as Promise<PoolClient>;
+const connectRunner = (runner: QueryRunner): Promise<PoolClient> => runner.connect() as Promise<PoolClient>;
 
 /** Opens and tracks transactions on the TypeORM `DataSource` that the module is configured with. */
 export class TypeOrmPool implements ApplicationPool {
@@ -44,11 +44,11 @@ export class TypeOrmPool implements ApplicationPool {
   ): Promise<T> {
     const runner = this.dataSource.createQueryRunner();
     try {
-      onConnection?.(await pgClientOf(runner));
+      onConnection?.(await connectRunner(runner));
       const isDefault =
         isolation === 'READ COMMITTED' &&
         this.dataSource.options.isolationLevel === undefined &&
-        (await hostConnection(await pgClientOf(runner))).isReadCommitted;
+        (await hostConnection(await connectRunner(runner))).isReadCommitted;
       await runner.startTransaction(isDefault ? undefined : isolation);
       const result = await work(runner.manager);
       await runner.commitTransaction();
@@ -66,7 +66,7 @@ export class TypeOrmPool implements ApplicationPool {
   async withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
     const runner = this.dataSource.createQueryRunner('master');
     try {
-      return await work(await pgClientOf(runner));
+      return await work(await connectRunner(runner));
     } finally {
       await runner.release();
     }
@@ -85,10 +85,10 @@ export class TypeOrmPool implements ApplicationPool {
    * would hear of the request only if the pool still has a connection.
    */
   onCheckout(listener: () => void): () => void {
-    return replaceMethod(this.dataSource, 'createQueryRunner', (create, given) => {
-      const isReplica = given[0] === 'slave' && this.dataSource.driver.isReplicated;
+    return replaceMethod(this.dataSource, 'createQueryRunner', (create, args) => {
+      const isReplica = args[0] === 'slave' && this.dataSource.driver.isReplicated;
       if (!isReplica) listener();
-      return create(...given);
+      return create(...args);
     });
   }
 
@@ -141,12 +141,12 @@ class RunnerCall implements FollowedCall {
 
   /** Whether the call's transaction or savepoint is the innermost one, and is not about to end. */
   get isCurrent(): boolean {
-    const { levels, underWay } = this.state;
-    return !this.connection.isReleased && underWay === 0 && levels.at(-1) === this.level;
+    const { levels, pendingControls } = this.state;
+    return !this.connection.isReleased && pendingControls === 0 && levels.at(-1) === this.level;
   }
 
   connect(): Promise<PoolClient> {
-    return pgClientOf(this.connection);
+    return connectRunner(this.connection);
   }
 
   /** Makes a commit of the runner wait until `running` has succeeded or failed. */

@@ -18,7 +18,7 @@ export interface ConnectionState {
   /** The transaction and its savepoints, innermost last, as PostgreSQL has confirmed them. */
   levels: Level[];
   /** The number of statements such as BEGIN, COMMIT and SAVEPOINT that PostgreSQL has not answered yet. */
-  underWay: number;
+  pendingControls: number;
   /** The running calls, with promises that resolve when they have succeeded or failed. */
   readonly calls: Map<Call, Promise<unknown>>;
   /** Runs before each COMMIT, which isn't sent if this rejects. */
@@ -44,12 +44,16 @@ export class TransactionLevels implements EntitySubscriberInterface {
   beforeQuery({ queryRunner, query }: { queryRunner: QueryRunner; query: string }): Promise<void> | undefined {
     const controls = controlsIn(query);
     if (controls.length === 0) return undefined;
-    const state: ConnectionState = this.connections.get(queryRunner) ?? { levels: [], underWay: 0, calls: new Map() };
+    const state: ConnectionState = this.connections.get(queryRunner) ?? {
+      levels: [],
+      pendingControls: 0,
+      calls: new Map(),
+    };
     this.connections.set(queryRunner, state);
     const beforeCommit = isCommit(state, controls) ? state.beforeCommit : undefined;
-    const mustWait = beforeCommit !== undefined || callsInTheWay(state, controls).length > 0;
+    const mustWait = beforeCommit !== undefined || blockingCalls(state, controls).length > 0;
     if (mustWait) return waitThenControl(state, controls, beforeCommit);
-    state.underWay += 1;
+    state.pendingControls += 1;
     return undefined;
   }
 
@@ -58,7 +62,7 @@ export class TransactionLevels implements EntitySubscriberInterface {
     const controls = controlsIn(query);
     const state = this.connections.get(queryRunner);
     if (controls.length === 0 || !state) return;
-    state.underWay = Math.max(0, state.underWay - 1);
+    state.pendingControls = Math.max(0, state.pendingControls - 1);
     if (success) {
       for (const control of controls) state.levels = levelsAfter(state.levels, control);
     } else if (controls.some(({ savepoint }) => savepoint === '')) {
@@ -77,14 +81,14 @@ async function waitThenControl(
 ): Promise<void> {
   // Other calls may begin while this one waits.
   do {
-    let blocking = callsInTheWay(state, controls);
+    let blocking = blockingCalls(state, controls);
     while (blocking.length > 0) {
       await Promise.all(blocking);
-      blocking = callsInTheWay(state, controls);
+      blocking = blockingCalls(state, controls);
     }
     await beforeCommit?.();
-  } while (callsInTheWay(state, controls).length > 0);
-  state.underWay += 1;
+  } while (blockingCalls(state, controls).length > 0);
+  state.pendingControls += 1;
 }
 
 /** Whether these control statements commit the connection's open transaction. */
@@ -92,22 +96,22 @@ const isCommit = ({ levels }: ConnectionState, controls: readonly TransactionCon
   levels.length > 0 && controls.some(({ does }) => does === 'commit');
 
 /** Returns a promise for the end of each running call that a COMMIT, RELEASE or SAVEPOINT has to wait for. */
-function callsInTheWay(
+function blockingCalls(
   { levels, calls }: ConnectionState,
   controls: readonly TransactionControl[],
 ): Promise<unknown>[] {
-  const isInTheWay = ({ level, hasBegun }: Call): boolean =>
+  const isBlocking = ({ level, hasBegun }: Call): boolean =>
     controls.some(({ does, savepoint }) => {
       if (does === 'savepoint') return hasBegun;
       if (does === 'commit') return levels.includes(level);
-      return does === 'release' && levels.indexOf(level) >= placeOf(savepoint, levels);
+      return does === 'release' && levels.indexOf(level) >= savepointIndex(savepoint, levels);
     });
-  return [...calls].flatMap(([call, ended]) => (isInTheWay(call) ? [ended] : []));
+  return [...calls].flatMap(([call, ended]) => (isBlocking(call) ? [ended] : []));
 }
 
 /** Returns the transaction and savepoints that are open after a control statement has succeeded. */
 function levelsAfter(levels: Level[], { does, savepoint }: TransactionControl): Level[] {
-  const outer = () => levels.slice(0, placeOf(savepoint, levels));
+  const outer = () => levels.slice(0, savepointIndex(savepoint, levels));
   switch (does) {
     case 'begin':
       return [{ savepoint }];
@@ -125,7 +129,7 @@ function levelsAfter(levels: Level[], { does, savepoint }: TransactionControl): 
 }
 
 /** Returns the index of the innermost savepoint with this name (PostgreSQL allows duplicates), or else the length. */
-function placeOf(savepoint: string, levels: readonly Level[]): number {
-  const place = levels.findLastIndex((level) => level.savepoint === savepoint);
-  return place < 0 ? levels.length : place;
+function savepointIndex(savepoint: string, levels: readonly Level[]): number {
+  const index = levels.findLastIndex((level) => level.savepoint === savepoint);
+  return index < 0 ? levels.length : index;
 }
