@@ -5,29 +5,35 @@ import { isLatestOnly } from '../delivery/handler-rows';
 import { replaceOlderSql } from '../order/latest-only.sql';
 
 /*
- * Each change is a list of common table expressions. It acts on `locked`, the locked rows with {@link lockedColumns}, and defines `changed`.
- * The caller chooses the rows, whether it waits for their locks, and the audit entry.
+ * Each change is a list of common table expressions. It acts on `locked`, the locked rows with {@link lockedColumns},
+ * and defines `changed`. The caller chooses the rows, whether it waits for their locks, and the audit entry.
  */
 
+/** The columns of the delivery `d` that a cancel, a retry or a "send now" needs from the rows in `locked`. */
 export const lockedColumns = 'd.id, d.channel, d.ordering_key, d.status, d.claim_token, d.lease_expires_at, d.attempts';
 
+/** The end of an UPDATE of deliveries: it limits the update to the rows in `locked`, and returns what has changed. */
 const ofLocked = `FROM locked WHERE ${byId('d', 'locked.id')}
   RETURNING d.id, d.channel, d.lane, d.ordering_key, d.ordinal, d.due_at, locked.status AS was, locked.claim_token IS NOT NULL AS in_flight`;
 
-/** Until its lease ends, the last attempt may still reach the receiver. */
+/**
+ * An SQL assignment that keeps a running lease and clears an expired one. Until its lease ends, the last attempt may
+ * still reach the receiver.
+ */
 const keepLease = 'lease_expires_at = CASE WHEN d.lease_expires_at > clock_timestamp() THEN d.lease_expires_at END';
 
 /** The `last_error` of a cancelled delivery that its receiver has skipped. */
 export const skippedError = 'skipped';
 
+/** A query for the newest delivery in `changed` of each `latestOnly` key. */
 const newestChanged = `
   SELECT DISTINCT ON (channel, ordering_key) * FROM changed WHERE ${isLatestOnly('changed')} ORDER BY channel, ordering_key, ordinal DESC`;
 
 /**
- * Cancels deliveries. An attempt in flight can't be stopped. Its token is removed, so that its outcome is dropped, and
- * an ordered delivery blocks its key until the lease ends. The attempt's row is inserted here, because its worker won't
- * do it: `cancelled`, or `crashed` if the lease had already expired. In a `latestOnly` key, it replaces the older
- * deliveries, of which one would otherwise run.
+ * Common table expressions that cancel the deliveries in `locked`. An attempt in flight can't be stopped. Its token is
+ * removed, so that its outcome is dropped, and an ordered delivery blocks its key until the lease ends. The attempt's
+ * row is inserted here, because its worker won't do it: `cancelled`, or `crashed` if the lease had already expired. A
+ * cancelled delivery of a `latestOnly` key replaces the older ones, of which one would otherwise run.
  *
  * @param leases SQL for a JSON object with the lease of each channel in ms, to compute when the attempt started
  * @param error SQL for a new `last_error`, or null
@@ -47,9 +53,9 @@ export const cancelLocked = (schema: string, leases: string, error = 'NULL'): st
 ), ${replaceOlderSql(schema, newestChanged, 'ALL', 'o.id NOT IN (SELECT id FROM locked)')}`;
 
 /**
- * Cancels unclaimed deliveries that clean-up has locked behind an old failure.
+ * An UPDATE that cancels the unclaimed deliveries that clean-up has locked behind an old failure.
  *
- * @param ids a query
+ * @param ids a query for their ids
  */
 export const abandonedSql = (schema: string, ids: string): string => `
   UPDATE ${schema}.deliveries d SET status = 'cancelled', settled_at = clock_timestamp(), last_error = 'abandoned'
@@ -57,7 +63,7 @@ export const abandonedSql = (schema: string, ids: string): string => `
   RETURNING d.id`;
 
 /**
- * SQL for the reason why `d` can't be retried, or null.
+ * SQL for the reason why an operator can't retry the delivery `d`, or null if a retry is allowed.
  *
  * @param revivable SQL for the channels whose cancelled deliveries can be retried; all if they were checked before
  */
@@ -67,22 +73,23 @@ export const retryRefusal = (revivable = 'ARRAY[d.channel]'): string => `
        WHEN d.status = 'cancelled' AND d.channel <> ALL (${revivable}) THEN 'cancelled_for_good'
        WHEN d.deadline <= clock_timestamp() THEN 'past_deadline' END`;
 
+/** The options of the SQL with which an operator retries deliveries. */
 interface RetryRules {
   /**
-   * A person has named this one delivery. It is sent even before its `notBefore`, and the statement waits for locks
-   * behind it.
+   * Whether a person has named this one delivery. It is then sent even before its `notBefore`, and the statement waits
+   * for the locks of the deliveries behind it.
    */
   readonly isNamed: boolean;
-  /** SQL condition: also restart the age of the deliveries that they blocked. `behind` returns those. */
+  /** An SQL condition for whether to restart the age of the blocked deliveries too. The expression `behind` lists them. */
   readonly behind: string;
   /** SQL for the time in ms until `d` is due. */
   readonly delay?: string;
 }
 
 /**
- * Makes ended deliveries pending again, with their ids, history and deadlines. Restarts `maxAge` (`waiting_since`) and
- * the attempts that count for backoff and `maxAttempts`, and ends the holds of their lanes. None is due before the
- * lease of its last attempt ends.
+ * Common table expressions that make the ended deliveries in `locked` pending again, with their ids, history and
+ * deadlines. They restart `maxAge` (`waiting_since`) and the attempts that count for backoff and `maxAttempts`, and end
+ * the holds of their lanes. No delivery is due before the lease of its last attempt ends.
  */
 export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: RetryRules): string {
   const start = isNamed ? 'clock_timestamp()' : 'greatest(clock_timestamp(), d.waiting_since)';
@@ -107,15 +114,15 @@ export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: Re
 }
 
 /**
- * Gives waiting deliveries an extra attempt, and ends the holds of their lanes. `hurrySql` sends one as a probe
- * instead.
+ * Common table expressions for "send now": they give the waiting deliveries in `locked` an extra attempt, and end the
+ * holds of their lanes. `hurrySql` keeps the hold, and sends one delivery as a probe instead.
  */
 export const sendLocked = (schema: string): string => `changed AS (
   UPDATE ${schema}.deliveries d SET due_at = least(d.due_at, clock_timestamp()), planned_at = ${plannedAt()}
     ${ofLocked}
 ), ${freeLanes(schema)}`;
 
-/** Locks the lanes in a fixed order. */
+/** Common table expressions that end the holds of the lanes in `changed`. They lock the lanes in a fixed order. */
 const freeLanes = (schema: string): string => `lane AS MATERIALIZED (
   SELECT l.channel, l.lane FROM ${schema}.delivery_lanes l
    WHERE (l.channel, l.lane) IN (SELECT channel, lane FROM changed)
@@ -126,8 +133,9 @@ const freeLanes = (schema: string): string => `lane AS MATERIALIZED (
 )`;
 
 /**
- * Defines `locked`. Rows are locked in the order of their ids, and looked up one by one: with poor statistics, a join
- * of 500 ids compares each with the whole table, which takes 4 s.
+ * The common table expression `locked`, which locks the deliveries with these ids. Rows are locked in the order of
+ * their ids, and looked up one by one: with poor statistics, a join of 500 ids compares each with the whole table,
+ * which takes 4 s.
  *
  * @param where a condition on `d` that no index but the primary key matches
  */

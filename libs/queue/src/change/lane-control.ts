@@ -7,12 +7,12 @@ import type { WakeUps } from '../wake-up/wake-ups';
 import { cancelLocked, lockByIds } from './change.sql';
 import { hurrySql } from './send-now.sql';
 
-/** Deliveries that one transaction changes. */
+/** The maximum number of deliveries that one transaction changes. */
 const batchSize = 1_000;
-/** Timeout of a statement, in ms. */
+/** The timeout of each statement that reads or changes a lane. */
 const timeout = 10_000;
 
-/** $1 id */
+/** Moves a pending delivery that has not been attempted to the front of its lane, and returns its channel. $1 id */
 const sendFirstSql = (schema: string): string => `
 WITH chosen AS MATERIALIZED (
   SELECT d.id, d.channel, d.lane FROM ${schema}.deliveries d
@@ -20,7 +20,7 @@ WITH chosen AS MATERIALIZED (
 ), ${hurrySql(schema, 'chosen')}
 SELECT channel FROM chosen`;
 
-/** The deliveries of a lane that are being sent, or wait for a retry. $1 channel · $2 tenant · $3 lane */
+/** Selects the ids of a lane's deliveries that are being sent, or wait for a retry. $1 channel · $2 tenant · $3 lane */
 const attemptedSql = (schema: string): string =>
   pendingInLane('$3')
     .map(
@@ -42,7 +42,7 @@ UPDATE ${schema}.deliveries d
   FROM locked
  WHERE ${byId('d', 'locked.id')}`;
 
-/** $1 channel · $2 tenant · $3 lane */
+/** Selects the ids of a lane's pending and failed deliveries that have subject keys. $1 channel · $2 tenant · $3 lane */
 const inOrderSql = (schema: string): string => `
 SELECT d.id FROM ${schema}.deliveries d
  WHERE d.channel = $1 AND ${inSubjectKeys('d', '$3')} AND d.status IN ('pending', 'failed') AND d.tenant = $2
@@ -57,7 +57,7 @@ UPDATE ${schema}.deliveries d
   FROM locked
  WHERE ${byId('d', 'locked.id')}`;
 
-/** The pending deliveries of a lane, as far as the limit. $1 channel · $2 tenant · $3 lane · $4 limit for each index */
+/** Selects a lane's unclaimed pending deliveries. $1 channel · $2 tenant · $3 lane · $4 limit for each index */
 const pendingSql = (schema: string): string =>
   pendingInLane('$3')
     .map(
@@ -80,8 +80,8 @@ UPDATE ${schema}.delivery_lanes
  WHERE channel = $1 AND lane = $2 AND held_until > clock_timestamp() AND reason <> 'postponed'`;
 
 /**
- * For libraries that know more about a receiver than its answers tell. Of ordering keys, it only covers those of
- * `subject-keys.ts`.
+ * Changes the deliveries and the hold of one lane, for libraries that know more about a receiver than its responses
+ * show. It covers ordered deliveries only if their keys are those of `subject-keys.ts`.
  */
 export class LaneControl {
   constructor(
@@ -103,12 +103,12 @@ export class LaneControl {
   async restart({ channel, tenant, lane }: Lane & { readonly tenant: string }): Promise<void> {
     const { schema, database } = this.tables;
     await this.changeAll(attemptedSql(schema), [channel, tenant, lane], restartSql(schema));
-    // Last, since attempts in flight can hold the lane until they have become extra ones.
+    // The hold ends last, since attempts in flight can hold the lane again until they have become extra ones.
     await database.transaction((run) => run(endHoldSql(schema), [channel, lane, null]), timeout);
     this.wakeUps.changed(channel);
   }
 
-  /** From now on, the waiting and failed deliveries of a lane are like unordered ones. */
+  /** Removes the ordering keys from a lane's waiting and failed deliveries, so that they no longer wait for each other. */
   async endOrder({ channel, tenant, lane }: Lane & { readonly tenant: string }): Promise<void> {
     const { schema } = this.tables;
     const changed = await this.changeAll(inOrderSql(schema), [channel, tenant, lane], endOrderSql(schema));
@@ -146,9 +146,9 @@ export class LaneControl {
   }
 
   /**
-   * Runs `change` for batches of the ids that `find` returns.
+   * Runs the statement `findSql`, and then `changeSql` for each batch of the ids that it has found.
    *
-   * @returns their number
+   * @returns the number of ids
    */
   private async changeAll(find: string, values: unknown[], change: string): Promise<number> {
     const { database } = this.tables;

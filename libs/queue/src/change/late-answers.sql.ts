@@ -1,4 +1,8 @@
-/** Shows operators why an attempt is still in flight. $1 id · $2 number of the attempt · $3 error */
+/**
+ * Sets `last_error` of a running delivery, to show operators why its attempt is still in flight.
+ *
+ * $1 id · $2 number of the attempt · $3 error
+ */
 export const markUnansweredSql = (schema: string): string => `
 UPDATE ${schema}.deliveries SET last_error = $3 WHERE id = $1 AND attempts = $2 AND claim_token IS NOT NULL`;
 

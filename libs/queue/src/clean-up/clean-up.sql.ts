@@ -3,16 +3,16 @@ import { unfinished } from '../delivery/row';
 import { handlerNameSql, handlerOfLatestOnlySql, isLatestOnly } from '../delivery/handler-rows';
 import { inBacklog } from '../delivery/states.sql';
 
-/** SQL for a `HandlerChoice`. */
+/** An SQL condition, starting with AND, that limits the deliveries `d` to the named handlers, or to all others. */
 const chosen = (names: string, isAmong: string): string =>
   ` AND (${handlerNameSql('d.destination')} = ANY (${names}::text[])) = ${isAmong}`;
 
 /**
- * SQL for the rows of a batch that deletes oldest first: those that are `ageMs` old, from the cursor on. Deleted rows
- * stay in the index until the next vacuum, and without the cursor each batch would walk past all of them. The cursor's
- * own time is included, because more rows may have it.
+ * SQL condition for the rows of a batch that deletes oldest first: those that are `ageMs` old, from the cursor on.
+ * Deleted rows stay in the index until the next vacuum, and without the cursor each batch would read past all of them.
+ * The cursor's own time is included, because more rows may have it.
  *
- * The subqueries hide both times from the planner. It would otherwise walk past the deleted rows too, to find the
+ * The subqueries hide both times from the planner, which would otherwise read past the deleted rows too, to find the
  * oldest time. It then expects few rows, so hide the `LIMIT` as well, or it may read and sort all expired rows for each
  * batch.
  *
@@ -22,8 +22,8 @@ const expiredFrom = (time: string, ageMs: string, cursor: string): string =>
   `${time} >= (SELECT coalesce(${cursor}::timestamptz, '-infinity')) AND ${time} <= (SELECT now() - ${ageMs}::float8 * interval '1 ms')`;
 
 /*
- * The statements that abandon keys, in the order in which they run in one READ COMMITTED transaction. Each statement sees
- * everything that was committed before it started. See README.md for the proof.
+ * The statements that abandon keys, in the order in which they run in one READ COMMITTED transaction. Each statement
+ * sees everything that was committed before it started. See README.md for the proof.
  */
 
 /**
@@ -46,7 +46,7 @@ SELECT d.id, d.ordering_key, d.ordinal, (extract(epoch FROM d.settled_at) * 1000
    FOR UPDATE SKIP LOCKED`;
 
 /**
- * Locks the keys' rows, as `record` does. Keys that an open transaction has recorded under are skipped.
+ * Locks the rows of ordering keys, as `record` does. It skips keys under which an open transaction has recorded.
  *
  * $1 channel · $2 keys
  */
@@ -57,8 +57,8 @@ SELECT o.ordering_key
    FOR UPDATE SKIP LOCKED`;
 
 /**
- * Counts the deliveries behind each failure. Stops at the key with which the total reaches $5. In a `latestOnly` key,
- * none waits for it.
+ * Counts the pending deliveries behind each failure in its ordering key, and stops at the key with which the total
+ * reaches $5. The count of a `latestOnly` key is 0, because nothing waits for a failure there.
  *
  * $1 channel · $2 ids of failures, $3 their keys and $4 their ordinals · $5 rows
  */
@@ -191,13 +191,17 @@ WITH lost AS MATERIALIZED (
 )
 SELECT (SELECT count(*) FROM deleted)::integer AS count, (SELECT max(removed_at) FROM lost) AS last`;
 
-/** As `removed_at` in `delivery_removals`: a delivery of the event was purged while others were left. */
+/**
+ * The value of `delivery_removals.removed_at` that marks an event of which one delivery was purged while others were
+ * left. Clean-up empties the event after its last delivery.
+ */
 export const purgeMark = `timestamptz 'infinity'`;
 
 /**
- * Removes what may be personal from events. The rows stay, since a batch takes a missing event for a rollback.
+ * An UPDATE that removes the payload and the actor from events, since they may be personal. The rows stay, because a
+ * batch takes a missing event for a rollback.
  *
- * @param ids a query
+ * @param ids a query for the ids of the events
  */
 export const emptyEventsSql = (schema: string, ids: string): string => `
   UPDATE ${schema}.events SET payload = '{}', actor = NULL WHERE id = ANY (ARRAY (${ids}))`;
@@ -234,16 +238,17 @@ WITH past AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count, max(occurred_at) AS last FROM deleted`;
 
-/** Deletes events that never caused a delivery. */
+/** Deletes a batch of old events that never caused a delivery. The parameters are those of {@link deleteEvents}. */
 export const deleteIdleEventsSql = (schema: string): string =>
   deleteEvents(schema, `e.delivery_ids = '{}' AND NOT e.audit`);
 
+/** Deletes a batch of old audit events. The parameters are those of {@link deleteEvents}. */
 export const deleteAuditEventsSql = (schema: string): string => deleteEvents(schema, 'e.audit');
 
 /*
- * Rows of unused ordering keys are locked and deleted in two statements of one READ COMMITTED transaction, so that the DELETE
- * sees everything committed before the lock. A single statement would miss a recorder that commits between its snapshot and the
- * lock.
+ * Rows of unused ordering keys are locked and deleted in two statements of one READ COMMITTED transaction, so that the
+ * DELETE sees everything committed before the lock. A single statement would miss a recorder that commits between its
+ * snapshot and the lock.
  */
 
 /**
@@ -274,9 +279,9 @@ SELECT o.ordering_key
    FOR UPDATE SKIP LOCKED`;
 
 /**
- * Deletes locked rows whose keys have no unfinished deliveries. Ended deliveries may remain: an ordered delivery that
- * succeeded or was cancelled is never sent again, and later deliveries of the key get higher ordinals. A `latestOnly`
- * key stays while its handler has an older event to prepare, which may belong to the key.
+ * Deletes the locked rows of ordering keys that have no unfinished deliveries. Ended deliveries may remain: an ordered
+ * delivery that succeeded or was cancelled is never sent again, and later deliveries of the key get higher ordinals. A
+ * `latestOnly` key stays while its handler has an older event to prepare, which may belong to the key.
  *
  * $1 channel · $2 keys
  */
@@ -295,9 +300,10 @@ WITH deleted AS (
 SELECT count(*)::integer AS count FROM deleted`;
 
 /**
- * Deletes what operators no longer see: counts of lanes after 2 days, of channels after 7 days, outages after 30 days,
- * receivers that have been idle for 30 days, and ended streaks of failures. $1 maximum number of counts and of streaks
- * · $2 ms for which operations are kept
+ * Deletes the history that operators no longer see: counts of lanes after 2 days, of channels after 7 days, outages
+ * after 30 days, receivers that have been idle for 30 days, old operations, and ended streaks of failures.
+ *
+ * $1 maximum number of counts and of streaks · $2 ms for which operations are kept
  */
 export const deleteHistorySql = (schema: string): string => `
 WITH counts AS (

@@ -4,6 +4,7 @@ import { ProcessReports } from '../applications/process-reports';
 import { ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers } from '../channel/known-handlers';
 import { codeOf, isOutage } from '../database/connection-errors';
+import { onlyRow } from '../database/only-row';
 import { WorkerDatabase, type WorkerStatement } from '../database/worker-database';
 import { handlerChannels, incomingOf } from '../delivery/handler-rows';
 import { DeliveriesLogger } from '../process/deliveries-logger';
@@ -36,15 +37,15 @@ import { type AbandonCursor, KeyAbandoner } from './key-abandoner';
 
 /** Maximum number of rows that one transaction deletes, which takes about 50 ms. */
 const batchSize = 1_000;
-/** Pause between two transactions, in ms, so that workers and replication can keep up. */
+/** The pause between two clean-up transactions, so that workers and replication can keep up. */
 const batchPause = 50;
-/** In ms. Long enough to abandon a key with a million deliveries in one statement. */
+/** The timeout of each clean-up statement. It is long enough to abandon a key with a million deliveries. */
 const statementDeadline = 300_000;
-/** Maximum delay of the first pass after the start, in ms. */
+/** The longest delay between the start of the process and its first clean-up pass. */
 const firstPassWithin = 30_000;
 
 /**
- * One batch of clean-up work. @returns whether there may be more
+ * Runs one batch of clean-up work in the transaction of `run`, and returns whether there may be more to do.
  *
  * @internal
  */
@@ -57,15 +58,22 @@ export type CleanUpBatch = (run: WorkerStatement) => Promise<boolean>;
 @Injectable()
 export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicationShutdown {
   private readonly logger = new DeliveriesLogger();
+  /** Runs a clean-up pass at each interval, and never two at once. */
   private readonly loop = new Loop((signal?: AbortSignal) => this.pass(signal), this.report.bind(this));
+  /** Aborts the running batch when the grace period of a shutdown is over. */
   private readonly cutOff = new AbortController();
+  /** The statement that tries to take the advisory lock, which lets only one process clean up at a time. */
   private readonly lock: string;
   private readonly abandoner: KeyAbandoner;
   private readonly eventRetention: EventRetention;
   private readonly idleKeys: IdleKeys;
+  /** The clean-up work that other libraries have added for their own tables. */
   private readonly others: CleanUpBatch[] = [];
+  /** What all passes since the start of this process have deleted. */
   private readonly sum = emptyTally();
+  /** When the last complete pass ended, in ms since 1970. */
   private completeAt: number | undefined;
+  /** When the last pass without an error ended, by `performance.now()`. It starts as the time of construction. */
   private ranAt = performance.now();
 
   constructor(
@@ -82,10 +90,12 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     this.idleKeys = new IdleKeys(schema, batchSize);
   }
 
+  /** Schedules the clean-up passes once the queue has started. */
   onApplicationBootstrap(): void {
     this.queue.start.afterwards(() => this.start());
   }
 
+  /** Starts the periodic passes, unless `cleanUpInterval` turns them off. */
   private start(): void {
     const { cleanUpInterval } = this.queue.options;
     if (cleanUpInterval === undefined) return;
@@ -121,16 +131,20 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     this.others.push(batch);
   }
 
-  /** Totals of all passes since this process started. */
+  /** What all clean-up passes since the start of this process have deleted. */
   get totals(): Omit<CleanUpReport, 'complete'> {
     return this.sum;
   }
 
-  /** `completeAt`: end of the last complete pass, in ms since 1970. `idleFor`: ms since the last pass without an error. */
+  /**
+   * When clean-up last ran. `completeAt` is the end of the last complete pass, in ms since 1970. `idleFor` is the time
+   * since the last pass without an error, in ms.
+   */
   get lastRun(): { readonly completeAt: number | undefined; readonly idleFor: number } {
     return { completeAt: this.completeAt, idleFor: performance.now() - this.ranAt };
   }
 
+  /** Runs one clean-up pass, adds its counts to the totals, and logs what it has deleted. */
   private async pass(signal: AbortSignal | undefined): Promise<CleanUpReport> {
     const tally = emptyTally();
     const complete = await this.doAll(tally, signal).finally(() => addTo(this.sum, tally));
@@ -141,7 +155,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     return { ...tally, complete };
   }
 
-  /** @returns false if the pass ended early */
+  /** Runs each kind of clean-up work until nothing is left of it. Returns false if the pass ended early. */
   private async doAll(tally: CleanUpTally, signal: AbortSignal | undefined): Promise<boolean> {
     if (this.loop.isStopped) return false;
     const steps = cleanUpSteps(await this.keptChannels()).map((step) => this.batchOf(step, tally));
@@ -153,18 +167,25 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     return !this.idleKeys.isDue || this.batchAfterBatch((run) => this.idleKeys.checkNextPage(run, tally), signal);
   }
 
-  /** The channels of handlers are shared with other applications, which have their own retention. */
+  /**
+   * Returns the channels to clean up, with their retention. It reads the stored handlers, because the channels of
+   * handlers are shared with other applications, which have their own retention.
+   */
   private async keptChannels(): Promise<KeptChannel[]> {
-    const [row] = await this.database.query<HandlerRetentionRow>(
+    const rows = await this.database.query<HandlerRetentionRow>(
       'deliveries_retention',
       handlerRetentionSql(this.queue.schema),
       [[...handlerChannels, ...handlerChannels.map(incomingOf)]],
       { mayRepeat: true },
     );
-    return channelsToClean(this.channels.all(), row!, this.handlers, this.reports.application.name);
+    return channelsToClean(this.channels.all(), onlyRow(rows), this.handlers, this.reports.application.name);
   }
 
-  /** @returns false if another process is cleaning up or this one is shutting down */
+  /**
+   * Repeats a batch, with pauses, until it has nothing more to delete.
+   *
+   * @returns false if it stopped early: another process is cleaning up, this one is shutting down, or `signal` aborted
+   */
   private async batchAfterBatch(batch: CleanUpBatch, signal: AbortSignal | undefined): Promise<boolean> {
     for (;;) {
       if (this.loop.isStopped || signal?.aborted) return false;
@@ -175,25 +196,27 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     }
   }
 
-  /** Runs a batch under an advisory lock. Returns `undefined` if another process holds the lock. */
+  /** Runs a batch in a transaction under the advisory lock. Returns undefined if another process has the lock. */
   private alone(batch: CleanUpBatch): Promise<boolean | undefined> {
     return this.database.transaction(
       async (run) => {
-        const [lock] = await run<{ alone: boolean }>(this.lock);
-        return lock!.alone ? batch(run) : undefined;
+        const lock = onlyRow(await run<{ alone: boolean }>(this.lock));
+        return lock.alone ? batch(run) : undefined;
       },
       { deadline: statementDeadline, signal: this.cutOff.signal },
     );
   }
 
+  /** Returns the batch that carries out a step, by deleting deliveries or abandoning keys, and counts them in `tally`. */
   private batchOf(step: CleanUpStep, tally: CleanUpTally): CleanUpBatch {
     const { channel, after, handlers } = step;
     if (step.do === 'delete') {
       const text = deleteEndedSql(this.queue.schema, handlers !== undefined);
       return oldestFirst(async (run, cursor) => {
-        const [row] = await run<Deleted>(text, [channel, step.ending, after, batchSize, cursor, ...(handlers ?? [])]);
-        tally.deleted[step.ending] += row!.count;
-        return lastOfFullBatch(row!);
+        const values = [channel, step.ending, after, batchSize, cursor, ...(handlers ?? [])];
+        const deleted = onlyRow(await run<Deleted>(text, values));
+        tally.deleted[step.ending] += deleted.count;
+        return lastOfFullBatch(deleted);
       });
     }
     let from: AbandonCursor | undefined;
@@ -206,46 +229,53 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     };
   }
 
+  /** Returns the batches that empty purged events and delete old ones, in the order in which they must run. */
   private eventBatches(tally: CleanUpTally): CleanUpBatch[] {
     const { schema } = this.queue;
     let eventRetention = Infinity;
     return [
       async (run) => {
-        const [row] = await run<Count>(emptyPurgedEventsSql(schema), [batchSize]);
-        return row!.count === batchSize;
+        const emptied = onlyRow(await run<Count>(emptyPurgedEventsSql(schema), [batchSize]));
+        return emptied.count === batchSize;
       },
       oldestFirst(async (run, cursor) => {
         eventRetention = await this.eventRetention.read(run);
         if (eventRetention === Infinity) return null;
-        const [row] = await run<Deleted>(deleteUnreferencedEventsSql(schema), [eventRetention, batchSize, cursor]);
-        tally.events += row!.count;
+        const values = [eventRetention, batchSize, cursor];
+        const deleted = onlyRow(await run<Deleted>(deleteUnreferencedEventsSql(schema), values));
+        tally.events += deleted.count;
         // Some of the checked events stay, so the count doesn't show whether the batch was full.
-        return row!.last;
+        return deleted.last;
       }),
       oldestFirst(async (run, cursor) => {
         if (eventRetention === Infinity) return null;
-        const [row] = await run<Deleted>(deleteIdleEventsSql(schema), [eventRetention, batchSize, cursor]);
-        tally.events += row!.count;
-        return lastOfFullBatch(row!);
+        const values = [eventRetention, batchSize, cursor];
+        const deleted = onlyRow(await run<Deleted>(deleteIdleEventsSql(schema), values));
+        tally.events += deleted.count;
+        return lastOfFullBatch(deleted);
       }),
       oldestFirst(async (run, cursor) => {
-        const [row] = await run<Deleted>(deleteAuditEventsSql(schema), [auditRetention, batchSize, cursor]);
-        tally.auditEvents += row!.count;
-        return lastOfFullBatch(row!);
+        const values = [auditRetention, batchSize, cursor];
+        const deleted = onlyRow(await run<Deleted>(deleteAuditEventsSql(schema), values));
+        tally.auditEvents += deleted.count;
+        return lastOfFullBatch(deleted);
       }),
     ];
   }
 
+  /** Deletes a batch of old counts, outages, receivers, operations and streaks of failures. */
   private readonly deleteHistory: CleanUpBatch = async (run) => {
-    const [row] = await run<Count>(deleteHistorySql(this.queue.schema), [batchSize, auditRetention]);
-    return row!.count === batchSize;
+    const deleted = onlyRow(await run<Count>(deleteHistorySql(this.queue.schema), [batchSize, auditRetention]));
+    return deleted.count === batchSize;
   };
 
+  /** Inserts the missing rows of lanes that have parked deliveries, so that workers find those again. */
   private readonly restoreLanes: CleanUpBatch = async (run) => {
     await run(restoreLanesSql(this.queue.schema));
     return false;
   };
 
+  /** Logs a failed pass, unless an outage has caused it. */
   private report(error: unknown): void {
     // The connection pool already logs outages.
     if (isOutage(error)) return;
@@ -253,20 +283,23 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   }
 }
 
+/** The result of a clean-up statement: the number of rows that it has changed. */
 interface Count {
   readonly count: number;
 }
 
+/** The result of a statement that deletes the oldest rows first. */
 interface Deleted extends Count {
   /** The latest time among the rows of the batch, or null if it had none. */
   readonly last: Date | null;
 }
 
+/** Returns the cursor for the next batch, or null if this batch was not full and so nothing is left. */
 const lastOfFullBatch = ({ count, last }: Deleted): Date | null => (count === batchSize ? last : null);
 
 /**
- * Lets each batch continue at the time where the previous one ended. Create it anew for each pass, because a late
- * commit can add an older row.
+ * Builds a batch that deletes the oldest rows first, and continues at the time where its previous run ended. Create it
+ * anew for each pass, because a late commit can add an older row.
  *
  * @param deleteFrom returns the cursor for the next batch, or null if nothing is left
  */

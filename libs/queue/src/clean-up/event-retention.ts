@@ -2,14 +2,18 @@ import type { WorkerStatement } from '../database/worker-database';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Queue } from '../queue';
 
-/** All applications on a schema share its events, so the longest `retention.events` holds for all. */
+/**
+ * Finds out how long events are kept. All applications on a schema share its events, so the longest `retention.events`
+ * applies to all.
+ */
 export class EventRetention {
   private readonly logger = new DeliveriesLogger();
+  /** The last logged message about another application's longer retention, so that it isn't repeated. */
   private lastLogged: string | undefined;
 
   constructor(private readonly queue: Queue) {}
 
-  /** @returns ms; infinite if events are never deleted */
+  /** Reads the longest `retention.events` of all applications, in ms. It is infinite if events are never deleted. */
   async read(run: WorkerStatement): Promise<number> {
     const { schema, options } = this.queue;
     const [longer] = await run<{ application: string; ms: string }>(
@@ -18,7 +22,10 @@ export class EventRetention {
     );
     if (!longer) return options.eventRetention;
     const text = `Clean-up keeps events longer than retention.events of this process says, because a process of ${JSON.stringify(longer.application)} has a longer setting.`;
-    if (text !== this.lastLogged) this.logger.log((this.lastLogged = text));
+    if (text !== this.lastLogged) {
+      this.lastLogged = text;
+      this.logger.log(text);
+    }
     return Number(longer.ms);
   }
 }

@@ -2,30 +2,35 @@ import type { KnownHandlers, StoredHandler } from '../channel/known-handlers';
 import { handlerChannels, incomingOf } from '../delivery/handler-rows';
 import { endings, type KeptChannel, manual, type Retention } from './retention';
 
-/** The stored handlers, and which of the channels $1 have deliveries that ended there. */
+/** Reads the stored handlers of all applications, and which of the channels $1 have ended deliveries. */
 export const handlerRetentionSql = (schema: string): string => `
 SELECT ${schema}.stored_handlers() AS stored,
        (SELECT coalesce(json_agg(c.name), '[]') FROM unnest($1::text[]) c (name)
          WHERE EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = c.name AND d.status <> 'pending' OFFSET 0)) AS ended`;
 
+/** The result of {@link handlerRetentionSql}: all stored handlers, and the channels that have ended deliveries. */
 export interface HandlerRetentionRow {
   readonly stored: readonly StoredHandler[];
   readonly ended: readonly string[];
 }
 
-/** Handlers of 1.0.0 and earlier have no stored retention, so a process without their channel keeps their deliveries. */
+/**
+ * A retention that deletes nothing, for deliveries whose retention this process can't know. Handlers of 1.0.0 and
+ * earlier have stored none, so a process without their channel keeps their deliveries.
+ */
 const unknownRetention: Retention = { succeeded: manual, failed: manual, cancelled: manual };
 
 /**
- * A handler whose application doesn't clean up may only be restarting, so it keeps its deliveries until an operator
- * retires it.
+ * Whether a process without a handler's channel may delete its deliveries. An application that doesn't clean up may
+ * only be restarting, so its handlers keep their deliveries until an operator retires them.
  */
 const othersMayClean = ({ settings, isRun, subscribed }: StoredHandler): boolean =>
   settings.cleansUp === true || (settings.isRetired === true && !isRun && !subscribed);
 
 /**
- * The channels of this process, and those of handlers that it lacks but has to clean up, because a handler that no
- * process runs may be retired. In those, only the deliveries that {@link othersMayClean} are deleted.
+ * Lists the channels that this process cleans up, with their retention: its own, and the channels of handlers that it
+ * lacks, because a handler that no process runs may be retired. In those, it only deletes the deliveries of handlers
+ * for which {@link othersMayClean} is true.
  */
 export function channelsToClean(
   own: readonly KeptChannel[],
@@ -33,25 +38,30 @@ export function channelsToClean(
   known: KnownHandlers,
   ownApplication: string,
 ): KeptChannel[] {
-  const isOwn = (name: string): boolean => own.some((each) => each.name === name);
-  const foreign = handlerChannels
-    .filter((name) => !isOwn(name) && stored.some((each) => each.channel === name && !each.isRun))
+  const isOwn = (name: string): boolean => own.some((channel) => channel.name === name);
+  const hasHandlerNotRun = (name: string): boolean =>
+    stored.some((handler) => handler.channel === name && !handler.isRun);
+  const foreignChannels = handlerChannels
+    .filter((name) => !isOwn(name) && hasHandlerNotRun(name))
     .map((name) => ({ name, retention: unknownRetention }));
-  return [...own, ...foreign].flatMap(({ name, retention }) => {
+
+  return [...own, ...foreignChannels].flatMap(({ name, retention }) => {
+    const isOwnChannel = isOwn(name);
     const ofHandlers = retentionOfHandlers({ name, retention }, stored, known, ownApplication);
-    for (const each of stored) {
-      if (!isOwn(name) && each.channel === name && !othersMayClean(each)) ofHandlers.set(each.name, unknownRetention);
+    for (const handler of stored) {
+      const mustKeep = !isOwnChannel && handler.channel === name && !othersMayClean(handler);
+      if (mustKeep) ofHandlers.set(handler.name, unknownRetention);
     }
     return [name, incomingOf(name)]
-      .filter((each) => ended.includes(each) || (each === name && isOwn(name)))
-      .map((each) => ({ name: each, retention, ofHandlers }));
+      .filter((channel) => ended.includes(channel) || (channel === name && isOwnChannel))
+      .map((channel) => ({ name: channel, retention, ofHandlers }));
   });
 }
 
 /**
- * The retention of each handler in a channel. A process follows its own options for the handlers of its application,
- * and the stored ones for those that it lacks. If it has the code of another application's handler, the longer one
- * holds.
+ * Returns the retention of the handlers in a channel that don't simply follow this process's options. A process follows
+ * its own options for the handlers of its application, and the stored ones for those that it lacks. If it has the code
+ * of another application's handler, the longer retention applies.
  */
 function retentionOfHandlers(
   own: KeptChannel,
@@ -63,15 +73,19 @@ function retentionOfHandlers(
   for (const { channel, name, application, settings } of stored) {
     const hasCode = known.has(channel, name);
     if (channel !== own.name || (hasCode && application === ownApplication)) continue;
-    kept.set(name, longer(settings.retention, kept.get(name) ?? (hasCode ? own.retention : settings.retention)));
+    const retentionSoFar = kept.get(name) ?? (hasCode ? own.retention : settings.retention);
+    kept.set(name, longer(settings.retention, retentionSoFar));
   }
   return kept;
 }
 
+/** Combines two retentions by taking the longer time for each status. */
 function longer(first: Retention, second: Retention): Retention {
   const times = endings.map((ending) => {
-    const [a, b] = [first[ending], second[ending]];
-    return [ending, a === manual || b === manual ? manual : Math.max(a, b)];
+    const firstTime = first[ending];
+    const secondTime = second[ending];
+    if (firstTime === manual || secondTime === manual) return [ending, manual];
+    return [ending, Math.max(firstTime, secondTime)];
   });
   return Object.fromEntries(times) as Retention;
 }

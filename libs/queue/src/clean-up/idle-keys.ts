@@ -1,24 +1,32 @@
+import { hourMs } from '../../../utils/src';
+import { onlyRow } from '../database/only-row';
 import type { WorkerStatement } from '../database/worker-database';
 import { deleteOrderingsSql, lockIdleOrderingsSql, pageOfOrderingsSql } from './clean-up.sql';
 import { type CleanUpTally, orderingIdleTime } from './retention';
 
-/** With the default interval of ten minutes, passes begin to skip the walk at about 30,000 keys. */
+/**
+ * How much each remaining ordering key delays the next walk through all keys. With the default interval of ten minutes,
+ * passes begin to skip the walk at about 30,000 keys.
+ */
 const pausePerKeyMs = 20;
-const maxPauseMs = 6 * 3_600_000;
+/** The longest pause between two walks through all ordering keys. */
+const maxPauseMs = 6 * hourMs;
 
+/** An ordering key, and whether it has been unused for long enough that its row may be deleted. */
 interface OrderingRow {
   readonly channel: string;
   readonly ordering_key: string;
   readonly idle: boolean;
 }
 
-/** How far a walk has come: the last key that it has read, and the number of keys that it has kept. */
+/** How far a walk through the ordering keys has come: the last key that it has read, and how many it has kept. */
 interface Progress {
   readonly channel: string;
   readonly key: string;
   readonly keptKeys: number;
 }
 
+/** The progress of a walk that has not read any key yet. */
 const start: Progress = { channel: '', key: '', keptKeys: 0 };
 
 /**
@@ -27,8 +35,9 @@ const start: Progress = { channel: '', key: '', keptKeys: 0 };
  * day.
  */
 export class IdleKeys {
-  /** After a pass that ended early, the next one continues here. */
+  /** The position of the current walk through the keys. After a pass that ended early, the next one continues here. */
   private progress = start;
+  /** When the next walk through the keys is due, by `performance.now()`. */
   private dueAt = -Infinity;
 
   constructor(
@@ -36,15 +45,17 @@ export class IdleKeys {
     private readonly pageSize: number,
   ) {}
 
+  /** Whether the pause after the last walk through the keys is over. */
   get isDue(): boolean {
     return performance.now() >= this.dueAt;
   }
 
+  /** Ends the pause, so that the current or next clean-up pass walks through the keys. */
   makeDue(): void {
     this.dueAt = -Infinity;
   }
 
-  /** @returns whether there may be more keys */
+  /** Reads the next page of ordering keys and deletes the unused ones. Returns whether there may be more keys. */
   async checkNextPage(run: WorkerStatement, tally: CleanUpTally): Promise<boolean> {
     const { channel, key } = this.progress;
     const values = [channel, key, this.pageSize, orderingIdleTime];
@@ -68,10 +79,11 @@ export class IdleKeys {
     return false;
   }
 
+  /** Deletes the rows of those keys that are still idle and have no unfinished deliveries, and returns their number. */
   private async delete(run: WorkerStatement, channel: string, keys: string[]): Promise<number> {
     const locked = await run<OrderingRow>(lockIdleOrderingsSql(this.schema), [channel, keys, orderingIdleTime]);
     const lockedKeys = locked.map((row) => row.ordering_key);
-    const [row] = await run<{ count: number }>(deleteOrderingsSql(this.schema), [channel, lockedKeys]);
-    return row!.count;
+    const rows = await run<{ count: number }>(deleteOrderingsSql(this.schema), [channel, lockedKeys]);
+    return onlyRow(rows).count;
   }
 }

@@ -1,10 +1,12 @@
 import { v7 as uuidv7 } from 'uuid';
+import { onlyRow } from '../database/only-row';
 import type { WorkerStatement } from '../database/worker-database';
 import { abandonSql, countWaitingSql, lockFailuresSql, lockOrderingsSql } from './clean-up.sql';
 import type { CleanUpStep } from './retention';
 
-/** The result of one transaction. */
+/** The result of one transaction that abandons ordering keys. */
 export interface Abandoned {
+  /** The number of abandoned keys. */
   readonly keys: number;
   /** Number of deliveries cancelled because they were behind a failure. */
   readonly cancelled: number;
@@ -12,13 +14,14 @@ export interface Abandoned {
   readonly next: AbandonCursor | undefined;
 }
 
-/** The last failure of the previous transaction. */
+/** The position from which abandoning continues: the last failed delivery that the previous transaction handled. */
 export interface AbandonCursor {
-  /** µs since 1970. */
+  /** When the delivery failed, in µs since 1970. */
   readonly failedAt: number;
   readonly id: string;
 }
 
+/** A failed delivery that blocks its ordering key and is past its retention. */
 interface Failure {
   readonly id: string;
   readonly ordering_key: string;
@@ -26,13 +29,12 @@ interface Failure {
   readonly failed_us: number;
 }
 
-/**
- * Limits per transaction, because operators and recorders of these keys wait for it. Keys are never split, so one key
- * may exceed the limit of rows.
- */
+/** The maximum number of keys that one transaction abandons, because their operators and recorders wait for it. */
 const keysAtOnce = 1_000;
+/** The number of deliveries after which a transaction takes no further key. Keys are never split, so it may exceed it. */
 const rowsAtOnce = 10_000;
 
+/** The cursor that comes before every failed delivery. */
 const start: AbandonCursor = { failedAt: 0, id: '00000000-0000-0000-0000-000000000000' };
 
 /**
@@ -42,7 +44,7 @@ const start: AbandonCursor = { failedAt: 0, id: '00000000-0000-0000-0000-0000000
 export class KeyAbandoner {
   constructor(private readonly schema: string) {}
 
-  /** Abandons keys of a channel in the transaction of `run`. */
+  /** Abandons one batch of a channel's keys in the transaction of `run`, starting after the cursor `from`. */
   async abandon(run: WorkerStatement, { channel, after, handlers }: CleanUpStep, from = start): Promise<Abandoned> {
     const found = await run<Failure>(lockFailuresSql(this.schema, handlers !== undefined), [
       channel,
@@ -58,12 +60,12 @@ export class KeyAbandoner {
     const stoppedAt = free[waiting.length];
     const seen = stoppedAt ? found.slice(0, found.indexOf(stoppedAt)) : found;
     const last = seen.at(-1);
-    const next =
-      last && (stoppedAt || found.length === keysAtOnce) ? { failedAt: last.failed_us, id: last.id } : undefined;
+    const mayHaveMore = stoppedAt !== undefined || found.length === keysAtOnce;
+    const next = last && mayHaveMore ? { failedAt: last.failed_us, id: last.id } : undefined;
     if (waiting.length === 0) return { keys: 0, cancelled: 0, next };
 
     const failures = free.slice(0, waiting.length);
-    const [done] = await run<{ keys: number; cancelled: number }>(abandonSql(this.schema), [
+    const rows = await run<{ keys: number; cancelled: number }>(abandonSql(this.schema), [
       channel,
       failures.map(({ id }) => id),
       failures.map(({ ordering_key }) => ordering_key),
@@ -71,12 +73,12 @@ export class KeyAbandoner {
       waiting,
       failures.map(() => uuidv7()),
     ]);
-    return { ...done!, next };
+    return { ...onlyRow(rows), next };
   }
 
   /**
-   * Locks the keys of the failures and returns the failures whose keys could be locked. Open transactions that recorded
-   * under a key hold its lock.
+   * Locks the ordering keys of the failures, and returns the failures whose keys could be locked. An open transaction
+   * that has recorded under a key has its lock.
    */
   private async withoutRecorder(run: WorkerStatement, channel: string, failures: Failure[]): Promise<Failure[]> {
     if (failures.length === 0) return [];

@@ -4,8 +4,8 @@ import { replaceOlderSql } from '../order/latest-only.sql';
 import { emptyEventsSql, purgeMark } from './clean-up.sql';
 
 /**
- * Common table expressions that follow `erased`, the purged deliveries. Their events may be about the person too. Each
- * is emptied with its last delivery: here, or later by clean-up.
+ * Common table expressions that empty the events of the purged deliveries in `erased`, since the events may be about
+ * the same person. Each event is emptied together with its last delivery: here, or later by clean-up.
  */
 const forgetEventsSql = (schema: string): string => `caused AS MATERIALIZED (
   SELECT e.id, (SELECT d.id FROM ${schema}.deliveries d
@@ -19,9 +19,10 @@ const forgetEventsSql = (schema: string): string => `caused AS MATERIALIZED (
 
 /**
  * Common table expressions that purge deliveries, and list them as `erased`. Like a cancel, this replaces the older
- * deliveries of a `latestOnly` key, of which one would otherwise run. `newest_erased` lists those that replace.
+ * deliveries of a `latestOnly` key, of which one would otherwise run. `newest_erased` lists the purged deliveries that
+ * replace others.
  *
- * @param ids a query
+ * @param ids a query for the ids of the deliveries
  */
 export const eraseSql = (schema: string, ids: string): string => `erased AS (
   DELETE FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (${ids}))
@@ -32,8 +33,10 @@ export const eraseSql = (schema: string, ids: string): string => `erased AS (
 ), ${replaceOlderSql(schema, 'SELECT * FROM newest_erased', 'ALL', 'o.id NOT IN (SELECT id FROM erased)')}, ${forgetEventsSql(schema)}`;
 
 /**
- * Runs before the purge of a channel of handlers. It waits for a preparation in progress, so that the purge sees its
- * deliveries, and leaves a note for later ones. $2 channel · $3 JSON that the recipient must contain
+ * The statement that runs before the purge of a channel of handlers. It waits for a preparation of incoming deliveries
+ * that is in progress, so that the purge sees them, and records the purge for later preparations.
+ *
+ * $2 channel · $3 JSON that the recipient must contain
  */
 export const notePurge = (schema: string): GuardedStatement =>
   new GuardedStatement(

@@ -1,52 +1,55 @@
+import { dayMs } from '../../../utils/src';
 import type { DeliveryStatus } from '../delivery/delivery';
 
-const day = 86_400_000;
-
-/** Retention of deliveries that clean-up never deletes. */
+/** The retention value which means that clean-up never deletes the deliveries. */
 export const manual = 'manual';
 
 /** The final statuses of a delivery. */
 export const endings = ['succeeded', 'failed', 'cancelled'] as const satisfies readonly DeliveryStatus[];
 
+/** The status of a delivery that has ended. */
 type Ending = (typeof endings)[number];
 
 /** How long ended deliveries are kept, in ms, by status. */
 export type Retention = Readonly<Record<Ending, number | typeof manual>>;
 
 /** How long audit events are kept, in ms. */
-export const auditRetention = 400 * day;
+export const auditRetention = 400 * dayMs;
 
 /**
  * How long an ordering key must be unused before its row is deleted, in ms. If the key is used again, its ordinals
  * start at the clock. They stay unique unless the clock was set back by more than this.
  */
-export const orderingIdleTime = day;
+export const orderingIdleTime = dayMs;
 
-/** The deliveries of these handlers, or those of all others. */
+/** Limits a clean-up step to the deliveries of the named handlers, or to those of all others if `isAmong` is false. */
 type HandlerChoice = readonly [names: readonly string[], isAmong: boolean];
 
-/** One step of a pass. It runs in batches. */
+/**
+ * One step of a clean-up pass, which runs in batches: deleting a channel's deliveries with one status, or abandoning
+ * its ordering keys that old failures block.
+ */
 export type CleanUpStep = { readonly handlers?: HandlerChoice } & (
   | {
       readonly do: 'delete';
       readonly channel: string;
       readonly ending: Ending;
-      /** In ms since it ended. */
+      /** How long after its end a delivery is deleted, in ms. */
       readonly after: number;
     }
   | {
       readonly do: 'abandon';
       readonly channel: string;
-      /** In ms since the first delivery of the key failed. */
+      /** How long after the failure of its first delivery a key is abandoned, in ms. */
       readonly after: number;
     }
 );
 
-/** How long the deliveries of a channel are kept. */
+/** A channel's name, and how long its ended deliveries are kept. */
 export interface KeptChannel {
   readonly name: string;
   readonly retention: Retention;
-  /** What applies to each handler instead, by its name. */
+  /** The retention that applies to individual handlers instead, by their names. */
   readonly ofHandlers?: ReadonlyMap<string, Retention>;
 }
 
@@ -68,20 +71,25 @@ export function cleanUpSteps(channels: readonly KeptChannel[]): CleanUpStep[] {
   );
 }
 
-/** One entry for each retention among the handlers of a channel. */
+/** Groups a channel's handlers by how long they keep deliveries with this status. Returns one entry per retention. */
 function periodsOf(
   { retention, ofHandlers }: KeptChannel,
   ending: Ending,
 ): { after: Retention[Ending]; handlers?: HandlerChoice }[] {
-  const usual = retention[ending];
-  const others = new Map<Retention[Ending], string[]>();
-  for (const [name, { [ending]: after }] of ofHandlers ?? []) {
-    if (after !== usual) others.set(after, [...(others.get(after) ?? []), name]);
+  const channelTime = retention[ending];
+  const handlersByOtherTime = new Map<Retention[Ending], string[]>();
+  for (const [name, handlerRetention] of ofHandlers ?? []) {
+    const time = handlerRetention[ending];
+    if (time === channelTime) continue;
+    const names = handlersByOtherTime.get(time) ?? [];
+    handlersByOtherTime.set(time, [...names, name]);
   }
-  if (others.size === 0) return [{ after: usual }];
+  if (handlersByOtherTime.size === 0) return [{ after: channelTime }];
+
+  const exceptions = [...handlersByOtherTime.values()].flat();
   return [
-    { after: usual, handlers: [[...others.values()].flat(), false] },
-    ...[...others].map(([after, names]) => ({ after, handlers: [names, true] as const })),
+    { after: channelTime, handlers: [exceptions, false] },
+    ...[...handlersByOtherTime].map(([after, names]) => ({ after, handlers: [names, true] as const })),
   ];
 }
 
@@ -100,7 +108,7 @@ export interface CleanUpReport {
   readonly complete: boolean;
 }
 
-/** A mutable {@link CleanUpReport}. */
+/** The running counts of what clean-up has deleted, from which it makes a {@link CleanUpReport}. */
 export interface CleanUpTally {
   deleted: Record<Ending, number>;
   abandoned: { keys: number; cancelled: number };
@@ -109,6 +117,7 @@ export interface CleanUpTally {
   orderings: number;
 }
 
+/** Returns clean-up counts that are all zero. */
 export const emptyTally = (): CleanUpTally => ({
   deleted: { succeeded: 0, failed: 0, cancelled: 0 },
   abandoned: { keys: 0, cancelled: 0 },
@@ -117,6 +126,7 @@ export const emptyTally = (): CleanUpTally => ({
   orderings: 0,
 });
 
+/** Adds the counts of a clean-up pass to `sum`, in place. */
 export function addTo(sum: CleanUpTally, { deleted, abandoned, events, auditEvents, orderings }: CleanUpTally): void {
   sum.deleted.succeeded += deleted.succeeded;
   sum.deleted.failed += deleted.failed;
@@ -128,7 +138,7 @@ export function addTo(sum: CleanUpTally, { deleted, abandoned, events, auditEven
   sum.orderings += orderings;
 }
 
-/** The counts above zero as text, or an empty string. */
+/** Formats the counts of a clean-up pass for the log. It leaves out zeros, so the text is empty if nothing was deleted. */
 export function cleanUpInWords({ deleted, abandoned, events, auditEvents, orderings }: CleanUpTally): string {
   const counts: [number, string][] = [
     [deleted.succeeded, 'succeeded deliveries deleted'],

@@ -1,3 +1,4 @@
+/** The maximum number of keys that one call of `loadAll` gets. */
 const maxBatch = 1_000;
 /**
  * How long a batch that follows another one waits for more requests, in ms. With 100 webhooks in flight, this raised
@@ -5,6 +6,7 @@ const maxBatch = 1_000;
  */
 const gatherFor = 3;
 
+/** A call of `load` that waits for its batch: the key, and the functions that settle the caller's promise. */
 interface Asked<Key, Answer> {
   readonly key: Key;
   readonly resolve: (answer: Answer) => void;
@@ -12,18 +14,20 @@ interface Asked<Key, Answer> {
 }
 
 /**
- * Answers concurrent look-ups with few statements. Each batch contains everything that was asked during the previous
- * one and shortly after, so a single look-up runs immediately and a hundred share a statement. No answer is older than
- * its question.
+ * Combines concurrent look-ups into few statements, like a DataLoader without a cache. Each batch contains all keys
+ * that were requested during the previous one and shortly after, so a single look-up runs immediately and a hundred
+ * share a statement. Each answer is read after it was requested.
  */
 export class BatchLoader<Key, Answer> {
+  /** The requests that wait for the next batch, oldest first. */
   private asked: Asked<Key, Answer>[] = [];
+  /** Whether the loop that loads the batches is running. */
   private loading = false;
 
   /** @param loadAll returns the answers in the order of the keys, which may contain duplicates */
   constructor(private readonly loadAll: (keys: readonly Key[]) => Promise<readonly Answer[]>) {}
 
-  /** Rejects with the error of `loadAll`. */
+  /** Looks up one key in the next batch. Rejects with the error of `loadAll`. */
   load(key: Key): Promise<Answer> {
     return new Promise((resolve, reject) => {
       this.asked.push({ key, resolve, reject });
@@ -31,6 +35,7 @@ export class BatchLoader<Key, Answer> {
     });
   }
 
+  /** Loads one batch after the other until no request is waiting. */
   private async loadAsked(): Promise<void> {
     this.loading = true;
     // The first batch contains all requests from this turn of the event loop.

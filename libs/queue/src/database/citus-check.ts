@@ -2,7 +2,10 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import { type Obstacle, obstacleInWords } from './obstacles';
 import type { OwnDatabase } from './own-database';
 
-/** What `prepare_for_citus` arranges. $1 the table of deliveries */
+/**
+ * Reads this Citus node's role in its cluster, and whether the trigger and the table that `prepare_for_citus` creates
+ * exist. $1 the table of deliveries
+ */
 const arrangedSql = `
 SELECT NOT EXISTS (SELECT FROM pg_dist_node WHERE groupid <> own.groupid) AS "isAlone", own.groupid = 0 AS "isCoordinator",
        EXISTS (SELECT FROM pg_trigger WHERE tgrelid = $1::regclass AND tgname = 'commit_in_two_phases') AS "hasTriggers",
@@ -10,29 +13,35 @@ SELECT NOT EXISTS (SELECT FROM pg_dist_node WHERE groupid <> own.groupid) AS "is
   FROM pg_dist_local_group own`;
 
 /**
- * Undefined unless this is a node of a Citus cluster on which a change and its deliveries commit separately.
+ * Returns an obstacle if the database is a node of a Citus cluster on which a change and its deliveries commit
+ * separately, because two-phase commits are not set up.
  *
- * @param schema quoted
+ * @param schema the quoted name
  */
 export async function citusObstacle(database: OwnDatabase, schema: string): Promise<Obstacle | undefined> {
-  const found = await database.read(async (run) => {
-    if ((await run(`SELECT FROM pg_extension WHERE extname = 'citus'`)).length === 0) return undefined;
+  const node = await database.read(async (run) => {
+    const extensions = await run(`SELECT FROM pg_extension WHERE extname = 'citus'`);
+    if (extensions.length === 0) return undefined;
     type Row = Record<'isAlone' | 'isCoordinator' | 'hasTriggers' | 'hasTable', boolean>;
-    return (await run<Row>(arrangedSql, [`${schema}.deliveries`]))[0];
+    const [row] = await run<Row>(arrangedSql, [`${schema}.deliveries`]);
+    return row;
   });
-  if (!found || found.isAlone || (found.hasTriggers && found.hasTable)) return undefined;
+  if (!node || node.isAlone || (node.hasTriggers && node.hasTable)) return undefined;
   const call = `SELECT ${schema}.prepare_for_citus()`;
   return {
     problem:
       'On Citus, a change on another node can commit without its deliveries, because two-phase commits are not set up.',
     action:
-      found.hasTable || found.isCoordinator
+      node.hasTable || node.isCoordinator
         ? `Run ${call} on this node, as the owner of the tables. It needs the right to create a schema.`
         : `Run the migration on the coordinator too. If it has run there, run ${call} there.`,
   };
 }
 
-/** Only logs: the repair needs no restart, and nothing would clear an obstacle afterwards. */
+/**
+ * Logs a warning if Citus is not set up for two-phase commits. It reports no obstacle, because the repair needs no
+ * restart, and nothing would clear the obstacle afterwards.
+ */
 export async function warnOfCitus(database: OwnDatabase, schema: string): Promise<void> {
   const obstacle = await citusObstacle(database, schema);
   if (obstacle) new DeliveriesLogger().warn(obstacleInWords(obstacle));

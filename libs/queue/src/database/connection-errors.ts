@@ -15,13 +15,13 @@ export function guardConnections(pool: Pick<Pool, 'on'>): void {
   pool.on('connect', (client) => client.on('error', () => undefined));
 }
 
-/** The same for the pool of the application's `DataSource`. */
+/** Adds a permanent error listener to each connection of the application's `DataSource`; see {@link guardConnections}. */
 export function guardHostConnections(dataSource: DataSource): void {
   const driver = dataSource.driver as { master?: Partial<Pool> } | undefined;
   if (typeof driver?.master?.on === 'function') guardConnections(driver.master as Pool);
 }
 
-/** True if PostgreSQL could not be reached, as opposed to a statement that it refused. */
+/** Whether an error means that PostgreSQL is unavailable, as opposed to a statement that it refused. */
 export function isOutage(error: unknown): boolean {
   const code = propertyOf(error, 'code');
   if (typeof code !== 'string' || code.length !== 5) return true;
@@ -32,8 +32,8 @@ export function isOutage(error: unknown): boolean {
 }
 
 /**
- * The SQLSTATE or system error code, otherwise the name of the class. Safe to log, unlike a message, which may contain
- * values.
+ * Returns an error's SQLSTATE or system error code, otherwise the name of its class. This is safe to log, unlike a
+ * message, which may contain values.
  */
 export function codeOf(error: unknown): string {
   const code = propertyOf(error, 'code');
@@ -42,13 +42,13 @@ export function codeOf(error: unknown): string {
   return isError(error) ? (classNameOf(error) ?? 'Error') : typeof error;
 }
 
-/** Messages of errors that drivers throw without a code if a connection fails or is lost. */
+/** Matches the messages of the errors that drivers throw without a code if a connection fails or is lost. */
 const lost =
   /^(Connection terminated|timeout exceeded when trying to connect|Query read timeout|Client has encountered)/;
 
 /**
- * Whether a statement failed because its connection was closed, reset or silent. 08P01 is left out: a wrong statement
- * can cause it.
+ * Whether a statement failed because its connection was closed, reset or timed out. 08P01 (protocol violation) is left
+ * out, because a wrong statement can cause it.
  */
 export function isConnectionLost(error: unknown): boolean {
   const code = propertyOf(error, 'code');

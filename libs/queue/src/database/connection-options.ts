@@ -3,8 +3,10 @@ import type { DataSource } from 'typeorm';
 import { DeliveriesOptionsError } from '../errors';
 import { withUrlMerged } from './connection-url';
 
+/** The options of a TypeORM `DataSource` for PostgreSQL. */
 type PostgresOptions = Extract<DataSource['options'], { type: 'postgres' }>;
 
+/** The options with which TypeORM finds one PostgreSQL server and logs in to it. */
 interface Credentials {
   url?: string;
   host?: string;
@@ -16,10 +18,10 @@ interface Credentials {
 }
 
 /**
- * Connection options for `pg` from the application's `DataSource`, mapped like TypeORM does it, including `extra`. With
+ * Derives the connection options for `pg` from the application's `DataSource` as TypeORM does, including `extra`. With
  * replication, they are those of the primary.
  *
- * @param overrides from the option `connection`
+ * @param overrides the module's option `connection`
  */
 export function connectionOptionsOf(dataSource: DataSource, overrides: PoolConfig = {}): PoolConfig {
   const options = postgresOptionsOf(dataSource);
@@ -28,7 +30,7 @@ export function connectionOptionsOf(dataSource: DataSource, overrides: PoolConfi
     connectionString: from.url && urlWith(from.url, overrides),
     host: from.host,
     port: from.port,
-    // A password beside a URL is that of the URL's user.
+    // A password that is given together with a URL belongs to the URL's user.
     user: overrides.connectionString && overrides.password ? undefined : from.username,
     password: from.password,
     database: from.database,
@@ -36,10 +38,11 @@ export function connectionOptionsOf(dataSource: DataSource, overrides: PoolConfi
     ...(options.extra as PoolConfig | undefined),
     ...overrides,
   };
-  return withUrlMerged(Object.fromEntries(Object.entries(mapped).filter(([, value]) => value !== undefined)));
+  const definedEntries = Object.entries(mapped).filter(([, value]) => value !== undefined);
+  return withUrlMerged(Object.fromEntries(definedEntries));
 }
 
-/** In `pg`, a URL takes precedence over other options, so the overrides have to be written into it. */
+/** Writes overriding options into a connection URL, because `pg` prefers a URL to the other options. */
 function urlWith(text: string, { host, port, user, password, database }: PoolConfig): string {
   if (!URL.canParse(text)) return text;
   const url = new URL(text);
@@ -51,7 +54,11 @@ function urlWith(text: string, { host, port, user, password, database }: PoolCon
   return url.toString();
 }
 
-/** @throws DeliveriesOptionsError for anything but a TypeORM `DataSource` on PostgreSQL */
+/**
+ * Returns the options of the application's `DataSource`, after checking that it is for PostgreSQL.
+ *
+ * @throws DeliveriesOptionsError for anything but a TypeORM `DataSource` on PostgreSQL
+ */
 export function postgresOptionsOf(dataSource: DataSource): PostgresOptions {
   const options = (dataSource as Partial<DataSource>).options;
   if (options?.type === 'postgres') return options;

@@ -15,37 +15,44 @@ import { withoutNewTraces } from '../process/tracing';
 import { codeOf, guardConnections, isConnectionLost } from './connection-errors';
 import { OwnClient } from './own-client';
 
-/** How long a shutdown waits for connections to close, in ms. A frozen connection never closes. */
+/** How long a shutdown waits for connections to close. A frozen connection never closes. */
 const closePatience = 1_000;
 /**
- * How long a connection that has been idle may take to answer `BEGIN`, in ms. If it was only slow, that costs a new
- * connection.
+ * How long a connection that has been idle may take to answer `BEGIN` before it is replaced. If it was only slow, that
+ * costs a new connection.
  */
 const idlePatience = 2_000;
 
-/** How a transaction begins. */
+/** The options for beginning a transaction on a {@link ConnectionPool}. */
 interface Opening {
-  /** Default: `READ COMMITTED`. */
+  /** The isolation level. Default: `READ COMMITTED`. */
   readonly isolation?: string;
-  /** The columns of a `SELECT` that is sent together with `BEGIN`. */
+  /** Returns the columns of a `SELECT` that is sent together with `BEGIN`, for example to apply settings. */
   readonly select?: (client: PoolClient) => string;
   /** How long a new connection may take to answer, in ms. Default: the pool's `query_timeout`. */
   readonly timeout?: number | undefined;
-  /** Ends the wait for the answer. */
+  /** Aborts the wait for the answer to `BEGIN`, and closes the connection. */
   readonly signal?: AbortSignal | undefined;
 }
 
+/** What `pg` returns for the statements that begin a transaction: one result for each. */
+type BeginResults = [begin: unknown, show: { rows: [{ transaction_read_only: string }] }];
+
 /**
- * Every pool of the module. A failover or a firewall affects all connections at once. So if one turns out to be dead,
- * silent or read-only, the pool replaces all that are open, and runs the statement once more if that is safe.
+ * Wraps the `pg` pool behind each of the module's own pools. A failover or a firewall affects all connections at once.
+ * So if one turns out to be dead, unresponsive or read-only, the pool replaces all that are open, and runs the
+ * statement once more if that is safe.
  */
 export class ConnectionPool {
   private readonly logger = new DeliveriesLogger();
   private readonly pool: Pool;
-  /** The connections that were opened since the last fault. */
+  /** The connections that were opened since the last fault. All others are replaced before their next use. */
   private trusted = new WeakSet<ClientBase>();
+  /** The connections that were handed out before, and so may have died while they were idle. */
   private readonly used = new WeakSet<ClientBase>();
+  /** All connections that have opened and have not been removed from the pool. */
   private readonly connections = new Set<ClientBase>();
+  /** Set by the first call of {@link end}. Resolves when the pool has closed, or the wait for that has timed out. */
   private ended: Promise<void> | undefined;
 
   constructor(config: PoolConfig, onConnect?: () => void) {
@@ -63,29 +70,31 @@ export class ConnectionPool {
   }
 
   /**
-   * Begins a transaction. The caller ends it, and releases the connection. If new connections are read-only too, it
-   * gets one of them.
+   * Begins a transaction and returns its connection. The caller ends the transaction, and releases the connection. If
+   * an idle connection is dead or read-only, this tries a new one, and returns that even if it is read-only too.
    *
    * @throws the driver's error
    */
   async begin(opening: Opening = {}, mayRepeat = true): Promise<PoolClient> {
     const { isolation = 'READ COMMITTED', select, timeout, signal } = opening;
     const { client, wasIdle } = await this.take();
-    const repeats = mayRepeat && wasIdle;
+    const canRetry = mayRepeat && wasIdle;
+    const selectStatement = select ? `; SELECT ${select(client)}` : '';
     // Unlike SELECT, SHOW takes no snapshot.
-    const text = `BEGIN ISOLATION LEVEL ${isolation}; SHOW transaction_read_only${select ? `; SELECT ${select(client)}` : ''}`;
+    const text = `BEGIN ISOLATION LEVEL ${isolation}; SHOW transaction_read_only${selectStatement}`;
     const cutOff = (): void => cut(client);
     signal?.addEventListener('abort', cutOff, { once: true });
     try {
       signal?.throwIfAborted();
-      const statement = { text, query_timeout: repeats ? idlePatience : timeout } as QueryConfig;
-      const [, shown] = (await client.query(statement)) as unknown as QueryResult<Record<string, string>>[];
-      if (shown!.rows[0]!.transaction_read_only === 'off') return client;
+      const statement = { text, query_timeout: canRetry ? idlePatience : timeout } as QueryConfig;
+      const [, showResult] = (await client.query(statement)) as unknown as BeginResults;
+      if (showResult.rows[0].transaction_read_only === 'off') return client;
       this.distrust(client);
-      if (!repeats) return client;
+      if (!canRetry) return client;
       client.release(true);
     } catch (error) {
-      if (!this.discard(client, error) || !repeats || signal?.aborted) throw error;
+      const mayWorkOnAnother = this.discard(client, error);
+      if (!mayWorkOnAnother || !canRetry || signal?.aborted) throw error;
     } finally {
       signal?.removeEventListener('abort', cutOff);
     }
@@ -102,7 +111,7 @@ export class ConnectionPool {
     return this.use((client) => client.query<Row>(statement), mayRepeat);
   }
 
-  /** Like {@link query}, for a statement that depends on the connection. */
+  /** Calls `run` with a connection, for a statement that depends on it. Failures are handled as in {@link query}. */
   async use<T>(run: (client: PoolClient) => Promise<T>, mayRepeat: boolean): Promise<T> {
     const { client, wasIdle } = await this.take();
     try {
@@ -110,7 +119,8 @@ export class ConnectionPool {
       client.release();
       return result;
     } catch (error) {
-      if (this.discard(client, error) && mayRepeat && wasIdle) return this.use(run, false);
+      const mayWorkOnAnother = this.discard(client, error);
+      if (mayWorkOnAnother && mayRepeat && wasIdle) return this.use(run, false);
       throw error;
     }
   }
@@ -125,20 +135,24 @@ export class ConnectionPool {
    * is gone. It may get lost, for example if no connection is open.
    */
   sendAtExit(text: string): void {
-    const all = [...this.connections];
-    const client = all.find((each) => propertyOf(each, 'readyForQuery')) ?? all[0];
-    (propertyOf(client, 'connection') as { query(text: string): void } | undefined)?.query(text);
+    const clients = [...this.connections];
+    const client = clients.find((candidate) => propertyOf(candidate, 'readyForQuery')) ?? clients[0];
+    const connection = propertyOf(client, 'connection') as { query(text: string): void } | undefined;
+    connection?.query(text);
   }
 
-  /** Replaces this connection before its next use, and with it all that are open. */
+  /** Marks this connection as faulty, and with it all that are open. The pool replaces each before its next use. */
   distrust(client: ClientBase): void {
     if (this.trusted.has(client)) this.trusted = new WeakSet();
   }
 
+  /** Closes all connections, and waits for that for a second at most. Further calls return the same promise. */
   end(): Promise<void> {
-    return (this.ended ??= withTimeout(closePatience, this.pool.end()));
+    this.ended ??= withTimeout(closePatience, this.pool.end());
+    return this.ended;
   }
 
+  /** Takes a connection from the pool, and closes any idle ones that it meets from before the last fault. */
   private async take(): Promise<{ client: PoolClient; wasIdle: boolean }> {
     for (;;) {
       // A connection keeps the async context in which it was opened.
@@ -165,7 +179,8 @@ export class ConnectionPool {
   }
 }
 
-/** Closes the socket. The driver would wait for the server to close it, which a silent one never does. */
+/** Closes a connection's socket. The driver would wait for the server to close it, which a frozen one never does. */
 function cut(client: PoolClient): void {
-  (propertyOf(propertyOf(client, 'connection'), 'stream') as { destroy(): void } | undefined)?.destroy();
+  const socket = propertyOf(propertyOf(client, 'connection'), 'stream') as { destroy(): void } | undefined;
+  socket?.destroy();
 }

@@ -1,51 +1,68 @@
 import { Client, type PoolConfig } from 'pg';
 
 /*
- * In `pg`, a URL replaces the options beside it, even with nothing: a URL without a password drops `password`, and `sslmode` drops
- * `ssl.ca`. The class `URL` is of no use here, since it refuses the empty host of `postgres://user@/db?host=/socket`.
+ * `pg` lets a URL replace the separate options, even if it has no value for them: a URL without a password drops
+ * `password`, and `sslmode` drops `ssl.ca`. The class `URL` can't be used here, since it refuses the empty host of
+ * `postgres://user@/db?host=/socket`.
  */
 
-const parametersOf = (url = ''): URLSearchParams => new URLSearchParams(/\?([^#]*)/.exec(url)?.[1]);
+/** Parses the query string of a connection URL. */
+const queryParameters = (url: string): URLSearchParams => new URLSearchParams(/\?([^#]*)/.exec(url)?.[1]);
 
-/** Moves the parameter `options` out of the URL, so that more can be added to it. */
+/** Moves the parameter `options` from the URL into the `pg` option of that name, so that more can be added to it. */
 export function withOptionsApart(config: PoolConfig): PoolConfig {
-  const parameters = parametersOf(config.connectionString);
+  const url = config.connectionString ?? '';
+  const parameters = queryParameters(url);
   const options = parameters.getAll('options').at(-1);
   if (options === undefined) return config;
   parameters.delete('options');
-  const rest = parameters.toString();
-  return { ...config, options, connectionString: config.connectionString!.replace(/\?[^#]*/, () => `?${rest}`) };
+  const remainingQuery = parameters.toString();
+  return { ...config, options, connectionString: url.replace(/\?[^#]*/, () => `?${remainingQuery}`) };
 }
 
-/** Keeps the `password` and `ssl` beside a URL, as far as the URL doesn't contradict them. */
+/**
+ * Keeps the options `password` and `ssl` that `pg` would drop because of a URL, unless the URL contradicts them. To do
+ * so, it replaces the URL with separate options.
+ */
 export function withUrlMerged(config: PoolConfig): PoolConfig {
-  const { connectionString: url, ...beside } = config;
+  const { connectionString: url, ...separate } = config;
   if (!url) return config;
-  const { password: inQuery, ...parameters } = Object.fromEntries(parametersOf(url));
-  const losesPassword = !!beside.password && !inQuery && !/\/\/[^:/]*:[^/]+@/.test(url);
-  const losesTls = typeof beside.ssl === 'object' && Object.keys(parameters).some((name) => name.startsWith('ssl'));
-  const read = losesPassword || losesTls ? readByPg(config) : undefined;
-  if (!read) return config;
-  const { host, port, user, database } = read;
-  const password = losesPassword && (beside.user ?? user) === user ? beside.password : read.password;
-  const ssl = losesTls ? mergeTls(beside.ssl as Tls, read.ssl, parameters['sslmode']) : read.ssl;
-  return { ...beside, ...parameters, host, port, user, database, password, ssl };
+  const { password: queryPassword, ...parameters } = Object.fromEntries(queryParameters(url));
+  const losesPassword = !!separate.password && !queryPassword && !/\/\/[^:/]*:[^/]+@/.test(url);
+  const losesTls = typeof separate.ssl === 'object' && Object.keys(parameters).some((name) => name.startsWith('ssl'));
+  if (!losesPassword && !losesTls) return config;
+
+  const resolved = readByPg(config);
+  if (!resolved) return config;
+  const { host, port, user, database } = resolved;
+  const isSameUser = (separate.user ?? user) === user;
+  const password = losesPassword && isSameUser ? separate.password : resolved.password;
+  const ssl = losesTls ? mergeTls(separate.ssl as TlsOptions, resolved.ssl, parameters['sslmode']) : resolved.ssl;
+  return { ...separate, ...parameters, host, port, user, database, password, ssl };
 }
 
-/** The option `listen.connection`, with the TLS settings and the password of the module's connection where it has none. */
-export function inheriting(given: PoolConfig, from: PoolConfig): PoolConfig {
-  const [own, base] = [readByPg(given), readByPg(from)];
-  if (!own || !base) return given;
+/**
+ * Completes the option `listen.connection`. Where it has no TLS settings or password, it inherits those of the module's
+ * connection.
+ */
+export function inheriting(config: PoolConfig, moduleConfig: PoolConfig): PoolConfig {
+  const resolved = readByPg(config);
+  const base = readByPg(moduleConfig);
+  if (!resolved || !base) return config;
   // A custom stream, such as that of Cloud SQL's connector, brings its own TLS.
-  const ssl = given.ssl ?? (given.stream ? undefined : base.ssl || undefined);
-  const password = given.password ?? (own.user === base.user ? base.password : undefined);
-  return withUrlMerged({ ...given, ...(ssl !== undefined && { ssl }), ...(password && { password }) });
+  const ssl = config.ssl ?? (config.stream ? undefined : base.ssl || undefined);
+  const password = config.password ?? (resolved.user === base.user ? base.password : undefined);
+  return withUrlMerged({ ...config, ...(ssl !== undefined && { ssl }), ...(password && { password }) });
 }
 
-type Read = Pick<PoolConfig, 'host' | 'port' | 'user' | 'database' | 'password' | 'ssl'>;
+/** The server, login and TLS settings that `pg` derives from a URL, separate options and environment variables. */
+type ResolvedConnection = Pick<PoolConfig, 'host' | 'port' | 'user' | 'database' | 'password' | 'ssl'>;
 
-/** What `pg` makes of the options. Undefined if it refuses them, which it reports when it connects. */
-export function readByPg({ stream: _opensSocket, ...config }: PoolConfig): Read | undefined {
+/**
+ * Lets `pg` resolve connection options, without connecting. Returns undefined if `pg` refuses them, which it reports
+ * later, when it connects.
+ */
+export function readByPg({ stream: _opensSocket, ...config }: PoolConfig): ResolvedConnection | undefined {
   try {
     return new Client(config);
   } catch {
@@ -53,16 +70,18 @@ export function readByPg({ stream: _opensSocket, ...config }: PoolConfig): Read 
   }
 }
 
-type Tls = Exclude<PoolConfig['ssl'], boolean | undefined>;
+/** The option `ssl` of `pg` in its object form. */
+type TlsOptions = Exclude<PoolConfig['ssl'], boolean | undefined>;
 
-function mergeTls(beside: Tls, ofUrl: PoolConfig['ssl'], mode: string | undefined): PoolConfig['ssl'] {
-  if (!ofUrl) return false;
-  const own: Tls = ofUrl === true ? {} : ofUrl;
+/** Combines the separate option `ssl` with the TLS settings of a connection URL, which take precedence. */
+function mergeTls(separate: TlsOptions, urlSsl: PoolConfig['ssl'], sslMode: string | undefined): PoolConfig['ssl'] {
+  if (!urlSsl) return false;
+  const fromUrl: TlsOptions = urlSsl === true ? {} : urlSsl;
   // `pg` hides `key` from spreading.
-  const key = own.key ?? beside.key;
-  const merged = { ...beside, ...own, ...(key && { key }) };
-  // A URL that asks for verification gets it.
-  if (mode?.startsWith('verify-') || own.ca) merged.rejectUnauthorized = own.rejectUnauthorized ?? true;
-  if (mode === 'verify-full') delete merged.checkServerIdentity;
+  const key = fromUrl.key ?? separate.key;
+  const merged = { ...separate, ...fromUrl, ...(key && { key }) };
+  // If the URL asks for verification, the separate option must not turn it off.
+  if (sslMode?.startsWith('verify-') || fromUrl.ca) merged.rejectUnauthorized = fromUrl.rejectUnauthorized ?? true;
+  if (sslMode === 'verify-full') delete merged.checkServerIdentity;
   return merged;
 }

@@ -1,14 +1,18 @@
 import { answering, enterColumn, type GuardedStatement, homeSql, isOpen } from './guarded-statement';
 import { prepared, type PreparedStatement } from './host-connection';
 
-/** A transaction-local setting that carries the argument, and then the result. */
+/** The name of the transaction-local setting that carries a function's argument, and then its result. */
 const setting = 'deliveries.call';
 
-/** A function of the schema that writes in the caller's transaction. It takes `jsonb` and returns `text`. */
+/**
+ * The statements that call a database function in the caller's transaction, but only while that transaction is open.
+ * The function takes `jsonb` and returns `text`.
+ */
 export class GuardedFunction {
   /**
-   * The first statement of a call: it enters the transaction, and calls the function at once if that is safe. Otherwise
-   * `answer` is null. $1 token · $2 the module's home · $3 argument · $4 a spent token
+   * The first statement of a call. It registers the call's token in the transaction, and calls the function at once if
+   * that is safe. Otherwise `answer` is null. $1 token · $2 the module's database ({@link homeSql}) · $3 argument · $4
+   * a token that is no longer needed
    *
    * - Only an id that was assigned before this statement proves that a transaction is open. Timestamps don't: with
    *   parameters, those of statement and transaction differ even without BEGIN. So `answer` comes before the column
@@ -17,10 +21,10 @@ export class GuardedFunction {
    *   way to run dynamic SQL in a query. Its text is constant and returns no column, so it needs no XML support.
    */
   readonly opening: PreparedStatement;
-  /** For a transaction that has been entered. $2 argument */
+  /** Calls the function in a transaction in which the call's token is already registered. $1 token · $2 argument */
   readonly statement: GuardedStatement;
 
-  /** @param schema quoted */
+  /** @param schema the quoted name */
   constructor(schema: string, name: string) {
     const dynamic = `SELECT FROM set_config('${setting}', ${schema}.${name}(current_setting('${setting}')::jsonb), true)`;
     const opening = `

@@ -2,8 +2,9 @@ import { prepared, type PreparedStatement } from './host-connection';
 import { ownTypes } from './type-parsers';
 
 /**
- * A transaction-local setting that lists the running calls of a transaction. It disappears with the transaction, and
- * with a savepoint that is rolled back.
+ * The name of the transaction-local setting that lists the tokens of the calls that run in a transaction. A call enters
+ * a transaction by adding its token. The list disappears with the transaction, and with a savepoint that is rolled
+ * back.
  */
 const setting = 'deliveries.open';
 
@@ -11,61 +12,74 @@ const setting = 'deliveries.open';
  * SQL condition: the transaction or savepoint in which a call began is still open. The parameter is the call's token,
  * or null if TypeORM's events guarantee it.
  *
- * It is part of the statement that writes, because no client can tell in time: many still send a statement while
- * ROLLBACK is running. It would run after it, in no transaction or in that of the next request. An SQL error would
- * abort that one.
+ * The condition is part of the statement that writes, because no client can tell in time: many still send a statement
+ * while ROLLBACK is running. That statement would run after the rollback, in no transaction or in that of the next
+ * request, which an SQL error would abort.
  *
  * @internal
  */
 export const isOpen = (parameter = '$1'): string =>
   `coalesce(strpos(current_setting('${setting}', true), ${parameter}::text) > 0, ${parameter}::text IS NULL)`;
 
-/** The arguments of `concat` that name the database and its table of deliveries, if it has one. */
+/** The arguments of SQL's `concat` that identify the current database and its table of deliveries, if it has one. */
 const homeParts = (schema: string): string =>
   `current_catalog, '/', to_regclass('${schema.replaceAll("'", "''")}.deliveries')::oid`;
 
+/**
+ * SQL for a connection's "home": a text that identifies its database and the table of deliveries there. Comparing it
+ * with the module's own shows whether the caller's transaction runs in the right database.
+ */
 export const homeSql = (schema: string): string => `concat(${homeParts(schema)})`;
 
 /**
- * A column that adds a token to the list, and returns what identifies the transaction and the database. Many clients
- * have it parsed at each call, and separate columns would cost a sixth more. $1 token
+ * The SQL column `entered`, which registers a call's token in the transaction, and returns what identifies the
+ * transaction and the database. Many clients have it parsed at each call, and separate columns would cost a sixth more.
+ * $1 token
  *
- * @param spent SQL for a token to remove from the list
+ * @param spentToken SQL for a token to remove from the list
  */
 export const enterColumn = (schema: string, spent = "''"): string =>
   `concat(pg_current_xact_id(), ' ', right(set_config('${setting}', concat(replace(current_setting('${setting}', true), ${spent}::text, ''), $1::text), true), 16), ${homeParts(schema)}) AS entered`;
 
-/** Splits the value of {@link enterColumn}: the id of the transaction, the end of the list, and the home. */
+/**
+ * Parses the value of {@link enterColumn} into the transaction's id and the {@link homeSql} of its database. Both are
+ * missing if the value lacks the token, which separates them.
+ */
 export function readEntered(entered: string, token: string): { xid?: string | undefined; home?: string } {
-  const at = entered.indexOf(token);
-  return at < 0 ? {} : { xid: /^\d+/.exec(entered)?.[0], home: entered.slice(at + token.length) };
+  const tokenIndex = entered.indexOf(token);
+  if (tokenIndex < 0) return {};
+  return { xid: /^\d+/.exec(entered)?.[0], home: entered.slice(tokenIndex + token.length) };
 }
 
+/** The text of an SQL statement, which may be prepared under a name. */
 interface Text {
   readonly text: string;
-  /** Prepares the statement. */
+  /** The name under which the statement is prepared; undefined if it isn't. */
   readonly name: string | undefined;
 }
 
 /**
- * A statement for the caller's transaction, whose parameters are passed as text. Each of its parts that writes needs
- * the condition {@link isOpen}.
+ * A statement that writes in the caller's transaction only while that is still open. Each of its parts that writes
+ * needs the condition {@link isOpen}. Its parameters are passed as text.
  *
  * @internal
  */
 export class GuardedStatement {
-  /** For TypeORM, whose token is always null. */
+  /** The form of the statement for TypeORM, which returns ordinary rows. Its token is always null. */
   readonly plain: Text & { readonly types: typeof ownTypes };
-  /** Returns one row: the rows as JSON, because clients decode types differently, or null if the transaction has ended. */
+  /**
+   * The form of the statement that returns one value, `answer`: the rows as JSON, because clients decode types
+   * differently, or null if the transaction has ended.
+   */
   readonly answered: Text;
-  /** Replaces `plain` where it can be prepared. It takes the values after the token. */
+  /** A faster form that replaces `plain` where statements can be prepared. It takes the values without the token. */
   declare readonly cheaper?: PreparedStatement;
 
   /**
-   * @param parts the statement's CTEs
-   * @param options.rows a query of what it returns, as text, boolean or integer
-   * @param options.name prepares the statement. Only for those that don't search tables: a plan that was made while a
-   *   table was small reads all of it later. It must cast each parameter to one type only
+   * @param parts the statement's common table expressions
+   * @param options.rows a query for the rows that it returns, with columns of type text, boolean or integer
+   * @param options.name prepares the statement. Set it only for statements that don't search tables, because a plan
+   *   that was made while a table was small reads all of it later. They must cast each parameter to one type only
    * @param options.token the parameter with the call's token
    */
   constructor(parts: string, options: { rows?: string; name?: string; token?: string } = {}) {
@@ -76,14 +90,16 @@ export class GuardedStatement {
     // `pg` sends text as it is, so parameters can have their final types. Statements without a name may contain a
     // caller's SQL.
     const typed = name ? plain.replaceAll(/(\$\d+)::text::/g, '$1::') : plain;
-    this.plain = { ...named(typed.replaceAll(isOpen(token), () => `${token}::text IS NULL`)), types: ownTypes };
+    const withoutTokenCheck = typed.replaceAll(isOpen(token), () => `${token}::text IS NULL`);
+    this.plain = { ...named(withoutTokenCheck), types: ownTypes };
     this.answered = named(`WITH ${parts} SELECT CASE WHEN ${isOpen(token)} THEN ${answer} END AS answer`);
   }
 }
 
 /**
- * Calls a function of the schema that checks the token itself. It takes text, the token first, and returns text, or
- * null if the transaction has ended. The statement is so short that it costs little where it can't be prepared.
+ * Builds the statement that calls a database function which checks the call's token itself. The function takes text,
+ * the token first, and returns text, or null if the transaction has ended. The statement is so short that it costs
+ * little where it can't be prepared.
  *
  * @internal
  */
@@ -93,8 +109,9 @@ export function guardedCall(schema: string, name: string, parameters: number): G
 }
 
 /**
- * A `Shortcut` for a function that doesn't enter the transaction itself. Only an id that was assigned before the
- * statement proves that a transaction is open. $1 token · $2 the module's home
+ * Builds the statement of a `Shortcut` whose function doesn't register the call's token itself. It runs `call` at once
+ * if a transaction is open in the right database, and otherwise only registers the token. Only an id that was assigned
+ * before the statement proves that a transaction is open. $1 token · $2 the module's {@link homeSql}
  *
  * @param call SQL that writes, and returns text
  */
@@ -107,7 +124,10 @@ export function enteringCall(schema: string, call: string): GuardedStatement {
   );
 }
 
-/** A prepared statement that returns one column, `answer`, which is null if the transaction has ended. */
+/**
+ * Wraps SQL as a prepared {@link GuardedStatement}. It must return one column, `answer`, which is null if the
+ * transaction has ended.
+ */
 export function answering(name: string, text: string): GuardedStatement {
   const answered = prepared(name, text);
   return { answered, plain: { ...answered, types: ownTypes } };

@@ -2,38 +2,43 @@ import { createHash } from 'node:crypto';
 import type { PoolClient, QueryConfig } from 'pg';
 import { listenToReplies } from './pg-replies';
 import { ownTypes } from './type-parsers';
+import { onlyRow } from './only-row';
 
 /** Properties of one of the application's connections. They are queried once per connection. */
 interface HostConnection {
-  /** There is no pooler in between, which could run the next statement on a connection without our prepared statements. */
+  /** Whether no pooler is in between. A pooler could run the next statement in a session without our prepared ones. */
   readonly isDirect: boolean;
-  /** The default isolation level is READ COMMITTED. */
+  /** Whether the connection is direct and its default isolation level is READ COMMITTED. */
   readonly isReadCommitted: boolean;
 }
 
+/** Caches the properties of each of the application's connections that has been queried. */
 const known = new WeakMap<PoolClient, HostConnection>();
 
 /**
- * Queries the properties of a connection. A pooler makes up the process id that clients receive when they connect, so
- * an id that differs from `pg_backend_pid()` reveals a pooler.
+ * Returns the properties of one of the application's connections, and queries them on first use. A pooler makes up the
+ * process id that clients receive when they connect, so an id that differs from `pg_backend_pid()` reveals a pooler.
  *
- * @param check called right before the query, which runs once per connection
+ * @param beforeQuery called right before the query, which runs once per connection
  */
 export async function hostConnection(client: PoolClient, check?: () => void): Promise<HostConnection> {
   const found = known.get(client);
   if (found) return found;
   check?.();
   const { rows } = await client.query<HostColumns>({ text: `SELECT ${hostColumns}`, types: ownTypes });
-  return noteConnection(client, rows[0]!);
+  return noteConnection(client, onlyRow(rows));
 }
 
+/** The SQL columns from which {@link noteConnection} derives the properties of a connection. */
 export const hostColumns = `pg_backend_pid() AS pid, current_setting('default_transaction_isolation') AS isolation`;
 
+/** The values of {@link hostColumns}: the session's process id and its default isolation level. */
 export interface HostColumns {
   readonly pid: number;
   readonly isolation: string;
 }
 
+/** Derives a connection's properties from the values of {@link hostColumns}, caches them and returns them. */
 export function noteConnection(client: PoolClient, { pid, isolation }: HostColumns): HostConnection {
   const isDirect = (client as { processID?: number | null }).processID === pid;
   const connection = { isDirect, isReadCommitted: isDirect && isolation === 'read committed' };
@@ -42,7 +47,10 @@ export function noteConnection(client: PoolClient, { pid, isolation }: HostColum
   return connection;
 }
 
-/** `pg` never prepares a statement twice, and in a transaction a missing one can't be sent again. */
+/**
+ * Stops preparing statements on a connection once its session has dropped them. `pg` never prepares a statement twice,
+ * and in a transaction a missing one can't be sent again.
+ */
 function watchForReset(client: PoolClient): void {
   listenToReplies(client, {
     onCommand(tag) {
@@ -60,6 +68,7 @@ export function stopPreparing(client: PoolClient): void {
   known.set(client, { isDirect: false, isReadCommitted: false });
 }
 
+/** Returns the cached properties of one of the application's connections; undefined if they were never queried. */
 export const knownConnection = (client: PoolClient): HostConnection | undefined => known.get(client);
 
 export interface PreparedStatement {
@@ -67,22 +76,30 @@ export interface PreparedStatement {
   readonly text: string;
 }
 
+/** Caches the `pg` query of each prepared statement, by the statement's name. */
 const namedQueries = new Map<string, QueryConfig>();
 
-/** `pg` copies the own properties of a query slowly, but keeps its prototype. */
+/**
+ * Returns a `pg` query for a prepared statement. It inherits from a cached one, because `pg` copies the own properties
+ * of a query slowly, but keeps its prototype.
+ */
 export function namedQuery(name: string, text: string): QueryConfig {
-  if (namedQueries.get(name)?.text !== text) namedQueries.set(name, { name, text, types: ownTypes });
-  return Object.create(namedQueries.get(name)!) as QueryConfig;
+  let query = namedQueries.get(name);
+  if (query?.text !== text) {
+    query = { name, text, types: ownTypes };
+    namedQueries.set(name, query);
+  }
+  return Object.create(query) as QueryConfig;
 }
 
-/** Gives a statement a unique name, because modules for several schemas may share a connection. */
+/** Names a prepared statement with a digest of its text, because modules for several schemas may share a connection. */
 export function prepared(name: string, text: string): PreparedStatement {
   return { name: `${name}_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`, text };
 }
 
 /**
- * Sends a statement in the tick of the call, prepared if the connection allows it. The first one on a connection also
- * finds that out.
+ * Sends a SELECT on one of the application's connections in the tick of the call, prepared if the connection allows it.
+ * The first statement on a connection also queries whether it does.
  *
  * @param statement a SELECT of one row that ends with its columns
  */
@@ -97,7 +114,7 @@ export async function selectPrepared<Row extends object>(
     return (await client.query<Row>(query, [...values])).rows;
   }
   const { rows } = await client.query<HostColumns>({ text: `${text}, ${hostColumns}`, types: ownTypes }, [...values]);
-  const { pid, isolation, ...row } = rows[0]!;
+  const { pid, isolation, ...row } = onlyRow(rows);
   noteConnection(client, { pid, isolation });
   return [row as Row];
 }

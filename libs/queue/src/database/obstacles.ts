@@ -11,16 +11,16 @@ export interface Obstacle {
   readonly action: string;
   /** Logged when the problem is solved. Default: `Solved: ` and the problem. */
   readonly solved?: string;
-  /** Readiness lists it but stays `up`. For states that may be intended or may last. Default: false. */
+  /** Whether readiness lists it but stays `up`, for states that may be intended or may last. Default: false. */
   readonly isNote?: boolean;
   /**
-   * A state in the tables, such as a pause, which the dashboard shows by itself. It is logged as a warning. Default:
-   * false.
+   * Whether it is a state in the tables, such as a pause, which the dashboard shows anyway. It is logged as a warning.
+   * Default: false.
    */
   readonly isStored?: boolean;
 }
 
-/** An obstacle that has not been cleared. */
+/** An obstacle that was reported and has not been cleared, with its key and the time of the first report. */
 export interface CurrentObstacle extends Obstacle {
   readonly key: string;
   readonly since: Date;
@@ -40,16 +40,23 @@ export interface CurrentObstacle extends Obstacle {
  */
 export class Obstacles {
   private readonly logger = new DeliveriesLogger();
+  /** The obstacles that have not been cleared, by the key under which they were reported. */
   private readonly byKey = new Map<string, CurrentObstacle>();
 
-  /** @param key identifies the obstacle, such as `email:relay` */
+  /**
+   * Reports a problem, and logs it unless the key already has the same one.
+   *
+   * @param key identifies the obstacle, such as `email:relay`
+   */
   report(key: string, obstacle: Obstacle): void {
-    const before = this.byKey.get(key);
-    this.byKey.set(key, { ...obstacle, key, since: before?.since ?? new Date() });
-    if (before?.problem === obstacle.problem) return;
-    this.logger[obstacle.isNote || obstacle.isStored ? 'warn' : 'error'](obstacleInWords(obstacle));
+    const previous = this.byKey.get(key);
+    this.byKey.set(key, { ...obstacle, key, since: previous?.since ?? new Date() });
+    if (previous?.problem === obstacle.problem) return;
+    const level = obstacle.isNote || obstacle.isStored ? 'warn' : 'error';
+    this.logger[level](obstacleInWords(obstacle));
   }
 
+  /** Removes the obstacle with this key, and logs that it is solved. Does nothing if there is none. */
   clear(key: string): void {
     const obstacle = this.byKey.get(key);
     if (!obstacle) return;
@@ -63,4 +70,5 @@ export class Obstacles {
   }
 }
 
+/** Formats an obstacle for a log line or an error message: the problem, followed by what to do. */
 export const obstacleInWords = ({ problem, action }: Obstacle): string => `${problem} ${action}`;

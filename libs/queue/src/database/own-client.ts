@@ -1,9 +1,12 @@
 import { Client } from 'pg';
 import { withoutNewTraces } from '../process/tracing';
 
-/** A connection of the module. With `pg` instrumented, each poll would otherwise be a trace of its own. */
+/**
+ * The `pg` client of the module's connections, which starts no traces. With `pg` instrumented, each poll would
+ * otherwise be a separate trace.
+ */
 export class OwnClient extends Client {
-  // Both have many overloads, and only pass on what they get.
+  // Both methods have many overloads, and only pass on their arguments.
   override connect(...given: unknown[]): any {
     return withoutNewTraces(() => super.connect(...(given as [])));
   }

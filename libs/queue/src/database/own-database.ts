@@ -11,19 +11,19 @@ import { codeOf, isOutage } from './connection-errors';
 import { ConnectionPool } from './connection-pool';
 import type { WorkerStatement } from './worker-database';
 
-/** Timeout of a read on the server, in ms. */
+/** The default `statement_timeout` of a read. */
 const readTimeout = 3_000;
-/** How much later than the server's timeout the client gives up, in ms. A frozen connection never reports that timeout. */
+/** How long after the server's timeout the client gives up. A frozen connection never reports the server's timeout. */
 const silence = 2_000;
-/** How long a transaction with a timeout may at least pause between two statements, in ms. */
+/** The lower bound of `idle_in_transaction_session_timeout`, the allowed pause between a transaction's statements. */
 const shortestIdle = 5_000;
-/** Timeout for a free connection, in ms. */
+/** How long a caller waits for a free or new connection. */
 const connectTimeout = 5_000;
 
 /**
- * Reads follow the order of an index and stop early. With poor statistics, the planner may prefer a sequential or
- * bitmap scan, whose cost grows with the table. Parallel workers and JIT compilation take longer to start than these
- * reads take.
+ * The settings of read-only transactions. Reads follow the order of an index and stop early. With poor statistics, the
+ * planner may prefer a sequential or bitmap scan, whose cost grows with the table. Parallel workers and JIT compilation
+ * take longer to start than these reads take.
  */
 const readOnly: Settings = {
   transaction_read_only: 'on',
@@ -35,16 +35,16 @@ const readOnly: Settings = {
 };
 
 /**
- * A column that keeps the server from ending the idle connection, which would fail a statement that is sent at that
- * moment. A pooler makes up process ids, so its shared sessions are left alone.
+ * An SQL column that turns off `idle_session_timeout`. The server would otherwise end the idle connection, and fail a
+ * statement that is sent at that moment. A pooler makes up process ids, so its shared sessions are left alone.
  */
 export const stayConnected = (client: object): string =>
   `CASE WHEN pg_backend_pid() = ${Number(propertyOf(client, 'processID')) || 0} THEN set_config('idle_session_timeout', '0', false) END`;
 
 /**
- * The connections for everything that the module reads and writes apart from sending: operations, metrics, health
- * checks, migrations, and the tables of other libraries. They are opened when needed, so that these neither wait for
- * the pools of the application and the workers, nor take connections from them.
+ * The connection pool for everything that the module reads and writes apart from sending: operations, metrics, health
+ * checks, migrations, and the tables of other libraries. Its connections are opened when needed. So this work neither
+ * waits for the pools of the application and the workers, nor takes connections from them.
  */
 export class OwnDatabase implements OnApplicationShutdown {
   private readonly pool: ConnectionPool;
@@ -62,7 +62,7 @@ export class OwnDatabase implements OnApplicationShutdown {
     });
   }
 
-  /** Reads rows with one statement; see {@link read}. */
+  /** Runs one statement in a read-only transaction and returns its rows; see {@link read}. */
   rows<Row extends object>(text: string, values: unknown[] = [], timeout = readTimeout): Promise<Row[]> {
     return this.read((run) => run<Row>(text, values), timeout);
   }
@@ -89,11 +89,12 @@ export class OwnDatabase implements OnApplicationShutdown {
     return this.run(timeout > 0 ? idle : {}, timeout, work);
   }
 
-  /** Runs after the hooks that stop the users of this pool. */
+  /** Closes the pool. Nest calls this after the hooks that stop the pool's users. */
   onApplicationShutdown(): Promise<void> {
     return this.pool.end();
   }
 
+  /** Runs `work` in a transaction with these settings and a statement timeout in ms, and commits or rolls back. */
   private async run<T>(settings: Settings, timeout: number, work: (run: WorkerStatement) => Promise<T>): Promise<T> {
     const limit = timeout > 0 ? timeout + silence : undefined;
     const select = (client: PoolClient): string =>
@@ -109,9 +110,9 @@ export class OwnDatabase implements OnApplicationShutdown {
     let usable = true;
     const run: WorkerStatement = async <Row extends object>(text: string, values: unknown[] = []): Promise<Row[]> => {
       try {
-        return (
-          await client.query<Row & Record<string, unknown>>({ text, values, query_timeout: limit } as QueryConfig)
-        ).rows;
+        const statement = { text, values, query_timeout: limit } as QueryConfig;
+        const result = await client.query<Row & Record<string, unknown>>(statement);
+        return result.rows;
       } catch (error) {
         // After a timeout, the statement may still be running.
         usable &&= !isOutage(error);
@@ -131,10 +132,11 @@ export class OwnDatabase implements OnApplicationShutdown {
   }
 }
 
-/** Replaces timeouts by an error that says what to do. Those of the driver have no code. */
+/** Replaces a timeout with an error that says what to do, and returns any other error as it is. */
 function explained(error: unknown, timeout: number): unknown {
   // 57014: query_canceled
   if (codeOf(error) === '57014') return new RequestTimeoutError(timeout, { cause: error });
+  // The driver's own timeouts have no code.
   const isSilence = isError(error) && propertyOf(error, 'code') === undefined && error.message.includes('timeout');
   if (!isSilence) return error;
   const limit = error.message.startsWith('Query') ? timeout + silence : connectTimeout;

@@ -1,24 +1,24 @@
 import { EventEmitter } from 'node:events';
 import type { PoolClient } from 'pg';
 
-/** What to do on each reply of the server. */
+/** Callbacks for the replies that PostgreSQL sends on one connection. */
 export interface ReplyListener {
   /**
-   * A statement has succeeded.
+   * Called when a statement has succeeded.
    *
    * @param tag such as `COMMIT` or `DISCARD ALL`. The COMMIT of an aborted transaction has `ROLLBACK`
    */
   readonly onCommand?: (tag: string) => void;
   /**
-   * A statement has failed.
+   * Called when a statement has failed.
    *
    * @param code its SQLSTATE
    */
   readonly onError?: (code: string | undefined) => void;
   /**
-   * The server has finished a query.
+   * Called when the server has finished a query.
    *
-   * @param isIdle no transaction is open
+   * @param isIdle whether no transaction is open
    */
   readonly onReady?: (isIdle: boolean) => void;
   readonly onClose?: () => void;
@@ -27,10 +27,10 @@ export interface ReplyListener {
 }
 
 /**
- * Reads the server's replies on a connection of `pg`, whoever has sent the statement. That takes the private
- * `connection` of the client, because its public API reports a result only to the sender.
+ * Listens to the server's replies to all statements on a connection of `pg`, including the application's. This needs
+ * the client's private `connection`, because its public API reports a result only to the sender.
  *
- * @returns the function that ends this; undefined unless it is the JavaScript client of `pg`
+ * @returns a function that stops listening; undefined unless the client is the JavaScript client of `pg`
  */
 export function listenToReplies(client: PoolClient | undefined, listener: ReplyListener): (() => void) | undefined {
   const connection = (client as { connection?: unknown } | undefined)?.connection;
@@ -42,11 +42,12 @@ export function listenToReplies(client: PoolClient | undefined, listener: ReplyL
     readyForQuery: onReady && (({ status }: { status: string }) => onReady(status === 'I')),
     end: onClose,
   });
-  for (const [name, call] of events) {
-    if (call && goesFirst && name === 'commandComplete') connection.prependListener(name, call);
-    else if (call) connection.on(name, call);
+  for (const [name, callback] of events) {
+    if (!callback) continue;
+    if (goesFirst && name === 'commandComplete') connection.prependListener(name, callback);
+    else connection.on(name, callback);
   }
   return () => {
-    for (const [name, call] of events) if (call) connection.off(name, call);
+    for (const [name, callback] of events) if (callback) connection.off(name, callback);
   };
 }

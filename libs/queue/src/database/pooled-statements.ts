@@ -1,40 +1,50 @@
 import { createHash } from 'node:crypto';
 import type { QueryConfig, QueryResult, QueryResultRow } from 'pg';
+import { minuteMs } from '../../../utils/src';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { codeOf, isOutage } from './connection-errors';
 import type { ConnectionPool } from './connection-pool';
 import { functionSettings, ofOneStatement } from './worker-settings';
+import { onlyRow } from './only-row';
 
-/** The text of a statement as migrations store it: without indentation, and with a placeholder for the quoted schema. */
+/** Returns a statement as migrations store it: without indentation, and with a placeholder for the quoted schema. */
 export const storedText = (schema: string, text: string): string =>
   text.replaceAll(`${schema}.`, '${schema}.').replaceAll(/\n\s+/g, '\n').trim();
 
-/** It ends with a digest, so a process can only ever call a function that does exactly what its own statement does. */
+/**
+ * Returns the name of the database function that runs a worker's statement behind a pooler. The name ends with a
+ * digest, so a process can only call a function that does exactly what its own statement does.
+ */
 export function functionNameOf(schema: string, name: string, text: string): string {
   const hash = createHash('sha256').update(JSON.stringify([storedText(schema, text), functionSettings]));
   return `worker_${name.replace(/^deliveries_/, '')}_${hash.digest('hex').slice(0, 8)}`;
 }
 
-/** What the database offers. */
+/** The result of checking which worker functions the database has, and whether they can be called directly. */
 interface Survey {
   /** The functions that the role may call. */
   readonly callable: readonly string[];
+  /** Whether a worker function exists that the role may not call. */
   readonly isAnyForbidden: boolean;
-  /** The setting that only a transaction can override; empty for none. */
+  /** The name of a server setting that only a transaction can override, so that each call needs one. Empty for none. */
   readonly obstacle: string;
-  /** The database's clock minus `performance.now()`, in ms. Too small by the time that the reply took. */
+  /** The database's clock minus `performance.now()`, in ms. It is too small by the time that the reply took. */
   readonly clock: number;
 }
 
+/** The survey that stands in when no function can be used, so that each statement runs in a transaction. */
 const noFunctions: Survey = { callable: [], isAnyForbidden: false, obstacle: '', clock: 0 };
 
-/** How long a survey counts, and how long statements run without functions after a call was refused. In ms. */
-const [surveyEvery, afterRefusal] = [300_000, 10_000];
+/** How long the result of a check for worker functions is cached. */
+const surveyIntervalMs = 5 * minuteMs;
+/** How long statements run without worker functions after PostgreSQL has refused a call. */
+const fallbackAfterRefusalMs = 10_000;
 
 /**
- * A column that notes {@link Survey.obstacle} before the transaction overrides it.
+ * An SQL column that finds a server setting with which functions can't be called outside a transaction. It saves the
+ * name for {@link surveySql}, before the transaction overrides the setting.
  *
- * @param timeout what a statement may take, in ms
+ * @param timeoutMs how long a statement may take
  */
 function noteObstacle(timeout: number): string {
   const isShorter = (name: string): string =>
@@ -45,14 +55,14 @@ function noteObstacle(timeout: number): string {
     ${isShorter('statement_timeout')} ${isShorter('transaction_timeout')} ELSE '' END, true)`;
 }
 
-/** $1 schema */
+/** Reads a {@link Survey}: the worker functions that the role may call, and the database's clock. $1 schema */
 const surveySql = `
 SELECT coalesce(json_agg(proname) FILTER (WHERE may), '[]') AS callable, bool_and(may) IS FALSE AS "isAnyForbidden",
        current_setting('deliveries.obstacle') AS obstacle, date_part('epoch', clock_timestamp()) * 1000 AS clock
   FROM pg_proc, has_function_privilege(oid, 'EXECUTE') AS may
  WHERE proname ~ '^worker_.+_[0-9a-f]{8}$' AND pronamespace = to_regnamespace($1)`;
 
-/** PostgreSQL has rolled the statement back, and may accept it in another form. 57014: query_canceled */
+/** Whether PostgreSQL has rolled a statement back, and may accept it in another form. 57014 is `query_canceled`. */
 const isRefused = (error: unknown): boolean => !isOutage(error) || codeOf(error) === '57014';
 
 /**
@@ -65,17 +75,18 @@ const isRefused = (error: unknown): boolean => !isOutage(error) || codeOf(error)
  */
 export class PooledStatements {
   private readonly logger = new DeliveriesLogger();
-  /** By the names of their statements. */
+  /** Caches the name of each statement's database function, by the name of the statement. */
   private readonly functionNames = new Map<string, string>();
+  /** The latest check for worker functions, which may still be running. */
   private survey = Promise.resolve(noFunctions);
-  /** By `performance.now()`. */
+  /** When the check for worker functions is repeated, by `performance.now()`. */
   private nextSurveyAt = 0;
-  /** Why statements cost more than on a direct connection, and what helps. */
+  /** A sentence on why statements cost more than on a direct connection, and what helps. Undefined if they don't. */
   advice: string | undefined;
 
   /**
-   * @param schema quoted
-   * @param timeout after this many ms, a call must no longer commit; 0 for no limit
+   * @param schema the quoted name
+   * @param timeoutMs after this time, a call must no longer commit; 0 for no limit
    */
   constructor(
     private readonly pool: ConnectionPool,
@@ -83,21 +94,21 @@ export class PooledStatements {
     private readonly timeout: number,
   ) {}
 
+  /** Runs a worker's statement as a call of its database function if possible, and otherwise in a transaction. */
   async query<Row extends QueryResultRow>(
     { name, text, values }: { name: string; text: string; values: unknown[] },
     mayRepeat: boolean,
   ): Promise<QueryResult<Row>> {
     const { callable, obstacle, clock } = await this.surveyed();
-    if (!this.functionNames.has(name)) this.functionNames.set(name, functionNameOf(this.schema, name, text));
-    const callee = this.functionNames.get(name)!;
+    const callee = this.functionNames.get(name) ?? functionNameOf(this.schema, name, text);
+    this.functionNames.set(name, callee);
     if (!callable.includes(callee)) return this.inTransaction({ text, values });
-    // A point in time, because a pooler may pass a call on long after its client has left. A transaction just gets no
-    // COMMIT then.
-    const all = [...values, obstacle || !this.timeout ? null : clock + performance.now() + this.timeout];
-    const call = {
-      text: `SELECT * FROM ${this.schema}.${callee}(${all.map((_, n) => `$${n + 1}`).join()})`,
-      values: all,
-    };
+    // The limit is a point in time, because a pooler may pass a call on long after its client has left. A transaction
+    // needs no limit, since it gets no COMMIT then.
+    const deadline = obstacle || !this.timeout ? null : clock + performance.now() + this.timeout;
+    const args = [...values, deadline];
+    const placeholders = args.map((_, index) => `$${index + 1}`).join();
+    const call = { text: `SELECT * FROM ${this.schema}.${callee}(${placeholders})`, values: args };
     try {
       return await (obstacle ? this.inTransaction<Row>(call) : this.pool.query<Row>(call, mayRepeat));
     } catch (error) {
@@ -105,24 +116,26 @@ export class PooledStatements {
       // Rights, settings or the server have changed. If the fault is the statement's own, it fails again.
       this.logger.debug(`PostgreSQL refused ${callee} (${codeOf(error)}). Its statement runs in a transaction.`);
       this.survey = Promise.resolve(noFunctions);
-      this.nextSurveyAt = performance.now() + afterRefusal;
+      this.nextSurveyAt = performance.now() + fallbackAfterRefusalMs;
       return this.inTransaction({ text, values });
     }
   }
 
+  /** Returns the cached check for worker functions, or starts a new one if that is due. */
   private surveyed(): Promise<Survey> {
     if (performance.now() >= this.nextSurveyAt) {
-      this.nextSurveyAt = performance.now() + surveyEvery;
+      this.nextSurveyAt = performance.now() + surveyIntervalMs;
       this.survey = this.takeSurvey();
     }
     return this.survey;
   }
 
+  /** Checks which worker functions can be called, and logs new advice. After an outage, the next statement checks again. */
   private async takeSurvey(): Promise<Survey> {
     try {
       const settings = `${noteObstacle(this.timeout)}, ${ofOneStatement}`;
       const { rows } = await this.inTransaction<Survey>({ text: surveySql, values: [this.schema] }, settings);
-      const survey = rows[0]!;
+      const survey = onlyRow(rows);
       const advice = this.adviceFor(survey);
       if (advice && advice !== this.advice) this.logger.log(advice);
       this.advice = advice;
@@ -134,6 +147,7 @@ export class PooledStatements {
     }
   }
 
+  /** Returns a sentence on the grant or setting that would make statements behind the pooler cheaper, if there is one. */
   private adviceFor({ isAnyForbidden, obstacle }: Survey): string | undefined {
     const cost = 'Through the pooler, each statement of the workers takes three round trips instead of one';
     if (isAnyForbidden) {
@@ -142,6 +156,7 @@ export class PooledStatements {
     return obstacle ? `${cost}, because of ${obstacle}. Set it to PostgreSQL's default for their role.` : undefined;
   }
 
+  /** Runs one statement in a separate transaction that applies the workers' settings. */
   private async inTransaction<Row extends QueryResultRow>(
     statement: QueryConfig,
     settings = ofOneStatement,

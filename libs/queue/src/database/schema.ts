@@ -7,8 +7,12 @@ import { SchemaBehindError } from '../errors';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Queue } from '../queue';
 import { OwnDatabase } from './own-database';
+import { onlyRow } from './only-row';
 
-/** Versions of the schema. `applied` is undefined if there are no tables. */
+/**
+ * The schema version that the database has, and the one that this release needs. Without tables, `applied` is
+ * undefined.
+ */
 interface SchemaStatus {
   readonly applied: number | undefined;
   readonly needed: number;
@@ -17,20 +21,24 @@ interface SchemaStatus {
 interface MigrateOptions {
   /** How long to wait for the locks of a step, in ms. Default: the session's `lock_timeout`, or else a minute. */
   readonly timeout?: number | undefined;
-  /** Gets what the migration is about to do, and whom it waits for. Default: the log. */
+  /** Receives messages about what the migration does next, and which sessions it waits for. Default: the log. */
   readonly report?: (sentence: string) => void;
   /** Called after a step was committed. */
   readonly onApplied?: (step: MigrationStep) => void;
 }
 
-/** Ends the transaction of a frozen process, whose locks would stop every writer. */
+/**
+ * How long a migration's transaction may be idle. This ends that of a frozen process, whose locks would stop every
+ * writer.
+ */
 const idleTimeout = '30s';
 
-/** The schema with the queue's tables. */
+/** Migrates the PostgreSQL schema with the queue's tables, and checks its version. */
 @Injectable()
 export class QueueSchema {
-  /** Not quoted. */
+  /** The name of the schema, without quotes. */
   readonly name: string;
+  /** Whether the module runs for a CLI command instead of an application, which changes the advice in errors. */
   private readonly isCommand: boolean;
   private readonly logger = new DeliveriesLogger();
 
@@ -58,7 +66,10 @@ export class QueueSchema {
         const choose = async (missing: readonly MigrationStep[]): Promise<readonly MigrationStep[]> => {
           const [next] = missing;
           if (!next || next.version === 1) return missing;
-          if (applied.length === 0) for (const stall of await describeStalls(run, this.name)) warn(stall);
+          if (applied.length === 0) {
+            const stalls = await describeStalls(run, this.name);
+            for (const stall of stalls) warn(stall);
+          }
           const chosen = (await needsFirstUpgrade(run, this.name)) ? missing : [next];
           for (const { version, name } of chosen) tell(`Applying version ${version}: ${name}`);
           done = chosen.length === missing.length;
@@ -72,23 +83,27 @@ export class QueueSchema {
     return applied;
   }
 
-  /** A sentence for each missing migration that makes writers wait. */
+  /** Returns a warning for each missing migration that would make writers wait while it runs. */
   stalls(): Promise<string[]> {
     return this.database.read((run) => describeStalls(run, this.name));
   }
 
-  /** Reads the versions without changing anything. */
+  /** Reads the schema's applied version and the one that this release needs, without changing anything. */
   async status(): Promise<SchemaStatus> {
     return { applied: await this.database.read((run) => appliedVersion(run, this.name)), needed: currentVersion };
   }
 
-  /** The role whose rights the connections have. */
+  /** Reads the name of the PostgreSQL role that the module's connections use. */
   async role(): Promise<string> {
-    const [row] = await this.database.rows<{ role: string }>('SELECT current_user::text AS role');
-    return row!.role;
+    const rows = await this.database.rows<{ role: string }>('SELECT current_user::text AS role');
+    return onlyRow(rows).role;
   }
 
-  /** @throws SchemaBehindError that says how to update the schema */
+  /**
+   * Checks that all migrations that this release needs have been applied.
+   *
+   * @throws SchemaBehindError that says how to update the schema
+   */
   async requireCurrent(): Promise<void> {
     const { applied, needed } = await this.status();
     if ((applied ?? 0) >= needed) return;

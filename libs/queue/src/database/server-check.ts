@@ -1,8 +1,9 @@
 import { DeliveriesOptionsError } from '../errors';
 import { type Obstacle, obstacleInWords, type Obstacles } from './obstacles';
 import type { OwnDatabase } from './own-database';
+import { onlyRow } from './only-row';
 
-/** The properties of a server that the module can't set, or not in the application's transactions. */
+/** The properties of a PostgreSQL server that the module can't set, or can't set in the application's transactions. */
 export interface Server {
   readonly version: string;
   readonly encoding: string;
@@ -11,20 +12,23 @@ export interface Server {
   readonly isReadOnly: boolean;
 }
 
+/** Reads the server's version, its encoding and the settings that the module checks at startup. */
 export async function readServer(database: OwnDatabase): Promise<Server> {
-  const [server] = await database.rows<Server>(`
+  const rows = await database.rows<Server>(`
 SELECT current_setting('server_version') AS version, current_setting('server_encoding') AS encoding,
        current_setting('session_replication_role') AS "replicationRole",
        (SELECT reset_val::integer FROM pg_settings WHERE name = 'extra_float_digits') AS "floatDigits",
        pg_is_in_recovery() OR current_setting('default_transaction_read_only')::boolean AS "isReadOnly"`);
-  return server!;
+  return onlyRow(rows);
 }
 
+/** The obstacle that is reported when the workers are connected to a standby or another read-only database. */
 export const readOnlyObstacle: Obstacle = {
   problem: 'Deliveries are not sent: the database is read-only.',
   action: 'Connect the workers to the primary, or turn off default_transaction_read_only.',
 };
 
+/** Returns a warning for operators if the database's encoding is not UTF8. */
 export function encodingObstacle({ encoding }: Server): Obstacle | undefined {
   if (encoding === 'UTF8') return undefined;
   return {
@@ -34,7 +38,7 @@ export function encodingObstacle({ encoding }: Server): Obstacle | undefined {
   };
 }
 
-/** The settings with which the module doesn't start. */
+/** Returns an obstacle for each server setting with which the module refuses to start. */
 export function refusedSettings({ replicationRole, floatDigits }: Server): Obstacle[] {
   const refused: Obstacle[] = [];
   const refuse = (name: string, value: string | number, effect: string): void =>
@@ -64,7 +68,8 @@ export function refusedSettings({ replicationRole, floatDigits }: Server): Obsta
  */
 export async function checkServer(database: OwnDatabase, obstacles: Obstacles): Promise<void> {
   const server = await readServer(database);
-  const [refused, encoding] = [refusedSettings(server), encodingObstacle(server)];
+  const refused = refusedSettings(server);
+  const encoding = encodingObstacle(server);
   if (refused.length > 0) {
     throw new DeliveriesOptionsError(`DeliveriesModule: ${refused.map(obstacleInWords).join(' ')}`);
   }

@@ -1,6 +1,7 @@
+/** Values of PostgreSQL's configuration parameters, by their names. */
 export type Settings = Readonly<Record<string, string>>;
 
-/** Settings that change how values are printed. */
+/** The PostgreSQL settings that change how values are printed, with the values that the module's parsers expect. */
 export const printSettings: Settings = {
   DateStyle: 'ISO',
   IntervalStyle: 'postgres',
@@ -10,13 +11,13 @@ export const printSettings: Settings = {
   bytea_output: 'hex',
 };
 
-/** Settings that change what the text of a statement means. */
+/** The PostgreSQL settings that change what the text of a statement means, with the values that our SQL expects. */
 export const syntaxSettings: Settings = { standard_conforming_strings: 'on', transform_null_equals: 'off' };
 
 /**
- * Settings that change how values are printed or read. A server, a database, a role or a URL may have other defaults,
- * so every connection of the module sets them. Statements in the application's transactions can't, and must not depend
- * on them.
+ * The PostgreSQL settings that every connection of the module applies, because a server, a database, a role or a URL
+ * may have other defaults. They change how values are printed or read. Statements in the application's transactions
+ * can't apply them, and must not depend on them.
  */
 export const plainSettings: Settings = {
   ...printSettings,
@@ -26,7 +27,10 @@ export const plainSettings: Settings = {
   idle_in_transaction_session_timeout: '10min',
 };
 
-/** Columns that apply the settings. `transaction_timeout` only exists from PostgreSQL 17. */
+/**
+ * Returns SQL columns that apply the settings, and turn off `transaction_timeout` where it exists (PostgreSQL 17 and
+ * later).
+ */
 export function setConfig(settings: Settings, scope: 'session' | 'transaction'): string {
   const set = ([name, value]: [string, string]): string =>
     `set_config('${name}', '${value}', ${scope === 'transaction'})`;
@@ -35,8 +39,8 @@ export function setConfig(settings: Settings, scope: 'session' | 'transaction'):
 }
 
 /**
- * Columns that apply these settings to one transaction, because behind a pooler the session is shared with other
- * clients.
+ * Returns SQL columns that apply these settings and the module's base settings to one transaction, because behind a
+ * pooler the session is shared with other clients.
  */
 export const localSettings = (settings: Settings): string =>
   setConfig({ ...plainSettings, ...settings }, 'transaction');

@@ -1,10 +1,10 @@
 import { codeOf } from './connection-errors';
 import type { Obstacle, Obstacles } from './obstacles';
 
-/** too_many_connections */
+/** The SQLSTATE `too_many_connections`. */
 const noConnection = '53300';
 
-/** By SQLSTATE: all of class 53, insufficient resources, and io_error. */
+/** The texts that explain each lack of a resource, by SQLSTATE: all of class 53 (insufficient resources) and `io_error`. */
 const causes: Readonly<Record<string, readonly [problem: string, action: string, solved: string] | undefined>> = {
   '53000': ['lacks a resource, such as file handles', 'The log of PostgreSQL names it.', 'has enough resources again'],
   '53100': ['cannot store data: its disk is full', 'Free some space, or enlarge the disk.', 'has disk space again'],
@@ -33,41 +33,51 @@ const causes: Readonly<Record<string, readonly [problem: string, action: string,
  */
 export function shortageOf(error: unknown): Obstacle | undefined {
   const code = codeOf(error);
-  if (!Object.hasOwn(causes, code)) return undefined;
-  const [problem, action, solved] = causes[code]!;
+  const texts = Object.hasOwn(causes, code) ? causes[code] : undefined;
+  if (!texts) return undefined;
+  const [problem, action, solved] = texts;
   return { problem: `PostgreSQL ${problem} (${code}).`, action, solved: `PostgreSQL ${solved}. Workers continue.` };
 }
 
-/** In ms. Longer than the longest pause between two tries of a claim or an outcome. */
+/**
+ * How long PostgreSQL must refuse nothing before a shortage counts as over. This is longer than the longest pause
+ * between two tries of a claim or an outcome.
+ */
 const quietFor = 5_000;
-/** In ms: how long a refused statement counts if it doesn't run again. Longer than the interval of a process's reports. */
+/**
+ * How long a refused statement keeps a shortage open if it doesn't run again. This is longer than the interval of a
+ * process's reports.
+ */
 const rememberedFor = 120_000;
 
-/** Stands for the opening of a connection among the names of statements. */
+/** The name under which the opening of a connection is tracked among the names of refused statements. */
 export const connecting = 'connect';
 
+/** The state of one ongoing lack of a resource in PostgreSQL, such as a full disk. */
 interface Shortage {
   /** The names of the refused statements that have not succeeded since. */
   readonly refused: Set<string>;
-  /** The last refusal, by `performance.now()`. */
+  /** The time of the last refusal, by `performance.now()`. */
   at: number;
 }
 
 /**
- * Reports each shortage once, and once more when it is over. An answer alone proves nothing: a server with a full disk
- * still reads, and stores what fits into its pages. So the refused statements must succeed, or an outcome must be
- * stored, and nothing be refused for a while.
+ * Reports when PostgreSQL lacks a resource, such as disk space or connections, and again when the shortage is over. One
+ * successful statement proves nothing: a server with a full disk still reads, and stores what fits into its pages. So
+ * the refused statements must succeed, or an outcome must be stored, and nothing may be refused for a while.
  */
 export class Shortages {
+  /** The ongoing shortages, by SQLSTATE. */
   private readonly byCode = new Map<string, Shortage>();
 
   constructor(private readonly obstacles: Obstacles) {}
 
+  /** Whether PostgreSQL currently has no known shortage. */
   get isEmpty(): boolean {
     return this.byCode.size === 0;
   }
 
-  /** For a statement on the application's connections. */
+  /** Runs a statement on the application's connections, and records whether it succeeded or met a shortage. */
   async watch<T>(statement: string, work: () => Promise<T>): Promise<T> {
     const askedAt = performance.now();
     try {
@@ -80,29 +90,36 @@ export class Shortages {
     }
   }
 
-  /** @returns false if the error is no shortage */
+  /**
+   * Records that a statement has failed, and reports an obstacle if PostgreSQL lacked a resource.
+   *
+   * @returns whether the error was such a shortage
+   */
   refused(statement: string, error: unknown): boolean {
     const obstacle = shortageOf(error);
     if (!obstacle) return false;
     const code = codeOf(error);
     const refused = this.byCode.get(code)?.refused ?? new Set();
-    this.byCode.set(code, {
-      refused: refused.add(code === noConnection ? connecting : statement),
-      at: performance.now(),
-    });
+    refused.add(code === noConnection ? connecting : statement);
+    this.byCode.set(code, { refused, at: performance.now() });
     const action = `${obstacle.action} Workers take no new deliveries while they cannot store outcomes.`;
     this.obstacles.report(`database:${code}`, { ...obstacle, action });
     return true;
   }
 
-  /** @param askedAt `performance.now()` before the statement was sent */
+  /**
+   * Records that a statement has succeeded, and clears the shortages that are over.
+   *
+   * @param sentAt `performance.now()` before the statement was sent
+   */
   succeeded(statement: string, askedAt: number): void {
     if (this.isEmpty) return;
     for (const [code, { refused, at }] of this.byCode) {
       if (askedAt <= at) continue;
       if (code !== noConnection && statement.startsWith('deliveries_settle')) refused.clear();
       refused.delete(statement);
-      if (askedAt - at < (refused.size === 0 ? quietFor : rememberedFor)) continue;
+      const requiredQuietMs = refused.size === 0 ? quietFor : rememberedFor;
+      if (askedAt - at < requiredQuietMs) continue;
       this.byCode.delete(code);
       this.obstacles.clear(`database:${code}`);
     }

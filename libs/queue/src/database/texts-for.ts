@@ -1,7 +1,10 @@
-/** Makes the text of a statement on the tables of a schema, whose name is quoted. */
+/** Builds the text of a statement for a schema, whose name is quoted. */
 type Sql = (schema: string, variant?: string) => string;
 
-/** The texts of statements that run often. Each is made once, since making that of a claim takes up to 6 µs. */
+/**
+ * Returns a function that builds each statement's text for this schema once and caches it, since building a claim takes
+ * up to 6 µs.
+ */
 export function textsFor(schema: string): (sql: Sql, variant?: string) => string {
   const plain = new Map<Sql, string>();
   const varied = new Map<Sql, string>();

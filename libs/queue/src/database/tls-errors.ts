@@ -1,7 +1,7 @@
 import { propertyOf } from '../process/thrown';
 import type { Obstacle } from './obstacles';
 
-/** Why TLS to PostgreSQL failed, and which setting corrects it. */
+/** The ways in which TLS to PostgreSQL can fail, each with the setting that corrects it. */
 export const tlsProblems = {
   required: {
     problem: 'PostgreSQL refuses this connection without TLS.',
@@ -26,9 +26,10 @@ export const tlsProblems = {
   },
 } as const satisfies Record<string, Obstacle>;
 
-/** One of {@link tlsProblems}, or undefined if the error of a connection has another cause. */
+/** Returns the entry of {@link tlsProblems} that explains a connection error, or undefined if TLS is not the cause. */
 export function tlsProblemOf(error: unknown): Obstacle | undefined {
-  const [code, message] = [String(propertyOf(error, 'code')), String(propertyOf(error, 'message'))];
+  const code = String(propertyOf(error, 'code'));
+  const message = String(propertyOf(error, 'message'));
   if (/SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)/.test(code)) return tlsProblems.untrusted;
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return tlsProblems.otherName;
   if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') return tlsProblems.expired;

@@ -5,9 +5,14 @@ export interface TransactionControl {
   readonly savepoint: string;
 }
 
+/** A quick check whether a query starts with a comment or with a keyword that may begin or end a transaction. */
 const mayControl = /^\s*(?:--|\/\*|BEGIN|START|COMMIT|END|ROLLBACK|ABORT|PREPARE|SAVEPOINT|RELEASE)/i;
-/** String literals, function bodies and comments. Semicolons and keywords inside them don't count. */
+/** Matches SQL's string literals, function bodies and comments, in which semicolons and keywords don't count. */
 const quoted = /'[^']*'|\$(\w*)\$[\s\S]*?\$\1\$|--[^\n]*|\/\*[\s\S]*?\*\//g;
+/**
+ * Matches a statement that begins or ends a transaction or a savepoint. Its groups are, in order: BEGIN, the names
+ * after SAVEPOINT, RELEASE and ROLLBACK TO, and COMMIT. A match without a group is a rollback.
+ */
 const control =
   /^\s*(?:(BEGIN|START\s+TRANSACTION)\b|SAVEPOINT\s+(\S+)|RELEASE\s+(?:SAVEPOINT\s+)?(\S+)|ROLLBACK\s+(?:(?:WORK|TRANSACTION)\s+)?TO\s+(?:SAVEPOINT\s+)?(\S+)|(COMMIT|END|PREPARE\s+TRANSACTION)\b(?!\s+PREPARED)|(?:ROLLBACK|ABORT)\b(?!\s+PREPARED))/i;
 
@@ -23,15 +28,16 @@ export function controlsIn(query: string): TransactionControl[] {
     .replaceAll(quoted, ' ')
     .split(';')
     .flatMap((statement): TransactionControl[] => {
-      const found = control.exec(statement);
-      if (!found) return [];
-      const [, begin, savepoint, release, back, commit] = found;
+      const match = control.exec(statement);
+      if (!match) return [];
+      const [, begin, savepoint, release, rollbackTo, commit] = match;
       if (savepoint) return [{ does: 'savepoint', savepoint: nameOf(savepoint) }];
       if (release) return [{ does: 'release', savepoint: nameOf(release) }];
-      if (back) return [{ does: 'rollback to', savepoint: nameOf(back) }];
-      return [{ does: begin ? 'begin' : commit ? 'commit' : 'rollback', savepoint: '' }];
+      if (rollbackTo) return [{ does: 'rollback to', savepoint: nameOf(rollbackTo) }];
+      if (begin) return [{ does: 'begin', savepoint: '' }];
+      return [{ does: commit ? 'commit' : 'rollback', savepoint: '' }];
     });
 }
 
-/** Normalizes a name as PostgreSQL does. */
+/** Normalizes an SQL identifier as PostgreSQL does: a quoted one loses its quotes, and any other becomes lower case. */
 const nameOf = (given: string): string => (given.startsWith('"') ? given.slice(1, -1) : given.toLowerCase());

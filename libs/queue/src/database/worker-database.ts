@@ -15,21 +15,22 @@ import { textResults } from './type-parsers';
 import { ofLongerWork, workerSettings } from './worker-settings';
 
 /**
- * In ms. Longer than any statement of a healthy worker takes, and far shorter than the lease, so that a frozen
- * connection is dropped in time.
+ * How long a worker waits for a statement by default. This is longer than any statement of a healthy worker takes, and
+ * far shorter than the lease, so that a frozen connection is dropped in time.
  */
 const statementDeadline = 10_000;
 
 /** How long PostgreSQL may work on a statement, in ms: a little less than the worker waits for it. */
 const timeoutOf = ({ query_timeout = statementDeadline }: PoolConfig): number => Math.ceil(query_timeout * 0.9);
 
-/** A startup option that only arrives if the session belongs to this connection alone. */
+/** The name of a setting that is sent as a startup option to detect poolers. It only reaches a direct session. */
 const mark = 'deliveries.session';
 
 /**
- * Options for a pool whose connections have the workers' settings, or fail if there is a pooler in between.
+ * Returns the options for a pool whose connections have the workers' settings, or fail if a pooler is in between.
  *
- * @param onReadOnly polls never fail on a standby, and find nothing if it lags
+ * @param onReadOnly called for a read-only connection, because polls never fail on a standby, and find nothing if it
+ *   lags
  */
 function ownSession(config: PoolConfig, onReadOnly: (client: ClientBase) => void): PoolConfig {
   const { options = process.env.PGOPTIONS ?? '', verify } = config;
@@ -73,7 +74,10 @@ function isFromPooler(error: unknown): boolean {
   return ['08P01', '0A000', '26000', '42P05'].includes(codeOf(error));
 }
 
-/** A server that stops or crashes ends its processes one after the other. Some may still answer for this long, in ms. */
+/**
+ * How long after the start of an outage successful statements don't end it. A server that stops or crashes ends its
+ * processes one after the other, so some may still answer.
+ */
 const lastAnswers = 100;
 
 /**
@@ -84,21 +88,24 @@ const lastAnswers = 100;
  * is closed, because a statement that timed out may still be running on it.
  */
 export class WorkerDatabase implements OnApplicationShutdown {
+  /** Tracks whether PostgreSQL refuses the workers' statements for lack of a resource, such as disk space. */
   readonly shortages: Shortages;
   private readonly logger = new DeliveriesLogger();
   private pool: ConnectionPool;
-  /** Set if there is a pooler in transaction mode in between. */
+  /** Runs the statements once a pooler in transaction mode has been detected. Undefined on direct connections. */
   private pooled: PooledStatements | undefined;
   /** The pool from before the pooler was detected, while statements are still running on it. */
   private direct: ConnectionPool | undefined;
+  /** The number of running statements that were sent before a pooler was detected. Their pool must stay open. */
   private underWay = 0;
-  /** Why PostgreSQL can't be reached; undefined if it can. */
+  /** The current outage: why PostgreSQL can't be reached. Undefined if it can. */
   private trouble: Obstacle | undefined;
-  /** When `trouble` last changed, by `performance.now()`. */
+  /** When the last outage began, changed its cause or ended, by `performance.now()`. */
   private changedAt = -Infinity;
+  /** Set by the first call of {@link close}. Resolves when the pool has closed. */
   private ended: Promise<void> | undefined;
 
-  /** @param schema quoted */
+  /** @param schema the quoted name */
   constructor(
     private readonly config: PoolConfig,
     readonly obstacles = new Obstacles(),
@@ -108,7 +115,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
     this.pool = this.open(ownSession(withOptionsApart(config), (client) => this.pool.distrust(client)));
   }
 
-  /** Whether a connection is open, and no outage or shortage goes on. Idle connections close between rare polls. */
+  /** Whether a connection is open, and there is no outage or shortage. Idle connections close between rare polls. */
   get isConnected(): boolean {
     return this.trouble === undefined && this.shortages.isEmpty && this.pool.hasConnection;
   }
@@ -123,17 +130,18 @@ export class WorkerDatabase implements OnApplicationShutdown {
     return this.pooled !== undefined;
   }
 
-  /** What would make statements behind the pooler as cheap as direct ones, if they aren't. */
+  /** A sentence on what would make statements behind the pooler as cheap as direct ones. Undefined if they are. */
   get poolerAdvice(): string | undefined {
     return this.pooled?.advice;
   }
 
   /**
-   * Runs one statement.
+   * Runs one statement and returns its rows. It also reports the start and the end of an outage or a shortage.
    *
    * @param name name of the prepared statement, different for each text
-   * @param options.mayRepeat it is harmless to run it twice, so it gets another connection if an idle one has died
-   * @throws the driver's error. The start and the end of an outage or a shortage are reported here.
+   * @param options.mayRepeat whether it is harmless to run twice. It then gets another connection if an idle one has
+   *   died
+   * @throws the driver's error
    */
   async query<Row extends object>(
     name: string,
@@ -144,7 +152,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
     return this.watched(name, () => this.run<Row>(name, text, values, mayRepeat));
   }
 
-  /** Like {@link query}, for a read that is not part of sending. Its failure is not reported as an outage of the workers. */
+  /** Runs a read that is not part of sending. Unlike with {@link query}, a failure is not reported as an outage. */
   readQuietly<Row extends object>(name: string, text: string, values: unknown[]): Promise<Row[]> {
     return inOwnContext(() => this.run<Row>(name, text, values, true));
   }
@@ -196,17 +204,19 @@ export class WorkerDatabase implements OnApplicationShutdown {
     );
   }
 
-  /** See {@link ConnectionPool.sendAtExit}. */
+  /** Sends a statement without waiting, for a process that is exiting; see {@link ConnectionPool.sendAtExit}. */
   sendAtExit(text: string): void {
     this.pool.sendAtExit(text);
   }
 
+  /** Runs one statement, directly or through the pooler, and returns its rows. It reports no outage. */
   private run<Row extends object>(name: string, text: string, values: unknown[], mayRepeat: boolean): Promise<Row[]> {
     return this.pastPoolers(async () =>
       (this.pooled ?? this.pool).query<Row & Record<string, unknown>>({ name, text, values }, mayRepeat),
     ).then(takeRows);
   }
 
+  /** Creates a connection pool from the workers' defaults, the configured options and these overrides. */
   private open(config: PoolConfig): ConnectionPool {
     const all: PoolConfig = {
       connectionTimeoutMillis: 5_000,
@@ -241,8 +251,8 @@ export class WorkerDatabase implements OnApplicationShutdown {
   }
 
   /**
-   * Closes the previous pool after its last statement. A statement that was still waiting for a connection would
-   * otherwise wait forever.
+   * Closes the pool from before the pooler was detected, once its last statement has ended. If it closed earlier, a
+   * statement that was still waiting for a connection would wait forever.
    */
   private endDirect(): void {
     if (!this.direct || this.underWay > 0) return;
@@ -250,6 +260,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
     this.direct = undefined;
   }
 
+  /** Switches to a new pool without session settings, and to statements that work behind a pooler. */
   private goPooled(): void {
     this.direct = this.pool;
     this.pool = this.open({});
@@ -260,19 +271,20 @@ export class WorkerDatabase implements OnApplicationShutdown {
     );
   }
 
-  /** Runs after the hooks in which workers write their last outcomes and clean-up ends. */
+  /** Closes the pool. Nest calls this after the hooks in which workers write their last outcomes and clean-up ends. */
   onApplicationShutdown(): Promise<void> {
     return this.close();
   }
 
+  /** Closes the workers' connections. Further calls return the same promise. */
   close(): Promise<void> {
     this.ended ??= this.pool.end();
     return this.ended;
   }
 
   /**
-   * Reports the start and the end of an outage, once each. The result of a statement that was sent before the last
-   * change is ignored, because it says nothing about the current state.
+   * Runs `work`, and reports the start and the end of an outage or a shortage, once each. The result of a statement
+   * that was sent before the last change is ignored, because it says nothing about the current state.
    */
   private async watched<T>(statement: string, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     const askedAt = performance.now();
@@ -290,15 +302,18 @@ export class WorkerDatabase implements OnApplicationShutdown {
     }
   }
 
+  /** Ends the current outage because PostgreSQL has answered, unless the statement was sent too early to prove that. */
   private answered(askedAt: number): void {
     if (!this.trouble || askedAt <= this.changedAt + lastAnswers) return;
     this.turn(undefined);
     this.obstacles.clear('database');
   }
 
+  /** Reports that PostgreSQL can't be reached, unless an outage with the same cause is already reported. */
   private reportOutage(error: unknown): void {
     const code = codeOf(error);
-    const trouble = tlsProblemOf(error) ?? troubles[/^28...$/.test(code) ? 'login' : 'silence'];
+    const isLoginError = /^28...$/.test(code);
+    const trouble = tlsProblemOf(error) ?? (isLoginError ? troubles.login : troubles.silence);
     // Report an outage once, although its error codes change while a server stops and starts.
     if (trouble === this.trouble) return;
     this.turn(trouble);
@@ -310,12 +325,14 @@ export class WorkerDatabase implements OnApplicationShutdown {
     });
   }
 
+  /** Records the cause of the current outage, or undefined at its end, and the time of this change. */
   private turn(trouble: Obstacle | undefined): void {
     this.trouble = trouble;
     this.changedAt = performance.now();
   }
 }
 
+/** The obstacles that explain an outage that TLS has not caused: no response, or a rejected login. */
 const troubles = {
   silence: { problem: 'PostgreSQL does not respond', action: 'Workers keep trying.' },
   login: {
@@ -327,5 +344,5 @@ const troubles = {
 /** Runs one statement of a transaction and returns its rows. */
 export type WorkerStatement = <Row extends object>(text: string, values?: unknown[]) => Promise<Row[]>;
 
-/** Removes the rows from the result, which `pg` keeps in memory until the next full garbage collection. */
+/** Moves the rows out of a result, because `pg` keeps the result in memory until the next full garbage collection. */
 const takeRows = <Row>({ rows }: { rows: Row[] }): Row[] => rows.splice(0);

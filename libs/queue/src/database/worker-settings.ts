@@ -1,7 +1,8 @@
 import { localSettings, printSettings, type Settings, syntaxSettings } from './session-settings';
 
 /**
- * Session settings for all statements of the workers.
+ * The PostgreSQL settings for all statements of the workers. The pool adds the isolation level, generic plans and the
+ * timeout.
  *
  * - READ COMMITTED: a database or a role may have another default, with which a claim fails instead of skipping rows.
  * - No sequential scans: a plan that was cached while the table was small reads all of it after it has grown, until the
@@ -30,15 +31,19 @@ export const workerSettings: Settings = {
   lock_timeout: '0',
 };
 
-/** The same settings for one transaction. Its statements are not prepared, so they are planned with their values. */
+/** The workers' settings for one transaction. Its statements are not prepared, so they are planned with their values. */
 const transactionSettings = { ...workerSettings, plan_cache_mode: 'auto', statement_timeout: '0' };
+/** SQL columns that apply the workers' settings to a transaction that runs one statement behind a pooler. */
 export const ofOneStatement = localSettings(transactionSettings);
-/** Longer work, such as clean-up, reads many rows and may need a bitmap scan. */
+/**
+ * SQL columns that apply the workers' settings to a longer transaction, such as a batch of clean-up. It reads many
+ * rows, and so may use bitmap scans.
+ */
 export const ofLongerWork = localSettings({ ...transactionSettings, enable_bitmapscan: 'on' });
 
 /**
- * The same for the functions that workers call behind a pooler. A change gives each of them a new name, and needs a
- * migration.
+ * The settings of the database functions that workers call behind a pooler. A change gives each function a new name,
+ * and needs a migration.
  */
 export const functionSettings: Record<'running' | 'printing', Settings> = {
   running: { ...workerSettings, ...syntaxSettings, plan_cache_mode: 'force_generic_plan' },

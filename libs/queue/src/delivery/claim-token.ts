@@ -2,15 +2,18 @@ import { randomUUID } from 'node:crypto';
 import { isInFlight } from './states.sql';
 
 /**
- * A token for the claims of one statement. It is a UUID of version 7 (RFC 9562, section 5.7), which begins with the
- * time. So a claim stores when it was made without a further column, which older processes would leave outdated. `v7()`
- * of `uuid` doesn't buffer random bytes.
+ * Creates the fencing token for the claims of one statement: an outcome is stored only while its row has this token.
+ *
+ * It is a UUID of version 7 (RFC 9562, section 5.7), which begins with the time. So a claim stores when it was made
+ * without a further column, which older processes would leave outdated. `v7()` of `uuid` isn't used, because it doesn't
+ * buffer random bytes.
  */
 export function newClaimToken(): string {
   const time = Math.max(0, Math.floor(Date.now())).toString(16).padStart(12, '0');
   return `${time.slice(0, 8)}-${time.slice(8, 12)}-7${randomUUID().slice(15)}`;
 }
 
+/** SQL for the timestamp at the start of the claim token of the delivery `d`. */
 const timeOfToken = `to_timestamp(('x' || left(replace(d.claim_token::text, '-', ''), 12))::bit(48)::bigint / 1000.0)`;
 
 /**

@@ -26,7 +26,7 @@ export interface Delivery<Payload = unknown, Recipient = unknown> {
   readonly createdAt: Date;
   /** When an operator last retried it. */
   readonly retriedAt: Date | null;
-  /** It is not sent after this time. */
+  /** The time after which the delivery is not sent. */
   readonly deadline: Date | null;
 }
 
@@ -34,7 +34,7 @@ export interface Delivery<Payload = unknown, Recipient = unknown> {
 export interface Attempt {
   /** Number of the attempt, from 1. An operator's retry doesn't reset it. */
   readonly number: number;
-  /** Whether a person asked for this attempt, with `sendNow` or a retry. The automatic attempts after it are not manual. */
+  /** Whether a person asked for this attempt, with `sendNow` or a retry. Later automatic attempts are not manual. */
   readonly manual?: boolean;
   /** Aborts at the deadline of the attempt, and at the end of the grace period when the application shuts down. */
   readonly signal: AbortSignal;
@@ -67,7 +67,7 @@ export interface DeliveryEvent<Type extends string = string, Payload = unknown> 
   readonly subject?: string | number | bigint | null | undefined;
 }
 
-/** A delivery to be recorded. It is stored as a copy: later changes to the data that it was made from don't affect it. */
+/** A delivery to be recorded. It is stored as a copy, so later changes to its source data don't affect it. */
 export interface DeliveryDraft<Payload = unknown, Recipient = unknown> {
   /**
    * Id of the delivery, a new UUID of version 7. Set it if the payload is encrypted and bound to the id. Default:
@@ -148,12 +148,15 @@ export const draftsFrom = (sql: string, parameters: readonly unknown[] = []): Dr
 /** The states of a delivery. A `pending` delivery is waiting, backing off or being sent. */
 export const deliveryStatuses = ['pending', 'succeeded', 'failed', 'cancelled'] as const;
 
+/** The stored status of a delivery: `pending` until it has succeeded, failed or been cancelled. */
 export type DeliveryStatus = (typeof deliveryStatuses)[number];
 
 /** The outcomes that are stored in `delivery_attempts`. An attempt that simply succeeded has no row there. */
 export const attemptOutcomes = ['retried', 'failed', 'skipped', 'crashed', 'cancelled'] as const;
 
 /**
+ * How an attempt in a delivery's history ended:
+ *
  * - `retried`: the attempt failed, and another one follows
  * - `failed`: the attempt failed, and the delivery ended
  * - `skipped`: there was nothing to send, and the delivery succeeded

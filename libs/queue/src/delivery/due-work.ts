@@ -1,6 +1,6 @@
 import type { ClaimPath } from './row';
 
-/** Deliveries that became due together. */
+/** Describes deliveries of one channel and claim path that became due together, so that a wake-up can announce them. */
 export interface DueWork {
   readonly channel: string;
   readonly path: ClaimPath;
@@ -8,25 +8,33 @@ export interface DueWork {
   /** The events that they were just recorded for, if all are known. A worker can then claim them without a scan. */
   readonly events?: readonly string[] | undefined;
   /**
-   * The handlers that they are for, if none has an ordering key or a tenant. A worker can then tell whether it has room
-   * for them.
+   * The handlers that the deliveries are for, if none has an ordering key or a tenant. A worker can then tell whether
+   * it has free slots for them.
    */
   readonly handlers?: readonly string[] | undefined;
-  /** The handlers that they are for, also with ordering keys and tenants. Processes of 1.3.0 and older don't send it. */
+  /**
+   * The handlers that the deliveries are for, even with ordering keys or tenants. Processes of 1.3.0 and older don't
+   * send this.
+   */
   readonly lanes?: readonly string[] | undefined;
-  /** They are for handlers that this process has off, so its free slots don't count. */
+  /** Set if the deliveries are for handlers that this process doesn't run, so its free slots don't count. */
   readonly isForOthers?: true | undefined;
 }
 
-/** More events are not listed, since a scan costs little more than their look-ups. */
+/**
+ * The maximum number of event ids in a wake-up. With more, it lists none, since a scan costs little more than their
+ * look-ups.
+ */
 const mostEvents = 50;
-/** More handlers are not listed, so that long names leave room for the events in a notification. */
+/** The maximum number of handlers in a wake-up, so that long names leave space for the events in a notification. */
 const mostHandlers = 10;
 
-/** Work that adds up by channel and path. */
+/** Collects due work for wake-ups, and merges the entries that have the same channel and claim path. */
 export class DueWorkSum {
+  /** The merged entries, by channel, claim path and whether they are for other processes. */
   private readonly work = new Map<string, DueWork>();
 
+  /** Merges these entries into the collected work. */
   add(due: readonly DueWork[]): this {
     for (const each of due) {
       const key = `${each.channel} ${each.path}${each.isForOthers ? ' others' : ''}`;
@@ -40,11 +48,12 @@ export class DueWorkSum {
     return this.work.size === 0;
   }
 
+  /** Whether any of the collected work is claimed on this path. */
   includes(path: ClaimPath): boolean {
     return [...this.work.values()].some((each) => each.path === path);
   }
 
-  /** Returns the sums, and starts again. */
+  /** Returns the collected work, and empties the collection. */
   take(): DueWork[] {
     const all = [...this.work.values()];
     this.work.clear();
@@ -52,6 +61,7 @@ export class DueWorkSum {
   }
 }
 
+/** Merges two entries of due work for the same channel and claim path. */
 const sumOf = (first: DueWork, second: DueWork): DueWork => ({
   ...second,
   count: first.count + second.count,
@@ -60,6 +70,7 @@ const sumOf = (first: DueWork, second: DueWork): DueWork => ({
   lanes: union(first.lanes, second.lanes, mostHandlers),
 });
 
+/** Unites two lists of names. Returns undefined, for unknown, if either is unknown or the result would be too long. */
 function union(first: DueWork['events'], second: DueWork['events'], most: number): string[] | undefined {
   const both = first && second && [...new Set([...first, ...second])];
   return both && both.length <= most ? both : undefined;

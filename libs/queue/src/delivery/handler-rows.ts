@@ -1,8 +1,8 @@
 import { digestOf } from './digest';
 
 /*
- * How the deliveries of handlers are stored. Only this file spells their channels, and builds or parses their destinations, ordering keys
- * and tenants. For a handler named `crm`:
+ * How the deliveries of handlers are stored. No other file spells their channels, or builds or parses their
+ * destinations, ordering keys and tenants. For a handler named `crm`:
  *
  * | Column       | @DeliveryHandler    | The same for the inbox  | @EmailHandler                  | Incoming             |
  * | ------------ | ------------------- | ----------------------- | ------------------------------ | -------------------- |
@@ -12,8 +12,9 @@ import { digestOf } from './digest';
  * | tenant       | crm, or crm acme    | crm, or crm acme        | the lane, or crm acme          | crm                  |
  * | ordering_key | null, or crm/42     | null, or crm/<digest>   | null, or crm/42                | crm, while it queues |
  *
- * With `latestOnly`, the key is `latest only:crm/42`. With `priority`, the tenant is a {@link storedLevel}. A handler's name has no space and no slash. Every release reads and writes these
- * formats, and so do the triggers in `migrations`, so they can't change.
+ * With `latestOnly`, the key is `latest only:crm/42`. With `priority`, the tenant is a {@link storedLevel}. A handler's
+ * name has no space and no slash. Every release reads and writes these formats, and so do the triggers in `migrations`,
+ * so they can't change.
  *
  * The arguments of functions that return SQL are SQL expressions.
  */
@@ -26,22 +27,26 @@ export const handlersChannel = 'handlers';
 /** The channel of `@EmailHandler`. */
 export const emailHandlersChannel = 'email.handlers';
 
-/** All applications on a database share these channels. */
+/** The channels in which handlers run. All applications on a database share them. */
 export const handlerChannels: readonly string[] = [handlersChannel, emailHandlersChannel];
 
-/** SQL: the channel is one of {@link handlerChannels}. Written so that no index matches. */
+/** SQL condition: the channel is one of {@link handlerChannels}. It is written so that no index matches. */
 export const ofHandlers = (channel: string): string => `${channel} || '' IN ('${handlerChannels.join("', '")}')`;
 
-/** Where the deliveries of a channel of handlers wait until a process with their code has prepared them. */
+/**
+ * Returns the name of the incoming channel, where deliveries for handlers wait until a process with their code has
+ * prepared them.
+ */
 export const incomingOf = (channel: string): string => `${channel}.incoming`;
 
-/** SQL for {@link incomingOf}. */
+/** SQL for the name of a channel's incoming channel, like {@link incomingOf}. */
 export const incomingOfSql = (channel: string): string => `${channel} || '${incomingOf('')}'`;
 
-/** The channel to which incoming deliveries move. Any other channel is returned as it is. */
+/** Returns the channel to which an incoming channel's deliveries move once prepared. Other channels stay as they are. */
 export const preparedOf = (channel: string): string =>
   handlerChannels.find((each) => incomingOf(each) === channel) ?? channel;
 
+/** Whether this is an incoming channel, whose deliveries wait to be prepared for their handlers. */
 export const isIncoming = (channel: string): boolean => preparedOf(channel) !== channel;
 
 /** Whether the deliveries of a channel are for handlers, prepared or not. */
@@ -63,27 +68,33 @@ export const hasLaneInEveryRelease = (
 
 // Destinations
 
+/** The `destination` of a handler's delivery for an event of this type, such as `crm (order_paid)`. */
 export const eventDestination = (handler: string, type: string): string => `${handler} (${type})`;
 
+/** The `destination` of a handler's delivery for a message in the inbox, such as `crm (from stripe)`. */
 export const inboxDestination = (handler: string, sender: string): string => `${handler} (from ${sender})`;
 
+/** The `destination` of a handler's delivery for a tick of its schedule, such as `crm (on schedule)`. */
 export const scheduleDestination = (handler: string): string => `${handler} (on schedule)`;
 
-/** SQL for {@link scheduleDestination}. */
+/** SQL for the `destination` of a scheduled handler's delivery, like {@link scheduleDestination}. */
 export const scheduleDestinationSql = (handler: string): string => `${handler} || '${scheduleDestination('')}'`;
 
-/** The handler of a destination. A handler's name is returned as it is. */
+/** Returns the handler's name from a delivery's destination. A handler's name is returned as it is. */
 export const handlerNameOf = (destination: string): string => destination.split(' ', 1)[0]!;
 
-/** SQL for {@link handlerNameOf}. */
+/** SQL for the handler's name in a destination, like {@link handlerNameOf}. */
 export const handlerNameSql = (destination: string): string => `split_part(${destination}, ' ', 1)`;
 
-/** SQL: the delivery `d` is for this handler, prepared or not. It is one range in the index of failures by destination. */
+/**
+ * SQL condition: the delivery `d` is for this handler, prepared or not. It is one range in the index of failures by
+ * destination.
+ */
 export const isOfHandler = (handler: string): string =>
   `(d.channel || '' IN ('${handlerChannels.flatMap((each) => [each, incomingOf(each)]).join("', '")}')
     AND d.destination ~>=~ ${handler} AND d.destination ~<~ (${handler} || '!'))`;
 
-/** The sender in an {@link inboxDestination}. */
+/** Returns the sender's name from an {@link inboxDestination}, or undefined for other destinations. */
 export const inboxSenderOf = (destination: string): string | undefined => /\(from (.*)\)$/s.exec(destination)?.[1];
 
 /**
@@ -92,56 +103,65 @@ export const inboxSenderOf = (destination: string): string | undefined => /\(fro
  */
 export function gaveUpType(destination: string): string {
   const handler = handlerNameOf(destination);
-  const [prefix, type] = [`gave_up:${handler}/`, destination.slice(handler.length + 2, -1)];
+  const prefix = `gave_up:${handler}/`;
+  const type = destination.slice(handler.length + 2, -1);
   return prefix + (prefix.length + type.length > 200 ? digestOf(type) : type);
 }
 
-/** The handler and the event type in a {@link gaveUpType}. Undefined for all other types. */
+/** Parses a {@link gaveUpType} into the handler that failed and its event type. Returns undefined for all other types. */
 export function reactedTo(eventType: string): { readonly handler: string; readonly type: string } | undefined {
   const [, handler, type] = /^gave_up:([^/]+)\/(.+)$/s.exec(eventType) ?? [];
-  return handler === undefined ? undefined : { handler, type: type! };
+  return handler === undefined || type === undefined ? undefined : { handler, type };
 }
 
 // Ordering keys
 
-/** Begins the ordering keys of which only the newest delivery runs. */
+/** The prefix of `latestOnly` ordering keys, of which only the newest delivery runs. */
 const latestOnlyPrefix = 'latest only:';
 
-/** In characters, with the prefix. Together with the handler's name, it fits the column. */
+/**
+ * The longest ordering key that is stored as it is instead of as a digest, in characters and with its prefix. Together
+ * with the handler's name, it fits the column.
+ */
 const longestPlainKey = 150;
 
-/** The option of a handler that has returned a key. */
+/** The handler option from which an ordering key comes. */
 type KeyOption = 'orderingKey' | 'latestOnly';
 
+/** Returns the prefix of the stored ordering keys that come from this handler option. */
 const prefixOf = (option: KeyOption): string => (option === 'latestOnly' ? latestOnlyPrefix : '');
 
 /**
- * The column `ordering_key`. It has the handler's name, so that handlers don't wait for each other.
+ * Returns the column `ordering_key` for a handler's key. It contains the handler's name, so that handlers don't wait
+ * for each other.
  *
  * @param isSecret stores only a digest, for the inbox, whose messages are encrypted
  */
 export function storedKey(handler: string, option: KeyOption, key: string, isSecret: boolean): string {
   const prefix = prefixOf(option);
-  return `${prefix}${handler}/${isSecret || prefix.length + key.length > longestPlainKey ? digestOf(key) : key}`;
+  const needsDigest = isSecret || prefix.length + key.length > longestPlainKey;
+  return `${prefix}${handler}/${needsDigest ? digestOf(key) : key}`;
 }
 
-/** The key in a {@link storedKey}, or its digest. */
+/** Strips the prefix and the handler's name from a {@link storedKey}, which leaves the handler's key or its digest. */
 export const plainKey = (stored: string | null | undefined): string | undefined => stored?.replace(/^[^/]*\//, '');
 
-/** SQL for the handler of a {@link storedKey} from `latestOnly`. */
+/** SQL for the handler's name in a {@link storedKey} from `latestOnly`. */
 export const handlerOfLatestOnlySql = (stored: string): string =>
   `substring(${stored} FROM '^${latestOnlyPrefix}([^/]*)')`;
 
-/** SQL: the delivery `d` has a key of this handler. It is one range in the index of keys. */
+/** SQL condition: the delivery `d` has an ordering key of this handler. It is one range in the index of keys. */
 export const inKeysOfHandler = (handler: string, option: KeyOption): string =>
   `d.ordering_key >= '${prefixOf(option)}' || ${handler} || '/' AND d.ordering_key < '${prefixOf(option)}' || ${handler} || '0'`;
 
 /**
- * Conditions on `d` for the ordering keys of a channel that are not from `latestOnly`. Each is one range in the index
- * of keys.
+ * SQL conditions that together find the deliveries `d` whose ordering keys are not from `latestOnly`. Each is one range
+ * in the index of keys.
  */
 export function besideLatestOnly(channel: string): string[] {
-  const [from, to] = [`'${latestOnlyPrefix}'`, `'${latestOnlyPrefix.replace(':', ';')}'`];
+  const from = `'${latestOnlyPrefix}'`;
+  // The semicolon is the character after the colon, so this is the first text after all keys with the prefix.
+  const to = `'${latestOnlyPrefix.replace(':', ';')}'`;
   return [
     `d.ordering_key < ${from}`,
     `d.ordering_key >= ${from} AND d.ordering_key < ${to} AND NOT ${ofHandlers(channel)}`,
@@ -152,7 +172,7 @@ export function besideLatestOnly(channel: string): string[] {
 /** The `last_error` of a delivery that a newer one has replaced. */
 export const replacedError = 'replaced';
 
-/** Whether a newer delivery has run instead of this one. Its status doesn't tell. */
+/** Whether a newer delivery of its `latestOnly` key has replaced this one. The status alone doesn't show that. */
 export const wasReplaced = ({
   status,
   lastError,
@@ -161,16 +181,17 @@ export const wasReplaced = ({
   readonly lastError: string | null;
 }): boolean => lastError === replacedError && (status === 'succeeded' || status === 'cancelled');
 
-/** Begins the error of its last attempt row. The id of the newer delivery follows. */
+/** The prefix of the error in a replaced delivery's last attempt. The id of the newer delivery follows it. */
 export const replacedByPrefix = 'replaced_by:';
 
+/** Whether a delivery has an ordering key from a handler's option `latestOnly`. */
 export const hasLatestOnlyKey = (delivery: {
   readonly channel: string;
   readonly orderingKey: string | null;
 }): boolean =>
   delivery.orderingKey?.startsWith(latestOnlyPrefix) === true && handlerChannels.includes(delivery.channel);
 
-/** SQL for {@link hasLatestOnlyKey}. Never null. */
+/** SQL condition: the delivery has a `latestOnly` key, like {@link hasLatestOnlyKey}. It is never null. */
 export const isLatestOnly = (alias: string): string =>
   `coalesce(starts_with(${alias}.ordering_key, '${latestOnlyPrefix}') AND ${ofHandlers(`${alias}.channel`)}, false)`;
 
@@ -182,45 +203,51 @@ export const isLatestOnly = (alias: string): string =>
  */
 export const storedTenant = (handler: string, tenant: string): string => `${handler} ${tenant}`;
 
-/** SQL for {@link storedTenant}. */
+/** SQL for the column `tenant` of a handler's tenant, like {@link storedTenant}. */
 export const storedTenantSql = (handler: string, tenant: string): string => `${handler} || ' ' || ${tenant}`;
 
-/** SQL: the column `tenant` is a {@link storedTenant} of this handler. */
+/** SQL condition: the column `tenant` is a {@link storedTenant} of this handler. */
 export const isTenantOfHandler = (stored: string, handler: string): string =>
   `starts_with(${stored}, ${handler} || ' ')`;
 
-/** SQL for the first text after the tenants of a handler. */
+/** SQL for the first text that sorts after all stored tenants of a handler, as the end of their range in an index. */
 export const afterTenantsOf = (handler: string): string => `(${handler} || '!')`;
 
 /**
- * SQL: the delivery `d` is in the lane of this handler, with or without a tenant. It is one range in the indexes of
- * lanes.
+ * SQL condition: the delivery `d` is in the lane of this handler, with or without a tenant. It is one range in the
+ * indexes of lanes.
  */
 export const inTenantsOfHandler = (handler: string): string =>
   `d.tenant >= ${handler} AND d.tenant < ${afterTenantsOf(handler)}`;
 
-/** What follows the handler's name in the column `tenant`: a tenant or a level. Undefined for all other deliveries. */
+/**
+ * Returns what follows the handler's name in the column `tenant`: a tenant or a priority level. Returns undefined if
+ * the delivery has neither, or is not for a handler.
+ */
 export function handlerMemberOf(channel: string, lane: string | null, stored: string | null): string | undefined {
   if (!lane || stored === lane || !handlerChannels.includes(channel)) return undefined;
   const prefix = storedTenant(lane, '');
   return stored?.startsWith(prefix) ? stored.slice(prefix.length) : undefined;
 }
 
-/** What the handler's `tenant` returned for a stored delivery. Undefined for all other deliveries. */
+/** Returns the tenant that a handler's option `tenant` gave a stored delivery, or undefined if there is none. */
 export function handlerTenantOf(channel: string, lane: string | null, stored: string | null): string | undefined {
   const member = handlerMemberOf(channel, lane, stored);
   return member === undefined || levelNames.includes(member) ? undefined : member;
 }
 
-/** The column as `Delivery.tenant`. A delivery with a level has the same as one without: its handler's name. */
+/**
+ * Converts the column `tenant` to `Delivery.tenant`. A delivery with a priority level gets the same as one without: its
+ * handler's name.
+ */
 export const shownTenantOf = (channel: string, lane: string | null, stored: string | null): string | null =>
   handlerMemberOf(channel, lane, stored) === undefined ? stored : (handlerTenantOf(channel, lane, stored) ?? lane);
 
 /**
- * SQL conditions that between them find the deliveries `d` with a tenant of this lane, each for its own query. Only
- * handlers have several. A single range would read all lanes of any other tenant.
+ * SQL conditions that together find the deliveries `d` of all tenants of this lane, each for a separate query. Only the
+ * lanes of handlers have several tenants. A single range would read all lanes of any other tenant.
  *
- * @param known any one of them
+ * @param knownTenant any one of the lane's tenants
  */
 export const inTenantsOf = (channel: string, lane: string, known: string): string[] => [
   `d.tenant = ${known}`,
@@ -230,26 +257,32 @@ export const inTenantsOf = (channel: string, lane: string, known: string): strin
 
 // Priorities
 
-/** The levels of `priority`. */
+/** The first, the default and the last level of a handler's option `priority`. */
 export const priorities = { first: 1, usual: 5, last: 10 } as const;
 
-/** They sort by level. The tab tells them from a tenant such as `priority:01`. */
+/**
+ * The names of the priority levels as the column `tenant` stores them. They sort by level, and the tab distinguishes
+ * them from a tenant such as `priority:01`.
+ */
 const levelNames = Array.from({ length: priorities.last }, (_, n) => `priority:\t${String(n + 1).padStart(2, '0')}`);
 
-/** The column `tenant` for a level of a handler, so that the indexes of lanes and keys sort its deliveries by priority. */
+/**
+ * Returns the column `tenant` for a handler's priority level, so that the indexes of lanes and keys sort its deliveries
+ * by priority.
+ */
 export const storedLevel = (handler: string, priority: number): string =>
   storedTenant(handler, levelNames[priority - 1]!);
 
 /**
- * The values that this column has for a handler with `priority`, in order. The first is for what was recorded without
- * the option.
+ * Lists the values of the column `tenant` for a handler with `priority`, in order. The first is for deliveries that
+ * were recorded without the option.
  */
 export const levelsOf = (handler: string): string[] => [
   handler,
   ...levelNames.map((name) => storedTenant(handler, name)),
 ];
 
-/** The level in a {@link storedLevel}. Undefined for all other deliveries. */
+/** Returns the priority in a {@link storedLevel}, or undefined if the delivery has none. */
 export function priorityOf(channel: string, lane: string | null, stored: string | null): number | undefined {
   const index = levelNames.indexOf(handlerMemberOf(channel, lane, stored) ?? '');
   return index < 0 ? undefined : index + 1;

@@ -1,21 +1,26 @@
+import { dayMs, hourMs, minuteMs, secondMs } from '../../../utils/src';
 import { handlersChannel } from './handler-rows';
 
-/** A channel in a sentence. Applications that only have handlers don't know that those run in a channel. */
+/**
+ * Names a channel in a message. The channel of handlers is just "handlers", because applications that only have
+ * handlers don't know that those run in a channel.
+ */
 export const channelInWords = (name: string): string => (name === handlersChannel ? name : `channel "${name}"`);
 
 /**
- * A number of deliveries in a sentence.
+ * Formats a number of deliveries for a message, such as "1 delivery" or "3 deliveries".
  *
  * @param count such as 3, or "1000+"
  */
 export const deliveriesInWords = (count: number | string): string =>
   `${count} ${String(count) === '1' ? 'delivery' : 'deliveries'}`;
 
-const units = [
-  [86_400_000, 'd'],
-  [3_600_000, 'h'],
-  [60_000, 'min'],
-  [1_000, 's'],
+/** The units in which durations are shown, largest first. */
+const durationUnits = [
+  { ms: dayMs, symbol: 'd' },
+  { ms: hourMs, symbol: 'h' },
+  { ms: minuteMs, symbol: 'min' },
+  { ms: secondMs, symbol: 's' },
 ] as const;
 
 /**
@@ -26,11 +31,14 @@ export function durationText(ms: number): string {
   if (ms < 1_000) return `${Math.max(0, Math.round(ms))} ms`;
   if (ms < 9_950) return `${(ms / 1_000).toFixed(1)} s`;
   // Round to seconds first, so that 59.6 s becomes `1 min` instead of `60 s`.
-  const rounded = Math.round(ms / 1_000) * 1_000;
-  const at = units.findIndex(([size]) => rounded >= size);
-  const [size, name] = units[at]!;
-  const whole = Math.floor(rounded / size);
-  const next = units[at + 1];
-  const rest = next ? Math.floor((rounded % size) / next[0]) : 0;
-  return next && rest > 0 && whole < 10 ? `${whole} ${name} ${rest} ${next[1]}` : `${whole} ${name}`;
+  const roundedMs = Math.round(ms / 1_000) * 1_000;
+  const unitIndex = durationUnits.findIndex((unit) => roundedMs >= unit.ms);
+  const unit = durationUnits[unitIndex]!;
+  const count = Math.floor(roundedMs / unit.ms);
+  const largePart = `${count} ${unit.symbol}`;
+
+  const smallerUnit = durationUnits[unitIndex + 1];
+  if (!smallerUnit || count >= 10) return largePart;
+  const smallerCount = Math.floor((roundedMs % unit.ms) / smallerUnit.ms);
+  return smallerCount > 0 ? `${largePart} ${smallerCount} ${smallerUnit.symbol}` : largePart;
 }

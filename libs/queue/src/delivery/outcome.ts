@@ -11,32 +11,33 @@ import { causesOf, classNameOf, isError, originalCodeOf } from '../process/throw
 export const kindPattern = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,63}$/;
 
 /**
- * Stored instead of a kind that doesn't match {@link kindPattern}.
+ * The error kind that is stored instead of one that doesn't match {@link kindPattern}.
  *
  * @internal
  */
 export const unnamedKind = 'unnamed_error';
 
-/** The kind of an attempt that was aborted because its application shut down. */
+/** The error kind of an attempt that was aborted because its application shut down. */
 export const shutdownKind = 'shutdown';
+/** The error kind of an attempt that ran out of time. */
 export const timeoutKind = 'timeout';
-/** The delivery was cancelled or taken over during the attempt. */
+/** The error kind of an attempt during which the delivery was cancelled or claimed by another worker. */
 export const claimLostKind = 'claim_lost';
 
-/** `kind` if it can be stored, otherwise {@link unnamedKind}. */
+/** Returns the error kind if it can be stored, otherwise {@link unnamedKind}. */
 export function writableKind(kind: unknown): string {
   return typeof kind === 'string' && kindPattern.test(kind) ? kind : unnamedKind;
 }
 
 /**
- * Codes of Node, OpenSSL, HTTP clients and nodemailer, such as `ECONNREFUSED`, `CERT_HAS_EXPIRED` and `UND_ERR_SOCKET`.
- * Other codes aren't stored, since an SDK may have copied them from a response.
+ * Matches the error codes of Node, OpenSSL, HTTP clients and nodemailer, such as `ECONNREFUSED`, `CERT_HAS_EXPIRED` and
+ * `UND_ERR_SOCKET`. Other codes aren't stored, since an SDK may have copied them from a response.
  */
 const connectionCode = /^(E[A-Z]{2,15}|EAI_[A-Z]+|(UND_)?ERR_[A-Z0-9_]+|[A-Z_]*CERT[A-Z_]*|UNABLE_TO_[A-Z_]+)$/;
 
 /**
- * The kind of a thrown value: the code of a connection error, otherwise the name of the class. Never the message, which
- * can contain anything. When `fetch` fails, the code is that of the cause.
+ * Returns the error kind to store for a thrown value: the code of a connection error, otherwise the name of the class.
+ * It is never the message, which can contain anything. When `fetch` fails, the code is that of the cause.
  */
 export function kindOfThrown(thrown: unknown): string {
   if (!isError(thrown)) return writableKind(typeof thrown);
@@ -128,13 +129,18 @@ export function postponed(delay: Duration, options: { keepPlace?: boolean; onlyT
   return options.keepPlace ? { ...later, keepPlace: true } : later;
 }
 
-/** In ms. No hold slows down a delivery that is postponed with `onlyThis`, so a shorter delay would keep workers busy. */
+/**
+ * The shortest delay of a delivery that is postponed with `onlyThis`. No hold slows it down, so a shorter delay would
+ * keep workers busy.
+ */
 const shortestAlone = 1_000;
 
+/** The names of the fields of one type of outcome, besides `type`. */
 type FieldsOf<Type> = Exclude<keyof Extract<Outcome, { readonly type: Type }>, 'type'>;
+/** An outcome as a channel returned it, before its fields are checked. */
 type Given = Partial<Record<string, never>>;
 
-/** For each type of outcome: its fields, the required one first, and how to check their values. */
+/** The fields of each type of outcome, the required one first, and a function that checks their values. */
 const shapes: {
   readonly [Type in Outcome['type']]: {
     readonly fields: Record<FieldsOf<Type>, true>;
@@ -159,25 +165,31 @@ const shapes: {
   },
 };
 
+/** The outcome that replaces an invalid return value of a channel: a retry with the error `invalid_outcome`. */
 const invalid = (): Outcome => retry('invalid_outcome');
 
+/** Returns the fields and the check for the value's `type`, or undefined if that is no type of outcome. */
 function shapeOf(value: unknown): (typeof shapes)[Outcome['type']] | undefined {
   const type = (value as Partial<Outcome> | null | undefined)?.type;
   return typeof type === 'string' && Object.hasOwn(shapes, type) ? shapes[type] : undefined;
 }
 
+/** Checks the `retryAfter` of an outcome, and returns undefined if it can't be used. */
 function readRetryAfter(value: unknown): RetryAfter | undefined {
   if (typeof value === 'number' || typeof value === 'string') return value;
   // With several header lines, it is unclear which one applies.
   return Array.isArray(value) && value.length === 1 ? String(value[0]) : undefined;
 }
 
-/** What a channel returned, with values that can be stored. It may be plain JavaScript, or create its outcome by hand. */
+/**
+ * Converts what a channel returned into an outcome that can be stored. The channel may be plain JavaScript, or create
+ * its outcome by hand.
+ */
 export const readOutcome = (value: unknown): Outcome => shapeOf(value)?.read(value as Given) ?? invalid();
 
 /**
- * For methods that may return anything, such as a saved entity with a column `type`. Only the exact shape counts as an
- * outcome.
+ * Whether a value has exactly the shape of an outcome. The check is strict, because methods may return anything, such
+ * as a saved entity with a column `type`.
  */
 export function isOutcome(value: unknown): value is Outcome {
   const shape = shapeOf(value);

@@ -6,19 +6,19 @@ import { handlerMemberOf, shownTenantOf } from './handler-rows';
 export interface Claim {
   readonly delivery: Delivery;
   /**
-   * Identifies the claim, together with the delivery's id. All deliveries claimed by one statement share a token: a new
-   * one for each row would take a tenth of the time of a claim.
+   * The fencing token, which identifies the claim together with the delivery's id. All deliveries claimed by one
+   * statement share a token: a new one for each row would take a tenth of the time of a claim.
    */
   readonly token: string;
   /** Number of the attempt, from 1. */
   readonly attempt: number;
-  /** The same, counted from the last operator retry. */
+  /** Number of the attempt, counted from the last retry by an operator. */
   readonly attemptSinceRetry: number;
   /** Number of attempts whose worker crashed. */
   readonly crashes: number;
   /** The time from which its age is counted, by the database's clock, in ms since 1970. */
   readonly waitingSince: number;
-  /** Its lane is held, and a success ends the hold. */
+  /** Whether the delivery's lane is on hold. A success then ends the hold. */
   readonly inHeldLane: boolean;
   /** The span that recorded it, as a W3C `traceparent`; null for none. */
   readonly traceparent: string | null;
@@ -28,11 +28,14 @@ export interface Claim {
   readonly askedAt: number;
   /** When it was due before it was claimed, in microseconds since 1970. */
   readonly wasDueAt: number;
-  /** Set if its handler has given it a tenant or a priority: its group and member in scans and shares. See `ScanLayout`. */
+  /**
+   * The delivery's group and member in scans and shares, if its handler has given it a tenant or a priority. See
+   * `ScanLayout`.
+   */
   readonly sharesAs?: { readonly group: string; readonly member: string } | undefined;
-  /** Set when the channel is called, by `performance.now()`. */
+  /** When the channel's `send` was called, by `performance.now()`. */
   calledAt?: number;
-  /** Set when it has got a slot of a worker. */
+  /** The worker's slot, once the delivery has got one. */
   slot?: SlotWaits;
   /**
    * Set if a `StartLimit` applies to it. Waits for a place in that limit, or resolves to the outcome that postpones the
@@ -45,41 +48,41 @@ export interface Claim {
   output?: string | undefined;
   /** Set when the send has thrown. `method` names the handler's or channel's method. */
   thrown?: { readonly error: unknown; readonly method: string };
-  /** Of an extra attempt: when the next regular one is due, in ms since 1970. Otherwise null. */
+  /** When the next regular attempt is due, in ms since 1970, if this is an extra attempt. Otherwise null. */
   readonly plannedAt: number | null;
 }
 
 /** How an attempt tells its worker what it waits for, so that the worker claims only what can start soon. */
 export interface SlotWaits {
-  /** The channel waits for a turn under the rate limit of the delivery's lane. */
+  /** Reports that the channel waits for a turn under the rate limit of the delivery's lane. */
   paces(perSecond: number): void;
   /**
-   * The wait is over, or has made room for others.
+   * Reports that the wait for a turn is over, or no longer keeps other deliveries waiting.
    *
    * @param restMs for how long a further delivery of the lane would be claimed too early for its turn
    */
   gotTurn(restMs?: number): void;
 }
 
-/** What the row of an attempt keeps of a thrown value. */
+/** What is stored about a thrown value in the row of its attempt. */
 export interface ThrownError {
   readonly class: string;
   /**
-   * Such as `CrmClient.call (src/crm.ts:42)`. Only the name of the handler's or channel's method if the stack has no
-   * better.
+   * Where it was thrown, such as `CrmClient.call (src/crm.ts:42)`. If the stack has no useful frame, this is the name
+   * of the handler's or channel's method.
    */
   readonly place: string;
-  /** The message and the stack only with `errorDetails`. */
+  /** Further details. The message and the stack are only stored with the option `errorDetails`. */
   readonly details?: { readonly statusCode?: number; readonly message?: string; readonly stack?: string };
 }
 
-/** Where a delivery stands in the queue. */
+/** The columns that say where a delivery waits in the queue: its channel, ordering key, lane and tenant. */
 export interface QueuePosition {
   readonly channel: string;
   readonly ordering_key: string | null;
-  /** Empty for none. */
+  /** The lane; empty for none. */
   readonly lane: string;
-  /** Empty without a lane. */
+  /** The tenant; empty without a lane. */
   readonly tenant: string;
 }
 
@@ -93,7 +96,7 @@ export interface ClaimRow extends QueuePosition {
   readonly attempts: number;
   readonly attempts_at_retry: number;
   readonly crashes: number;
-  /** In ms since 1970, as a number: parsing a date takes the driver four times as long. */
+  /** When it was created, in ms since 1970. It is a number, because parsing a date takes the driver four times as long. */
   readonly created_ms: number;
   readonly waiting_ms: number;
   readonly retried_at: Date | null;
@@ -102,10 +105,11 @@ export interface ClaimRow extends QueuePosition {
   readonly was_due_us: number;
   readonly planned_ms: number | null;
   readonly claimed_ms: number;
-  /** Only returned by statements that claim from held lanes. */
+  /** Whether the lane is on hold. Statements that don't claim from held lanes omit it. */
   readonly held?: boolean;
 }
 
+/** SQL for each column of a {@link QueuePosition}, read from the delivery `d`. */
 const placeColumns: Record<keyof QueuePosition, string> = {
   channel: 'd.channel',
   ordering_key: 'd.ordering_key',
@@ -113,7 +117,10 @@ const placeColumns: Record<keyof QueuePosition, string> = {
   tenant: 'd.tenant',
 };
 
-/** SQL for the other columns of a {@link ClaimRow}. `d` is the claimed row, and `due` what the claim read of it before. */
+/**
+ * SQL for the columns of a {@link ClaimRow} besides its position in the queue. `d` is the claimed row, and `due` is what
+ * the claim read of it before.
+ */
 const otherColumns: Record<keyof Omit<ClaimRow, keyof QueuePosition | 'held'>, string> = {
   id: 'd.id',
   event_id: 'd.event_id',
@@ -132,24 +139,33 @@ const otherColumns: Record<keyof Omit<ClaimRow, keyof QueuePosition | 'held'>, s
   planned_ms: `date_part('epoch', d.planned_at) * 1000`,
   claimed_ms: `date_part('epoch', clock_timestamp()) * 1000`,
 };
+/** SQL for each column that a claim returns, by the column's name. */
 const columns = { ...placeColumns, ...otherColumns };
+/** Formats SQL expressions, given by their column names, as the list of a SELECT or RETURNING. */
 const select = (some: Record<string, string>): string =>
   Object.entries(some)
     .map(([name, sql]) => `${sql} AS ${name}`)
     .join(', ');
 
-/** What a claim returns of each delivery. */
+/** The SQL columns that a claim returns for each delivery, as a {@link ClaimRow}. */
 export const claimedColumns = select(columns);
 
-/** The same without the place, for a claim that knows it. Returning it takes 1 % of a claim's time. */
+/**
+ * The SQL columns of a {@link ClaimRow} without its position in the queue, for a claim that knows the position.
+ * Returning it takes 1 % of a claim's time.
+ */
 export const plainColumns = select(otherColumns);
 
-/** NULL for each of {@link claimedColumns}. */
+/** An SQL list with a NULL for each of {@link claimedColumns}, for a result row that is no claimed delivery. */
 export const noColumns = Object.keys(columns)
   .map(() => 'NULL')
   .join(', ');
 
-/** @param askedAt `performance.now()` before the statement was sent */
+/**
+ * Builds a {@link Claim} from the row that a claim statement returned.
+ *
+ * @param askedAt `performance.now()` before the statement was sent
+ */
 export function claimOf(
   row: Omit<ClaimRow, keyof QueuePosition>,
   place: QueuePosition,
@@ -189,8 +205,11 @@ export function claimOf(
 }
 
 /** Whether a person asked for this attempt: it is an extra one, or a retry has made the delivery due. */
-export const isManual = ({ plannedAt, attemptSinceRetry, wasDueAt, delivery: { retriedAt } }: Claim): boolean =>
-  plannedAt !== null || (retriedAt !== null && attemptSinceRetry === 1 && wasDueAt / 1_000 < retriedAt.getTime() + 2);
+export function isManual({ plannedAt, attemptSinceRetry, wasDueAt, delivery: { retriedAt } }: Claim): boolean {
+  if (plannedAt !== null) return true;
+  const wasDueAtMs = wasDueAt / 1_000;
+  return retriedAt !== null && attemptSinceRetry === 1 && wasDueAtMs < retriedAt.getTime() + 2;
+}
 
 /**
  * How a claim finds a delivery: by due time (`plain`), by lane (`lane`), or as the head of its ordering key
@@ -198,20 +217,26 @@ export const isManual = ({ plannedAt, attemptSinceRetry, wasDueAt, delivery: { r
  */
 export const claimPaths = ['plain', 'lane', 'ordered'] as const;
 
+/** How a claim finds a delivery: by due time, by lane, or as the head of its ordering key. */
 export type ClaimPath = (typeof claimPaths)[number];
 
 /** The paths whose claims scan tenants and their lanes. */
 export const scanPaths = ['lane', 'ordered'] as const satisfies ClaimPath[];
 
+/** A claim path whose claims scan tenants and their lanes. */
 export type ScanPath = (typeof scanPaths)[number];
 
-/** @param lane empty or null for none */
+/**
+ * Returns the path on which a delivery with this ordering key and lane is claimed.
+ *
+ * @param lane empty or null for none
+ */
 export function claimPathOf(orderingKey: string | null, lane: string | null): ClaimPath {
   if (orderingKey !== null) return 'ordered';
   return lane ? 'lane' : 'plain';
 }
 
-/** UUIDs or numbers as an array parameter. Faster than passing the list to `pg`, which escapes each element. */
+/** Formats UUIDs or numbers as a PostgreSQL array literal. This is faster than `pg`, which escapes each element. */
 export const arrayOf = (values: readonly (string | number)[]): string => `{${values.join(',')}}`;
 
 /**
@@ -231,20 +256,20 @@ export const byId = (alias: string, id: string): string => `${alias}.id = ANY (A
 export const stillPending = (alias: string): string => `${alias}.status || '' = 'pending'`;
 
 /**
- * SQL for unordered pending deliveries in lanes, as in the predicates of `deliveries_lanes_idx` and
- * `deliveries_parked_idx`. Each is either parked, because its lane is held, or not; handlers don't park. Unlike claims,
- * they include what is not due.
+ * SQL conditions for the unordered pending deliveries in lanes, as in the predicates of `deliveries_lanes_idx` and
+ * `deliveries_parked_idx`. Each such delivery is either parked, because its lane is held, or unparked; handlers don't
+ * park. Unlike claims, the conditions include deliveries that are not due.
  */
 export const laneConditions = (alias: string): { unparked: string; parked: string } => {
   const inLane = `${alias}.status = 'pending' AND ${alias}.ordering_key IS NULL AND ${alias}.lane <> ''`;
   return { unparked: `${inLane} AND NOT ${alias}.parked`, parked: `${inLane} AND ${alias}.parked` };
 };
 
-/** SQL for a delivery without a running lease. It still has a token if its worker was killed. */
+/** SQL condition: the delivery has no running lease. It may still have a token, if its worker was killed. */
 export const unleased = (alias: string): string =>
   `(${alias}.lease_expires_at IS NULL OR ${alias}.lease_expires_at <= now())`;
 
-/** SQL for a pending delivery that can be claimed: it is due, and no lease is running. */
+/** SQL condition: a pending delivery can be claimed, because it is due and has no running lease. */
 export const claimable = (alias: string): string => `${alias}.due_at <= now() AND ${unleased(alias)}`;
 
 /**

@@ -2,31 +2,34 @@ import { laneConditions, unfinished } from './row';
 import { incomingOfSql, isLatestOnly } from './handler-rows';
 
 /*
- * The states of a pending delivery, as SQL conditions on the alias `d`. `docs/states.md` has their diagram, and the table that every
- * reader is tested against. Pauses and holds are states of a channel or a lane; see `pause/`.
+ * The states of a pending delivery, as SQL conditions on the alias `d`. `docs/states.md` has their diagram, and the
+ * table that every reader is tested against. Pauses and holds are states of a channel or a lane; see `pause/`.
  */
 
-/** Its `notBefore` has not come. It is not counted as waiting, and only a change that names it sends it sooner. */
+/**
+ * SQL condition: the `notBefore` of the delivery `d` has not come. It is not counted as waiting, and only a change that
+ * names it sends it sooner.
+ */
 export const isScheduled = 'd.waiting_since > now()';
 
-/** The opposite of {@link isScheduled}. */
+/** SQL condition: the delivery `d` has no `notBefore` in the future. This is the opposite of {@link isScheduled}. */
 export const isWaiting = 'd.waiting_since <= now()';
 
-/** If its worker was killed, a delivery has a token without a running lease. */
+/** SQL condition: an attempt of `d` is running. The token alone doesn't show that, since a killed worker leaves it. */
 export const isInFlight = '(d.claim_token IS NOT NULL AND d.lease_expires_at > now())';
 
-/** Each pending delivery is in exactly one of these states. */
+/** The states of a pending delivery. Each such delivery is in exactly one of them. */
 export const pendingStates = ['running', 'due', 'retrying', 'scheduled'] as const;
 
 /** What a pending delivery is doing. `due` includes those that are blocked, held or paused before their first error. */
 export type PendingState = (typeof pendingStates)[number];
 
-/** An operator who starts a scheduled delivery early only moves its `due_at`. */
+/** SQL condition: `d` is scheduled for later, and no operator has started it early, which only moves its `due_at`. */
 const isForLater = `(${isScheduled} AND d.due_at > now())`;
 
 /**
- * The condition for each state, given that `d` is pending. Lists, counts and changes must all use these, so that their
- * numbers agree.
+ * The SQL condition for each state, given that the delivery `d` is pending. Lists, counts and changes must all use
+ * these, so that their numbers agree.
  */
 export const inState: Readonly<Record<PendingState, string>> = {
   running: isInFlight,
@@ -35,16 +38,20 @@ export const inState: Readonly<Record<PendingState, string>> = {
   scheduled: `(NOT ${isInFlight} AND ${isForLater})`,
 };
 
-/** It has asked to wait, and its time has not come. That is no state: it counts as `due`, and its age keeps counting. */
+/**
+ * SQL condition: the delivery `d` was postponed, and its time has not come. This is not a separate state: the delivery
+ * counts as `due`, and its age keeps counting.
+ */
 export const isPostponed = `(${isWaiting} AND d.due_at > now() AND d.last_error IS NULL)`;
 
-/** The {@link PendingState} of `d`, or null if it has ended. */
+/** SQL for the {@link PendingState} of the delivery `d`, or null if it has ended. */
 export const stateSql = `CASE WHEN d.status <> 'pending' THEN NULL ${pendingStates.map((state) => `WHEN ${inState[state]} THEN '${state}'`).join(' ')} END`;
 
 /**
- * A query for the head of the key of `d`. It has no row if `d` has no key, is the head, or replaces it.
+ * A query for the head of the ordering key of `d`, which is its first unfinished delivery. It returns no row if `d` has
+ * no key, is the head, or replaces the head.
  *
- * @param columns of `h`
+ * @param columns what to select from the head `h`
  */
 export const headSql = (schema: string, columns: string): string => `
   SELECT ${columns} FROM ${schema}.deliveries h
@@ -52,19 +59,19 @@ export const headSql = (schema: string, columns: string): string => `
      AND NOT ${isLatestOnly('d')}
    ORDER BY h.ordinal LIMIT 1`;
 
-/** An earlier delivery of its key is unfinished. */
+/** SQL condition: `d` waits for an earlier, unfinished delivery of its ordering key. */
 export const isBehind = (schema: string): string => `((${headSql(schema, 'true')}) IS NOT NULL)`;
 
-/** It is behind a delivery that has failed or is being retried, so more workers would not help. */
+/** SQL condition: `d` waits behind a delivery that has failed or is being retried, so more workers would not help. */
 export const isBlocked = (schema: string): string =>
   `(${headSql(schema, `h.status <> 'pending' OR h.last_error IS NOT NULL`)}) IS TRUE`;
 
 const { unparked, parked } = laneConditions('d');
 
 /**
- * The four indexes that hold the pending deliveries between them. There is no index on their age, because each claim
- * would have to write an entry to it. That costs a quarter of PostgreSQL's time per delivery (18.1 µs instead of 13.6
- * µs, and 180 bytes of WAL).
+ * SQL for reading each of the four indexes that together contain all pending deliveries. There is no index on their
+ * age, because each claim would have to write an entry to it. That costs a quarter of PostgreSQL's time per delivery
+ * (18.1 µs instead of 13.6 µs, and 180 bytes of WAL).
  *
  * `where` repeats the predicate of the index, so that the planner can use it, and `order` is its order. `dueSince` is
  * null unless the delivery is due. The index of keys has no due time, so it includes what is blocked or waits for a
@@ -85,14 +92,14 @@ export const waits = {
   },
 } as const;
 
-/** It is in the backlog of a handler, which is the queue of its deliveries that wait to be prepared. */
+/** SQL condition: `d` is in a handler's backlog, which is the queue of its deliveries that wait to be prepared. */
 export const inBacklog = (channel: string, name: string): string =>
   `d.channel = ${incomingOfSql(channel)} AND ${waits.ordered.where} AND d.ordering_key = ${name}`;
 
 /**
- * A query for pending deliveries, with one part for each index.
+ * Builds a query over all pending deliveries, as a UNION ALL with one part for each of their indexes.
  *
- * @param select returns a SELECT
+ * @param select returns the SELECT for one index
  */
 export const inEachIndex = (select: (index: (typeof waits)[keyof typeof waits]) => string): string =>
   Object.values(waits)
@@ -100,13 +107,13 @@ export const inEachIndex = (select: (index: (typeof waits)[keyof typeof waits]) 
     .join('\n UNION ALL ');
 
 /**
- * The last attempt of `d` that ended with its last error. A crash or a cancel may follow it.
+ * A query for the last attempt of the delivery `d` that ended with its last error. A crash or a cancel may follow it.
  *
- * @param columns of `a`
+ * @param columns what to select from the attempt `a`
  */
 export const lastFailureSql = (schema: string, columns: string): string => `
   SELECT ${columns} FROM ${schema}.delivery_attempts a
    WHERE a.delivery_id = d.id AND a.error = d.last_error ORDER BY a.number DESC LIMIT 1`;
 
-/** Where the last error of `d` was thrown; null if it wasn't thrown. */
+/** SQL for the place in the code where the last error of `d` was thrown; null if it wasn't thrown. */
 export const placeOf = (schema: string): string => `(${lastFailureSql(schema, 'a.place')})`;

@@ -1,13 +1,14 @@
 import { isLatestOnly, replacedByPrefix, replacedError } from '../delivery/handler-rows';
 import { byId, unfinished, unleased } from '../delivery/row';
 
-/** The unfinished deliveries `o` of the key of `d`, before or after it. */
+/** SQL that follows FROM: the unfinished deliveries `o` that come before (`<`) or after (`>`) one in its ordering key. */
 const others = (schema: string, side: '<' | '>', d = 'd'): string => `${schema}.deliveries o
    WHERE o.channel = ${d}.channel AND ${unfinished('o')} AND o.ordering_key = ${d}.ordering_key AND o.ordinal ${side} ${d}.ordinal`;
 
+/** SQL for the id of the newest unfinished delivery after `d` in its ordering key, or null. */
 const newerId = (schema: string): string => `(SELECT o.id FROM ${others(schema, '>')} ORDER BY o.ordinal DESC LIMIT 1)`;
 
-/** SQL: the unfinished delivery `d` won't start again, because its `latestOnly` key has a newer one. */
+/** SQL condition: the unfinished delivery `d` won't start again, because its `latestOnly` key has a newer one. */
 export const isOutdated = (schema: string): string => `(${isLatestOnly('d')} AND ${newerId(schema)} IS NOT NULL)`;
 
 /** SQL for the id of the delivery that has replaced `d`, or will as soon as one of the two is due. Otherwise null. */
@@ -19,12 +20,12 @@ export const replacedBySql = (schema: string): string => `CASE
      WHERE a.delivery_id = d.id AND a.number = d.attempts + 1) END`;
 
 /**
- * Common table expressions that end older deliveries as skipped, and list them as `outdated`. They leave those that are
- * running or locked. An attempt whose lease has expired loses its token, so a transactional handler can no longer
- * commit.
+ * Common table expressions that end the older deliveries of `latestOnly` keys as skipped, and list them as `outdated`.
+ * They leave those that are running or locked. An attempt whose lease has expired loses its token, so a transactional
+ * handler can no longer commit.
  *
  * @param newest a query for `id`, `channel`, `ordering_key` and `ordinal` of one delivery per key
- * @param and a further condition on the older delivery `o`
+ * @param olderCondition a further condition on the older delivery `o`
  */
 export const replaceOlderSql = (
   schema: string,
@@ -49,6 +50,9 @@ export const replaceOlderSql = (
   SELECT id, attempts, lease_expires_at, lease_expires_at, 'crashed', 'crashed' FROM outdated WHERE claim_token IS NOT NULL
 )`;
 
-/** SQL beside {@link replaceOlderSql}: the statement leaves nothing before `d` in a `latestOnly` key. */
+/**
+ * SQL condition for a statement with {@link replaceOlderSql}: it leaves no unfinished delivery before `d`, or the key of
+ * `d` is not `latestOnly`.
+ */
 export const replacesAllOlder = (schema: string): string => `(NOT ${isLatestOnly('d')}
   OR (SELECT o.id FROM ${others(schema, '<')} AND o.id NOT IN (SELECT id FROM outdated) ORDER BY o.ordinal LIMIT 1) IS NULL)`;

@@ -1,7 +1,8 @@
 import { GuardedStatement, isOpen } from '../database/guarded-statement';
 
 /**
- * Takes ordinals for deliveries that are about to be inserted, as many for each key as it has deliveries.
+ * The common table expression `taken`, which reserves ordinals (sequence numbers within an ordering key) for deliveries
+ * that are about to be inserted, as many for each key as it has deliveries.
  *
  * The upsert locks the key's row until the caller's transaction ends. The next transaction that records the same key
  * waits, and then gets higher ordinals, so the ordinals of a key rise in commit order. With a SELECT and an UPDATE, two
@@ -26,7 +27,7 @@ export const takenSql = (schema: string, condition: string): string => `taken AS
   RETURNING channel, ordering_key, last_ordinal
 )`;
 
-/** {@link takenSql} as a separate statement. */
+/** The statement that reserves ordinals in the caller's transaction, and returns each key's last; see {@link takenSql}. */
 export const takeOrdinals = (schema: string): GuardedStatement =>
   new GuardedStatement(takenSql(schema, isOpen()), {
     name: 'deliveries_ordinals',

@@ -1,12 +1,13 @@
 import { waits } from '../delivery/states.sql';
 
 /*
- * Webhooks to ordered endpoints have the keys `subject/<lane>/<digest>`, so the keys of a lane are a range in `deliveries_unfinished_idx`.
- * Their deliveries have `ages_from_turn`.
+ * Webhooks to ordered endpoints have subject keys: ordering keys of the form `subject/<lane>/<digest>`. So the keys of
+ * a lane are a range in `deliveries_unfinished_idx`. These deliveries have `ages_from_turn`: their age counts from
+ * their first attempt.
  */
 
 /**
- * SQL for a delivery with one of these keys.
+ * SQL condition: the delivery has a subject key of this lane, as webhooks to an ordered endpoint do.
  *
  * @param lane an SQL expression
  */
@@ -14,8 +15,8 @@ export const inSubjectKeys = (alias: string, lane: string): string =>
   `${alias}.ordering_key > 'subject/' || ${lane} || '/' AND ${alias}.ordering_key < 'subject/' || ${lane} || '0'`;
 
 /**
- * The pending deliveries `d` of a lane whose keys are these, one condition for each index. Add channel, tenant and lane
- * to each.
+ * SQL conditions, one for each index, that together find a lane's pending deliveries `d`: unparked, parked, and with a
+ * subject key. Add the channel, the tenant and the lane to each.
  */
 export const pendingInLane = (lane: string): string[] => [
   waits.inLane.where,
@@ -23,12 +24,12 @@ export const pendingInLane = (lane: string): string[] => [
   `d.status = 'pending' AND ${inSubjectKeys('d', lane)}`,
 ];
 
-/** Whether it is one of these keys. */
+/** Whether an ordering key is a subject key of this lane, as those of webhooks to an ordered endpoint are. */
 export const isSubjectKey = (key: string | null, lane: string | null): boolean =>
   key?.startsWith(`subject/${lane}/`) ?? false;
 
-/** SQL for a delivery whose age has not started to count. */
+/** SQL condition: the delivery's age doesn't count towards `maxAge` yet, because it starts with the first attempt. */
 export const isAgeless = (alias: string): string => `(${alias}.ages_from_turn IS TRUE AND ${alias}.attempts = 0)`;
 
-/** An assignment for statements that claim an ordered delivery `d`. */
+/** An SQL assignment for claims of an ordered delivery `d`. It starts the age of one that ages from its first attempt. */
 export const startAge = `waiting_since = CASE WHEN ${isAgeless('d')} THEN clock_timestamp() ELSE d.waiting_since END`;

@@ -7,12 +7,15 @@ import { InvalidRequestError } from '../errors';
 import { Queue } from '../queue';
 import { WakeUps } from '../wake-up/wake-ups';
 
-/** SQL condition: the pause `p` names a problem, and has not been over for longer than a trial takes. */
+/**
+ * SQL condition: the pause `p` names a problem, and is in force or ended less than two minutes ago. That is the time
+ * allowed for a trial delivery.
+ */
 const hasJustEnded = `(p.problem IS NOT NULL AND p.until > now() - interval '2 minutes')`;
 
 /**
  * Pauses a channel for a given reason, or changes the end of that pause. `since` is kept while the previous pause is
- * still in force. Like every statement here, it locks one row and commits, so it holds no other lock while it waits.
+ * still in force. Like every statement here, it locks one row and commits, so it has no other lock while it waits.
  *
  * $1 channel · $2 reason · $3 duration in ms · $4 problem · $5 advice · $6 lane
  */
@@ -24,7 +27,7 @@ ON CONFLICT (channel, lane, reason) DO UPDATE
        problem = excluded.problem, advice = excluded.advice`;
 
 /**
- * Ends the pause with this reason only.
+ * Deletes the pause of a channel that has this reason. Pauses with other reasons stay.
  *
  * $1 channel · $2 reason · $3 lane
  */
@@ -32,11 +35,15 @@ const resumeForReasonSql = (schema: string): string => `
 DELETE FROM ${schema}.delivery_pauses p WHERE p.channel = $1 AND p.lane = $3 AND p.reason = $2
 RETURNING p.channel`;
 
-/** $1 channel · $2 reason · $3 lane */
+/**
+ * Ends a channel's pause now, so that a delivery can be tried. The row stays, so operators still see its problem.
+ *
+ * $1 channel · $2 reason · $3 lane
+ */
 const endForTrialSql = (schema: string): string => `
 UPDATE ${schema}.delivery_pauses p SET until = least(p.until, now()) WHERE p.channel = $1 AND p.lane = $3 AND p.reason = $2`;
 
-/** The format of reasons that the tables accept, without those that are used elsewhere. */
+/** The reasons that a channel may give for its pause: what the tables accept, except those of operators and holds. */
 const reasonPattern = /^(?!(?:operator|retry_after|timeouts|postponed)$)[a-z][a-z0-9_]{0,63}$/;
 
 /**
@@ -49,6 +56,7 @@ const reasonPattern = /^(?!(?:operator|retry_after|timeouts|postponed)$)[a-z][a-
  */
 @Injectable()
 export class ChannelPauses {
+  /** The part of the channel that this instance pauses, stored as a lane. Empty for the whole channel. */
   private lane = '';
 
   constructor(
@@ -60,10 +68,10 @@ export class ChannelPauses {
   /**
    * Pauses the channel from now on, or changes the end of its pause for this reason.
    *
-   * @param channel its name
+   * @param channel the channel's name
    * @param reason shown to operators: `[a-z][a-z0-9_]{0,63}`, except `operator`, `retry_after`, `timeouts` and
    *   `postponed`
-   * @param duration from now
+   * @param duration how long the pause lasts from now
    * @param why the first line of the dashboard in all processes, until the pause ends
    * @throws InvalidRequestError before any SQL runs; the driver's error if the statement fails
    */
@@ -73,31 +81,33 @@ export class ChannelPauses {
     duration: Duration,
     why?: Pick<Obstacle, 'problem' | 'action'>,
   ): Promise<void> {
-    const ms = milliseconds(duration);
-    if (!ms) throw new InvalidRequestError('duration', "must be a duration above 0, such as '1m'");
-    const texts = why === undefined ? [null, null] : [why?.problem, why?.action];
-    if (why !== undefined && !texts.every((text) => typeof text === 'string' && /^[^\0]+$/.test(text))) {
+    const durationMs = milliseconds(duration);
+    if (!durationMs) throw new InvalidRequestError('duration', "must be a duration above 0, such as '1m'");
+    const explanation = why === undefined ? [null, null] : [why?.problem, why?.action];
+    if (why !== undefined && !explanation.every(isStorableText)) {
       throw new InvalidRequestError('why', 'must have a problem and an action, each a sentence');
     }
-    const values = [channel, checkedReason(reason), ms, ...texts, this.lane];
+    const values = [channel, checkedReason(reason), durationMs, ...explanation, this.lane];
     await this.database.query('deliveries_pause_channel', pauseForReasonSql(this.queue.schema), values);
   }
 
   /**
    * Ends the channel's pause for this reason, and wakes its workers.
    *
-   * @returns whether there was one
+   * @returns whether there was such a pause
    * @throws the same errors as {@link pause}
    */
   async resume(channel: string, reason: string): Promise<boolean> {
     const values = [channel, checkedReason(reason), this.lane];
     const rows = await this.database.query('deliveries_resume_channel', resumeForReasonSql(this.queue.schema), values);
-    if (rows.length > 0) this.wakeUps.changed(channel);
-    return rows.length > 0;
+    const wasPaused = rows.length > 0;
+    if (wasPaused) this.wakeUps.changed(channel);
+    return wasPaused;
   }
 
   /**
-   * The pauses of a part of a channel, such as one transport of email. They are stored like those of a lane.
+   * Returns an instance that pauses only a part of a channel, such as one transport of email. These pauses are stored
+   * like those of a lane.
    *
    * @internal
    */
@@ -118,6 +128,10 @@ export class ChannelPauses {
   }
 }
 
+/** Whether a value is a string that is not empty and has no NUL character, which PostgreSQL can't store. */
+const isStorableText = (value: unknown): boolean => typeof value === 'string' && /^[^\0]+$/.test(value);
+
+/** Returns the reason of a pause, or throws an InvalidRequestError if a channel may not use it. */
 function checkedReason(reason: string): string {
   if (reasonPattern.test(reason)) return reason;
   throw new InvalidRequestError(
@@ -126,26 +140,26 @@ function checkedReason(reason: string): string {
   );
 }
 
-/** Stands for all channels, including future ones. It is not a valid channel name. */
+/** The channel name of a pause that applies to all channels, including future ones. No real channel can have it. */
 export const everyChannel = '*';
-/** Reason of a pause: the database is a copy. */
+/** The reason of the pause that is stored when the database turns out to be a copy of another one. */
 export const pausedAsCopy = 'copied_database';
-/** Reason of a pause: a process was started with the option `paused`. */
+/** The reason of the pause that is stored when a process starts with the option `paused`. */
 export const pausedByOption = 'paused_at_start';
 
-/** Whether a pause was caused by a receiver, not by an operator or a channel. */
+/** Whether the reason of a pause is that of a hold, which a receiver causes, not an operator or a channel. */
 export const isHold = (reason: string): boolean => ['retry_after', 'timeouts'].includes(reason);
 
 /**
- * SQL condition: with the pause `p`, a channel has paused itself, or a part of itself. That includes the time of a
- * trial, until a delivery succeeds.
+ * SQL condition: the pause `p` is one with which a channel has paused itself, or a part of itself. It stays true during
+ * the trial after the pause, until a delivery succeeds.
  */
 export const isOwnPause = (schema: string): string => `
   ((p.lane = '' OR p.problem IS NOT NULL) AND p.channel <> '${everyChannel}' AND p.reason <> 'operator' AND (${inForce} OR ${hasJustEnded} AND NOT EXISTS (
      SELECT FROM ${schema}.deliveries d WHERE p.lane = '' AND d.channel = p.channel AND d.status = 'succeeded' AND d.settled_at > p.until)))`;
 
 /**
- * SQL condition for pauses that are in force. A pause ends at `until` without being deleted. Like every predicate, it
+ * SQL condition: the pause `p` is in force. A pause ends at `until` without being deleted. Like every predicate, this
  * uses `now()`, which the planner treats as constant during the statement.
  */
 export const inForce = `(p.until IS NULL OR p.until > now())`;
@@ -161,7 +175,7 @@ export const channelPaused = (schema: string, channel: string): string =>
     OR ${isUncheckedCopy(schema)})`;
 
 /**
- * SQL condition: the lane is paused. False for an empty lane, which means none.
+ * SQL condition: the lane is paused. It is false for the empty name, which stands for no lane.
  *
  * @param lane an SQL expression
  */

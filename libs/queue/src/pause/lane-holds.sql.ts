@@ -2,41 +2,54 @@ import { ofHandlers } from '../delivery/handler-rows';
 import { byId, laneConditions, unleased } from '../delivery/row';
 
 /*
- * A hold keeps a lane's deliveries from being sent while its receiver wants a pause or doesn't answer. Deliveries that wait in a
- * held lane are parked: they leave the index that claims read, so that a claim takes the same time however many lanes are held.
+ * The statements behind the holds of lanes, which `LaneHolds` defines.
  *
- * Handlers don't park, because the index of parked deliveries has no tenant, and waking could not let their tenants take turns. There are few
- * of them, and a scan skips a held one in one step. Only "send now" and workers of 1.2.0 or older park a handler's deliveries.
+ * Deliveries that wait in a held lane are parked: they leave the index that claims read, so that a claim takes the same
+ * time however many lanes are held. When the hold is over, workers unpark ("wake") them.
  *
- * A parked delivery always has a row in `delivery_lanes`, since workers come back to it only through that row. It is deleted when
- * nothing is parked any more. The statement that finds this out may have started before another one that parks deliveries has
- * committed, so it also checks that `parkings` has not changed since; see {@link seenLanes}. Clean-up inserts rows that were deleted by
- * hand or with their channel; see {@link restoreLanesSql}.
+ * The deliveries of handlers aren't parked. The index of parked deliveries has no tenant, so unparking could not serve
+ * their tenants round-robin. There are few handlers, and a scan skips a held one in one step. Only "send now" and
+ * workers of 1.2.0 or older park a handler's deliveries.
+ *
+ * A parked delivery always has a row in `delivery_lanes`, since workers find it only through that row. The row is
+ * deleted when nothing is parked any more. The statement that finds this out may have started before another one that
+ * parks deliveries has committed, so it also checks that `parkings` has not changed since; see {@link seenLanes}.
+ * Clean-up inserts rows again that were deleted by hand or with their channel; see {@link restoreLanesSql}.
+ *
+ * The columns of `delivery_lanes` that schedule this work:
+ *
+ * - `turn_at`: when the next probe is due
+ * - `look_at`: when workers next check the lane, to probe it or to unpark its deliveries
+ * - `probes`: the number of probes during the hold; afterwards, the size of the last batch that was unparked
+ * - `parkings`: a version counter, which changes whenever deliveries of the lane are parked
  */
 
 /**
- * SQL condition: the lane is held. A hold ends at `held_until`, or when that is moved to the present.
+ * SQL condition: the lane is on hold. A hold ends at `held_until`, which is moved to the present to end it early.
  *
  * @param lane an SQL expression
- * @param and a further condition on `h`
+ * @param holdCondition a further condition on the hold `h`
  */
 export const laneHeld = (schema: string, channel: string, lane: string, and = 'true'): string =>
   `(${lane} <> '' AND EXISTS (SELECT 1 FROM ${schema}.delivery_lanes h WHERE h.channel = ${channel} AND h.lane = ${lane} AND h.held_until > now() AND ${and}))`;
 
-/** A rate limit holds its lane again and again, but never for this long. */
+/** An SQL interval: holds up to this length count as short. A rate limit holds its lane often, but never this long. */
 const moment = `interval '5 s'`;
 
-/** SQL: the hold `h` lasts for more than a moment, from its start to its end. */
-export const isLongHold = (h: string): string => `${h}.held_until > ${h}.held_since + ${moment}`;
-
-/** SQL: more than a moment of the hold `h` is left. Otherwise, parking and probes cost more than they save. */
-export const isFarFromOver = (h: string): string => `${h}.held_until > now() + ${moment}`;
+/** SQL condition: the hold with this alias lasts more than five seconds from its start to its end. */
+export const isLongHold = (alias: string): string => `${alias}.held_until > ${alias}.held_since + ${moment}`;
 
 /**
- * SQL condition: the delivery `d` waits for the long hold of its handler. In another channel, it would be parked. The
- * planner always assumes that an array is short, and so hashes it once.
+ * SQL condition: more than five seconds are left of the hold with this alias. With less, parking and probes cost more
+ * than they save.
+ */
+export const isFarFromOver = (alias: string): string => `${alias}.held_until > now() + ${moment}`;
+
+/**
+ * SQL condition: the delivery `d` waits for a long hold of its handler. In another channel, it would be parked. The
+ * lanes are collected in an array, because the planner always assumes that an array is short, and so hashes it once.
  *
- * @param and a further condition on the hold `h`
+ * @param holdCondition a further condition on the hold `h`
  */
 export const inHeldHandler = (
   schema: string,
@@ -51,9 +64,8 @@ export const inHeldHandler = (
  * are treated as one. While a lane is held, another request doesn't postpone the next probe. A receiver's request
  * replaces a hold after timeouts.
  *
- * It leaves `tenant` empty: nothing reads it, and a late answer would store the name of a tenant that has been erased.
- *
- * Like {@link endHolds}, it locks one row and commits, so it holds no other lock while it waits.
+ * The statement leaves `tenant` empty: nothing reads it, and a late answer would store the name of a tenant that has
+ * been erased. Like {@link endHolds}, it locks one row and commits, so it has no other lock while it waits.
  *
  * $1 channel · $2 lane · $3 duration of the hold in ms · $4 time until the first probe in ms · $5 reason · $6 the
  * delivery whose attempt asks for the hold, or null. The hold is dropped if the lane was restarted during that attempt
@@ -75,9 +87,9 @@ ON CONFLICT (channel, lane) DO UPDATE
     OR (l.reason = 'timeouts' AND excluded.reason = 'retry_after')`;
 
 /**
- * SQL that ends holds now, for all processes. Workers then wake the lane's parked deliveries.
+ * An UPDATE that ends the holds of lanes now, for all processes. Workers then unpark the lanes' deliveries.
  *
- * @param which condition on `l`
+ * @param laneCondition chooses the rows `l` of `delivery_lanes`
  * @param from for example `FROM retried`
  */
 export const endHolds = (schema: string, which: string, from = ''): string =>
@@ -88,9 +100,9 @@ export const endHoldSql = (schema: string): string =>
   endHolds(schema, 'l.channel = $1 AND l.lane = $2 AND ($3::text IS NULL OR l.reason = $3)');
 
 /**
- * Parks what waits in held lanes. Rows that are being sent or locked stay as they are; the next claim that finds them
- * returns their lane again. Rows whose lease has expired are parked with their token, because probes are only chosen
- * from parked rows.
+ * Parks the deliveries that wait in held lanes. Rows that are being sent or locked stay as they are; the next claim
+ * that finds them returns their lane again. Rows whose lease has expired are parked with their token, because probes
+ * are only chosen from parked rows.
  *
  * $tenants and $lanes in pairs · $most maximum number of deliveries
  */
@@ -118,11 +130,11 @@ WITH lane AS MATERIALIZED (
 SELECT count(*)::integer AS parked FROM waiting`;
 
 /**
- * Common table expressions that lock lanes whose `look_at` has come, as `lane`. Lanes in which deliveries were parked
- * since the snapshot are left out: FOR UPDATE reads the newest version of the row, and `parkings` differs then. So the
- * snapshot contains every parked delivery of these lanes.
+ * Common table expressions that lock the lanes whose next check (`look_at`) is due, and list them as `lane`. Lanes in
+ * which deliveries were parked since the snapshot are left out: FOR UPDATE reads the newest version of the row, and
+ * `parkings` differs then. So the snapshot contains every parked delivery of the locked lanes.
  *
- * @param state condition on `h`
+ * @param holdCondition a condition on the lane's row `h`
  */
 export const seenLanes = (schema: string, state: string, most: number): string => `seen AS MATERIALIZED (
   SELECT h.lane, h.parkings
@@ -140,13 +152,16 @@ export const seenLanes = (schema: string, state: string, most: number): string =
 /**
  * A query for the parked delivery of a lane that has been due longest.
  *
- * @param columns of `d`
+ * @param columns what to select from the delivery `d`
  */
 export const firstParkedSql = (schema: string, lane: string, columns: string): string => `
       SELECT ${columns} FROM ${schema}.deliveries d
        WHERE d.channel = $channel AND ${laneConditions('d').parked} AND d.lane = ${lane} ORDER BY d.due_at LIMIT 1`;
 
-/** A query for how many deliveries of the lane `first` to wake: those that are missing before its first parked one. */
+/**
+ * A query for the number of deliveries to unpark in the lane `first`: its target `first.most`, minus those that already
+ * wait unparked ahead of its first parked one.
+ */
 const missingSql = (schema: string): string => `
       SELECT first.most - count(*) AS count
         FROM (SELECT FROM ${schema}.deliveries d
@@ -154,17 +169,19 @@ const missingSql = (schema: string): string => `
                  AND d.due_at <= first.due_at AND ${unleased('d')} LIMIT first.most) enough`;
 
 /**
- * Wakes parked deliveries of lanes whose hold has ended, those that have been due longest first. It starts with a few,
- * in case the receiver still doesn't answer, and doubles their number each time, until $perLane wait unparked. So a
- * receiver that asks for a pause after every few requests doesn't cause thousands of deliveries to be moved each time.
- * Deliveries that are running, or due later than the parked ones, don't count. Deletes the rows of lanes without parked
- * deliveries.
+ * Unparks the deliveries of lanes whose hold has ended, those that have been due longest first. It also deletes the
+ * rows of lanes without parked deliveries.
  *
- * Lanes take turns: the next call begins with those that this one didn't reach.
+ * This is a slow start. It unparks a few deliveries, in case the receiver still doesn't answer, and doubles their
+ * number each time, until $perLane wait unparked. So a receiver that asks for a pause after every few requests doesn't
+ * cause thousands of deliveries to be moved each time. Deliveries that are running, or due later than the parked ones,
+ * don't count.
+ *
+ * Lanes are served round-robin: the next call begins with those that this one didn't reach.
  *
  * $perLane number of unparked deliveries per lane · $most maximum number of deliveries
  *
- * @param startsSlowly false for handlers, whose tenants only take turns once all are woken
+ * @param startsSlowly false for handlers, whose tenants are only served round-robin once all are unparked
  */
 export const wakeSql = (schema: string, startsSlowly: boolean): string => `
 WITH ${seenLanes(schema, 'h.held_until <= now()', 100)}, first AS MATERIALIZED (
@@ -193,8 +210,9 @@ WITH ${seenLanes(schema, 'h.held_until <= now()', 100)}, first AS MATERIALIZED (
 SELECT count(*)::integer AS woken FROM waiting`;
 
 /**
- * Inserts the missing rows of lanes with parked deliveries, as holds that have ended. Workers then wake the deliveries.
- * Both are read in one snapshot, so a lane whose row is about to be deleted has no parked deliveries in it either.
+ * Inserts the missing rows of lanes with parked deliveries, as holds that have ended. Workers then unpark the
+ * deliveries. Lanes and deliveries are read in one snapshot, so a lane whose row is about to be deleted has no parked
+ * deliveries in it either.
  */
 export const restoreLanesSql = (schema: string): string => {
   const next = (where: string): string => `
@@ -214,13 +232,14 @@ ON CONFLICT DO NOTHING`;
 };
 
 /**
- * Common table expressions for a statement that has locked deliveries. `due` contains those that it may claim: all that
- * are not in a held lane, all that would expire during the hold, and one probe for each held lane whose next probe is
- * due. The following probe is scheduled in the same commit, so that two processes never probe a lane at the same time.
+ * Common table expressions that choose the probes among the deliveries that a claim has locked. `due` lists what may be
+ * claimed: all that are not in a held lane, all that would expire during the hold, and one probe for each held lane
+ * whose next probe is due. The following probe is scheduled in the same commit, so that two processes never probe a
+ * lane at the same time.
  *
- * @param locked name of the expression with the locked deliveries: `id`, `lane`, `due_at`, `held` (whether the lane is)
- *   and `late`
- * @param waits a parameter: `Probing.waits`
+ * @param locked the name of the expression with the locked deliveries: `id`, `lane`, `due_at`, `held` (the lane is on
+ *   hold) and `late` (the delivery would expire during the hold)
+ * @param probeDelays the SQL parameter with the delays before the probes, from `Probing`
  */
 export const takeTurnsSql = (schema: string, locked: string, waits: string): string => `
 turn AS MATERIALIZED (

@@ -6,23 +6,26 @@ import { Queue } from '../queue';
 import { WakeUps } from '../wake-up/wake-ups';
 import { endHoldSql, holdLaneSql } from './lane-holds.sql';
 
-/** When a channel probes the receivers of its held lanes, and which deliveries it sends despite a hold. In ms. */
+/** When a channel probes the receivers of its held lanes, and which deliveries it sends despite a hold. */
 export interface Probing {
-  /** Delay before each probe of a lane, starting with the first. */
+  /** The delay before each probe of a lane, in ms, starting with the first. */
   readonly waits: readonly number[];
-  /** JSON: the {@link LastChance} of the channel under the empty name, and that of each lane with its own `maxAge`. */
+  /**
+   * A JSON object with the channel's {@link LastChance} under the empty name, and that of each lane that has its own
+   * `maxAge`.
+   */
   readonly late: string;
 }
 
-/** Which deliveries are sent despite a hold. In ms. */
+/** The thresholds from which a delivery is sent despite a hold, because it would otherwise expire. */
 export interface LastChance {
-  /** Those that have been waiting for this long, because their `maxAge` is nearly over. */
+  /** A delivery is sent once it has waited for this many ms, because its `maxAge` is nearly over. */
   readonly after: number;
-  /** Those with less than this until their deadline. */
+  /** A delivery is sent once fewer than this many ms are left until its deadline. */
   readonly before: number;
 }
 
-/** A lane of a channel. */
+/** Identifies a lane, the deliveries of one receiver or handler, by its channel and its name. */
 export interface Lane {
   readonly channel: string;
   readonly lane: string;
@@ -32,39 +35,48 @@ export interface Lane {
 export type HoldReason = 'retry_after' | 'timeouts' | 'postponed';
 
 /**
- * After this number of sends in a row without a response, a lane is held. Each of them occupied a slot for up to the
+ * A lane is held after this many sends in a row without a response. Each of them occupied a slot for up to the
  * channel's `sendTimeout`; a hold reduces that to one probe at a time.
  */
-const unansweredSends = 3;
+const unansweredSendsBeforeHold = 3;
 
-/** Requests of a receiver that end within this many ms of each other are treated as one. */
-const tolerance = 500;
+/** Two holds of a lane for the same reason count as one if the second ends at most this much later. */
+const sameHoldToleranceMs = 500;
 
-interface Write {
+/** A statement in progress that begins, extends or ends the hold of a lane. */
+interface PendingWrite {
   readonly channel: string;
-  /** Undefined when the write ends a hold. */
-  readonly lane?: string;
-  readonly reason?: HoldReason;
-  /** When the hold ends, by `performance.now()`. */
-  readonly until?: number;
+  /** The hold that is being stored. Undefined if the write ends a hold. */
+  readonly hold?: {
+    readonly lane: string;
+    readonly reason: HoldReason;
+    /** When the hold ends, by `performance.now()`. */
+    readonly endsAt: number;
+  };
+  /** Resolves when the write has committed or failed. */
   readonly done: Promise<void>;
 }
 
 /**
- * Holds lanes whose receivers want a pause or don't answer, and ends these holds. The table says which lanes are held.
- * This process remembers a hold only until it is committed.
+ * Begins and ends the holds of lanes whose receivers ask for a pause or don't answer.
+ *
+ * A hold works like a circuit breaker for one lane. Workers stop sending the lane's deliveries (open), except for
+ * single probes at growing intervals (half-open), until a probe succeeds or the hold expires (closed).
+ *
+ * The table `delivery_lanes` says which lanes are held. This process remembers a hold only until it is committed.
  */
 @Injectable()
 export class LaneHolds {
-  private readonly writes = new Set<Write>();
-  /** Number of sends in a row without a response, by channel and lane. */
-  private readonly unanswered = new Map<string, number>();
-  /** Lanes whose workers are about to be woken, by channel and lane. */
-  private readonly waking = new Set<string>();
-  /** Short holds that have not ended. A lane can have several, of which only the first wakes the workers. */
-  private readonly ending = new Set<Lane>();
+  /** The writes of holds that have neither committed nor failed yet. */
+  private readonly pendingWrites = new Set<PendingWrite>();
+  /** The number of sends in a row without a response, by {@link laneKey}. */
+  private readonly unansweredSendsByLane = new Map<string, number>();
+  /** The {@link laneKey} of each lane for which a timer will wake the workers. */
+  private readonly lanesWithWakeUp = new Set<string>();
+  /** The short holds that have not ended. A lane can have several, of which only the first wakes the workers. */
+  private readonly shortHolds = new Set<Lane>();
   /** When the last hold of each handler was committed, by `performance.now()`. */
-  private readonly handlersHeldAt = new Map<string, number>();
+  private readonly lastHoldAtByHandler = new Map<string, number>();
 
   constructor(
     private readonly database: WorkerDatabase,
@@ -73,93 +85,126 @@ export class LaneHolds {
   ) {}
 
   /**
-   * @param ms duration from now
-   * @param probeIn time until the first delivery may be sent to find out whether the receiver is back, in ms
-   * @param cause the delivery whose attempt has failed
+   * Holds a lane in all processes, or extends its hold. The write runs in the background.
+   *
+   * @param durationMs how long the hold lasts from now
+   * @param firstProbeDelayMs the time until a first delivery may be sent to find out whether the receiver is back
+   * @param failedDeliveryId the delivery whose attempt has caused the hold
    */
-  hold({ channel, lane }: Lane, reason: HoldReason, ms: number, probeIn: number, cause?: string): void {
-    const until = performance.now() + ms;
-    const earlier = [...this.writes].filter((write) => write.channel === channel && write.lane === lane);
+  hold(
+    { channel, lane }: Lane,
+    reason: HoldReason,
+    durationMs: number,
+    firstProbeDelayMs: number,
+    failedDeliveryId?: string,
+  ): void {
+    const endsAt = performance.now() + durationMs;
+    const laneWrites = [...this.pendingWrites].filter(
+      (write) => write.channel === channel && write.hold?.lane === lane,
+    );
     // Sends that were in flight together get the same answer, so one write is enough.
-    if (earlier.some((write) => write.reason === reason && write.until! >= until - tolerance)) return;
-    // A Retry-After replaces a hold after timeouts only if it is written second.
-    const others = earlier.filter((write) => write.reason !== reason).map(({ done }) => done);
-    // If the write fails, the receiver's next answer causes another one. The outage is logged elsewhere.
-    const values = [channel, lane, ms, probeIn, reason, cause ?? null];
-    const done = Promise.all(others).then(() =>
+    const isCovered = laneWrites.some(
+      ({ hold }) => hold?.reason === reason && hold.endsAt >= endsAt - sameHoldToleranceMs,
+    );
+    if (isCovered) return;
+
+    // A Retry-After replaces a hold after timeouts only if it is written second, so wait for writes with other reasons.
+    const otherWrites = laneWrites.filter(({ hold }) => hold?.reason !== reason).map(({ done }) => done);
+    const values = [channel, lane, durationMs, firstProbeDelayMs, reason, failedDeliveryId ?? null];
+    const stored = Promise.all(otherWrites).then(() =>
       this.database.query('deliveries_hold_lane', holdLaneSql(this.queue.schema), values),
     );
-    this.note({ channel, lane, reason, until, done: done.then(nothing, nothing) });
+    // If the write fails, the receiver's next answer causes another one. The outage is logged elsewhere.
+    this.trackWrite({ channel, hold: { lane, reason, endsAt }, done: stored.then(ignore, ignore) });
   }
 
-  /** Wakes the workers when a short hold has ended. The next poll could come a second later. */
-  async wakeAfter({ channel, lane }: Lane, ms: number): Promise<void> {
-    const name = `${channel} ${lane}`;
-    const wakes = !this.waking.has(name);
-    const hold = { channel, lane };
-    this.waking.add(name);
-    this.ending.add(hold);
+  /** Wakes the channel's workers when a short hold of the lane has ended. The next poll could come a second later. */
+  async wakeAfter({ channel, lane }: Lane, holdDurationMs: number): Promise<void> {
+    const key = laneKey(channel, lane);
+    const isFirstOfLane = !this.lanesWithWakeUp.has(key);
+    const shortHold = { channel, lane };
+    this.lanesWithWakeUp.add(key);
+    this.shortHolds.add(shortHold);
+
     await this.written();
     // Timers count whole ms, and can fire up to one early.
-    await sleep(ms + 1, undefined, { ref: false });
-    this.ending.delete(hold);
-    if (!wakes) return;
-    this.waking.delete(name);
+    await sleep(holdDurationMs + 1, undefined, { ref: false });
+
+    this.shortHolds.delete(shortHold);
+    if (!isFirstOfLane) return;
+    this.lanesWithWakeUp.delete(key);
     this.wakeUps.changed(channel);
   }
 
-  /** Whether {@link wakeAfter} waits for a lane of the channel. */
+  /** Whether a lane of the channel has a short hold whose end {@link wakeAfter} is waiting for. */
   endsSoon(channel: string): boolean {
-    return [...this.ending].some((hold) => hold.channel === channel);
+    return [...this.shortHolds].some((hold) => hold.channel === channel);
   }
 
   /**
-   * Notes the result of a send.
+   * Counts a send that got no response, or resets the lane's count after any other send.
    *
-   * @param unanswered whether it waited long for a response, and got none
-   * @returns whether the lane's receiver doesn't answer at all
+   * @param wasUnanswered whether the send waited long for a response, and got none
+   * @returns whether so many sends in a row were unanswered that the lane should be held
    */
-  isSilent({ channel, lane }: Lane, unanswered: boolean): boolean {
-    if (!unanswered && this.unanswered.size === 0) return false;
-    const name = `${channel} ${lane}`;
-    if (!unanswered) {
-      this.unanswered.delete(name);
+  isSilent({ channel, lane }: Lane, wasUnanswered: boolean): boolean {
+    if (!wasUnanswered && this.unansweredSendsByLane.size === 0) return false;
+    const key = laneKey(channel, lane);
+    if (!wasUnanswered) {
+      this.unansweredSendsByLane.delete(key);
       return false;
     }
-    const sends = (this.unanswered.get(name) ?? 0) + 1;
-    this.unanswered.set(name, sends);
-    return sends >= unansweredSends;
+    const unansweredSends = (this.unansweredSendsByLane.get(key) ?? 0) + 1;
+    this.unansweredSendsByLane.set(key, unansweredSends);
+    return unansweredSends >= unansweredSendsBeforeHold;
   }
 
-  /** Ends the hold of a lane whose receiver is back. With `reason`, other holds remain. */
+  /**
+   * Ends the hold of a lane whose receiver is back, and wakes the workers. The write runs in the background.
+   *
+   * @param reason ends the hold only if it has this reason
+   */
   end({ channel, lane }: Lane, reason: HoldReason | null = null): void {
-    const done = this.database.query('deliveries_end_hold', endHoldSql(this.queue.schema), [channel, lane, reason]);
-    this.note({ channel, done: done.then(() => this.wakeUps.changed(channel), nothing) });
+    const ended = this.database.query('deliveries_end_hold', endHoldSql(this.queue.schema), [channel, lane, reason]);
+    this.trackWrite({ channel, done: ended.then(() => this.wakeUps.changed(channel), ignore) });
   }
 
-  /** Resolves when all pending writes are committed, or have failed. */
+  /** Resolves when all pending writes of holds have committed or failed. */
   async written(): Promise<void> {
-    await Promise.all([...this.writes].map(({ done }) => done));
+    await Promise.all([...this.pendingWrites].map(({ done }) => done));
   }
 
   /** The lanes of a channel whose holds are not committed yet, and therefore not visible to claims. */
   uncommitted(channel: string): string[] {
-    return [...this.writes].flatMap((write) => (write.channel === channel && write.lane ? [write.lane] : []));
+    return [...this.pendingWrites].flatMap((write) =>
+      write.channel === channel && write.hold?.lane ? [write.hold.lane] : [],
+    );
   }
 
-  /** Whether this process has held a handler, and a statement that was sent at that time may have missed it. */
-  hasHeldHandler(handler: string, since: number): boolean {
-    if ((this.handlersHeldAt.get(handler) ?? -Infinity) >= since) return true;
-    return this.writes.size > 0 && this.uncommitted(handlersChannel).includes(handler);
+  /**
+   * Whether this process has put a handler on hold too recently for a statement to have seen it.
+   *
+   * @param sentAt when that statement was sent, by `performance.now()`
+   */
+  hasHeldHandler(handler: string, sentAt: number): boolean {
+    const lastHoldAt = this.lastHoldAtByHandler.get(handler) ?? -Infinity;
+    if (lastHoldAt >= sentAt) return true;
+    return this.pendingWrites.size > 0 && this.uncommitted(handlersChannel).includes(handler);
   }
 
-  private note(write: Write): void {
-    this.writes.add(write);
+  /** Lists a write as pending until it is done. If it holds a handler, this then records the time. */
+  private trackWrite(write: PendingWrite): void {
+    this.pendingWrites.add(write);
     void write.done.finally(() => {
-      this.writes.delete(write);
-      if (write.channel === handlersChannel && write.lane) this.handlersHeldAt.set(write.lane, performance.now());
+      this.pendingWrites.delete(write);
+      const heldLane = write.hold?.lane;
+      if (write.channel === handlersChannel && heldLane) this.lastHoldAtByHandler.set(heldLane, performance.now());
     });
   }
 }
 
-const nothing = (): void => undefined;
+/** The key of a lane in maps and sets that cover all channels. */
+const laneKey = (channel: string, lane: string): string => `${channel} ${lane}`;
+
+/** A promise callback that discards the result or the error. */
+const ignore = (): void => undefined;

@@ -1,26 +1,34 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { secondMs } from '../../../utils/src';
 import { BatchLoader } from '../database/batch-loader';
 import { type Outcome, postponed } from '../delivery/outcome';
 import type { SlotWaits } from '../delivery/row';
 
-/** The part of the limit that is used. The rest absorbs differences in the time that requests take to arrive. */
+/** The fraction of a rate limit that the pacer uses. The rest absorbs differences in the travel time of requests. */
 export const usedRate = 0.96;
-/** How long a send waits for its turn at most, in ms. It occupies a slot meanwhile. */
-const longestWait = 500;
+/** The longest time that a send waits for its turn. It occupies a worker's slot meanwhile. */
+const maxTurnWaitMs = 500;
 /**
- * The same for a request that has missed its turn. It has a connection by then, so it outbids those that have not
- * begun.
+ * The longest time that a request waits for a replacement after it has missed its turn. It has a connection by then, so
+ * it may reserve further ahead than requests that have not begun.
  */
-const longestSecondWait = 2_000;
-const mostSecondTurns = 3;
-/** In ms: how long before its turn a postponed delivery is due, and a request is prepared, since both take time. */
-const lead = 200;
-/** In ms. Below the time from which a held lane's deliveries are parked, so that they keep their order. */
-const longestDelay = 4_000;
+const maxReplacementWaitMs = 2_000;
+/** How many times a request that keeps missing its turn reserves another one. After that, it is sent anyway. */
+const maxReplacementTurns = 3;
+/** How long before its turn a postponed delivery is due, and a request is prepared, since both take time. */
+const leadTimeMs = 200;
+/** How late a send may begin without having missed its turn, in addition to half of the time between two turns. */
+const latenessToleranceMs = 20;
+/**
+ * The longest delay for a delivery that gets no turn. It is shorter than the holds for which a lane's deliveries are
+ * parked, so that they keep their order.
+ */
+const maxPostponementMs = 4_000;
 
 /**
- * Reserves turns. `next_at` is the first free one, and unused turns are not saved up. The commit doesn't wait for the
- * disk: a crash loses half a second of turns at most. A key without a row gets one, but no answer.
+ * Reserves turns, the times at which sends may begin under a rate limit. `next_at` is the first free turn of a key, and
+ * unused turns are not saved up. The commit doesn't wait for the disk: a crash loses half a second of turns at most.
+ * For a key without a row, the statement inserts one and returns nothing.
  *
  * $1 keys · $2 time between two turns in ms · $3 number of turns wanted · $4 how far ahead they may be, in ms
  */
@@ -46,40 +54,64 @@ WITH locked AS MATERIALIZED (
 )
 SELECT id, date_part('epoch', now) * 1000 AS now, ahead, turns FROM reserved`;
 
-interface Wish {
+/** One send's request for a turn under a rate limit. */
+interface TurnRequest {
+  /** What the limit applies to, such as the id of an endpoint. */
   readonly key: string;
-  /** Time between two turns, in ms. */
-  readonly gap: number;
+  /** The time between two turns of the key. */
+  readonly intervalMs: number;
 }
 
+/** The requests of one batch that have the same key. */
+interface KeyDemand {
+  /** The time between two turns, taken from the first of the requests. */
+  readonly intervalMs: number;
+  turnCount: number;
+}
+
+/** A time at which one send may begin under its rate limit. */
 interface Turn {
-  /** By the pacer's clock. If it is not reserved, the first one that is free. */
+  /** The time of the turn, in ms by the pacer's clock. Without a reservation, it is the key's first free turn. */
   readonly at: number;
+  /** False if all turns that are near enough were taken. */
   readonly isReserved: boolean;
 }
 
+/** The turns that {@link reserveSql} has reserved for one key. */
 interface ReservedRow {
+  /** The key. */
   readonly id: string;
-  /** By the database's clock, in ms since 1970. */
+  /** The time of the reservation by the database's clock, in ms since 1970. */
   readonly now: number;
-  /** Time until the first turn, in ms. */
+  /** The time from `now` until the first turn, in ms. */
   readonly ahead: number;
+  /** The number of reserved turns, which can be lower than the number requested. */
   readonly turns: number;
 }
 
-/** In ms. */
+/** The pacer's default clock: monotonic time and real timers, both in ms. Tests replace it with virtual time. */
 export const systemClock = { now: (): number => performance.now(), sleep: (ms: number): Promise<void> => sleep(ms) };
 
-/** Spaces the sends of all processes evenly: at most the limit plus one begin in any second. */
+/**
+ * A rate limiter that all processes share through the database. Each send reserves a turn, the time at which it may
+ * begin. Turns are evenly spaced, so at most the limit plus one sends begin in any second.
+ */
 export class Pacer {
-  private readonly turns = new BatchLoader((wishes: readonly Wish[]) => this.reserve(wishes, longestWait));
-  private readonly secondTurns = new BatchLoader((wishes: readonly Wish[]) => this.reserve(wishes, longestSecondWait));
-  private readonly text: string;
+  /** Batches the reservations of sends that ask for their first turn. */
+  private readonly firstTurns = new BatchLoader((requests: readonly TurnRequest[]) =>
+    this.reserveTurns(requests, maxTurnWaitMs),
+  );
+  /** Batches the reservations of sends that have missed a turn. */
+  private readonly replacementTurns = new BatchLoader((requests: readonly TurnRequest[]) =>
+    this.reserveTurns(requests, maxReplacementWaitMs),
+  );
+  /** The text of {@link reserveSql} for this schema. */
+  private readonly reserveStatement: string;
   /**
-   * The time of `clock` minus the database's clock. The clocks count as equal until a reply proves otherwise: a late
-   * reply must not move turns onto those of others.
+   * The time of `clock` minus the database's clock. The clocks count as equal until a reply proves otherwise, because a
+   * late reply must not move turns onto those of other processes.
    */
-  private offset: number;
+  private clockOffsetMs: number;
 
   constructor(
     private readonly seam: {
@@ -88,88 +120,142 @@ export class Pacer {
     },
     private readonly clock = systemClock,
   ) {
-    this.offset = clock.now() - Date.now();
-    this.text = reserveSql(`${seam.schema}.webhook_paces`);
+    this.clockOffsetMs = clock.now() - Date.now();
+    this.reserveStatement = reserveSql(`${seam.schema}.webhook_paces`);
   }
 
   /**
-   * Call it in a channel's `send`, just before the request. The delivery should have a lane, which is held until its
-   * next turn.
+   * Waits until the rate limit allows one more send. Call it in a channel's `send`, just before the request. The
+   * delivery should have a lane, which is held until its next turn.
    *
    * @param key what is limited, such as the id of an endpoint
    * @returns undefined when the turn has come; otherwise the outcome to return instead of sending
    */
   async wait(key: string, perSecond: number): Promise<Outcome | undefined> {
-    const wish = wishOf(key, perSecond);
-    const turn = await this.firstTurn(wish);
-    if (!turn.isReserved) return later(turn.at - this.clock.now() - lead);
-    return (await this.isInTime(turn, wish)) ? undefined : later(0);
+    const request = turnRequest(key, perSecond);
+    const turn = await this.reserveFirstTurn(request);
+    if (!turn.isReserved) return this.postponeUntilNear(turn);
+    const isOnTime = await this.waitForTurn(turn, request);
+    return isOnTime ? undefined : postponeInPlace(0);
   }
 
   /**
-   * Like {@link wait}, for a request that takes time to prepare and connect. It resolves shortly before the turn.
+   * Reserves a turn under the rate limit and resolves shortly before it. Use it instead of {@link wait} for a request
+   * that takes time to prepare and connect.
    *
-   * @param slot of the attempt, if the limit is that of its lane. Its worker then claims only the deliveries whose
+   * @param slot the attempt's slot, if the limit is that of its lane. Its worker then claims only the deliveries whose
    *   turns come soon
    * @returns the outcome to return instead of sending, or a function to await just before the first byte is written.
-   *   That waits for the turn, or for another one if it has passed, and never rejects
+   *   That function waits for the turn, or for another one if it has passed, and never rejects
    */
   async approach(key: string, perSecond: number, slot?: SlotWaits): Promise<Outcome | (() => Promise<void>)> {
     slot?.paces(perSecond);
-    const wish = wishOf(key, perSecond);
-    let turn = await this.firstTurn(wish);
-    if (!turn.isReserved) return later(turn.at - this.clock.now() - lead);
-    await this.sleepUntil(turn.at - lead);
-    // The next turn may be too far ahead to be reserved yet.
-    slot?.gotTurn(wish.gap + lead > longestWait ? wish.gap - lead / 2 : 0);
+    const request = turnRequest(key, perSecond);
+    let turn = await this.reserveFirstTurn(request);
+    if (!turn.isReserved) return this.postponeUntilNear(turn);
+    await this.sleepUntil(turn.at - leadTimeMs);
+
+    // If the next turn is too far ahead to be reserved yet, the worker should not claim a delivery for it.
+    const isNextTurnTooFar = request.intervalMs + leadTimeMs > maxTurnWaitMs;
+    const nextClaimDelayMs = isNextTurnTooFar ? request.intervalMs - leadTimeMs / 2 : 0;
+    slot?.gotTurn(nextClaimDelayMs);
+
     return async () => {
-      for (let missed = 0; !(await this.isInTime(turn, wish)) && missed < mostSecondTurns; missed += 1) {
-        const next = await this.secondTurns.load(wish).catch(() => undefined);
-        if (!next?.isReserved) return;
-        turn = next;
+      for (let replacements = 0; ; replacements += 1) {
+        const isOnTime = await this.waitForTurn(turn, request);
+        if (isOnTime || replacements >= maxReplacementTurns) return;
+        const replacement = await this.replacementTurns.load(request).catch(() => undefined);
+        if (!replacement?.isReserved) return;
+        turn = replacement;
       }
     };
   }
 
+  /** The outcome for a delivery that got no reservation. It is due again shortly before the first free turn. */
+  private postponeUntilNear(freeTurn: Turn): Outcome {
+    return postponeInPlace(freeTurn.at - this.clock.now() - leadTimeMs);
+  }
+
+  /** Sleeps until the pacer's clock shows `time`, in ms. */
   private async sleepUntil(time: number): Promise<void> {
-    const ms = time - this.clock.now();
-    if (ms > 0) await this.clock.sleep(ms);
+    const remainingMs = time - this.clock.now();
+    if (remainingMs > 0) await this.clock.sleep(remainingMs);
   }
 
-  /** Waits for a turn. A process that has stalled has missed it, and would send several at once. */
-  private async isInTime({ at }: Turn, { gap }: Wish): Promise<boolean> {
-    await this.sleepUntil(at);
-    return this.clock.now() - at <= 20 + gap / 2;
+  /**
+   * Sleeps until a reserved turn.
+   *
+   * @returns false if the turn was missed. A process that has stalled would otherwise send several requests at once
+   */
+  private async waitForTurn(turn: Turn, { intervalMs }: TurnRequest): Promise<boolean> {
+    await this.sleepUntil(turn.at);
+    const latenessMs = this.clock.now() - turn.at;
+    return latenessMs <= latenessToleranceMs + intervalMs / 2;
   }
 
-  private async firstTurn(wish: Wish): Promise<Turn> {
-    return (await this.turns.load(wish)) ?? this.firstTurn(wish);
+  /** Tries to reserve a send's first turn. It asks again for a new key, whose first request only inserts its row. */
+  private async reserveFirstTurn(request: TurnRequest): Promise<Turn> {
+    const turn = await this.firstTurns.load(request);
+    return turn ?? this.reserveFirstTurn(request);
   }
 
-  private async reserve(wishes: readonly Wish[], ahead: number): Promise<(Turn | undefined)[]> {
-    const wanted = new Map<string, { readonly gap: number; count: number }>();
-    const places = wishes.map(({ key, gap }) => {
-      if (!wanted.has(key)) wanted.set(key, { gap, count: 0 });
-      return wanted.get(key)!.count++;
-    });
-    const all = [...wanted.values()];
-    const values = [[...wanted.keys()], all.map(({ gap }) => gap), all.map(({ count }) => count), ahead];
-    const askedAt = this.clock.now();
-    const rows = await this.seam.queryForSend<ReservedRow>('deliveries_pace', this.text, values);
+  /**
+   * Reserves turns for a batch of requests with one statement.
+   *
+   * @param maxAheadMs how far in the future a reserved turn may be
+   * @returns a turn for each request, or undefined if its key had no row yet
+   */
+  private async reserveTurns(requests: readonly TurnRequest[], maxAheadMs: number): Promise<(Turn | undefined)[]> {
+    const demandByKey = new Map<string, KeyDemand>();
+    for (const { key, intervalMs } of requests) {
+      const demand = demandByKey.get(key) ?? { intervalMs, turnCount: 0 };
+      demand.turnCount += 1;
+      demandByKey.set(key, demand);
+    }
+    const keys = [...demandByKey.keys()];
+    const demands = [...demandByKey.values()];
+    const intervals = demands.map(({ intervalMs }) => intervalMs);
+    const turnCounts = demands.map(({ turnCount }) => turnCount);
+    const values = [keys, intervals, turnCounts, maxAheadMs];
+
+    const sentAt = this.clock.now();
+    const rows = await this.seam.queryForSend<ReservedRow>('deliveries_pace', this.reserveStatement, values);
     const repliedAt = this.clock.now();
-    // The database read its clock between the two. The bounds follow a clock that drifts or is set.
-    for (const { now } of rows) this.offset = Math.max(askedAt - now, Math.min(this.offset, repliedAt - now));
-    const byKey = new Map(rows.map((row) => [row.id, row]));
-    return wishes.map(({ key }, index) => {
-      const [row, place] = [byKey.get(key), places[index]!];
-      if (!row) return undefined;
-      const at = row.now + this.offset + row.ahead + Math.min(place, row.turns) * wanted.get(key)!.gap;
-      return { at, isReserved: place < row.turns };
+    for (const row of rows) this.correctClockOffset(row.now, sentAt, repliedAt);
+
+    // The requests of a key get its turns in the order in which they were made.
+    const rowByKey = new Map(rows.map((row) => [row.id, row]));
+    const nextPositionByKey = new Map<string, number>();
+    return requests.map(({ key }) => {
+      const row = rowByKey.get(key);
+      const demand = demandByKey.get(key);
+      if (!row || !demand) return undefined;
+      const position = nextPositionByKey.get(key) ?? 0;
+      nextPositionByKey.set(key, position + 1);
+      const firstTurnAt = row.now + this.clockOffsetMs + row.ahead;
+      const at = firstTurnAt + Math.min(position, row.turns) * demand.intervalMs;
+      return { at, isReserved: position < row.turns };
     });
+  }
+
+  /**
+   * Moves the clock offset into the range that a reply allows: the database read its clock between `sentAt` and
+   * `repliedAt`. This follows a clock that drifts or is set.
+   */
+  private correctClockOffset(databaseTime: number, sentAt: number, repliedAt: number): void {
+    const minOffsetMs = sentAt - databaseTime;
+    const maxOffsetMs = repliedAt - databaseTime;
+    this.clockOffsetMs = Math.max(minOffsetMs, Math.min(this.clockOffsetMs, maxOffsetMs));
   }
 }
 
-const wishOf = (key: string, perSecond: number): Wish => ({ key, gap: 1_000 / (perSecond * usedRate) });
+/** Builds the request for one turn under a limit of `perSecond` sends. */
+function turnRequest(key: string, perSecond: number): TurnRequest {
+  return { key, intervalMs: secondMs / (perSecond * usedRate) };
+}
 
-const later = (ms: number): Outcome =>
-  postponed(Math.ceil(Math.min(longestDelay, Math.max(0, ms))), { keepPlace: true });
+/** The outcome that postpones a rate-limited delivery and keeps its place in its lane. The delay is capped. */
+function postponeInPlace(delayMs: number): Outcome {
+  const cappedDelayMs = Math.min(maxPostponementMs, Math.max(0, delayMs));
+  return postponed(Math.ceil(cappedDelayMs), { keepPlace: true });
+}

@@ -2,37 +2,45 @@ import type { Obstacle, Obstacles } from '../database/obstacles';
 import { inOwnContext } from '../process/own-context';
 import type { ChannelPauses } from './channel-pauses';
 
-/** Why channels can't send. `reason` is that of their pause. */
+/** Why channels can't send: the `reason` that is stored with their pause, and the `obstacle` that operators see. */
 export type Trouble = { readonly reason: string; readonly obstacle: Obstacle };
 
+/** Writes the pauses of channels to the database, as {@link ChannelPauses} does. */
 interface PauseStore extends Pick<ChannelPauses, 'pause' | 'resume'> {
   endForTrial(channel: string, reason: string): Promise<void>;
 }
 
+/** Which channels a {@link ProbedPause} pauses, and how it checks whether they can send again. */
 interface Probe<T> {
-  /** The key of the obstacle. */
+  /** The key under which the obstacle is reported. */
   readonly key: string;
   readonly channels: readonly string[];
-  /** Time between two checks, in ms. */
+  /** The time between two checks, in ms. */
   readonly interval: number;
-  /** How long a check may wait for an answer, in ms. */
+  /** The timeout of one check, in ms. */
   readonly patience: number;
-  /** Returns the trouble that remains, or `unsure` if only a real delivery can tell. Must not reject. */
+  /**
+   * Checks whether the channels can send, and must not reject.
+   *
+   * @returns the trouble that remains, undefined if it is over, or `unsure` if only a real delivery can tell
+   */
   readonly check: () => Promise<T | 'unsure' | undefined>;
 }
 
 /** Pauses channels in all processes and reports an obstacle, until a probe finds that they can send again. */
 export class ProbedPause<T extends Trouble = Trouble> {
-  /** Undefined unless this process has paused the channels and has not seen the end of the problem. */
+  /** The current reason for the pause. Undefined unless this process has paused and has not seen the problem end. */
   trouble: T | undefined;
+  /** Whether {@link stop} was called, after which no further probe is scheduled. */
   isStopped = false;
-  /** Resolves when the changes of the pause so far are written. They run one after the other. */
+  /** Resolves when all changes of the pause so far are written. They run one after the other. */
   written: Promise<unknown> = Promise.resolve();
-  /** The reasons that this process may have written. The reason can change during an outage. */
-  private readonly reasons = new Set<string>();
+  /** The reasons of the pauses that this process may have stored. The reason can change during an outage. */
+  private readonly storedReasons = new Set<string>();
+  /** The timer of the next probe, or of the end of a trial. */
   private timer: NodeJS.Timeout | undefined;
-  /** Counts decisions, so that a probe notices one that was made while it waited. */
-  private round = 0;
+  /** Rises each time the pause begins, is extended, ends or stops, so that a probe notices a change while it waited. */
+  private generation = 0;
 
   constructor(
     private readonly pauses: PauseStore,
@@ -41,76 +49,107 @@ export class ProbedPause<T extends Trouble = Trouble> {
   ) {}
 
   /**
-   * Begins or extends the pause. Never rejects: database errors are logged elsewhere, and the next probe writes again.
-   *
-   * @param untilProbe in ms
+   * Begins or extends the pause, and schedules the next probe. It never rejects: database errors are logged elsewhere,
+   * and the next probe writes again.
    */
-  async pause(trouble: T, untilProbe: number = this.probe.interval): Promise<void> {
-    const round = this.nextRound();
+  async pause(trouble: T, probeDelayMs: number = this.probe.interval): Promise<void> {
+    const generation = this.startGeneration();
     this.trouble = trouble;
-    const others = [...this.reasons.add(trouble.reason)].filter((reason) => reason !== trouble.reason);
+    this.storedReasons.add(trouble.reason);
+    const outdatedReasons = [...this.storedReasons].filter((reason) => reason !== trouble.reason);
     this.obstacles.report(this.probe.key, trouble.obstacle);
-    await this.write([trouble.reason], (channel, reason) =>
+
+    await this.changePauses([trouble.reason], (channel, reason) =>
       this.pauses.pause(channel, reason, this.length, trouble.obstacle),
     );
-    if (others.length > 0 && (await this.lift(others))) for (const reason of others) this.reasons.delete(reason);
-    this.after(untilProbe, round, () => this.check());
+    if (outdatedReasons.length > 0) {
+      const areDeleted = await this.deletePauses(outdatedReasons);
+      if (areDeleted) for (const reason of outdatedReasons) this.storedReasons.delete(reason);
+    }
+    this.schedule(probeDelayMs, generation, () => this.runProbe());
   }
 
   /** Ends the pause, because a delivery has succeeded. */
   async resume(): Promise<void> {
-    if (await this.lift([...this.reasons])) this.end();
+    const areDeleted = await this.deletePauses([...this.storedReasons]);
+    if (areDeleted) this.clearTrouble();
   }
 
+  /** Stops probing, for a shutdown. A stored pause then expires by itself. */
   stop(): void {
     this.isStopped = true;
-    this.nextRound();
+    this.startGeneration();
   }
 
-  /** Two probes. If this process is gone, the pause ends by itself, and the next one that sends finds the problem. */
+  /**
+   * How long a stored pause lasts, in ms: the time of two probes. If this process is gone, the pause expires, and the
+   * next process that sends finds the problem.
+   */
   get length(): number {
     return 2 * (this.probe.interval + this.probe.patience);
   }
 
-  private async check(): Promise<void> {
-    const { round } = this;
-    const found = await this.probe.check();
-    if (round !== this.round) return;
-    if (typeof found === 'object') return this.pause(found);
-    const forTrial = (channel: string, reason: string) => this.pauses.endForTrial(channel, reason);
-    const isLifted = await (found === 'unsure'
-      ? this.write([...this.reasons], forTrial)
-      : this.lift([...this.reasons]));
-    if (!isLifted) this.after(this.probe.interval, round, () => this.check());
-    // No delivery tells this process if others take the waiting ones.
-    else if (found === 'unsure') this.after(this.length, round, () => this.end());
-    else if (round === this.round) this.end();
+  /** Checks whether the channels can send. Then it extends the pause, ends it, or lets a delivery through as a trial. */
+  private async runProbe(): Promise<void> {
+    const { generation } = this;
+    const result = await this.probe.check();
+    if (generation !== this.generation) return;
+    if (typeof result === 'object') return this.pause(result);
+
+    const needsTrial = result === 'unsure';
+    const reasons = [...this.storedReasons];
+    const isWritten = await (needsTrial ? this.endPausesForTrial(reasons) : this.deletePauses(reasons));
+    if (!isWritten) {
+      this.schedule(this.probe.interval, generation, () => this.runProbe());
+    } else if (needsTrial) {
+      // If other processes take the waiting deliveries, this one never sees the result of the trial.
+      this.schedule(this.length, generation, () => this.clearTrouble());
+    } else if (generation === this.generation) {
+      this.clearTrouble();
+    }
   }
 
-  private end(): void {
-    this.nextRound();
+  /** Forgets the trouble in this process, cancels the next probe and clears the obstacle. */
+  private clearTrouble(): void {
+    this.startGeneration();
     this.trouble = undefined;
-    this.reasons.clear();
+    this.storedReasons.clear();
     this.obstacles.clear(this.probe.key);
   }
 
-  private nextRound(): number {
+  /** Cancels the timer, makes the result of a running probe outdated, and returns the new generation. */
+  private startGeneration(): number {
     clearTimeout(this.timer);
-    return (this.round += 1);
+    this.generation += 1;
+    return this.generation;
   }
 
-  private after(ms: number, round: number, work: () => unknown): void {
-    if (round === this.round && !this.isStopped) this.timer = inOwnContext(() => setTimeout(work, ms)).unref();
+  /** Sets the timer to run `work`, unless the pause has changed since `generation` or probing has stopped. */
+  private schedule(delayMs: number, generation: number, work: () => unknown): void {
+    if (generation !== this.generation || this.isStopped) return;
+    this.timer = inOwnContext(() => setTimeout(work, delayMs)).unref();
   }
 
-  private lift(reasons: readonly string[]): Promise<boolean> {
-    return this.write(reasons, (channel, reason) => this.pauses.resume(channel, reason));
+  /** Deletes the stored pauses with these reasons from all channels, and returns whether every write succeeded. */
+  private deletePauses(reasons: readonly string[]): Promise<boolean> {
+    return this.changePauses(reasons, (channel, reason) => this.pauses.resume(channel, reason));
   }
 
-  private async write(reasons: readonly string[], change: (channel: string, reason: string) => Promise<unknown>) {
-    const all = () => this.probe.channels.flatMap((channel) => reasons.map((reason) => change(channel, reason)));
-    const results = this.written.then(() => Promise.allSettled(all()));
-    this.written = results;
-    return (await results).every(({ status }) => status === 'fulfilled');
+  /** Ends the stored pauses but keeps their problem visible, and returns whether every write succeeded. */
+  private endPausesForTrial(reasons: readonly string[]): Promise<boolean> {
+    return this.changePauses(reasons, (channel, reason) => this.pauses.endForTrial(channel, reason));
+  }
+
+  /** Runs `change` for each channel and reason after all earlier changes, and returns whether every call succeeded. */
+  private async changePauses(
+    reasons: readonly string[],
+    change: (channel: string, reason: string) => Promise<unknown>,
+  ): Promise<boolean> {
+    const startWrites = () =>
+      this.probe.channels.flatMap((channel) => reasons.map((reason) => change(channel, reason)));
+    const allSettled = this.written.then(() => Promise.allSettled(startWrites()));
+    this.written = allSettled;
+    const results = await allSettled;
+    return results.every(({ status }) => status === 'fulfilled');
   }
 }

@@ -1,18 +1,21 @@
 import type { Delivery } from '../delivery/delivery';
 import { asyncValue, withAsyncValue } from '../process/async-values';
 
-/** The delivery whose handler is running. */
+/** The delivery whose handler is running, which is stored as the cause of the events that the handler records. */
 export type Cause = Pick<Delivery, 'id' | 'eventId'>;
 
+/** The value in the async context of a running handler. Its cause is removed when the handler ends. */
 interface Running {
   cause: Cause | undefined;
 }
 
+/** The key under which the async context stores the running handler's delivery. */
 const key = {};
 
 /**
- * What `work` records or publishes remembers this delivery. That ends when `work` does, because a timer or a connection
- * that a handler happens to open first would otherwise keep its cause for the life of the process.
+ * Runs `work` with this delivery as the cause of everything that it records or publishes. That ends when `work` does,
+ * because a timer or a connection that a handler happens to open first would otherwise keep its cause for the life of
+ * the process.
  */
 export async function asCause<T>({ id, eventId }: Cause, work: () => Promise<T>): Promise<T> {
   const running: Running = { cause: { id, eventId } };
@@ -23,4 +26,5 @@ export async function asCause<T>({ id, eventId }: Cause, work: () => Promise<T>)
   }
 }
 
+/** Returns the delivery whose handler is running in the current async context, if there is one. */
 export const currentCause = (): Cause | undefined => (asyncValue(key) as Running | undefined)?.cause;

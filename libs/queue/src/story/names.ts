@@ -1,44 +1,56 @@
 import type { DeliveryDraft } from '../delivery/delivery';
 import { digestOf } from '../delivery/digest';
 
-/** The kinds of names in `delivery_subjects`. A row in a list shows the first that it has. */
+/**
+ * The kinds of names by which operators search for a delivery, as stored in `delivery_subjects`. A list shows the first
+ * that a delivery has.
+ */
 export const nameKinds = ['subject', 'ordering_key', 'account', 'message_id'] as const;
 
+/** A kind of name by which operators search for a delivery, such as its subject or its ordering key. */
 export type NameKind = (typeof nameKinds)[number];
 
-/** The names of one delivery. */
+/** The names by which operators can find one delivery, by their kinds. */
 export type Names = { readonly [Kind in NameKind]?: string | undefined };
 
-/** In characters, as for the subject of a webhook. */
+/** The longest searchable name that is stored in full, in characters. The subject of a webhook has the same limit. */
 export const longestName = 255;
 
 /**
- * A name as it is stored and searched. The end of a long one is replaced by a digest, since an index entry must fit on
- * a page.
+ * Returns a delivery's name in the form in which it is stored and searched. The end of a long one is replaced by a
+ * digest, since an index entry must fit on a page.
  */
 export function storedName(name: string): string {
   if (name.length <= longestName) return name;
-  return `${name.slice(0, 200).replace(/[\uD800-\uDBFF]$/, '')}…${digestOf(name).slice(0, 32)}`;
+  // The cut must not leave half of a surrogate pair.
+  const start = name.slice(0, 200).replace(/[\uD800-\uDBFF]$/, '');
+  return `${start}…${digestOf(name).slice(0, 32)}`;
 }
 
-/** How a channel of this package names its deliveries, besides their subjects. */
+/** Which searchable names a channel of this package gives its deliveries, besides their subjects. */
 export interface Naming {
-  /** The destination names an account. */
+  /** Set if the destination names an account, and so is stored as a name too. */
   readonly hasAccounts?: true;
-  /** Replaces the default, which is the ordering key as it is stored. */
+  /** Returns the names of a delivery. Default: the ordering key as it is stored. */
   namesOf?(draft: DeliveryDraft): Names;
 }
 
+/** The {@link Naming} that each channel instance has registered. */
 const namings = new WeakMap<object, Naming>();
 
-/** Call it in the constructor of the channel. */
+/** Registers which searchable names a channel gives its deliveries. Call it in the channel's constructor. */
 export function nameDeliveries(channel: object, naming: Naming): void {
   namings.set(channel, naming);
 }
 
+/** Returns the {@link Naming} that a channel has registered, or the default. */
 export const namingOf = (channel: object | null): Naming => (channel && namings.get(channel)) ?? {};
 
-/** @param draft has been checked */
+/**
+ * Returns the names by which operators can find a new delivery, besides its subject.
+ *
+ * @param draft must have been validated
+ */
 export function namesOfDraft(channel: object | null, draft: DeliveryDraft): Names {
   const naming = namingOf(channel);
   const names = naming.namesOf?.(draft) ?? { ordering_key: draft.orderingKey ?? undefined };

@@ -4,11 +4,13 @@ import { arrayOf } from '../delivery/row';
 import type { Cause } from './cause';
 import { type NameKind, nameKinds, type Names, storedName } from './names';
 
-/** As `delivery_id` in `delivery_subjects`: all deliveries of the event. */
+/** The `delivery_id` in `delivery_subjects` for a name that applies to all deliveries of the event. */
 export const wholeEvent = NIL;
 
+/** The value of an SQL parameter of type text, which may be null. */
 type Text = string | null;
 
+/** A row of `delivery_subjects`: one name by which operators can find an event or a delivery. */
 interface NameRow {
   readonly event_id: string;
   readonly delivery_id: string;
@@ -16,39 +18,43 @@ interface NameRow {
   readonly name: string;
 }
 
-/** The functions that store names and causes, with the number of their arguments after the first. */
+/** The database functions that store names and causes, each with the number of its arguments after the first. */
 const arities = { record_subject: 4, record_story: 4 } as const;
 
 /**
- * The call that stores the names and the cause of new events. It wraps the call that writes them, so it takes no round
- * trip.
+ * A call of the database function that stores the "story" of new events: their searchable names and their cause. It
+ * wraps the call that writes the events, so it takes no extra round trip.
  */
 export interface StoryCall {
+  /** The name of the database function. */
   readonly of: keyof typeof arities;
   readonly values: readonly Text[];
 }
 
+/** A new event, with the subject by which operators can search for it. */
 interface NamedEvent {
   readonly id: string;
   readonly subject?: string | undefined;
 }
 
+/** A new delivery, with the names by which operators can search for it. */
 interface NamedDelivery {
   readonly id: string;
   readonly eventId: string;
   readonly names: Names;
 }
 
-/** Undefined if there is nothing to store. */
+/** Builds the call that stores the names and the cause of new events. Returns undefined if there is nothing to store. */
 export function storyCall(
   events: readonly NamedEvent[],
   deliveries: readonly NamedDelivery[],
   cause: Cause | undefined,
 ): StoryCall | undefined {
   const rows = nameRows(events, deliveries);
-  if (!cause && rows.length === 0) return undefined;
-  if (!cause && rows.length === 1) {
-    const { event_id, delivery_id, kind, name } = rows[0]!;
+  if (!cause && rows.length <= 1) {
+    const [onlyRow] = rows;
+    if (!onlyRow) return undefined;
+    const { event_id, delivery_id, kind, name } = onlyRow;
     return { of: 'record_subject', values: [event_id, delivery_id, kind, name] };
   }
   const names = rows.length > 0 ? JSON.stringify(rows) : null;
@@ -56,7 +62,10 @@ export function storyCall(
   return { of: 'record_story', values: [names, ids, cause?.eventId ?? null, cause?.id ?? null] };
 }
 
-/** Leaves out a name by which the delivery is found anyway, such as an ordering key that is also the subject. */
+/**
+ * Lists the rows of `delivery_subjects` for new events and deliveries. It leaves out a name by which the delivery is
+ * found anyway, such as an ordering key that is also the subject.
+ */
 function nameRows(events: readonly NamedEvent[], deliveries: readonly NamedDelivery[]): NameRow[] {
   const subjects = new Map<string, string>();
   const rows: NameRow[] = [];
@@ -77,19 +86,20 @@ function nameRows(events: readonly NamedEvent[], deliveries: readonly NamedDeliv
   return rows;
 }
 
+/** Returns a list of `count` SQL placeholders that follow `offset` others, such as `$3, $4`. */
 const parameters = (count: number, after: number): string =>
   Array.from({ length: count }, (_, index) => `$${after + index + 1}`).join(', ');
 
 /**
- * SQL for a {@link StoryCall}.
+ * SQL for a {@link StoryCall}, which stores names and causes, and passes on the result of the call that it wraps.
  *
  * @param answer SQL for the text that it returns
- * @param after number of parameters before its values
+ * @param offset the number of parameters before its values
  */
 export const storySql = (schema: string, of: StoryCall['of'], answer: string, after: number): string =>
   `${schema}.${of}(${answer}, ${parameters(arities[of], after)})`;
 
-/** A `guardedCall` inside a {@link StoryCall}, whose values follow its own. */
+/** Builds the statement for a `guardedCall` that is wrapped in a {@link StoryCall}. The story's values come last. */
 export const callWithStory = (schema: string, name: string, count: number, of: StoryCall['of']): GuardedStatement =>
   answering(
     `deliveries_${name}_${of.slice('record_'.length)}`,
