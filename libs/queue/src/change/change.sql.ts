@@ -13,7 +13,7 @@ import { replaceOlderSql } from '../order/latest-only.sql';
 export const lockedColumns = 'd.id, d.channel, d.ordering_key, d.status, d.claim_token, d.lease_expires_at, d.attempts';
 
 /** The end of an UPDATE of deliveries: it limits the update to the rows in `locked`, and returns what has changed. */
-const ofLocked = `FROM locked WHERE ${byId('d', 'locked.id')}
+const fromLockedSql = `FROM locked WHERE ${byId('d', 'locked.id')}
   RETURNING d.id, d.channel, d.lane, d.ordering_key, d.ordinal, d.due_at, locked.status AS was, locked.claim_token IS NOT NULL AS in_flight`;
 
 /**
@@ -43,7 +43,7 @@ export const cancelLocked = (schema: string, leases: string, error = 'NULL'): st
      SET status = 'cancelled', settled_at = clock_timestamp(), claim_token = NULL, parked = false, ${keepLease},
          blocks_key = d.ordering_key IS NOT NULL AND coalesce(d.lease_expires_at > clock_timestamp(), false),
          last_error = coalesce(${error}, d.last_error)
-    ${ofLocked}
+    ${fromLockedSql}
 ), attempt AS (
   INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
   SELECT id, attempts, least(clock_timestamp(), lease_expires_at - coalesce((${leases}->>channel)::float8, 0) * interval '1 ms'),
@@ -74,7 +74,7 @@ export const retryRefusal = (revivable = 'ARRAY[d.channel]'): string => `
        WHEN d.deadline <= clock_timestamp() THEN 'past_deadline' END`;
 
 /** The options of the SQL with which an operator retries deliveries. */
-interface RetryRules {
+interface RetryOptions {
   /**
    * Whether a person has named this one delivery. It is then sent even before its `notBefore`, and the statement waits
    * for the locks of the deliveries behind it.
@@ -91,15 +91,15 @@ interface RetryRules {
  * deadlines. They restart `maxAge` (`waiting_since`) and the attempts that count for backoff and `maxAttempts`, and end
  * the holds of their lanes. No delivery is due before the lease of its last attempt ends.
  */
-export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: RetryRules): string {
+export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: RetryOptions): string {
   const start = isNamed ? 'clock_timestamp()' : 'greatest(clock_timestamp(), d.waiting_since)';
   return `changed AS (
   UPDATE ${schema}.deliveries d
      SET status = 'pending', due_at = greatest(${start}, clock_timestamp() + ${delay} * interval '1 ms', d.lease_expires_at), ${keepLease},
          waiting_since = ${start}, retried_at = clock_timestamp(), settled_at = NULL, attempts_at_retry = d.attempts, crashes = 0,
          planned_at = NULL
-    ${ofLocked}
-), ${freeLanes(schema)}, blocked AS MATERIALIZED (
+    ${fromLockedSql}
+), ${endLaneHoldsSql(schema)}, blocked AS MATERIALIZED (
   SELECT d.id
     FROM changed JOIN ${schema}.deliveries d
       ON d.channel = changed.channel AND d.ordering_key = changed.ordering_key AND d.ordinal > changed.ordinal AND ${unfinished('d')}
@@ -119,11 +119,11 @@ export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: Re
  */
 export const sendLocked = (schema: string): string => `changed AS (
   UPDATE ${schema}.deliveries d SET due_at = least(d.due_at, clock_timestamp()), planned_at = ${plannedAt()}
-    ${ofLocked}
-), ${freeLanes(schema)}`;
+    ${fromLockedSql}
+), ${endLaneHoldsSql(schema)}`;
 
 /** Common table expressions that end the holds of the lanes in `changed`. They lock the lanes in a fixed order. */
-const freeLanes = (schema: string): string => `lane AS MATERIALIZED (
+const endLaneHoldsSql = (schema: string): string => `lane AS MATERIALIZED (
   SELECT l.channel, l.lane FROM ${schema}.delivery_lanes l
    WHERE (l.channel, l.lane) IN (SELECT channel, lane FROM changed)
    ORDER BY l.channel, l.lane

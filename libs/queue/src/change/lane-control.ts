@@ -10,7 +10,7 @@ import { hurrySql } from './send-now.sql';
 /** The maximum number of deliveries that one transaction changes. */
 const batchSize = 1_000;
 /** The timeout of each statement that reads or changes a lane. */
-const timeout = 10_000;
+const statementTimeoutMs = 10_000;
 
 /** Moves a pending delivery that has not been attempted to the front of its lane, and returns its channel. $1 id */
 const sendFirstSql = (schema: string): string => `
@@ -21,7 +21,7 @@ WITH chosen AS MATERIALIZED (
 SELECT channel FROM chosen`;
 
 /** Selects the ids of a lane's deliveries that are being sent, or wait for a retry. $1 channel · $2 tenant · $3 lane */
-const attemptedSql = (schema: string): string =>
+const attemptedIdsSql = (schema: string): string =>
   pendingInLane('$3')
     .map(
       (where) => `
@@ -43,7 +43,7 @@ UPDATE ${schema}.deliveries d
  WHERE ${byId('d', 'locked.id')}`;
 
 /** Selects the ids of a lane's pending and failed deliveries that have subject keys. $1 channel · $2 tenant · $3 lane */
-const inOrderSql = (schema: string): string => `
+const orderedIdsSql = (schema: string): string => `
 SELECT d.id FROM ${schema}.deliveries d
  WHERE d.channel = $1 AND ${inSubjectKeys('d', '$3')} AND d.status IN ('pending', 'failed') AND d.tenant = $2
  ORDER BY d.ordering_key, d.ordinal`;
@@ -95,23 +95,26 @@ export class LaneControl {
    */
   async sendFirst(id: string): Promise<void> {
     const { schema, database } = this.tables;
-    const [row] = await database.transaction((run) => run<{ channel: string }>(sendFirstSql(schema), [id]), timeout);
+    const [row] = await database.transaction(
+      (run) => run<{ channel: string }>(sendFirstSql(schema), [id]),
+      statementTimeoutMs,
+    );
     if (row) this.wakeUps.changed(row.channel);
   }
 
   /** Ends the backoff and the hold of a lane whose receiver was repaired. Deliveries keep their age. */
   async restart({ channel, tenant, lane }: Lane & { readonly tenant: string }): Promise<void> {
     const { schema, database } = this.tables;
-    await this.changeAll(attemptedSql(schema), [channel, tenant, lane], restartSql(schema));
+    await this.changeAll(attemptedIdsSql(schema), [channel, tenant, lane], restartSql(schema));
     // The hold ends last, since attempts in flight can hold the lane again until they have become extra ones.
-    await database.transaction((run) => run(endHoldSql(schema), [channel, lane, null]), timeout);
+    await database.transaction((run) => run(endHoldSql(schema), [channel, lane, null]), statementTimeoutMs);
     this.wakeUps.changed(channel);
   }
 
   /** Removes the ordering keys from a lane's waiting and failed deliveries, so that they no longer wait for each other. */
   async endOrder({ channel, tenant, lane }: Lane & { readonly tenant: string }): Promise<void> {
     const { schema } = this.tables;
-    const changed = await this.changeAll(inOrderSql(schema), [channel, tenant, lane], endOrderSql(schema));
+    const changed = await this.changeAll(orderedIdsSql(schema), [channel, tenant, lane], endOrderSql(schema));
     if (changed > 0) this.wakeUps.changed(channel);
   }
 
@@ -121,7 +124,7 @@ export class LaneControl {
     limit: number,
   ): Promise<{ readonly id: string; readonly payload: unknown }[]> {
     const { schema, database } = this.tables;
-    return database.rows(pendingSql(schema), [channel, tenant, lane, limit], timeout);
+    return database.rows(pendingSql(schema), [channel, tenant, lane, limit], statementTimeoutMs);
   }
 
   /**
@@ -132,7 +135,7 @@ export class LaneControl {
    */
   async discard(channel: string, ids: readonly string[], kind: string): Promise<number> {
     const { schema, database } = this.tables;
-    const cancelled = await database.transaction((run) => run(discardSql(schema), [ids, kind]), timeout);
+    const cancelled = await database.transaction((run) => run(discardSql(schema), [ids, kind]), statementTimeoutMs);
     // One of them may have been the head of an ordering key.
     this.wakeUps.changed(channel);
     return cancelled.length;
@@ -141,7 +144,7 @@ export class LaneControl {
   /** Lets another delivery probe a held lane at once. Call it when a probe has ended without asking the receiver. */
   async repeatProbe({ channel, lane }: Lane): Promise<void> {
     const { schema, database } = this.tables;
-    await database.transaction((run) => run(repeatProbeSql(schema), [channel, lane]), timeout);
+    await database.transaction((run) => run(repeatProbeSql(schema), [channel, lane]), statementTimeoutMs);
     this.wakeUps.changed(channel);
   }
 
@@ -150,12 +153,12 @@ export class LaneControl {
    *
    * @returns the number of ids
    */
-  private async changeAll(find: string, values: unknown[], change: string): Promise<number> {
+  private async changeAll(findSql: string, values: unknown[], changeSql: string): Promise<number> {
     const { database } = this.tables;
-    const rows = await database.rows<{ id: string }>(find, values, timeout);
-    for (let at = 0; at < rows.length; at += batchSize) {
-      const ids = rows.slice(at, at + batchSize).map(({ id }) => id);
-      await database.transaction((run) => run(change, [ids]), timeout);
+    const rows = await database.rows<{ id: string }>(findSql, values, statementTimeoutMs);
+    for (let offset = 0; offset < rows.length; offset += batchSize) {
+      const ids = rows.slice(offset, offset + batchSize).map(({ id }) => id);
+      await database.transaction((run) => run(changeSql, [ids]), statementTimeoutMs);
     }
     return rows.length;
   }

@@ -4,7 +4,7 @@ import { handlerNameSql, handlerOfLatestOnlySql, isLatestOnly } from '../deliver
 import { inBacklog } from '../delivery/states.sql';
 
 /** An SQL condition, starting with AND, that limits the deliveries `d` to the named handlers, or to all others. */
-const chosen = (names: string, isAmong: string): string =>
+const handlerFilterSql = (names: string, isAmong: string): string =>
   ` AND (${handlerNameSql('d.destination')} = ANY (${names}::text[])) = ${isAmong}`;
 
 /**
@@ -39,7 +39,7 @@ export const lockFailuresSql = (schema: string, byHandler = false): string => `
 SELECT d.id, d.ordering_key, d.ordinal, (extract(epoch FROM d.settled_at) * 1000000)::float8 AS failed_us
   FROM ${schema}.deliveries d
  WHERE d.channel = $1 AND d.status = 'failed' AND d.settled_at <= now() - $2::float8 * interval '1 ms'
-   AND coalesce(d.ordering_key, '') <> ''${byHandler ? chosen('$6', '$7') : ''}
+   AND coalesce(d.ordering_key, '') <> ''${byHandler ? handlerFilterSql('$6', '$7') : ''}
    AND (d.settled_at, d.id) > (timestamptz 'epoch' + $3::float8 * interval '1 us', $4::uuid)
  ORDER BY d.settled_at, d.id
  LIMIT $5
@@ -132,7 +132,7 @@ WITH past AS MATERIALIZED (
     FROM ${schema}.deliveries d
    WHERE d.channel = $1 AND d.status = $2 AND d.status <> 'pending' AND ${expiredFrom('d.settled_at', '$3', '$5')}
      AND (d.ordering_key IS NULL OR d.status <> 'failed')
-     AND (d.lease_expires_at IS NULL OR d.lease_expires_at <= now())${byHandler ? chosen('$6', '$7') : ''}
+     AND (d.lease_expires_at IS NULL OR d.lease_expires_at <= now())${byHandler ? handlerFilterSql('$6', '$7') : ''}
    ORDER BY d.settled_at
    LIMIT (SELECT $4::integer)
      FOR UPDATE SKIP LOCKED
@@ -225,7 +225,7 @@ SELECT count(*)::integer AS count FROM ended`;
  * Deletes the oldest events that match a condition. $1 ms since they occurred · $2 maximum number of events · $3 the
  * cursor
  */
-const deleteEvents = (schema: string, condition: string): string => `
+const deleteOldEventsSql = (schema: string, condition: string): string => `
 WITH past AS MATERIALIZED (
   SELECT e.id
     FROM ${schema}.events e
@@ -238,12 +238,12 @@ WITH past AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count, max(occurred_at) AS last FROM deleted`;
 
-/** Deletes a batch of old events that never caused a delivery. The parameters are those of {@link deleteEvents}. */
+/** Deletes a batch of old events that never caused a delivery. The parameters are those of {@link deleteOldEventsSql}. */
 export const deleteIdleEventsSql = (schema: string): string =>
-  deleteEvents(schema, `e.delivery_ids = '{}' AND NOT e.audit`);
+  deleteOldEventsSql(schema, `e.delivery_ids = '{}' AND NOT e.audit`);
 
-/** Deletes a batch of old audit events. The parameters are those of {@link deleteEvents}. */
-export const deleteAuditEventsSql = (schema: string): string => deleteEvents(schema, 'e.audit');
+/** Deletes a batch of old audit events. The parameters are those of {@link deleteOldEventsSql}. */
+export const deleteAuditEventsSql = (schema: string): string => deleteOldEventsSql(schema, 'e.audit');
 
 /*
  * Rows of unused ordering keys are locked and deleted in two statements of one READ COMMITTED transaction, so that the

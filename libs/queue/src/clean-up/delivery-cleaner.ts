@@ -12,15 +12,15 @@ import { Loop } from '../process/loop';
 import { restoreLanesSql } from '../pause/lane-holds.sql';
 import { Queue } from '../queue';
 import {
-  addTo,
-  auditRetention,
+  addToTally,
+  auditRetentionMs,
   type CleanUpReport,
   type CleanUpStep,
   cleanUpSteps,
   type CleanUpTally,
   emptyTally,
   cleanUpInWords,
-  type KeptChannel,
+  type ChannelRetention,
 } from './retention';
 import {
   deleteAuditEventsSql,
@@ -38,11 +38,11 @@ import { type AbandonCursor, KeyAbandoner } from './key-abandoner';
 /** Maximum number of rows that one transaction deletes, which takes about 50 ms. */
 const batchSize = 1_000;
 /** The pause between two clean-up transactions, so that workers and replication can keep up. */
-const batchPause = 50;
+const batchPauseMs = 50;
 /** The timeout of each clean-up statement. It is long enough to abandon a key with a million deliveries. */
-const statementDeadline = 300_000;
+const statementTimeoutMs = 300_000;
 /** The longest delay between the start of the process and its first clean-up pass. */
-const firstPassWithin = 30_000;
+const maxFirstPassDelayMs = 30_000;
 
 /**
  * Runs one batch of clean-up work in the transaction of `run`, and returns whether there may be more to do.
@@ -59,22 +59,22 @@ export type CleanUpBatch = (run: WorkerStatement) => Promise<boolean>;
 export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicationShutdown {
   private readonly logger = new DeliveriesLogger();
   /** Runs a clean-up pass at each interval, and never two at once. */
-  private readonly loop = new Loop((signal?: AbortSignal) => this.pass(signal), this.report.bind(this));
+  private readonly loop = new Loop((signal?: AbortSignal) => this.runPass(signal), this.logFailure.bind(this));
   /** Aborts the running batch when the grace period of a shutdown is over. */
-  private readonly cutOff = new AbortController();
+  private readonly shutdownAbort = new AbortController();
   /** The statement that tries to take the advisory lock, which lets only one process clean up at a time. */
-  private readonly lock: string;
+  private readonly tryLockSql: string;
   private readonly abandoner: KeyAbandoner;
   private readonly eventRetention: EventRetention;
   private readonly idleKeys: IdleKeys;
   /** The clean-up work that other libraries have added for their own tables. */
-  private readonly others: CleanUpBatch[] = [];
+  private readonly addedBatches: CleanUpBatch[] = [];
   /** What all passes since the start of this process have deleted. */
-  private readonly sum = emptyTally();
+  private readonly totalTally = emptyTally();
   /** When the last complete pass ended, in ms since 1970. */
   private completeAt: number | undefined;
   /** When the last pass without an error ended, by `performance.now()`. It starts as the time of construction. */
-  private ranAt = performance.now();
+  private lastPassAt = performance.now();
 
   constructor(
     private readonly database: WorkerDatabase,
@@ -84,7 +84,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     private readonly reports: ProcessReports,
   ) {
     const { options, schema } = queue;
-    this.lock = `SELECT pg_try_advisory_xact_lock(hashtextextended('nest-deliveries clean-up of ${options.schema}', 0)) AS alone`;
+    this.tryLockSql = `SELECT pg_try_advisory_xact_lock(hashtextextended('nest-deliveries clean-up of ${options.schema}', 0)) AS alone`;
     this.abandoner = new KeyAbandoner(schema);
     this.eventRetention = new EventRetention(queue);
     this.idleKeys = new IdleKeys(schema, batchSize);
@@ -102,7 +102,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     const jitter = cleanUpInterval / 5;
     this.loop.start(this.queue, 'clean-up', cleanUpInterval, { jitter });
     // The process may not live as long as the interval, so the first pass starts early.
-    this.loop.wake(Math.random() * Math.min(jitter, firstPassWithin));
+    this.loop.wake(Math.random() * Math.min(jitter, maxFirstPassDelayMs));
   }
 
   /**
@@ -110,9 +110,9 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
    * rolled back.
    */
   async beforeApplicationShutdown(): Promise<void> {
-    const patience = setTimeout(() => this.cutOff.abort(), this.queue.options.shutdownGrace);
+    const graceTimer = setTimeout(() => this.shutdownAbort.abort(), this.queue.options.shutdownGrace);
     await this.loop.stop();
-    clearTimeout(patience);
+    clearTimeout(graceTimer);
   }
 
   /**
@@ -128,12 +128,12 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
 
   /** Adds work to each pass, for libraries with their own tables in the same schema. */
   add(batch: CleanUpBatch): void {
-    this.others.push(batch);
+    this.addedBatches.push(batch);
   }
 
   /** What all clean-up passes since the start of this process have deleted. */
   get totals(): Omit<CleanUpReport, 'complete'> {
-    return this.sum;
+    return this.totalTally;
   }
 
   /**
@@ -141,37 +141,37 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
    * since the last pass without an error, in ms.
    */
   get lastRun(): { readonly completeAt: number | undefined; readonly idleFor: number } {
-    return { completeAt: this.completeAt, idleFor: performance.now() - this.ranAt };
+    return { completeAt: this.completeAt, idleFor: performance.now() - this.lastPassAt };
   }
 
   /** Runs one clean-up pass, adds its counts to the totals, and logs what it has deleted. */
-  private async pass(signal: AbortSignal | undefined): Promise<CleanUpReport> {
+  private async runPass(signal: AbortSignal | undefined): Promise<CleanUpReport> {
     const tally = emptyTally();
-    const complete = await this.doAll(tally, signal).finally(() => addTo(this.sum, tally));
-    this.ranAt = performance.now();
+    const complete = await this.runAllBatches(tally, signal).finally(() => addToTally(this.totalTally, tally));
+    this.lastPassAt = performance.now();
     if (complete) this.completeAt = Date.now();
-    const words = cleanUpInWords(tally);
-    if (words !== '') this.logger.log(`Clean-up: ${words}.`);
+    const summary = cleanUpInWords(tally);
+    if (summary !== '') this.logger.log(`Clean-up: ${summary}.`);
     return { ...tally, complete };
   }
 
   /** Runs each kind of clean-up work until nothing is left of it. Returns false if the pass ended early. */
-  private async doAll(tally: CleanUpTally, signal: AbortSignal | undefined): Promise<boolean> {
+  private async runAllBatches(tally: CleanUpTally, signal: AbortSignal | undefined): Promise<boolean> {
     if (this.loop.isStopped) return false;
-    const steps = cleanUpSteps(await this.keptChannels()).map((step) => this.batchOf(step, tally));
-    const own = [...steps, ...this.eventBatches(tally), this.deleteHistory, this.restoreLanes];
-    for (const batch of [...own, ...this.others]) {
-      if (!(await this.batchAfterBatch(batch, signal))) return false;
+    const steps = cleanUpSteps(await this.readChannelRetentions()).map((step) => this.batchForStep(step, tally));
+    const builtInBatches = [...steps, ...this.eventBatches(tally), this.deleteHistory, this.restoreLanes];
+    for (const batch of [...builtInBatches, ...this.addedBatches]) {
+      if (!(await this.repeatUntilDone(batch, signal))) return false;
     }
     // The keys come last, so that a `runOnce` that has joined this pass still gets them checked.
-    return !this.idleKeys.isDue || this.batchAfterBatch((run) => this.idleKeys.checkNextPage(run, tally), signal);
+    return !this.idleKeys.isDue || this.repeatUntilDone((run) => this.idleKeys.checkNextPage(run, tally), signal);
   }
 
   /**
    * Returns the channels to clean up, with their retention. It reads the stored handlers, because the channels of
    * handlers are shared with other applications, which have their own retention.
    */
-  private async keptChannels(): Promise<KeptChannel[]> {
+  private async readChannelRetentions(): Promise<ChannelRetention[]> {
     const rows = await this.database.query<HandlerRetentionRow>(
       'deliveries_retention',
       handlerRetentionSql(this.queue.schema),
@@ -186,37 +186,37 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
    *
    * @returns false if it stopped early: another process is cleaning up, this one is shutting down, or `signal` aborted
    */
-  private async batchAfterBatch(batch: CleanUpBatch, signal: AbortSignal | undefined): Promise<boolean> {
+  private async repeatUntilDone(batch: CleanUpBatch, signal: AbortSignal | undefined): Promise<boolean> {
     for (;;) {
       if (this.loop.isStopped || signal?.aborted) return false;
-      const more = await this.alone(batch);
+      const more = await this.runExclusively(batch);
       if (more === undefined) return false;
       if (!more) return true;
-      await sleep(batchPause);
+      await sleep(batchPauseMs);
     }
   }
 
   /** Runs a batch in a transaction under the advisory lock. Returns undefined if another process has the lock. */
-  private alone(batch: CleanUpBatch): Promise<boolean | undefined> {
+  private runExclusively(batch: CleanUpBatch): Promise<boolean | undefined> {
     return this.database.transaction(
       async (run) => {
-        const lock = onlyRow(await run<{ alone: boolean }>(this.lock));
+        const lock = onlyRow(await run<{ alone: boolean }>(this.tryLockSql));
         return lock.alone ? batch(run) : undefined;
       },
-      { deadline: statementDeadline, signal: this.cutOff.signal },
+      { deadline: statementTimeoutMs, signal: this.shutdownAbort.signal },
     );
   }
 
   /** Returns the batch that carries out a step, by deleting deliveries or abandoning keys, and counts them in `tally`. */
-  private batchOf(step: CleanUpStep, tally: CleanUpTally): CleanUpBatch {
+  private batchForStep(step: CleanUpStep, tally: CleanUpTally): CleanUpBatch {
     const { channel, after, handlers } = step;
     if (step.do === 'delete') {
       const text = deleteEndedSql(this.queue.schema, handlers !== undefined);
       return oldestFirst(async (run, cursor) => {
         const values = [channel, step.ending, after, batchSize, cursor, ...(handlers ?? [])];
-        const deleted = onlyRow(await run<Deleted>(text, values));
+        const deleted = onlyRow(await run<DeletedBatch>(text, values));
         tally.deleted[step.ending] += deleted.count;
-        return lastOfFullBatch(deleted);
+        return nextCursor(deleted);
       });
     }
     let from: AbandonCursor | undefined;
@@ -235,14 +235,14 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     let eventRetention = Infinity;
     return [
       async (run) => {
-        const emptied = onlyRow(await run<Count>(emptyPurgedEventsSql(schema), [batchSize]));
+        const emptied = onlyRow(await run<CountRow>(emptyPurgedEventsSql(schema), [batchSize]));
         return emptied.count === batchSize;
       },
       oldestFirst(async (run, cursor) => {
         eventRetention = await this.eventRetention.read(run);
         if (eventRetention === Infinity) return null;
         const values = [eventRetention, batchSize, cursor];
-        const deleted = onlyRow(await run<Deleted>(deleteUnreferencedEventsSql(schema), values));
+        const deleted = onlyRow(await run<DeletedBatch>(deleteUnreferencedEventsSql(schema), values));
         tally.events += deleted.count;
         // Some of the checked events stay, so the count doesn't show whether the batch was full.
         return deleted.last;
@@ -250,22 +250,22 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
       oldestFirst(async (run, cursor) => {
         if (eventRetention === Infinity) return null;
         const values = [eventRetention, batchSize, cursor];
-        const deleted = onlyRow(await run<Deleted>(deleteIdleEventsSql(schema), values));
+        const deleted = onlyRow(await run<DeletedBatch>(deleteIdleEventsSql(schema), values));
         tally.events += deleted.count;
-        return lastOfFullBatch(deleted);
+        return nextCursor(deleted);
       }),
       oldestFirst(async (run, cursor) => {
-        const values = [auditRetention, batchSize, cursor];
-        const deleted = onlyRow(await run<Deleted>(deleteAuditEventsSql(schema), values));
+        const values = [auditRetentionMs, batchSize, cursor];
+        const deleted = onlyRow(await run<DeletedBatch>(deleteAuditEventsSql(schema), values));
         tally.auditEvents += deleted.count;
-        return lastOfFullBatch(deleted);
+        return nextCursor(deleted);
       }),
     ];
   }
 
   /** Deletes a batch of old counts, outages, receivers, operations and streaks of failures. */
   private readonly deleteHistory: CleanUpBatch = async (run) => {
-    const deleted = onlyRow(await run<Count>(deleteHistorySql(this.queue.schema), [batchSize, auditRetention]));
+    const deleted = onlyRow(await run<CountRow>(deleteHistorySql(this.queue.schema), [batchSize, auditRetentionMs]));
     return deleted.count === batchSize;
   };
 
@@ -276,7 +276,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   };
 
   /** Logs a failed pass, unless an outage has caused it. */
-  private report(error: unknown): void {
+  private logFailure(error: unknown): void {
     // The connection pool already logs outages.
     if (isOutage(error)) return;
     this.logger.error(`Clean-up failed (${codeOf(error)}). It will be retried at the next interval.`);
@@ -284,18 +284,18 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
 }
 
 /** The result of a clean-up statement: the number of rows that it has changed. */
-interface Count {
+interface CountRow {
   readonly count: number;
 }
 
 /** The result of a statement that deletes the oldest rows first. */
-interface Deleted extends Count {
+interface DeletedBatch extends CountRow {
   /** The latest time among the rows of the batch, or null if it had none. */
   readonly last: Date | null;
 }
 
 /** Returns the cursor for the next batch, or null if this batch was not full and so nothing is left. */
-const lastOfFullBatch = ({ count, last }: Deleted): Date | null => (count === batchSize ? last : null);
+const nextCursor = ({ count, last }: DeletedBatch): Date | null => (count === batchSize ? last : null);
 
 /**
  * Builds a batch that deletes the oldest rows first, and continues at the time where its previous run ended. Create it

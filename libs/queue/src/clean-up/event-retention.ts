@@ -9,7 +9,7 @@ import type { Queue } from '../queue';
 export class EventRetention {
   private readonly logger = new DeliveriesLogger();
   /** The last logged message about another application's longer retention, so that it isn't repeated. */
-  private lastLogged: string | undefined;
+  private lastLoggedMessage: string | undefined;
 
   constructor(private readonly queue: Queue) {}
 
@@ -22,8 +22,8 @@ export class EventRetention {
     );
     if (!longer) return options.eventRetention;
     const text = `Clean-up keeps events longer than retention.events of this process says, because a process of ${JSON.stringify(longer.application)} has a longer setting.`;
-    if (text !== this.lastLogged) {
-      this.lastLogged = text;
+    if (text !== this.lastLoggedMessage) {
+      this.lastLoggedMessage = text;
       this.logger.log(text);
     }
     return Number(longer.ms);

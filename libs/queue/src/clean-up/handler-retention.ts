@@ -1,6 +1,6 @@
 import type { KnownHandlers, StoredHandler } from '../channel/known-handlers';
 import { handlerChannels, incomingOf } from '../delivery/handler-rows';
-import { endings, type KeptChannel, manual, type Retention } from './retention';
+import { endings, type ChannelRetention, manual, type Retention } from './retention';
 
 /** Reads the stored handlers of all applications, and which of the channels $1 have ended deliveries. */
 export const handlerRetentionSql = (schema: string): string => `
@@ -33,28 +33,28 @@ const othersMayClean = ({ settings, isRun, subscribed }: StoredHandler): boolean
  * for which {@link othersMayClean} is true.
  */
 export function channelsToClean(
-  own: readonly KeptChannel[],
+  ownChannels: readonly ChannelRetention[],
   { stored, ended }: HandlerRetentionRow,
-  known: KnownHandlers,
+  knownHandlers: KnownHandlers,
   ownApplication: string,
-): KeptChannel[] {
-  const isOwn = (name: string): boolean => own.some((channel) => channel.name === name);
+): ChannelRetention[] {
+  const isOwn = (name: string): boolean => ownChannels.some((channel) => channel.name === name);
   const hasHandlerNotRun = (name: string): boolean =>
     stored.some((handler) => handler.channel === name && !handler.isRun);
   const foreignChannels = handlerChannels
     .filter((name) => !isOwn(name) && hasHandlerNotRun(name))
     .map((name) => ({ name, retention: unknownRetention }));
 
-  return [...own, ...foreignChannels].flatMap(({ name, retention }) => {
+  return [...ownChannels, ...foreignChannels].flatMap(({ name, retention }) => {
     const isOwnChannel = isOwn(name);
-    const ofHandlers = retentionOfHandlers({ name, retention }, stored, known, ownApplication);
+    const retentionByHandler = retentionOfHandlers({ name, retention }, stored, knownHandlers, ownApplication);
     for (const handler of stored) {
       const mustKeep = !isOwnChannel && handler.channel === name && !othersMayClean(handler);
-      if (mustKeep) ofHandlers.set(handler.name, unknownRetention);
+      if (mustKeep) retentionByHandler.set(handler.name, unknownRetention);
     }
     return [name, incomingOf(name)]
       .filter((channel) => ended.includes(channel) || (channel === name && isOwnChannel))
-      .map((channel) => ({ name: channel, retention, ofHandlers }));
+      .map((channel) => ({ name: channel, retention, retentionByHandler }));
   });
 }
 
@@ -64,23 +64,23 @@ export function channelsToClean(
  * of another application's handler, the longer retention applies.
  */
 function retentionOfHandlers(
-  own: KeptChannel,
+  ownChannel: ChannelRetention,
   stored: readonly StoredHandler[],
-  known: KnownHandlers,
+  knownHandlers: KnownHandlers,
   ownApplication: string,
 ): Map<string, Retention> {
-  const kept = new Map<string, Retention>();
+  const retentionByHandler = new Map<string, Retention>();
   for (const { channel, name, application, settings } of stored) {
-    const hasCode = known.has(channel, name);
-    if (channel !== own.name || (hasCode && application === ownApplication)) continue;
-    const retentionSoFar = kept.get(name) ?? (hasCode ? own.retention : settings.retention);
-    kept.set(name, longer(settings.retention, retentionSoFar));
+    const hasCode = knownHandlers.has(channel, name);
+    if (channel !== ownChannel.name || (hasCode && application === ownApplication)) continue;
+    const retentionSoFar = retentionByHandler.get(name) ?? (hasCode ? ownChannel.retention : settings.retention);
+    retentionByHandler.set(name, longerRetention(settings.retention, retentionSoFar));
   }
-  return kept;
+  return retentionByHandler;
 }
 
 /** Combines two retentions by taking the longer time for each status. */
-function longer(first: Retention, second: Retention): Retention {
+function longerRetention(first: Retention, second: Retention): Retention {
   const times = endings.map((ending) => {
     const firstTime = first[ending];
     const secondTime = second[ending];

@@ -2,7 +2,7 @@ import { hourMs } from '../../../utils/src';
 import { onlyRow } from '../database/only-row';
 import type { WorkerStatement } from '../database/worker-database';
 import { deleteOrderingsSql, lockIdleOrderingsSql, pageOfOrderingsSql } from './clean-up.sql';
-import { type CleanUpTally, orderingIdleTime } from './retention';
+import { type CleanUpTally, orderingKeyIdleMs } from './retention';
 
 /**
  * How much each remaining ordering key delays the next walk through all keys. With the default interval of ten minutes,
@@ -20,14 +20,14 @@ interface OrderingRow {
 }
 
 /** How far a walk through the ordering keys has come: the last key that it has read, and how many it has kept. */
-interface Progress {
+interface WalkProgress {
   readonly channel: string;
   readonly key: string;
   readonly keptKeys: number;
 }
 
 /** The progress of a walk that has not read any key yet. */
-const start: Progress = { channel: '', key: '', keptKeys: 0 };
+const initialProgress: WalkProgress = { channel: '', key: '', keptKeys: 0 };
 
 /**
  * Deletes the rows of ordering keys that are no longer used. No index finds them, so it walks through all keys. The
@@ -36,7 +36,7 @@ const start: Progress = { channel: '', key: '', keptKeys: 0 };
  */
 export class IdleKeys {
   /** The position of the current walk through the keys. After a pass that ended early, the next one continues here. */
-  private progress = start;
+  private progress = initialProgress;
   /** When the next walk through the keys is due, by `performance.now()`. */
   private dueAt = -Infinity;
 
@@ -58,7 +58,7 @@ export class IdleKeys {
   /** Reads the next page of ordering keys and deletes the unused ones. Returns whether there may be more keys. */
   async checkNextPage(run: WorkerStatement, tally: CleanUpTally): Promise<boolean> {
     const { channel, key } = this.progress;
-    const values = [channel, key, this.pageSize, orderingIdleTime];
+    const values = [channel, key, this.pageSize, orderingKeyIdleMs];
     const page = await run<OrderingRow>(pageOfOrderingsSql(this.schema), values);
     const idle = page.filter((row) => row.idle);
     let keptKeys = this.progress.keptKeys + page.length;
@@ -74,14 +74,14 @@ export class IdleKeys {
       this.progress = { channel: lastOfFullPage.channel, key: lastOfFullPage.ordering_key, keptKeys };
       return true;
     }
-    this.progress = start;
+    this.progress = initialProgress;
     this.dueAt = performance.now() + Math.min(keptKeys * pausePerKeyMs, maxPauseMs);
     return false;
   }
 
   /** Deletes the rows of those keys that are still idle and have no unfinished deliveries, and returns their number. */
   private async delete(run: WorkerStatement, channel: string, keys: string[]): Promise<number> {
-    const locked = await run<OrderingRow>(lockIdleOrderingsSql(this.schema), [channel, keys, orderingIdleTime]);
+    const locked = await run<OrderingRow>(lockIdleOrderingsSql(this.schema), [channel, keys, orderingKeyIdleMs]);
     const lockedKeys = locked.map((row) => row.ordering_key);
     const rows = await run<{ count: number }>(deleteOrderingsSql(this.schema), [channel, lockedKeys]);
     return onlyRow(rows).count;

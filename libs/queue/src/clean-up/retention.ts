@@ -14,13 +14,13 @@ type Ending = (typeof endings)[number];
 export type Retention = Readonly<Record<Ending, number | typeof manual>>;
 
 /** How long audit events are kept, in ms. */
-export const auditRetention = 400 * dayMs;
+export const auditRetentionMs = 400 * dayMs;
 
 /**
  * How long an ordering key must be unused before its row is deleted, in ms. If the key is used again, its ordinals
  * start at the clock. They stay unique unless the clock was set back by more than this.
  */
-export const orderingIdleTime = dayMs;
+export const orderingKeyIdleMs = dayMs;
 
 /** Limits a clean-up step to the deliveries of the named handlers, or to those of all others if `isAmong` is false. */
 type HandlerChoice = readonly [names: readonly string[], isAmong: boolean];
@@ -46,11 +46,11 @@ export type CleanUpStep = { readonly handlers?: HandlerChoice } & (
 );
 
 /** A channel's name, and how long its ended deliveries are kept. */
-export interface KeptChannel {
+export interface ChannelRetention {
   readonly name: string;
   readonly retention: Retention;
   /** The retention that applies to individual handlers instead, by their names. */
-  readonly ofHandlers?: ReadonlyMap<string, Retention>;
+  readonly retentionByHandler?: ReadonlyMap<string, Retention>;
 }
 
 /**
@@ -58,10 +58,10 @@ export interface KeptChannel {
  * ordering key is not simply deleted, because the deliveries behind it would then be sent out of order. Instead, its
  * key is abandoned.
  */
-export function cleanUpSteps(channels: readonly KeptChannel[]): CleanUpStep[] {
+export function cleanUpSteps(channels: readonly ChannelRetention[]): CleanUpStep[] {
   return channels.flatMap((kept) =>
     endings.flatMap((ending) =>
-      periodsOf(kept, ending).flatMap(({ after, ...choice }): CleanUpStep[] => {
+      groupHandlersByRetention(kept, ending).flatMap(({ after, ...choice }): CleanUpStep[] => {
         if (after === manual) return [];
         const step = { channel: kept.name, after, ...choice };
         const deletion = { do: 'delete', ending, ...step } as const;
@@ -72,13 +72,13 @@ export function cleanUpSteps(channels: readonly KeptChannel[]): CleanUpStep[] {
 }
 
 /** Groups a channel's handlers by how long they keep deliveries with this status. Returns one entry per retention. */
-function periodsOf(
-  { retention, ofHandlers }: KeptChannel,
+function groupHandlersByRetention(
+  { retention, retentionByHandler }: ChannelRetention,
   ending: Ending,
 ): { after: Retention[Ending]; handlers?: HandlerChoice }[] {
   const channelTime = retention[ending];
   const handlersByOtherTime = new Map<Retention[Ending], string[]>();
-  for (const [name, handlerRetention] of ofHandlers ?? []) {
+  for (const [name, handlerRetention] of retentionByHandler ?? []) {
     const time = handlerRetention[ending];
     if (time === channelTime) continue;
     const names = handlersByOtherTime.get(time) ?? [];
@@ -127,7 +127,10 @@ export const emptyTally = (): CleanUpTally => ({
 });
 
 /** Adds the counts of a clean-up pass to `sum`, in place. */
-export function addTo(sum: CleanUpTally, { deleted, abandoned, events, auditEvents, orderings }: CleanUpTally): void {
+export function addToTally(
+  sum: CleanUpTally,
+  { deleted, abandoned, events, auditEvents, orderings }: CleanUpTally,
+): void {
   sum.deleted.succeeded += deleted.succeeded;
   sum.deleted.failed += deleted.failed;
   sum.deleted.cancelled += deleted.cancelled;

@@ -6,7 +6,7 @@ import type { OwnDatabase } from './own-database';
  * Reads this Citus node's role in its cluster, and whether the trigger and the table that `prepare_for_citus` creates
  * exist. $1 the table of deliveries
  */
-const arrangedSql = `
+const citusSetupSql = `
 SELECT NOT EXISTS (SELECT FROM pg_dist_node WHERE groupid <> own.groupid) AS "isAlone", own.groupid = 0 AS "isCoordinator",
        EXISTS (SELECT FROM pg_trigger WHERE tgrelid = $1::regclass AND tgname = 'commit_in_two_phases') AS "hasTriggers",
        EXISTS (SELECT FROM pg_dist_partition WHERE logicalrelid = to_regclass('nest_deliveries_citus.two_phase_commit')) AS "hasTable"
@@ -23,7 +23,7 @@ export async function citusObstacle(database: OwnDatabase, schema: string): Prom
     const extensions = await run(`SELECT FROM pg_extension WHERE extname = 'citus'`);
     if (extensions.length === 0) return undefined;
     type Row = Record<'isAlone' | 'isCoordinator' | 'hasTriggers' | 'hasTable', boolean>;
-    const [row] = await run<Row>(arrangedSql, [`${schema}.deliveries`]);
+    const [row] = await run<Row>(citusSetupSql, [`${schema}.deliveries`]);
     return row;
   });
   if (!node || node.isAlone || (node.hasTriggers && node.hasTable)) return undefined;

@@ -43,7 +43,7 @@ export function codeOf(error: unknown): string {
 }
 
 /** Matches the messages of the errors that drivers throw without a code if a connection fails or is lost. */
-const lost =
+const lostConnectionPattern =
   /^(Connection terminated|timeout exceeded when trying to connect|Query read timeout|Client has encountered)/;
 
 /**
@@ -53,7 +53,7 @@ const lost =
 export function isConnectionLost(error: unknown): boolean {
   const code = propertyOf(error, 'code');
   if (typeof code === 'string') return /^(E[A-Z]+$|080|57P0)/.test(code);
-  return lost.test(String(propertyOf(error, 'message')));
+  return lostConnectionPattern.test(String(propertyOf(error, 'message')));
 }
 
 /** Whether an error of a statement on the application's connections means that PostgreSQL could not be reached. */
@@ -64,5 +64,5 @@ export function isUnreachable(error: unknown): boolean {
   if (typeof name === 'string' && name.endsWith('AlreadyReleasedError')) return true;
   // Node's own errors, such as ERR_INVALID_ARG_TYPE, are programming errors.
   if (typeof code === 'string') return !code.startsWith('ERR_') && isOutage(error);
-  return typeof message === 'string' && lost.test(message);
+  return typeof message === 'string' && lostConnectionPattern.test(message);
 }

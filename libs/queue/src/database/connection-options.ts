@@ -25,16 +25,16 @@ interface Credentials {
  */
 export function connectionOptionsOf(dataSource: DataSource, overrides: PoolConfig = {}): PoolConfig {
   const options = postgresOptionsOf(dataSource);
-  const from = (options.replication ? options.replication.master : options) as Credentials;
+  const credentials = (options.replication ? options.replication.master : options) as Credentials;
   const mapped: PoolConfig = {
-    connectionString: from.url && urlWith(from.url, overrides),
-    host: from.host,
-    port: from.port,
+    connectionString: credentials.url && applyOverridesToUrl(credentials.url, overrides),
+    host: credentials.host,
+    port: credentials.port,
     // A password that is given together with a URL belongs to the URL's user.
-    user: overrides.connectionString && overrides.password ? undefined : from.username,
-    password: from.password,
-    database: from.database,
-    ssl: from.ssl,
+    user: overrides.connectionString && overrides.password ? undefined : credentials.username,
+    password: credentials.password,
+    database: credentials.database,
+    ssl: credentials.ssl,
     ...(options.extra as PoolConfig | undefined),
     ...overrides,
   };
@@ -43,7 +43,7 @@ export function connectionOptionsOf(dataSource: DataSource, overrides: PoolConfi
 }
 
 /** Writes overriding options into a connection URL, because `pg` prefers a URL to the other options. */
-function urlWith(text: string, { host, port, user, password, database }: PoolConfig): string {
+function applyOverridesToUrl(text: string, { host, port, user, password, database }: PoolConfig): string {
   if (!URL.canParse(text)) return text;
   const url = new URL(text);
   if (host !== undefined) url.hostname = encodeURIComponent(host);

@@ -16,15 +16,15 @@ import { codeOf, guardConnections, isConnectionLost } from './connection-errors'
 import { OwnClient } from './own-client';
 
 /** How long a shutdown waits for connections to close. A frozen connection never closes. */
-const closePatience = 1_000;
+const closeTimeoutMs = 1_000;
 /**
  * How long a connection that has been idle may take to answer `BEGIN` before it is replaced. If it was only slow, that
  * costs a new connection.
  */
-const idlePatience = 2_000;
+const idleConnectionTimeoutMs = 2_000;
 
 /** The options for beginning a transaction on a {@link ConnectionPool}. */
-interface Opening {
+interface BeginOptions {
   /** The isolation level. Default: `READ COMMITTED`. */
   readonly isolation?: string;
   /** Returns the columns of a `SELECT` that is sent together with `BEGIN`, for example to apply settings. */
@@ -47,9 +47,9 @@ export class ConnectionPool {
   private readonly logger = new DeliveriesLogger();
   private readonly pool: Pool;
   /** The connections that were opened since the last fault. All others are replaced before their next use. */
-  private trusted = new WeakSet<ClientBase>();
+  private trustedConnections = new WeakSet<ClientBase>();
   /** The connections that were handed out before, and so may have died while they were idle. */
-  private readonly used = new WeakSet<ClientBase>();
+  private readonly usedConnections = new WeakSet<ClientBase>();
   /** All connections that have opened and have not been removed from the pool. */
   private readonly connections = new Set<ClientBase>();
   /** Set by the first call of {@link end}. Resolves when the pool has closed, or the wait for that has timed out. */
@@ -59,7 +59,7 @@ export class ConnectionPool {
     // By default, the operating system waits two hours before it probes a connection on which a statement hangs.
     this.pool = new Pool({ Client: OwnClient, keepAlive: true, keepAliveInitialDelayMillis: 10_000, ...config });
     guardConnections(this.pool);
-    this.pool.on('connect', (client) => this.trusted.add(client));
+    this.pool.on('connect', (client) => this.trustedConnections.add(client));
     this.pool.on('connect', (client) => this.connections.add(client));
     if (onConnect) this.pool.on('connect', onConnect);
     this.pool.on('remove', (client) => this.connections.delete(client));
@@ -75,18 +75,18 @@ export class ConnectionPool {
    *
    * @throws the driver's error
    */
-  async begin(opening: Opening = {}, mayRepeat = true): Promise<PoolClient> {
-    const { isolation = 'READ COMMITTED', select, timeout, signal } = opening;
-    const { client, wasIdle } = await this.take();
+  async begin(options: BeginOptions = {}, mayRepeat = true): Promise<PoolClient> {
+    const { isolation = 'READ COMMITTED', select, timeout, signal } = options;
+    const { client, wasIdle } = await this.acquireConnection();
     const canRetry = mayRepeat && wasIdle;
     const selectStatement = select ? `; SELECT ${select(client)}` : '';
     // Unlike SELECT, SHOW takes no snapshot.
     const text = `BEGIN ISOLATION LEVEL ${isolation}; SHOW transaction_read_only${selectStatement}`;
-    const cutOff = (): void => cut(client);
-    signal?.addEventListener('abort', cutOff, { once: true });
+    const onAbort = (): void => destroySocket(client);
+    signal?.addEventListener('abort', onAbort, { once: true });
     try {
       signal?.throwIfAborted();
-      const statement = { text, query_timeout: canRetry ? idlePatience : timeout } as QueryConfig;
+      const statement = { text, query_timeout: canRetry ? idleConnectionTimeoutMs : timeout } as QueryConfig;
       const [, showResult] = (await client.query(statement)) as unknown as BeginResults;
       if (showResult.rows[0].transaction_read_only === 'off') return client;
       this.distrust(client);
@@ -96,9 +96,9 @@ export class ConnectionPool {
       const mayWorkOnAnother = this.discard(client, error);
       if (!mayWorkOnAnother || !canRetry || signal?.aborted) throw error;
     } finally {
-      signal?.removeEventListener('abort', cutOff);
+      signal?.removeEventListener('abort', onAbort);
     }
-    return this.begin(opening, false);
+    return this.begin(options, false);
   }
 
   /**
@@ -113,7 +113,7 @@ export class ConnectionPool {
 
   /** Calls `run` with a connection, for a statement that depends on it. Failures are handled as in {@link query}. */
   async use<T>(run: (client: PoolClient) => Promise<T>, mayRepeat: boolean): Promise<T> {
-    const { client, wasIdle } = await this.take();
+    const { client, wasIdle } = await this.acquireConnection();
     try {
       const result = await run(client);
       client.release();
@@ -143,25 +143,25 @@ export class ConnectionPool {
 
   /** Marks this connection as faulty, and with it all that are open. The pool replaces each before its next use. */
   distrust(client: ClientBase): void {
-    if (this.trusted.has(client)) this.trusted = new WeakSet();
+    if (this.trustedConnections.has(client)) this.trustedConnections = new WeakSet();
   }
 
   /** Closes all connections, and waits for that for a second at most. Further calls return the same promise. */
   end(): Promise<void> {
-    this.ended ??= withTimeout(closePatience, this.pool.end());
+    this.ended ??= withTimeout(closeTimeoutMs, this.pool.end());
     return this.ended;
   }
 
   /** Takes a connection from the pool, and closes any idle ones that it meets from before the last fault. */
-  private async take(): Promise<{ client: PoolClient; wasIdle: boolean }> {
+  private async acquireConnection(): Promise<{ client: PoolClient; wasIdle: boolean }> {
     for (;;) {
       // A connection keeps the async context in which it was opened.
       const client = await inOwnContext(() => withoutNewTraces(() => this.pool.connect()));
-      const wasIdle = this.used.has(client);
-      this.used.add(client);
-      if (!wasIdle || this.trusted.has(client)) return { client, wasIdle };
+      const wasIdle = this.usedConnections.has(client);
+      this.usedConnections.add(client);
+      if (!wasIdle || this.trustedConnections.has(client)) return { client, wasIdle };
       client.release(true);
-      cut(client);
+      destroySocket(client);
     }
   }
 
@@ -180,7 +180,7 @@ export class ConnectionPool {
 }
 
 /** Closes a connection's socket. The driver would wait for the server to close it, which a frozen one never does. */
-function cut(client: PoolClient): void {
+function destroySocket(client: PoolClient): void {
   const socket = propertyOf(propertyOf(client, 'connection'), 'stream') as { destroy(): void } | undefined;
   socket?.destroy();
 }

@@ -10,7 +10,7 @@ import { Client, type PoolConfig } from 'pg';
 const queryParameters = (url: string): URLSearchParams => new URLSearchParams(/\?([^#]*)/.exec(url)?.[1]);
 
 /** Moves the parameter `options` from the URL into the `pg` option of that name, so that more can be added to it. */
-export function withOptionsApart(config: PoolConfig): PoolConfig {
+export function extractUrlOptions(config: PoolConfig): PoolConfig {
   const url = config.connectionString ?? '';
   const parameters = queryParameters(url);
   const options = parameters.getAll('options').at(-1);

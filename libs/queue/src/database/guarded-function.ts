@@ -1,8 +1,8 @@
-import { answering, enterColumn, type GuardedStatement, homeSql, isOpen } from './guarded-statement';
+import { answerStatement, enterColumn, type GuardedStatement, homeSql, isOpen } from './guarded-statement';
 import { prepared, type PreparedStatement } from './host-connection';
 
 /** The name of the transaction-local setting that carries a function's argument, and then its result. */
-const setting = 'deliveries.call';
+const callSettingName = 'deliveries.call';
 
 /**
  * The statements that call a database function in the caller's transaction, but only while that transaction is open.
@@ -26,14 +26,14 @@ export class GuardedFunction {
 
   /** @param schema the quoted name */
   constructor(schema: string, name: string) {
-    const dynamic = `SELECT FROM set_config('${setting}', ${schema}.${name}(current_setting('${setting}')::jsonb), true)`;
+    const dynamicCallSql = `SELECT FROM set_config('${callSettingName}', ${schema}.${name}(current_setting('${callSettingName}')::jsonb), true)`;
     const opening = `
 SELECT CASE WHEN pg_current_xact_id_if_assigned() IS NULL OR ${homeSql(schema)} IS DISTINCT FROM $2::text THEN NULL
-            WHEN set_config('${setting}', $3::text, true) IS NULL THEN NULL
-            WHEN query_to_xml('${dynamic.replaceAll("'", "''")}', false, true, '') IS NOT NULL THEN current_setting('${setting}')
+            WHEN set_config('${callSettingName}', $3::text, true) IS NULL THEN NULL
+            WHEN query_to_xml('${dynamicCallSql.replaceAll("'", "''")}', false, true, '') IS NOT NULL THEN current_setting('${callSettingName}')
        END AS answer, ${enterColumn(schema, '$4')}`;
     this.opening = prepared('deliveries_open', opening);
-    this.statement = answering(
+    this.statement = answerStatement(
       'deliveries_call',
       `SELECT CASE WHEN ${isOpen()} THEN ${schema}.${name}($2::text::jsonb) END AS answer`,
     );

@@ -6,7 +6,7 @@ import { ownTypes } from './type-parsers';
  * a transaction by adding its token. The list disappears with the transaction, and with a savepoint that is rolled
  * back.
  */
-const setting = 'deliveries.open';
+const openCallsSettingName = 'deliveries.open';
 
 /**
  * SQL condition: the transaction or savepoint in which a call began is still open. The parameter is the call's token,
@@ -19,7 +19,7 @@ const setting = 'deliveries.open';
  * @internal
  */
 export const isOpen = (parameter = '$1'): string =>
-  `coalesce(strpos(current_setting('${setting}', true), ${parameter}::text) > 0, ${parameter}::text IS NULL)`;
+  `coalesce(strpos(current_setting('${openCallsSettingName}', true), ${parameter}::text) > 0, ${parameter}::text IS NULL)`;
 
 /** The arguments of SQL's `concat` that identify the current database and its table of deliveries, if it has one. */
 const homeParts = (schema: string): string =>
@@ -38,8 +38,8 @@ export const homeSql = (schema: string): string => `concat(${homeParts(schema)})
  *
  * @param spentToken SQL for a token to remove from the list
  */
-export const enterColumn = (schema: string, spent = "''"): string =>
-  `concat(pg_current_xact_id(), ' ', right(set_config('${setting}', concat(replace(current_setting('${setting}', true), ${spent}::text, ''), $1::text), true), 16), ${homeParts(schema)}) AS entered`;
+export const enterColumn = (schema: string, spentToken = "''"): string =>
+  `concat(pg_current_xact_id(), ' ', right(set_config('${openCallsSettingName}', concat(replace(current_setting('${openCallsSettingName}', true), ${spentToken}::text, ''), $1::text), true), 16), ${homeParts(schema)}) AS entered`;
 
 /**
  * Parses the value of {@link enterColumn} into the transaction's id and the {@link homeSql} of its database. Both are
@@ -52,7 +52,7 @@ export function readEntered(entered: string, token: string): { xid?: string | un
 }
 
 /** The text of an SQL statement, which may be prepared under a name. */
-interface Text {
+interface StatementText {
   readonly text: string;
   /** The name under which the statement is prepared; undefined if it isn't. */
   readonly name: string | undefined;
@@ -66,12 +66,12 @@ interface Text {
  */
 export class GuardedStatement {
   /** The form of the statement for TypeORM, which returns ordinary rows. Its token is always null. */
-  readonly plain: Text & { readonly types: typeof ownTypes };
+  readonly plain: StatementText & { readonly types: typeof ownTypes };
   /**
    * The form of the statement that returns one value, `answer`: the rows as JSON, because clients decode types
    * differently, or null if the transaction has ended.
    */
-  readonly answered: Text;
+  readonly answered: StatementText;
   /** A faster form that replaces `plain` where statements can be prepared. It takes the values without the token. */
   declare readonly cheaper?: PreparedStatement;
 
@@ -85,7 +85,7 @@ export class GuardedStatement {
   constructor(parts: string, options: { rows?: string; name?: string; token?: string } = {}) {
     const { rows, name, token = '$1' } = options;
     const answer = rows === undefined ? "'[]'" : `coalesce((SELECT json_agg(r) FROM (${rows}) AS r)::text, '[]')`;
-    const named = (text: string): Text => ({ text, name: name && prepared(name, text).name });
+    const named = (text: string): StatementText => ({ text, name: name && prepared(name, text).name });
     const plain = `WITH ${parts} ${rows ?? 'SELECT WHERE false'}`;
     // `pg` sends text as it is, so parameters can have their final types. Statements without a name may contain a
     // caller's SQL.
@@ -105,7 +105,7 @@ export class GuardedStatement {
  */
 export function guardedCall(schema: string, name: string, parameters: number): GuardedStatement {
   const values = Array.from({ length: parameters }, (_, index) => `$${index + 1}`);
-  return answering(`deliveries_${name}`, `SELECT ${schema}.${name}(${values.join(', ')}) AS answer`);
+  return answerStatement(`deliveries_${name}`, `SELECT ${schema}.${name}(${values.join(', ')}) AS answer`);
 }
 
 /**
@@ -116,8 +116,8 @@ export function guardedCall(schema: string, name: string, parameters: number): G
  * @param call SQL that writes, and returns text
  */
 export function enteringCall(schema: string, call: string): GuardedStatement {
-  const addToken = `set_config('${setting}', concat(current_setting('${setting}', true), $1::text), true)`;
-  return answering(
+  const addToken = `set_config('${openCallsSettingName}', concat(current_setting('${openCallsSettingName}', true), $1::text), true)`;
+  return answerStatement(
     'deliveries_enter_with',
     `SELECT CASE WHEN pg_current_xact_id_if_assigned() IS NOT NULL AND ${homeSql(schema)} = $2::text THEN concat(pg_current_xact_id(), '=', ${call})
             ELSE concat(pg_current_xact_id(), left(${addToken}, 0), ' ', ${homeSql(schema)}) END AS answer`,
@@ -128,7 +128,7 @@ export function enteringCall(schema: string, call: string): GuardedStatement {
  * Wraps SQL as a prepared {@link GuardedStatement}. It must return one column, `answer`, which is null if the
  * transaction has ended.
  */
-export function answering(name: string, text: string): GuardedStatement {
+export function answerStatement(name: string, text: string): GuardedStatement {
   const answered = prepared(name, text);
   return { answered, plain: { ...answered, types: ownTypes } };
 }

@@ -13,7 +13,7 @@ interface HostConnection {
 }
 
 /** Caches the properties of each of the application's connections that has been queried. */
-const known = new WeakMap<PoolClient, HostConnection>();
+const connectionCache = new WeakMap<PoolClient, HostConnection>();
 
 /**
  * Returns the properties of one of the application's connections, and queries them on first use. A pooler makes up the
@@ -21,15 +21,15 @@ const known = new WeakMap<PoolClient, HostConnection>();
  *
  * @param beforeQuery called right before the query, which runs once per connection
  */
-export async function hostConnection(client: PoolClient, check?: () => void): Promise<HostConnection> {
-  const found = known.get(client);
-  if (found) return found;
-  check?.();
+export async function hostConnection(client: PoolClient, beforeQuery?: () => void): Promise<HostConnection> {
+  const cached = connectionCache.get(client);
+  if (cached) return cached;
+  beforeQuery?.();
   const { rows } = await client.query<HostColumns>({ text: `SELECT ${hostColumns}`, types: ownTypes });
-  return noteConnection(client, onlyRow(rows));
+  return rememberConnection(client, onlyRow(rows));
 }
 
-/** The SQL columns from which {@link noteConnection} derives the properties of a connection. */
+/** The SQL columns from which {@link rememberConnection} derives the properties of a connection. */
 export const hostColumns = `pg_backend_pid() AS pid, current_setting('default_transaction_isolation') AS isolation`;
 
 /** The values of {@link hostColumns}: the session's process id and its default isolation level. */
@@ -39,11 +39,11 @@ export interface HostColumns {
 }
 
 /** Derives a connection's properties from the values of {@link hostColumns}, caches them and returns them. */
-export function noteConnection(client: PoolClient, { pid, isolation }: HostColumns): HostConnection {
+export function rememberConnection(client: PoolClient, { pid, isolation }: HostColumns): HostConnection {
   const isDirect = (client as { processID?: number | null }).processID === pid;
   const connection = { isDirect, isReadCommitted: isDirect && isolation === 'read committed' };
-  if (isDirect && !known.has(client)) watchForReset(client);
-  known.set(client, connection);
+  if (isDirect && !connectionCache.has(client)) watchForReset(client);
+  connectionCache.set(client, connection);
   return connection;
 }
 
@@ -65,11 +65,11 @@ function watchForReset(client: PoolClient): void {
 
 /** Treats a connection like one of a pooler from now on, because its session doesn't keep prepared statements. */
 export function stopPreparing(client: PoolClient): void {
-  known.set(client, { isDirect: false, isReadCommitted: false });
+  connectionCache.set(client, { isDirect: false, isReadCommitted: false });
 }
 
 /** Returns the cached properties of one of the application's connections; undefined if they were never queried. */
-export const knownConnection = (client: PoolClient): HostConnection | undefined => known.get(client);
+export const knownConnection = (client: PoolClient): HostConnection | undefined => connectionCache.get(client);
 
 export interface PreparedStatement {
   readonly name: string;
@@ -108,13 +108,13 @@ export async function selectPrepared<Row extends object>(
   { name, text }: PreparedStatement,
   values: readonly unknown[],
 ): Promise<Row[]> {
-  const connection = known.get(client);
+  const connection = connectionCache.get(client);
   if (connection) {
     const query = connection.isDirect ? namedQuery(name, text) : { text, types: ownTypes };
     return (await client.query<Row>(query, [...values])).rows;
   }
   const { rows } = await client.query<HostColumns>({ text: `${text}, ${hostColumns}`, types: ownTypes }, [...values]);
   const { pid, isolation, ...row } = onlyRow(rows);
-  noteConnection(client, { pid, isolation });
+  rememberConnection(client, { pid, isolation });
   return [row as Row];
 }

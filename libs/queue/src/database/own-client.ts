@@ -7,11 +7,11 @@ import { withoutNewTraces } from '../process/tracing';
  */
 export class OwnClient extends Client {
   // Both methods have many overloads, and only pass on their arguments.
-  override connect(...given: unknown[]): any {
-    return withoutNewTraces(() => super.connect(...(given as [])));
+  override connect(...args: unknown[]): any {
+    return withoutNewTraces(() => super.connect(...(args as [])));
   }
 
-  override query(...given: unknown[]): any {
-    return withoutNewTraces(() => super.query(...(given as [string])));
+  override query(...args: unknown[]): any {
+    return withoutNewTraces(() => super.query(...(args as [string])));
   }
 }

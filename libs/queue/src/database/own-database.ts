@@ -12,20 +12,20 @@ import { ConnectionPool } from './connection-pool';
 import type { WorkerStatement } from './worker-database';
 
 /** The default `statement_timeout` of a read. */
-const readTimeout = 3_000;
+const readTimeoutMs = 3_000;
 /** How long after the server's timeout the client gives up. A frozen connection never reports the server's timeout. */
-const silence = 2_000;
+const clientTimeoutMarginMs = 2_000;
 /** The lower bound of `idle_in_transaction_session_timeout`, the allowed pause between a transaction's statements. */
-const shortestIdle = 5_000;
+const minIdleTimeoutMs = 5_000;
 /** How long a caller waits for a free or new connection. */
-const connectTimeout = 5_000;
+const connectTimeoutMs = 5_000;
 
 /**
  * The settings of read-only transactions. Reads follow the order of an index and stop early. With poor statistics, the
  * planner may prefer a sequential or bitmap scan, whose cost grows with the table. Parallel workers and JIT compilation
  * take longer to start than these reads take.
  */
-const readOnly: Settings = {
+const readSettings: Settings = {
   transaction_read_only: 'on',
   enable_seqscan: 'off',
   enable_bitmapscan: 'off',
@@ -56,14 +56,14 @@ export class OwnDatabase implements OnApplicationShutdown {
       idleTimeoutMillis: 60_000,
       ...connection,
       max,
-      connectionTimeoutMillis: connectTimeout,
+      connectionTimeoutMillis: connectTimeoutMs,
       ...textResults,
       allowExitOnIdle: true,
     });
   }
 
   /** Runs one statement in a read-only transaction and returns its rows; see {@link read}. */
-  rows<Row extends object>(text: string, values: unknown[] = [], timeout = readTimeout): Promise<Row[]> {
+  rows<Row extends object>(text: string, values: unknown[] = [], timeout = readTimeoutMs): Promise<Row[]> {
     return this.read((run) => run<Row>(text, values), timeout);
   }
 
@@ -73,8 +73,8 @@ export class OwnDatabase implements OnApplicationShutdown {
    * @param timeout of each statement, in ms
    * @throws RequestTimeoutError; DatabaseUnreachableError if there is no response at all
    */
-  read<T>(work: (run: WorkerStatement) => Promise<T>, timeout = readTimeout): Promise<T> {
-    return this.run(readOnly, timeout, work);
+  read<T>(work: (run: WorkerStatement) => Promise<T>, timeout = readTimeoutMs): Promise<T> {
+    return this.run(readSettings, timeout, work);
   }
 
   /**
@@ -85,8 +85,8 @@ export class OwnDatabase implements OnApplicationShutdown {
    */
   transaction<T>(work: (run: WorkerStatement) => Promise<T>, timeout = 0): Promise<T> {
     // If this process is frozen or cut off, others wait for its locks, such as those of ordering keys.
-    const idle = { idle_in_transaction_session_timeout: String(Math.max(timeout, shortestIdle)) };
-    return this.run(timeout > 0 ? idle : {}, timeout, work);
+    const idleSettings = { idle_in_transaction_session_timeout: String(Math.max(timeout, minIdleTimeoutMs)) };
+    return this.run(timeout > 0 ? idleSettings : {}, timeout, work);
   }
 
   /** Closes the pool. Nest calls this after the hooks that stop the pool's users. */
@@ -96,27 +96,27 @@ export class OwnDatabase implements OnApplicationShutdown {
 
   /** Runs `work` in a transaction with these settings and a statement timeout in ms, and commits or rolls back. */
   private async run<T>(settings: Settings, timeout: number, work: (run: WorkerStatement) => Promise<T>): Promise<T> {
-    const limit = timeout > 0 ? timeout + silence : undefined;
+    const clientTimeoutMs = timeout > 0 ? timeout + clientTimeoutMarginMs : undefined;
     const select = (client: PoolClient): string =>
       `${localSettings({ ...settings, statement_timeout: String(timeout) })}, ${stayConnected(client)}`;
-    const client = await this.pool.begin({ select, timeout: limit }).catch((error: unknown) => {
+    const client = await this.pool.begin({ select, timeout: clientTimeoutMs }).catch((error: unknown) => {
       const password = passwordProblemOf(error);
       if (password) throw new Error(obstacleInWords(password), { cause: error });
       const tls = tlsProblemOf(error);
       // The driver's message names no setting. The error keeps its class and its code.
       if (tls && isError(error)) error.message = `${error.message}. ${obstacleInWords(tls)}`;
-      throw explained(error, timeout);
+      throw explainTimeout(error, timeout);
     });
-    let usable = true;
+    let isReusable = true;
     const run: WorkerStatement = async <Row extends object>(text: string, values: unknown[] = []): Promise<Row[]> => {
       try {
-        const statement = { text, values, query_timeout: limit } as QueryConfig;
+        const statement = { text, values, query_timeout: clientTimeoutMs } as QueryConfig;
         const result = await client.query<Row & Record<string, unknown>>(statement);
         return result.rows;
       } catch (error) {
         // After a timeout, the statement may still be running.
-        usable &&= !isOutage(error);
-        throw explained(error, timeout);
+        isReusable &&= !isOutage(error);
+        throw explainTimeout(error, timeout);
       }
     };
     try {
@@ -124,22 +124,23 @@ export class OwnDatabase implements OnApplicationShutdown {
       await run('COMMIT');
       return result;
     } catch (error) {
-      if (usable) await run('ROLLBACK').catch(() => undefined);
+      if (isReusable) await run('ROLLBACK').catch(() => undefined);
       throw error;
     } finally {
-      client.release(!usable);
+      client.release(!isReusable);
     }
   }
 }
 
 /** Replaces a timeout with an error that says what to do, and returns any other error as it is. */
-function explained(error: unknown, timeout: number): unknown {
+function explainTimeout(error: unknown, timeout: number): unknown {
   // 57014: query_canceled
   if (codeOf(error) === '57014') return new RequestTimeoutError(timeout, { cause: error });
   // The driver's own timeouts have no code.
-  const isSilence = isError(error) && propertyOf(error, 'code') === undefined && error.message.includes('timeout');
-  if (!isSilence) return error;
-  const limit = error.message.startsWith('Query') ? timeout + silence : connectTimeout;
-  const message = `PostgreSQL did not respond within ${limit / 1_000} s. Try again when it does.`;
+  const isDriverTimeout =
+    isError(error) && propertyOf(error, 'code') === undefined && error.message.includes('timeout');
+  if (!isDriverTimeout) return error;
+  const clientTimeoutMs = error.message.startsWith('Query') ? timeout + clientTimeoutMarginMs : connectTimeoutMs;
+  const message = `PostgreSQL did not respond within ${clientTimeoutMs / 1_000} s. Try again when it does.`;
   return new DatabaseUnreachableError(message, { cause: error });
 }

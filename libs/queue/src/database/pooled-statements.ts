@@ -21,7 +21,7 @@ export function functionNameOf(schema: string, name: string, text: string): stri
 }
 
 /** The result of checking which worker functions the database has, and whether they can be called directly. */
-interface Survey {
+interface FunctionSurvey {
   /** The functions that the role may call. */
   readonly callable: readonly string[];
   /** Whether a worker function exists that the role may not call. */
@@ -33,7 +33,7 @@ interface Survey {
 }
 
 /** The survey that stands in when no function can be used, so that each statement runs in a transaction. */
-const noFunctions: Survey = { callable: [], isAnyForbidden: false, obstacle: '', clock: 0 };
+const noFunctions: FunctionSurvey = { callable: [], isAnyForbidden: false, obstacle: '', clock: 0 };
 
 /** How long the result of a check for worker functions is cached. */
 const surveyIntervalMs = 5 * minuteMs;
@@ -46,16 +46,16 @@ const fallbackAfterRefusalMs = 10_000;
  *
  * @param timeoutMs how long a statement may take
  */
-function noteObstacle(timeout: number): string {
+function saveBlockingSettingSql(timeoutMs: number): string {
   const isShorter = (name: string): string =>
-    `WHEN nullif(current_setting('${name}', true), '0')::interval < interval '${timeout} ms' THEN '${name}'`;
+    `WHEN nullif(current_setting('${name}', true), '0')::interval < interval '${timeoutMs} ms' THEN '${name}'`;
   return `set_config('deliveries.obstacle', CASE
     WHEN current_setting('default_transaction_isolation') <> 'read committed' THEN 'default_transaction_isolation'
     WHEN current_setting('array_nulls') = 'off' THEN 'array_nulls'
     ${isShorter('statement_timeout')} ${isShorter('transaction_timeout')} ELSE '' END, true)`;
 }
 
-/** Reads a {@link Survey}: the worker functions that the role may call, and the database's clock. $1 schema */
+/** Reads a {@link FunctionSurvey}: the worker functions that the role may call, and the database's clock. $1 schema */
 const surveySql = `
 SELECT coalesce(json_agg(proname) FILTER (WHERE may), '[]') AS callable, bool_and(may) IS FALSE AS "isAnyForbidden",
        current_setting('deliveries.obstacle') AS obstacle, date_part('epoch', clock_timestamp()) * 1000 AS clock
@@ -91,7 +91,7 @@ export class PooledStatements {
   constructor(
     private readonly pool: ConnectionPool,
     private readonly schema: string,
-    private readonly timeout: number,
+    private readonly timeoutMs: number,
   ) {}
 
   /** Runs a worker's statement as a call of its database function if possible, and otherwise in a transaction. */
@@ -99,22 +99,22 @@ export class PooledStatements {
     { name, text, values }: { name: string; text: string; values: unknown[] },
     mayRepeat: boolean,
   ): Promise<QueryResult<Row>> {
-    const { callable, obstacle, clock } = await this.surveyed();
-    const callee = this.functionNames.get(name) ?? functionNameOf(this.schema, name, text);
-    this.functionNames.set(name, callee);
-    if (!callable.includes(callee)) return this.inTransaction({ text, values });
+    const { callable, obstacle, clock } = await this.currentSurvey();
+    const functionName = this.functionNames.get(name) ?? functionNameOf(this.schema, name, text);
+    this.functionNames.set(name, functionName);
+    if (!callable.includes(functionName)) return this.inTransaction({ text, values });
     // The limit is a point in time, because a pooler may pass a call on long after its client has left. A transaction
     // needs no limit, since it gets no COMMIT then.
-    const deadline = obstacle || !this.timeout ? null : clock + performance.now() + this.timeout;
+    const deadline = obstacle || !this.timeoutMs ? null : clock + performance.now() + this.timeoutMs;
     const args = [...values, deadline];
     const placeholders = args.map((_, index) => `$${index + 1}`).join();
-    const call = { text: `SELECT * FROM ${this.schema}.${callee}(${placeholders})`, values: args };
+    const call = { text: `SELECT * FROM ${this.schema}.${functionName}(${placeholders})`, values: args };
     try {
       return await (obstacle ? this.inTransaction<Row>(call) : this.pool.query<Row>(call, mayRepeat));
     } catch (error) {
       if (!isRefused(error)) throw error;
       // Rights, settings or the server have changed. If the fault is the statement's own, it fails again.
-      this.logger.debug(`PostgreSQL refused ${callee} (${codeOf(error)}). Its statement runs in a transaction.`);
+      this.logger.debug(`PostgreSQL refused ${functionName} (${codeOf(error)}). Its statement runs in a transaction.`);
       this.survey = Promise.resolve(noFunctions);
       this.nextSurveyAt = performance.now() + fallbackAfterRefusalMs;
       return this.inTransaction({ text, values });
@@ -122,7 +122,7 @@ export class PooledStatements {
   }
 
   /** Returns the cached check for worker functions, or starts a new one if that is due. */
-  private surveyed(): Promise<Survey> {
+  private currentSurvey(): Promise<FunctionSurvey> {
     if (performance.now() >= this.nextSurveyAt) {
       this.nextSurveyAt = performance.now() + surveyIntervalMs;
       this.survey = this.takeSurvey();
@@ -131,10 +131,10 @@ export class PooledStatements {
   }
 
   /** Checks which worker functions can be called, and logs new advice. After an outage, the next statement checks again. */
-  private async takeSurvey(): Promise<Survey> {
+  private async takeSurvey(): Promise<FunctionSurvey> {
     try {
-      const settings = `${noteObstacle(this.timeout)}, ${ofOneStatement}`;
-      const { rows } = await this.inTransaction<Survey>({ text: surveySql, values: [this.schema] }, settings);
+      const settings = `${saveBlockingSettingSql(this.timeoutMs)}, ${ofOneStatement}`;
+      const { rows } = await this.inTransaction<FunctionSurvey>({ text: surveySql, values: [this.schema] }, settings);
       const survey = onlyRow(rows);
       const advice = this.adviceFor(survey);
       if (advice && advice !== this.advice) this.logger.log(advice);
@@ -148,7 +148,7 @@ export class PooledStatements {
   }
 
   /** Returns a sentence on the grant or setting that would make statements behind the pooler cheaper, if there is one. */
-  private adviceFor({ isAnyForbidden, obstacle }: Survey): string | undefined {
+  private adviceFor({ isAnyForbidden, obstacle }: FunctionSurvey): string | undefined {
     const cost = 'Through the pooler, each statement of the workers takes three round trips instead of one';
     if (isAnyForbidden) {
       return `${cost}, and is planned again. Grant their role EXECUTE on the functions ${this.schema}.worker_*.`;
@@ -162,14 +162,14 @@ export class PooledStatements {
     settings = ofOneStatement,
   ): Promise<QueryResult<Row>> {
     const client = await this.pool.begin({ select: () => settings });
-    let broken = true;
+    let isBroken = true;
     try {
       const result = await client.query<Row>(statement);
       await client.query('COMMIT');
-      broken = false;
+      isBroken = false;
       return result;
     } finally {
-      client.release(broken);
+      client.release(isBroken);
     }
   }
 }

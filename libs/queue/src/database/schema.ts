@@ -31,7 +31,7 @@ interface MigrateOptions {
  * How long a migration's transaction may be idle. This ends that of a frozen process, whose locks would stop every
  * writer.
  */
-const idleTimeout = '30s';
+const migrationIdleTimeout = '30s';
 
 /** Migrates the PostgreSQL schema with the queue's tables, and checks its version. */
 @Injectable()
@@ -56,12 +56,12 @@ export class QueueSchema {
    */
   async migrate({ timeout, report, onApplied }: MigrateOptions = {}): Promise<readonly MigrationStep[]> {
     const warn = report ?? ((sentence: string): void => this.logger.warn(sentence));
-    const tell = report ?? ((sentence: string): void => this.logger.log(sentence));
+    const log = report ?? ((sentence: string): void => this.logger.log(sentence));
     const applied: MigrationStep[] = [];
     for (let done = false; !done;) {
       done = true;
       const steps = await this.database.transaction(async (run) => {
-        await run(`SET LOCAL idle_in_transaction_session_timeout = '${idleTimeout}'`);
+        await run(`SET LOCAL idle_in_transaction_session_timeout = '${migrationIdleTimeout}'`);
         if (timeout) await run(`SET LOCAL lock_timeout = ${Math.ceil(timeout)}`);
         const choose = async (missing: readonly MigrationStep[]): Promise<readonly MigrationStep[]> => {
           const [next] = missing;
@@ -71,7 +71,7 @@ export class QueueSchema {
             for (const stall of stalls) warn(stall);
           }
           const chosen = (await needsFirstUpgrade(run, this.name)) ? missing : [next];
-          for (const { version, name } of chosen) tell(`Applying version ${version}: ${name}`);
+          for (const { version, name } of chosen) log(`Applying version ${version}: ${name}`);
           done = chosen.length === missing.length;
           return chosen;
         };

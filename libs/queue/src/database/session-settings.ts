@@ -19,7 +19,7 @@ export const syntaxSettings: Settings = { standard_conforming_strings: 'on', tra
  * may have other defaults. They change how values are printed or read. Statements in the application's transactions
  * can't apply them, and must not depend on them.
  */
-export const plainSettings: Settings = {
+export const baseSettings: Settings = {
   ...printSettings,
   ...syntaxSettings,
   array_nulls: 'on',
@@ -34,13 +34,12 @@ export const plainSettings: Settings = {
 export function setConfig(settings: Settings, scope: 'session' | 'transaction'): string {
   const set = ([name, value]: [string, string]): string =>
     `set_config('${name}', '${value}', ${scope === 'transaction'})`;
-  const noLimit = `CASE WHEN current_setting('transaction_timeout', true) <> '0' THEN ${set(['transaction_timeout', '0'])} END`;
-  return [...Object.entries(settings).map(set), noLimit].join(', ');
+  const disableTransactionTimeout = `CASE WHEN current_setting('transaction_timeout', true) <> '0' THEN ${set(['transaction_timeout', '0'])} END`;
+  return [...Object.entries(settings).map(set), disableTransactionTimeout].join(', ');
 }
 
 /**
  * Returns SQL columns that apply these settings and the module's base settings to one transaction, because behind a
  * pooler the session is shared with other clients.
  */
-export const localSettings = (settings: Settings): string =>
-  setConfig({ ...plainSettings, ...settings }, 'transaction');
+export const localSettings = (settings: Settings): string => setConfig({ ...baseSettings, ...settings }, 'transaction');

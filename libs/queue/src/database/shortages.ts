@@ -2,29 +2,34 @@ import { codeOf } from './connection-errors';
 import type { Obstacle, Obstacles } from './obstacles';
 
 /** The SQLSTATE `too_many_connections`. */
-const noConnection = '53300';
+const tooManyConnectionsCode = '53300';
 
 /** The texts that explain each lack of a resource, by SQLSTATE: all of class 53 (insufficient resources) and `io_error`. */
-const causes: Readonly<Record<string, readonly [problem: string, action: string, solved: string] | undefined>> = {
-  '53000': ['lacks a resource, such as file handles', 'The log of PostgreSQL names it.', 'has enough resources again'],
-  '53100': ['cannot store data: its disk is full', 'Free some space, or enlarge the disk.', 'has disk space again'],
-  '53200': [
-    'is out of memory',
-    'The log of PostgreSQL says whether it needs more memory, or a higher max_locks_per_transaction.',
-    'has enough memory again',
-  ],
-  [noConnection]: [
-    'has no free connection',
-    'Lower the pool sizes, raise max_connections, or use a pooler.',
-    'accepts connections again',
-  ],
-  '53400': [
-    'has reached a configured limit, such as temp_file_limit',
-    'The log of PostgreSQL names the setting to raise.',
-    'is within its limits again',
-  ],
-  '58030': ['cannot read or write its disk', 'Check the disk of the server.', 'can use its disk again'],
-};
+const shortageTexts: Readonly<Record<string, readonly [problem: string, action: string, solved: string] | undefined>> =
+  {
+    '53000': [
+      'lacks a resource, such as file handles',
+      'The log of PostgreSQL names it.',
+      'has enough resources again',
+    ],
+    '53100': ['cannot store data: its disk is full', 'Free some space, or enlarge the disk.', 'has disk space again'],
+    '53200': [
+      'is out of memory',
+      'The log of PostgreSQL says whether it needs more memory, or a higher max_locks_per_transaction.',
+      'has enough memory again',
+    ],
+    [tooManyConnectionsCode]: [
+      'has no free connection',
+      'Lower the pool sizes, raise max_connections, or use a pooler.',
+      'accepts connections again',
+    ],
+    '53400': [
+      'has reached a configured limit, such as temp_file_limit',
+      'The log of PostgreSQL names the setting to raise.',
+      'is within its limits again',
+    ],
+    '58030': ['cannot read or write its disk', 'Check the disk of the server.', 'can use its disk again'],
+  };
 
 /**
  * Explains an error with which PostgreSQL refuses work for lack of a resource. Undefined for other errors.
@@ -33,7 +38,7 @@ const causes: Readonly<Record<string, readonly [problem: string, action: string,
  */
 export function shortageOf(error: unknown): Obstacle | undefined {
   const code = codeOf(error);
-  const texts = Object.hasOwn(causes, code) ? causes[code] : undefined;
+  const texts = Object.hasOwn(shortageTexts, code) ? shortageTexts[code] : undefined;
   if (!texts) return undefined;
   const [problem, action, solved] = texts;
   return { problem: `PostgreSQL ${problem} (${code}).`, action, solved: `PostgreSQL ${solved}. Workers continue.` };
@@ -43,15 +48,15 @@ export function shortageOf(error: unknown): Obstacle | undefined {
  * How long PostgreSQL must refuse nothing before a shortage counts as over. This is longer than the longest pause
  * between two tries of a claim or an outcome.
  */
-const quietFor = 5_000;
+const recoveryPeriodMs = 5_000;
 /**
  * How long a refused statement keeps a shortage open if it doesn't run again. This is longer than the interval of a
  * process's reports.
  */
-const rememberedFor = 120_000;
+const refusalExpiryMs = 120_000;
 
 /** The name under which the opening of a connection is tracked among the names of refused statements. */
-export const connecting = 'connect';
+export const connectStatementName = 'connect';
 
 /** The state of one ongoing lack of a resource in PostgreSQL, such as a full disk. */
 interface Shortage {
@@ -79,10 +84,10 @@ export class Shortages {
 
   /** Runs a statement on the application's connections, and records whether it succeeded or met a shortage. */
   async watch<T>(statement: string, work: () => Promise<T>): Promise<T> {
-    const askedAt = performance.now();
+    const sentAt = performance.now();
     try {
       const result = await work();
-      this.succeeded(statement, askedAt);
+      this.succeeded(statement, sentAt);
       return result;
     } catch (error) {
       this.refused(statement, error);
@@ -100,7 +105,7 @@ export class Shortages {
     if (!obstacle) return false;
     const code = codeOf(error);
     const refused = this.byCode.get(code)?.refused ?? new Set();
-    refused.add(code === noConnection ? connecting : statement);
+    refused.add(code === tooManyConnectionsCode ? connectStatementName : statement);
     this.byCode.set(code, { refused, at: performance.now() });
     const action = `${obstacle.action} Workers take no new deliveries while they cannot store outcomes.`;
     this.obstacles.report(`database:${code}`, { ...obstacle, action });
@@ -112,14 +117,14 @@ export class Shortages {
    *
    * @param sentAt `performance.now()` before the statement was sent
    */
-  succeeded(statement: string, askedAt: number): void {
+  succeeded(statement: string, sentAt: number): void {
     if (this.isEmpty) return;
     for (const [code, { refused, at }] of this.byCode) {
-      if (askedAt <= at) continue;
-      if (code !== noConnection && statement.startsWith('deliveries_settle')) refused.clear();
+      if (sentAt <= at) continue;
+      if (code !== tooManyConnectionsCode && statement.startsWith('deliveries_settle')) refused.clear();
       refused.delete(statement);
-      const requiredQuietMs = refused.size === 0 ? quietFor : rememberedFor;
-      if (askedAt - at < requiredQuietMs) continue;
+      const requiredQuietMs = refused.size === 0 ? recoveryPeriodMs : refusalExpiryMs;
+      if (sentAt - at < requiredQuietMs) continue;
       this.byCode.delete(code);
       this.obstacles.clear(`database:${code}`);
     }

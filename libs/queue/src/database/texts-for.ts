@@ -1,13 +1,13 @@
 /** Builds the text of a statement for a schema, whose name is quoted. */
-type Sql = (schema: string, variant?: string) => string;
+type SqlBuilder = (schema: string, variant?: string) => string;
 
 /**
  * Returns a function that builds each statement's text for this schema once and caches it, since building a claim takes
  * up to 6 µs.
  */
-export function textsFor(schema: string): (sql: Sql, variant?: string) => string {
-  const plain = new Map<Sql, string>();
-  const varied = new Map<Sql, string>();
+export function textsFor(schema: string): (sql: SqlBuilder, variant?: string) => string {
+  const plain = new Map<SqlBuilder, string>();
+  const varied = new Map<SqlBuilder, string>();
   // A statement has one variant at most.
   return (sql, variant) => {
     const texts = variant === undefined ? plain : varied;

@@ -6,14 +6,14 @@ export interface TransactionControl {
 }
 
 /** A quick check whether a query starts with a comment or with a keyword that may begin or end a transaction. */
-const mayControl = /^\s*(?:--|\/\*|BEGIN|START|COMMIT|END|ROLLBACK|ABORT|PREPARE|SAVEPOINT|RELEASE)/i;
+const controlPrefixPattern = /^\s*(?:--|\/\*|BEGIN|START|COMMIT|END|ROLLBACK|ABORT|PREPARE|SAVEPOINT|RELEASE)/i;
 /** Matches SQL's string literals, function bodies and comments, in which semicolons and keywords don't count. */
-const quoted = /'[^']*'|\$(\w*)\$[\s\S]*?\$\1\$|--[^\n]*|\/\*[\s\S]*?\*\//g;
+const literalOrCommentPattern = /'[^']*'|\$(\w*)\$[\s\S]*?\$\1\$|--[^\n]*|\/\*[\s\S]*?\*\//g;
 /**
  * Matches a statement that begins or ends a transaction or a savepoint. Its groups are, in order: BEGIN, the names
  * after SAVEPOINT, RELEASE and ROLLBACK TO, and COMMIT. A match without a group is a rollback.
  */
-const control =
+const controlStatementPattern =
   /^\s*(?:(BEGIN|START\s+TRANSACTION)\b|SAVEPOINT\s+(\S+)|RELEASE\s+(?:SAVEPOINT\s+)?(\S+)|ROLLBACK\s+(?:(?:WORK|TRANSACTION)\s+)?TO\s+(?:SAVEPOINT\s+)?(\S+)|(COMMIT|END|PREPARE\s+TRANSACTION)\b(?!\s+PREPARED)|(?:ROLLBACK|ABORT)\b(?!\s+PREPARED))/i;
 
 /**
@@ -23,21 +23,22 @@ const control =
 export function controlsIn(query: string): TransactionControl[] {
   if (query === 'START TRANSACTION') return [{ does: 'begin', savepoint: '' }];
   if (query === 'COMMIT') return [{ does: 'commit', savepoint: '' }];
-  if (!mayControl.test(query) && !query.includes(';')) return [];
+  if (!controlPrefixPattern.test(query) && !query.includes(';')) return [];
   return query
-    .replaceAll(quoted, ' ')
+    .replaceAll(literalOrCommentPattern, ' ')
     .split(';')
     .flatMap((statement): TransactionControl[] => {
-      const match = control.exec(statement);
+      const match = controlStatementPattern.exec(statement);
       if (!match) return [];
       const [, begin, savepoint, release, rollbackTo, commit] = match;
-      if (savepoint) return [{ does: 'savepoint', savepoint: nameOf(savepoint) }];
-      if (release) return [{ does: 'release', savepoint: nameOf(release) }];
-      if (rollbackTo) return [{ does: 'rollback to', savepoint: nameOf(rollbackTo) }];
+      if (savepoint) return [{ does: 'savepoint', savepoint: normalizeIdentifier(savepoint) }];
+      if (release) return [{ does: 'release', savepoint: normalizeIdentifier(release) }];
+      if (rollbackTo) return [{ does: 'rollback to', savepoint: normalizeIdentifier(rollbackTo) }];
       if (begin) return [{ does: 'begin', savepoint: '' }];
       return [{ does: commit ? 'commit' : 'rollback', savepoint: '' }];
     });
 }
 
 /** Normalizes an SQL identifier as PostgreSQL does: a quoted one loses its quotes, and any other becomes lower case. */
-const nameOf = (given: string): string => (given.startsWith('"') ? given.slice(1, -1) : given.toLowerCase());
+const normalizeIdentifier = (identifier: string): string =>
+  identifier.startsWith('"') ? identifier.slice(1, -1) : identifier.toLowerCase();

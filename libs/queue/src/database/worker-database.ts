@@ -5,26 +5,26 @@ import { type Obstacle, Obstacles } from './obstacles';
 import { inOwnContext } from '../process/own-context';
 import { codeOf, isOutage } from './connection-errors';
 import { ConnectionPool } from './connection-pool';
-import { withOptionsApart } from './connection-url';
+import { extractUrlOptions } from './connection-url';
 import { PooledStatements } from './pooled-statements';
-import { plainSettings, setConfig } from './session-settings';
-import { connecting, Shortages } from './shortages';
+import { baseSettings, setConfig } from './session-settings';
+import { connectStatementName, Shortages } from './shortages';
 import { tlsProblemOf } from './tls-errors';
 import { propertyOf } from '../process/thrown';
 import { textResults } from './type-parsers';
-import { ofLongerWork, workerSettings } from './worker-settings';
+import { longTransactionSettingsSql, workerSettings } from './worker-settings';
 
 /**
  * How long a worker waits for a statement by default. This is longer than any statement of a healthy worker takes, and
  * far shorter than the lease, so that a frozen connection is dropped in time.
  */
-const statementDeadline = 10_000;
+const queryTimeoutMs = 10_000;
 
 /** How long PostgreSQL may work on a statement, in ms: a little less than the worker waits for it. */
-const timeoutOf = ({ query_timeout = statementDeadline }: PoolConfig): number => Math.ceil(query_timeout * 0.9);
+const serverTimeoutMs = ({ query_timeout = queryTimeoutMs }: PoolConfig): number => Math.ceil(query_timeout * 0.9);
 
 /** The name of a setting that is sent as a startup option to detect poolers. It only reaches a direct session. */
-const mark = 'deliveries.session';
+const directSessionSetting = 'deliveries.session';
 
 /**
  * Returns the options for a pool whose connections have the workers' settings, or fail if a pooler is in between.
@@ -32,21 +32,21 @@ const mark = 'deliveries.session';
  * @param onReadOnly called for a read-only connection, because polls never fail on a standby, and find nothing if it
  *   lags
  */
-function ownSession(config: PoolConfig, onReadOnly: (client: ClientBase) => void): PoolConfig {
+function directSessionConfig(config: PoolConfig, onReadOnly: (client: ClientBase) => void): PoolConfig {
   const { options = process.env.PGOPTIONS ?? '', verify } = config;
   const settings = {
-    ...plainSettings,
+    ...baseSettings,
     ...workerSettings,
     default_transaction_isolation: 'read committed',
     plan_cache_mode: 'force_generic_plan',
-    statement_timeout: String(timeoutOf(config)),
+    statement_timeout: String(serverTimeoutMs(config)),
     idle_session_timeout: '0',
   };
   // Set after connecting, because options of `pg` such as `statement_timeout` and `onConnect` outweigh startup options.
-  const apply = `SELECT ${setConfig(settings, 'session')}, current_setting('transaction_read_only') AS read_only WHERE current_setting('${mark}', true) = 'own'`;
+  const apply = `SELECT ${setConfig(settings, 'session')}, current_setting('transaction_read_only') AS read_only WHERE current_setting('${directSessionSetting}', true) = 'own'`;
   return {
     ...config,
-    options: `${options} -c ${mark}=own`.trim(),
+    options: `${options} -c ${directSessionSetting}=own`.trim(),
     // Unlike `onConnect`, this hook exists in all supported versions of `pg`.
     verify: (client, done) =>
       client.query(apply, (error, result) => {
@@ -78,7 +78,7 @@ function isFromPooler(error: unknown): boolean {
  * How long after the start of an outage successful statements don't end it. A server that stops or crashes ends its
  * processes one after the other, so some may still answer.
  */
-const lastAnswers = 100;
+const outageSettleTimeMs = 100;
 
 /**
  * A small connection pool for the workers, so that claims and outcomes don't wait when the application has used up its
@@ -95,13 +95,13 @@ export class WorkerDatabase implements OnApplicationShutdown {
   /** Runs the statements once a pooler in transaction mode has been detected. Undefined on direct connections. */
   private pooled: PooledStatements | undefined;
   /** The pool from before the pooler was detected, while statements are still running on it. */
-  private direct: ConnectionPool | undefined;
+  private previousPool: ConnectionPool | undefined;
   /** The number of running statements that were sent before a pooler was detected. Their pool must stay open. */
-  private underWay = 0;
+  private runningDirectStatements = 0;
   /** The current outage: why PostgreSQL can't be reached. Undefined if it can. */
-  private trouble: Obstacle | undefined;
+  private outage: Obstacle | undefined;
   /** When the last outage began, changed its cause or ended, by `performance.now()`. */
-  private changedAt = -Infinity;
+  private outageChangedAt = -Infinity;
   /** Set by the first call of {@link close}. Resolves when the pool has closed. */
   private ended: Promise<void> | undefined;
 
@@ -112,12 +112,12 @@ export class WorkerDatabase implements OnApplicationShutdown {
     private readonly schema = '"deliveries"',
   ) {
     this.shortages = new Shortages(obstacles);
-    this.pool = this.open(ownSession(withOptionsApart(config), (client) => this.pool.distrust(client)));
+    this.pool = this.createPool(directSessionConfig(extractUrlOptions(config), (client) => this.pool.distrust(client)));
   }
 
   /** Whether a connection is open, and there is no outage or shortage. Idle connections close between rare polls. */
   get isConnected(): boolean {
-    return this.trouble === undefined && this.shortages.isEmpty && this.pool.hasConnection;
+    return this.outage === undefined && this.shortages.isEmpty && this.pool.hasConnection;
   }
 
   /** Whether the pool is large enough that one statement can hang without stopping the claims. */
@@ -149,7 +149,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
     values: unknown[],
     { mayRepeat = false } = {},
   ): Promise<Row[]> {
-    return this.watched(name, () => this.run<Row>(name, text, values, mayRepeat));
+    return this.withOutageReporting(name, () => this.run<Row>(name, text, values, mayRepeat));
   }
 
   /** Runs a read that is not part of sending. Unlike with {@link query}, a failure is not reported as an outage. */
@@ -169,18 +169,20 @@ export class WorkerDatabase implements OnApplicationShutdown {
     { deadline, signal }: { deadline: number; signal: AbortSignal },
   ): Promise<T> {
     signal.throwIfAborted();
-    return this.watched(
+    return this.withOutageReporting(
       'transaction',
       async () => {
-        const client = await this.pastPoolers(() => this.pool.begin({ select: () => ofLongerWork, signal }));
+        const client = await this.withPoolerFallback(() =>
+          this.pool.begin({ select: () => longTransactionSettingsSql, signal }),
+        );
         let released = false;
         const release = (broken: boolean): void => {
           if (released) return;
           released = true;
           client.release(broken);
         };
-        const cutOff = (): void => release(true);
-        signal.addEventListener('abort', cutOff, { once: true });
+        const onAbort = (): void => release(true);
+        signal.addEventListener('abort', onAbort, { once: true });
         const run: WorkerStatement = async <Row extends object>(
           text: string,
           values: unknown[] = [],
@@ -197,7 +199,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
           release(true);
           throw error;
         } finally {
-          signal.removeEventListener('abort', cutOff);
+          signal.removeEventListener('abort', onAbort);
         }
       },
       signal,
@@ -211,41 +213,41 @@ export class WorkerDatabase implements OnApplicationShutdown {
 
   /** Runs one statement, directly or through the pooler, and returns its rows. It reports no outage. */
   private run<Row extends object>(name: string, text: string, values: unknown[], mayRepeat: boolean): Promise<Row[]> {
-    return this.pastPoolers(async () =>
+    return this.withPoolerFallback(async () =>
       (this.pooled ?? this.pool).query<Row & Record<string, unknown>>({ name, text, values }, mayRepeat),
     ).then(takeRows);
   }
 
   /** Creates a connection pool from the workers' defaults, the configured options and these overrides. */
-  private open(config: PoolConfig): ConnectionPool {
-    const all: PoolConfig = {
+  private createPool(config: PoolConfig): ConnectionPool {
+    const poolConfig: PoolConfig = {
       connectionTimeoutMillis: 5_000,
       // A new connection has to plan the claims again, which costs as much as dozens of deliveries.
       idleTimeoutMillis: 60_000,
-      query_timeout: statementDeadline,
+      query_timeout: queryTimeoutMs,
       application_name: 'nest-deliveries',
       ...this.config,
       ...config,
       ...textResults,
       allowExitOnIdle: false,
     };
-    return new ConnectionPool(all, () => this.shortages.succeeded(connecting, performance.now()));
+    return new ConnectionPool(poolConfig, () => this.shortages.succeeded(connectStatementName, performance.now()));
   }
 
   /** Runs `work`. If its error reveals a pooler, switches to statements that work behind one, and runs it again. */
-  private async pastPoolers<T>(work: () => Promise<T>): Promise<T> {
+  private async withPoolerFallback<T>(work: () => Promise<T>): Promise<T> {
     if (this.pooled) return work();
-    this.underWay += 1;
+    this.runningDirectStatements += 1;
     const first = work().finally(() => {
-      this.underWay -= 1;
-      this.endDirect();
+      this.runningDirectStatements -= 1;
+      this.closePreviousPoolIfIdle();
     });
     try {
       return await first;
     } catch (error) {
       if (this.ended || !isFromPooler(error)) throw error;
       // Only the first of several concurrent statements switches.
-      if (!this.pooled) this.goPooled();
+      if (!this.pooled) this.switchToPooler();
       return work();
     }
   }
@@ -254,18 +256,18 @@ export class WorkerDatabase implements OnApplicationShutdown {
    * Closes the pool from before the pooler was detected, once its last statement has ended. If it closed earlier, a
    * statement that was still waiting for a connection would wait forever.
    */
-  private endDirect(): void {
-    if (!this.direct || this.underWay > 0) return;
-    void this.direct.end();
-    this.direct = undefined;
+  private closePreviousPoolIfIdle(): void {
+    if (!this.previousPool || this.runningDirectStatements > 0) return;
+    void this.previousPool.end();
+    this.previousPool = undefined;
   }
 
   /** Switches to a new pool without session settings, and to statements that work behind a pooler. */
-  private goPooled(): void {
-    this.direct = this.pool;
-    this.pool = this.open({});
-    this.pooled = new PooledStatements(this.pool, this.schema, timeoutOf(this.config));
-    this.endDirect();
+  private switchToPooler(): void {
+    this.previousPool = this.pool;
+    this.pool = this.createPool({});
+    this.pooled = new PooledStatements(this.pool, this.schema, serverTimeoutMs(this.config));
+    this.closePreviousPoolIfIdle();
     this.logger.log(
       'PostgreSQL is behind a pooler in transaction mode. Workers call functions instead of preparing statements.',
     );
@@ -286,26 +288,26 @@ export class WorkerDatabase implements OnApplicationShutdown {
    * Runs `work`, and reports the start and the end of an outage or a shortage, once each. The result of a statement
    * that was sent before the last change is ignored, because it says nothing about the current state.
    */
-  private async watched<T>(statement: string, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
-    const askedAt = performance.now();
+  private async withOutageReporting<T>(statement: string, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    const sentAt = performance.now();
     try {
       const result = await inOwnContext(work);
-      this.answered(askedAt);
-      this.shortages.succeeded(statement, askedAt);
+      this.endOutage(sentAt);
+      this.shortages.succeeded(statement, sentAt);
       return result;
     } catch (error) {
       if (this.shortages.refused(statement, error)) throw error;
       // If PostgreSQL refuses a statement, it is available.
-      if (!isOutage(error)) this.answered(askedAt);
-      else if (askedAt > this.changedAt && !signal?.aborted) this.reportOutage(error);
+      if (!isOutage(error)) this.endOutage(sentAt);
+      else if (sentAt > this.outageChangedAt && !signal?.aborted) this.reportOutage(error);
       throw error;
     }
   }
 
   /** Ends the current outage because PostgreSQL has answered, unless the statement was sent too early to prove that. */
-  private answered(askedAt: number): void {
-    if (!this.trouble || askedAt <= this.changedAt + lastAnswers) return;
-    this.turn(undefined);
+  private endOutage(sentAt: number): void {
+    if (!this.outage || sentAt <= this.outageChangedAt + outageSettleTimeMs) return;
+    this.setOutage(undefined);
     this.obstacles.clear('database');
   }
 
@@ -313,10 +315,10 @@ export class WorkerDatabase implements OnApplicationShutdown {
   private reportOutage(error: unknown): void {
     const code = codeOf(error);
     const isLoginError = /^28...$/.test(code);
-    const trouble = tlsProblemOf(error) ?? (isLoginError ? troubles.login : troubles.silence);
+    const trouble = tlsProblemOf(error) ?? (isLoginError ? outageObstacles.login : outageObstacles.silence);
     // Report an outage once, although its error codes change while a server stops and starts.
-    if (trouble === this.trouble) return;
-    this.turn(trouble);
+    if (trouble === this.outage) return;
+    this.setOutage(trouble);
     const { problem, action } = trouble;
     this.obstacles.report('database', {
       problem: `${problem.replace(/\.$/, '')} (${code}).`,
@@ -326,14 +328,14 @@ export class WorkerDatabase implements OnApplicationShutdown {
   }
 
   /** Records the cause of the current outage, or undefined at its end, and the time of this change. */
-  private turn(trouble: Obstacle | undefined): void {
-    this.trouble = trouble;
-    this.changedAt = performance.now();
+  private setOutage(trouble: Obstacle | undefined): void {
+    this.outage = trouble;
+    this.outageChangedAt = performance.now();
   }
 }
 
 /** The obstacles that explain an outage that TLS has not caused: no response, or a rejected login. */
-const troubles = {
+const outageObstacles = {
   silence: { problem: 'PostgreSQL does not respond', action: 'Workers keep trying.' },
   login: {
     problem: 'PostgreSQL rejects the login of the workers',

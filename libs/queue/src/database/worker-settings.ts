@@ -39,7 +39,7 @@ export const ofOneStatement = localSettings(transactionSettings);
  * SQL columns that apply the workers' settings to a longer transaction, such as a batch of clean-up. It reads many
  * rows, and so may use bitmap scans.
  */
-export const ofLongerWork = localSettings({ ...transactionSettings, enable_bitmapscan: 'on' });
+export const longTransactionSettingsSql = localSettings({ ...transactionSettings, enable_bitmapscan: 'on' });
 
 /**
  * The settings of the database functions that workers call behind a pooler. A change gives each function a new name,

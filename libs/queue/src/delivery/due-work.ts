@@ -25,9 +25,9 @@ export interface DueWork {
  * The maximum number of event ids in a wake-up. With more, it lists none, since a scan costs little more than their
  * look-ups.
  */
-const mostEvents = 50;
+const maxListedEvents = 50;
 /** The maximum number of handlers in a wake-up, so that long names leave space for the events in a notification. */
-const mostHandlers = 10;
+const maxListedHandlers = 10;
 
 /** Collects due work for wake-ups, and merges the entries that have the same channel and claim path. */
 export class DueWorkSum {
@@ -36,10 +36,10 @@ export class DueWorkSum {
 
   /** Merges these entries into the collected work. */
   add(due: readonly DueWork[]): this {
-    for (const each of due) {
-      const key = `${each.channel} ${each.path}${each.isForOthers ? ' others' : ''}`;
-      const before = this.work.get(key);
-      this.work.set(key, before ? sumOf(before, each) : each);
+    for (const entry of due) {
+      const key = `${entry.channel} ${entry.path}${entry.isForOthers ? ' others' : ''}`;
+      const existing = this.work.get(key);
+      this.work.set(key, existing ? mergeDueWork(existing, entry) : entry);
     }
     return this;
   }
@@ -50,7 +50,7 @@ export class DueWorkSum {
 
   /** Whether any of the collected work is claimed on this path. */
   includes(path: ClaimPath): boolean {
-    return [...this.work.values()].some((each) => each.path === path);
+    return [...this.work.values()].some((entry) => entry.path === path);
   }
 
   /** Returns the collected work, and empties the collection. */
@@ -62,16 +62,16 @@ export class DueWorkSum {
 }
 
 /** Merges two entries of due work for the same channel and claim path. */
-const sumOf = (first: DueWork, second: DueWork): DueWork => ({
+const mergeDueWork = (first: DueWork, second: DueWork): DueWork => ({
   ...second,
   count: first.count + second.count,
-  events: union(first.events, second.events, mostEvents),
-  handlers: union(first.handlers, second.handlers, mostHandlers),
-  lanes: union(first.lanes, second.lanes, mostHandlers),
+  events: boundedUnion(first.events, second.events, maxListedEvents),
+  handlers: boundedUnion(first.handlers, second.handlers, maxListedHandlers),
+  lanes: boundedUnion(first.lanes, second.lanes, maxListedHandlers),
 });
 
 /** Unites two lists of names. Returns undefined, for unknown, if either is unknown or the result would be too long. */
-function union(first: DueWork['events'], second: DueWork['events'], most: number): string[] | undefined {
+function boundedUnion(first: DueWork['events'], second: DueWork['events'], maxLength: number): string[] | undefined {
   const both = first && second && [...new Set([...first, ...second])];
-  return both && both.length <= most ? both : undefined;
+  return both && both.length <= maxLength ? both : undefined;
 }

@@ -44,7 +44,7 @@ export const incomingOfSql = (channel: string): string => `${channel} || '${inco
 
 /** Returns the channel to which an incoming channel's deliveries move once prepared. Other channels stay as they are. */
 export const preparedOf = (channel: string): string =>
-  handlerChannels.find((each) => incomingOf(each) === channel) ?? channel;
+  handlerChannels.find((handlerChannel) => incomingOf(handlerChannel) === channel) ?? channel;
 
 /** Whether this is an incoming channel, whose deliveries wait to be prepared for their handlers. */
 export const isIncoming = (channel: string): boolean => preparedOf(channel) !== channel;
@@ -91,7 +91,7 @@ export const handlerNameSql = (destination: string): string => `split_part(${des
  * destination.
  */
 export const isOfHandler = (handler: string): string =>
-  `(d.channel || '' IN ('${handlerChannels.flatMap((each) => [each, incomingOf(each)]).join("', '")}')
+  `(d.channel || '' IN ('${handlerChannels.flatMap((handlerChannel) => [handlerChannel, incomingOf(handlerChannel)]).join("', '")}')
     AND d.destination ~>=~ ${handler} AND d.destination ~<~ (${handler} || '!'))`;
 
 /** Returns the sender's name from an {@link inboxDestination}, or undefined for other destinations. */
@@ -123,13 +123,13 @@ const latestOnlyPrefix = 'latest only:';
  * The longest ordering key that is stored as it is instead of as a digest, in characters and with its prefix. Together
  * with the handler's name, it fits the column.
  */
-const longestPlainKey = 150;
+const maxPlainKeyLength = 150;
 
 /** The handler option from which an ordering key comes. */
 type KeyOption = 'orderingKey' | 'latestOnly';
 
 /** Returns the prefix of the stored ordering keys that come from this handler option. */
-const prefixOf = (option: KeyOption): string => (option === 'latestOnly' ? latestOnlyPrefix : '');
+const keyPrefix = (option: KeyOption): string => (option === 'latestOnly' ? latestOnlyPrefix : '');
 
 /**
  * Returns the column `ordering_key` for a handler's key. It contains the handler's name, so that handlers don't wait
@@ -138,8 +138,8 @@ const prefixOf = (option: KeyOption): string => (option === 'latestOnly' ? lates
  * @param isSecret stores only a digest, for the inbox, whose messages are encrypted
  */
 export function storedKey(handler: string, option: KeyOption, key: string, isSecret: boolean): string {
-  const prefix = prefixOf(option);
-  const needsDigest = isSecret || prefix.length + key.length > longestPlainKey;
+  const prefix = keyPrefix(option);
+  const needsDigest = isSecret || prefix.length + key.length > maxPlainKeyLength;
   return `${prefix}${handler}/${needsDigest ? digestOf(key) : key}`;
 }
 
@@ -152,7 +152,7 @@ export const handlerOfLatestOnlySql = (stored: string): string =>
 
 /** SQL condition: the delivery `d` has an ordering key of this handler. It is one range in the index of keys. */
 export const inKeysOfHandler = (handler: string, option: KeyOption): string =>
-  `d.ordering_key >= '${prefixOf(option)}' || ${handler} || '/' AND d.ordering_key < '${prefixOf(option)}' || ${handler} || '0'`;
+  `d.ordering_key >= '${keyPrefix(option)}' || ${handler} || '/' AND d.ordering_key < '${keyPrefix(option)}' || ${handler} || '0'`;
 
 /**
  * SQL conditions that together find the deliveries `d` whose ordering keys are not from `latestOnly`. Each is one range
@@ -233,7 +233,7 @@ export function handlerMemberOf(channel: string, lane: string | null, stored: st
 /** Returns the tenant that a handler's option `tenant` gave a stored delivery, or undefined if there is none. */
 export function handlerTenantOf(channel: string, lane: string | null, stored: string | null): string | undefined {
   const member = handlerMemberOf(channel, lane, stored);
-  return member === undefined || levelNames.includes(member) ? undefined : member;
+  return member === undefined || priorityLevelNames.includes(member) ? undefined : member;
 }
 
 /**
@@ -249,10 +249,12 @@ export const shownTenantOf = (channel: string, lane: string | null, stored: stri
  *
  * @param knownTenant any one of the lane's tenants
  */
-export const inTenantsOf = (channel: string, lane: string, known: string): string[] => [
-  `d.tenant = ${known}`,
+export const inTenantsOf = (channel: string, lane: string, knownTenant: string): string[] => [
+  `d.tenant = ${knownTenant}`,
   // With <>, the index would return the known tenant's rows a second time.
-  ...['<', '>'].map((side) => `${ofHandlers(channel)} AND ${inTenantsOfHandler(lane)} AND d.tenant ${side} ${known}`),
+  ...['<', '>'].map(
+    (side) => `${ofHandlers(channel)} AND ${inTenantsOfHandler(lane)} AND d.tenant ${side} ${knownTenant}`,
+  ),
 ];
 
 // Priorities
@@ -264,14 +266,17 @@ export const priorities = { first: 1, usual: 5, last: 10 } as const;
  * The names of the priority levels as the column `tenant` stores them. They sort by level, and the tab distinguishes
  * them from a tenant such as `priority:01`.
  */
-const levelNames = Array.from({ length: priorities.last }, (_, n) => `priority:\t${String(n + 1).padStart(2, '0')}`);
+const priorityLevelNames = Array.from(
+  { length: priorities.last },
+  (_, n) => `priority:\t${String(n + 1).padStart(2, '0')}`,
+);
 
 /**
  * Returns the column `tenant` for a handler's priority level, so that the indexes of lanes and keys sort its deliveries
  * by priority.
  */
 export const storedLevel = (handler: string, priority: number): string =>
-  storedTenant(handler, levelNames[priority - 1]!);
+  storedTenant(handler, priorityLevelNames[priority - 1]!);
 
 /**
  * Lists the values of the column `tenant` for a handler with `priority`, in order. The first is for deliveries that
@@ -279,11 +284,11 @@ export const storedLevel = (handler: string, priority: number): string =>
  */
 export const levelsOf = (handler: string): string[] => [
   handler,
-  ...levelNames.map((name) => storedTenant(handler, name)),
+  ...priorityLevelNames.map((name) => storedTenant(handler, name)),
 ];
 
 /** Returns the priority in a {@link storedLevel}, or undefined if the delivery has none. */
 export function priorityOf(channel: string, lane: string | null, stored: string | null): number | undefined {
-  const index = levelNames.indexOf(handlerMemberOf(channel, lane, stored) ?? '');
+  const index = priorityLevelNames.indexOf(handlerMemberOf(channel, lane, stored) ?? '');
   return index < 0 ? undefined : index + 1;
 }

@@ -15,26 +15,26 @@ export const thisProcess = `${hostname()}:${process.pid}`;
  * @param startedAt SQL for a timestamp
  * @param durationMs SQL for how long the handler ran; null if none ran
  */
-export const storeRun = (startedAt: string, took: string, process: string): string => `
-         run_attempt = CASE WHEN ${took} IS NOT NULL THEN d.attempts END, run_ms = ${took},
-         run_started_at = CASE WHEN ${took} IS NOT NULL THEN least(greatest(${startedAt}, d.due_at), clock_timestamp() - ${took} * interval '1 ms') END,
-         run_process = CASE WHEN ${took} IS NOT NULL THEN ${process} END`;
+export const storeRun = (startedAt: string, durationMs: string, process: string): string => `
+         run_attempt = CASE WHEN ${durationMs} IS NOT NULL THEN d.attempts END, run_ms = ${durationMs},
+         run_started_at = CASE WHEN ${durationMs} IS NOT NULL THEN least(greatest(${startedAt}, d.due_at), clock_timestamp() - ${durationMs} * interval '1 ms') END,
+         run_process = CASE WHEN ${durationMs} IS NOT NULL THEN ${process} END`;
 
 /** SQL for `value` if the run that is stored in `d` belongs to its last attempt, and otherwise null. */
-const ofLastAttempt = (value: string): string => `CASE WHEN d.run_attempt = d.attempts THEN ${value} END`;
+const ifFromLastAttempt = (value: string): string => `CASE WHEN d.run_attempt = d.attempts THEN ${value} END`;
 
 /**
  * SQL expressions for when, how long and where the handler ran in the last attempt of `d`. Each is null while that
  * attempt runs, and if it has stored no run.
  */
 export const lastRun = {
-  startedAt: ofLastAttempt('d.run_started_at'),
+  startedAt: ifFromLastAttempt('d.run_started_at'),
   /** How long the handler ran, in ms. */
-  took: ofLastAttempt('d.run_ms'),
+  took: ifFromLastAttempt('d.run_ms'),
   /** The time from the due time to the start, in ms. It is also null once a retry has moved the due time. */
-  waited: ofLastAttempt(
+  waited: ifFromLastAttempt(
     `CASE WHEN d.due_at <= d.run_started_at THEN date_part('epoch', d.run_started_at - d.due_at) * 1000 END`,
   ),
   /** Host name and process id, such as `worker-1:42`. */
-  process: ofLastAttempt('d.run_process'),
+  process: ifFromLastAttempt('d.run_process'),
 } as const;

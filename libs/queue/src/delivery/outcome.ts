@@ -33,7 +33,7 @@ export function writableKind(kind: unknown): string {
  * Matches the error codes of Node, OpenSSL, HTTP clients and nodemailer, such as `ECONNREFUSED`, `CERT_HAS_EXPIRED` and
  * `UND_ERR_SOCKET`. Other codes aren't stored, since an SDK may have copied them from a response.
  */
-const connectionCode = /^(E[A-Z]{2,15}|EAI_[A-Z]+|(UND_)?ERR_[A-Z0-9_]+|[A-Z_]*CERT[A-Z_]*|UNABLE_TO_[A-Z_]+)$/;
+const connectionCodePattern = /^(E[A-Z]{2,15}|EAI_[A-Z]+|(UND_)?ERR_[A-Z0-9_]+|[A-Z_]*CERT[A-Z_]*|UNABLE_TO_[A-Z_]+)$/;
 
 /**
  * Returns the error kind to store for a thrown value: the code of a connection error, otherwise the name of the class.
@@ -43,7 +43,7 @@ export function kindOfThrown(thrown: unknown): string {
   if (!isError(thrown)) return writableKind(typeof thrown);
   const code = causesOf(thrown)
     .map(originalCodeOf)
-    .find((each) => typeof each === 'string' && connectionCode.test(each));
+    .find((candidate) => typeof candidate === 'string' && connectionCodePattern.test(candidate));
   return writableKind(code ?? classNameOf(thrown));
 }
 
@@ -133,18 +133,18 @@ export function postponed(delay: Duration, options: { keepPlace?: boolean; onlyT
  * The shortest delay of a delivery that is postponed with `onlyThis`. No hold slows it down, so a shorter delay would
  * keep workers busy.
  */
-const shortestAlone = 1_000;
+const minOnlyThisDelayMs = 1_000;
 
 /** The names of the fields of one type of outcome, besides `type`. */
-type FieldsOf<Type> = Exclude<keyof Extract<Outcome, { readonly type: Type }>, 'type'>;
+type OutcomeFields<Type> = Exclude<keyof Extract<Outcome, { readonly type: Type }>, 'type'>;
 /** An outcome as a channel returned it, before its fields are checked. */
-type Given = Partial<Record<string, never>>;
+type UncheckedOutcome = Partial<Record<string, never>>;
 
 /** The fields of each type of outcome, the required one first, and a function that checks their values. */
-const shapes: {
+const outcomeShapes: {
   readonly [Type in Outcome['type']]: {
-    readonly fields: Record<FieldsOf<Type>, true>;
-    readonly read: (given: Given) => Outcome;
+    readonly fields: Record<OutcomeFields<Type>, true>;
+    readonly read: (outcome: UncheckedOutcome) => Outcome;
   };
 } = {
   succeeded: { fields: {}, read: succeeded },
@@ -158,20 +158,20 @@ const shapes: {
   postponed: {
     fields: { delay: true, keepPlace: true, onlyThis: true },
     read: ({ delay, keepPlace, onlyThis }) => {
-      if (!((delay ?? -1) >= 0)) return invalid();
-      if (onlyThis === true) return { type: 'postponed', delay: Math.max(shortestAlone, Number(delay)), onlyThis };
+      if (!((delay ?? -1) >= 0)) return invalidOutcome();
+      if (onlyThis === true) return { type: 'postponed', delay: Math.max(minOnlyThisDelayMs, Number(delay)), onlyThis };
       return { type: 'postponed', delay: Number(delay), ...(keepPlace === true && { keepPlace }) };
     },
   },
 };
 
 /** The outcome that replaces an invalid return value of a channel: a retry with the error `invalid_outcome`. */
-const invalid = (): Outcome => retry('invalid_outcome');
+const invalidOutcome = (): Outcome => retry('invalid_outcome');
 
 /** Returns the fields and the check for the value's `type`, or undefined if that is no type of outcome. */
-function shapeOf(value: unknown): (typeof shapes)[Outcome['type']] | undefined {
+function findOutcomeShape(value: unknown): (typeof outcomeShapes)[Outcome['type']] | undefined {
   const type = (value as Partial<Outcome> | null | undefined)?.type;
-  return typeof type === 'string' && Object.hasOwn(shapes, type) ? shapes[type] : undefined;
+  return typeof type === 'string' && Object.hasOwn(outcomeShapes, type) ? outcomeShapes[type] : undefined;
 }
 
 /** Checks the `retryAfter` of an outcome, and returns undefined if it can't be used. */
@@ -185,14 +185,15 @@ function readRetryAfter(value: unknown): RetryAfter | undefined {
  * Converts what a channel returned into an outcome that can be stored. The channel may be plain JavaScript, or create
  * its outcome by hand.
  */
-export const readOutcome = (value: unknown): Outcome => shapeOf(value)?.read(value as Given) ?? invalid();
+export const readOutcome = (value: unknown): Outcome =>
+  findOutcomeShape(value)?.read(value as UncheckedOutcome) ?? invalidOutcome();
 
 /**
  * Whether a value has exactly the shape of an outcome. The check is strict, because methods may return anything, such
  * as a saved entity with a column `type`.
  */
 export function isOutcome(value: unknown): value is Outcome {
-  const shape = shapeOf(value);
+  const shape = findOutcomeShape(value);
   if (!shape) return false;
   const fields = Object.keys(shape.fields);
   const hasRequired = fields.slice(0, 1).every((field) => field in (value as object));

@@ -110,7 +110,7 @@ export interface ClaimRow extends QueuePosition {
 }
 
 /** SQL for each column of a {@link QueuePosition}, read from the delivery `d`. */
-const placeColumns: Record<keyof QueuePosition, string> = {
+const positionColumns: Record<keyof QueuePosition, string> = {
   channel: 'd.channel',
   ordering_key: 'd.ordering_key',
   lane: 'd.lane',
@@ -121,7 +121,7 @@ const placeColumns: Record<keyof QueuePosition, string> = {
  * SQL for the columns of a {@link ClaimRow} besides its position in the queue. `d` is the claimed row, and `due` is what
  * the claim read of it before.
  */
-const otherColumns: Record<keyof Omit<ClaimRow, keyof QueuePosition | 'held'>, string> = {
+const deliveryColumns: Record<keyof Omit<ClaimRow, keyof QueuePosition | 'held'>, string> = {
   id: 'd.id',
   event_id: 'd.event_id',
   destination: 'd.destination',
@@ -140,24 +140,24 @@ const otherColumns: Record<keyof Omit<ClaimRow, keyof QueuePosition | 'held'>, s
   claimed_ms: `date_part('epoch', clock_timestamp()) * 1000`,
 };
 /** SQL for each column that a claim returns, by the column's name. */
-const columns = { ...placeColumns, ...otherColumns };
+const claimColumnSql = { ...positionColumns, ...deliveryColumns };
 /** Formats SQL expressions, given by their column names, as the list of a SELECT or RETURNING. */
-const select = (some: Record<string, string>): string =>
-  Object.entries(some)
+const selectList = (sqlByColumn: Record<string, string>): string =>
+  Object.entries(sqlByColumn)
     .map(([name, sql]) => `${sql} AS ${name}`)
     .join(', ');
 
 /** The SQL columns that a claim returns for each delivery, as a {@link ClaimRow}. */
-export const claimedColumns = select(columns);
+export const claimedColumns = selectList(claimColumnSql);
 
 /**
  * The SQL columns of a {@link ClaimRow} without its position in the queue, for a claim that knows the position.
  * Returning it takes 1 % of a claim's time.
  */
-export const plainColumns = select(otherColumns);
+export const plainColumns = selectList(deliveryColumns);
 
 /** An SQL list with a NULL for each of {@link claimedColumns}, for a result row that is no claimed delivery. */
-export const noColumns = Object.keys(columns)
+export const noColumns = Object.keys(claimColumnSql)
   .map(() => 'NULL')
   .join(', ');
 
@@ -168,28 +168,28 @@ export const noColumns = Object.keys(columns)
  */
 export function claimOf(
   row: Omit<ClaimRow, keyof QueuePosition>,
-  place: QueuePosition,
+  position: QueuePosition,
   token: string,
   askedAt: number,
 ): Claim {
-  const isMember = handlerMemberOf(place.channel, place.lane, place.tenant) !== undefined;
+  const isMember = handlerMemberOf(position.channel, position.lane, position.tenant) !== undefined;
   return {
     // Frozen, because the channel receives it, and it is read again when the outcome is written.
     delivery: Object.freeze({
       id: row.id,
       eventId: row.event_id,
-      channel: place.channel,
+      channel: position.channel,
       destination: row.destination,
       recipient: row.recipient,
       payload: row.payload,
-      orderingKey: place.ordering_key,
-      lane: place.lane === '' ? null : place.lane,
-      tenant: place.tenant === '' ? null : shownTenantOf(place.channel, place.lane, place.tenant),
+      orderingKey: position.ordering_key,
+      lane: position.lane === '' ? null : position.lane,
+      tenant: position.tenant === '' ? null : shownTenantOf(position.channel, position.lane, position.tenant),
       createdAt: new Date(row.created_ms),
       retriedAt: row.retried_at,
       deadline: row.deadline,
     }),
-    sharesAs: isMember ? { group: place.lane, member: place.tenant } : undefined,
+    sharesAs: isMember ? { group: position.lane, member: position.tenant } : undefined,
     token,
     attempt: row.attempts,
     attemptSinceRetry: row.attempts - row.attempts_at_retry,

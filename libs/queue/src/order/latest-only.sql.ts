@@ -2,19 +2,21 @@ import { isLatestOnly, replacedByPrefix, replacedError } from '../delivery/handl
 import { byId, unfinished, unleased } from '../delivery/row';
 
 /** SQL that follows FROM: the unfinished deliveries `o` that come before (`<`) or after (`>`) one in its ordering key. */
-const others = (schema: string, side: '<' | '>', d = 'd'): string => `${schema}.deliveries o
+const keySiblingsSql = (schema: string, side: '<' | '>', d = 'd'): string => `${schema}.deliveries o
    WHERE o.channel = ${d}.channel AND ${unfinished('o')} AND o.ordering_key = ${d}.ordering_key AND o.ordinal ${side} ${d}.ordinal`;
 
 /** SQL for the id of the newest unfinished delivery after `d` in its ordering key, or null. */
-const newerId = (schema: string): string => `(SELECT o.id FROM ${others(schema, '>')} ORDER BY o.ordinal DESC LIMIT 1)`;
+const newestLaterIdSql = (schema: string): string =>
+  `(SELECT o.id FROM ${keySiblingsSql(schema, '>')} ORDER BY o.ordinal DESC LIMIT 1)`;
 
 /** SQL condition: the unfinished delivery `d` won't start again, because its `latestOnly` key has a newer one. */
-export const isOutdated = (schema: string): string => `(${isLatestOnly('d')} AND ${newerId(schema)} IS NOT NULL)`;
+export const isOutdated = (schema: string): string =>
+  `(${isLatestOnly('d')} AND ${newestLaterIdSql(schema)} IS NOT NULL)`;
 
 /** SQL for the id of the delivery that has replaced `d`, or will as soon as one of the two is due. Otherwise null. */
 export const replacedBySql = (schema: string): string => `CASE
   WHEN NOT ${isLatestOnly('d')} THEN NULL
-  WHEN d.status IN ('pending', 'failed') AND ${unleased('d')} THEN ${newerId(schema)}::text
+  WHEN d.status IN ('pending', 'failed') AND ${unleased('d')} THEN ${newestLaterIdSql(schema)}::text
   WHEN d.status = 'succeeded' THEN (
     SELECT substring(a.error FROM '^${replacedByPrefix}(.*)') FROM ${schema}.delivery_attempts a
      WHERE a.delivery_id = d.id AND a.number = d.attempts + 1) END`;
@@ -30,14 +32,14 @@ export const replacedBySql = (schema: string): string => `CASE
 export const replaceOlderSql = (
   schema: string,
   newest: string,
-  most: number | 'ALL',
-  and = 'true',
+  limit: number | 'ALL',
+  olderCondition = 'true',
 ): string => `outdated AS MATERIALIZED (
   SELECT o.*, newest.id AS newest FROM (${newest}) newest CROSS JOIN LATERAL (
-    SELECT o.id, o.attempts, o.claim_token, o.lease_expires_at FROM ${others(schema, '<', 'newest')}
-       AND NOT o.blocks_key AND ${unleased('o')} AND ${and}
+    SELECT o.id, o.attempts, o.claim_token, o.lease_expires_at FROM ${keySiblingsSql(schema, '<', 'newest')}
+       AND NOT o.blocks_key AND ${unleased('o')} AND ${olderCondition}
      ORDER BY o.ordinal FOR UPDATE SKIP LOCKED) o
-   LIMIT ${most}
+   LIMIT ${limit}
 ), replaced AS (
   UPDATE ${schema}.deliveries d
      SET status = 'succeeded', last_error = '${replacedError}', settled_at = clock_timestamp(), claim_token = NULL, lease_expires_at = NULL,
@@ -55,4 +57,4 @@ export const replaceOlderSql = (
  * `d` is not `latestOnly`.
  */
 export const replacesAllOlder = (schema: string): string => `(NOT ${isLatestOnly('d')}
-  OR (SELECT o.id FROM ${others(schema, '<')} AND o.id NOT IN (SELECT id FROM outdated) ORDER BY o.ordinal LIMIT 1) IS NULL)`;
+  OR (SELECT o.id FROM ${keySiblingsSql(schema, '<')} AND o.id NOT IN (SELECT id FROM outdated) ORDER BY o.ordinal LIMIT 1) IS NULL)`;

@@ -11,7 +11,7 @@ import { WakeUps } from '../wake-up/wake-ups';
  * SQL condition: the pause `p` names a problem, and is in force or ended less than two minutes ago. That is the time
  * allowed for a trial delivery.
  */
-const hasJustEnded = `(p.problem IS NOT NULL AND p.until > now() - interval '2 minutes')`;
+const isInTrialPeriod = `(p.problem IS NOT NULL AND p.until > now() - interval '2 minutes')`;
 
 /**
  * Pauses a channel for a given reason, or changes the end of that pause. `since` is kept while the previous pause is
@@ -23,7 +23,7 @@ const pauseForReasonSql = (schema: string): string => `
 INSERT INTO ${schema}.delivery_pauses AS p (channel, lane, reason, since, until, problem, advice)
 VALUES ($1, $6, $2, clock_timestamp(), clock_timestamp() + $3::float8 * interval '1 ms', $4, $5)
 ON CONFLICT (channel, lane, reason) DO UPDATE
-   SET since = CASE WHEN p.until > now() OR ${hasJustEnded} THEN p.since ELSE excluded.since END, until = excluded.until,
+   SET since = CASE WHEN p.until > now() OR ${isInTrialPeriod} THEN p.since ELSE excluded.since END, until = excluded.until,
        problem = excluded.problem, advice = excluded.advice`;
 
 /**
@@ -155,7 +155,7 @@ export const isHold = (reason: string): boolean => ['retry_after', 'timeouts'].i
  * the trial after the pause, until a delivery succeeds.
  */
 export const isOwnPause = (schema: string): string => `
-  ((p.lane = '' OR p.problem IS NOT NULL) AND p.channel <> '${everyChannel}' AND p.reason <> 'operator' AND (${inForce} OR ${hasJustEnded} AND NOT EXISTS (
+  ((p.lane = '' OR p.problem IS NOT NULL) AND p.channel <> '${everyChannel}' AND p.reason <> 'operator' AND (${inForce} OR ${isInTrialPeriod} AND NOT EXISTS (
      SELECT FROM ${schema}.deliveries d WHERE p.lane = '' AND d.channel = p.channel AND d.status = 'succeeded' AND d.settled_at > p.until)))`;
 
 /**

@@ -30,20 +30,20 @@ import { byId, laneConditions, unleased } from '../delivery/row';
  * @param lane an SQL expression
  * @param holdCondition a further condition on the hold `h`
  */
-export const laneHeld = (schema: string, channel: string, lane: string, and = 'true'): string =>
-  `(${lane} <> '' AND EXISTS (SELECT 1 FROM ${schema}.delivery_lanes h WHERE h.channel = ${channel} AND h.lane = ${lane} AND h.held_until > now() AND ${and}))`;
+export const laneHeld = (schema: string, channel: string, lane: string, holdCondition = 'true'): string =>
+  `(${lane} <> '' AND EXISTS (SELECT 1 FROM ${schema}.delivery_lanes h WHERE h.channel = ${channel} AND h.lane = ${lane} AND h.held_until > now() AND ${holdCondition}))`;
 
 /** An SQL interval: holds up to this length count as short. A rate limit holds its lane often, but never this long. */
-const moment = `interval '5 s'`;
+const shortHoldInterval = `interval '5 s'`;
 
 /** SQL condition: the hold with this alias lasts more than five seconds from its start to its end. */
-export const isLongHold = (alias: string): string => `${alias}.held_until > ${alias}.held_since + ${moment}`;
+export const isLongHold = (alias: string): string => `${alias}.held_until > ${alias}.held_since + ${shortHoldInterval}`;
 
 /**
  * SQL condition: more than five seconds are left of the hold with this alias. With less, parking and probes cost more
  * than they save.
  */
-export const isFarFromOver = (alias: string): string => `${alias}.held_until > now() + ${moment}`;
+export const isFarFromOver = (alias: string): string => `${alias}.held_until > now() + ${shortHoldInterval}`;
 
 /**
  * SQL condition: the delivery `d` waits for a long hold of its handler. In another channel, it would be parked. The
@@ -54,10 +54,10 @@ export const isFarFromOver = (alias: string): string => `${alias}.held_until > n
 export const inHeldHandler = (
   schema: string,
   channel: string,
-  and = 'true',
+  holdCondition = 'true',
 ): string => `d.lane IN (SELECT unnest(ARRAY (
   SELECT h.lane FROM ${schema}.delivery_lanes h
-   WHERE ${ofHandlers(channel)} AND h.channel = ${channel} AND h.held_until > now() AND ${isLongHold('h')} AND ${and})))`;
+   WHERE ${ofHandlers(channel)} AND h.channel = ${channel} AND h.held_until > now() AND ${isLongHold('h')} AND ${holdCondition})))`;
 
 /**
  * Holds a lane for all processes. The longest request counts, and requests that end within half a second of each other
@@ -92,8 +92,8 @@ ON CONFLICT (channel, lane) DO UPDATE
  * @param laneCondition chooses the rows `l` of `delivery_lanes`
  * @param from for example `FROM retried`
  */
-export const endHolds = (schema: string, which: string, from = ''): string =>
-  `UPDATE ${schema}.delivery_lanes l SET held_until = least(l.held_until, clock_timestamp()), look_at = clock_timestamp() ${from} WHERE ${which}`;
+export const endHolds = (schema: string, laneCondition: string, from = ''): string =>
+  `UPDATE ${schema}.delivery_lanes l SET held_until = least(l.held_until, clock_timestamp()), look_at = clock_timestamp() ${from} WHERE ${laneCondition}`;
 
 /** Ends the hold of a lane. $1 channel · $2 lane · $3 reason, or null for any */
 export const endHoldSql = (schema: string): string =>
@@ -136,16 +136,16 @@ SELECT count(*)::integer AS parked FROM waiting`;
  *
  * @param holdCondition a condition on the lane's row `h`
  */
-export const seenLanes = (schema: string, state: string, most: number): string => `seen AS MATERIALIZED (
+export const seenLanes = (schema: string, holdCondition: string, maxLanes: number): string => `seen AS MATERIALIZED (
   SELECT h.lane, h.parkings
     FROM ${schema}.delivery_lanes h
-   WHERE h.channel = $channel AND h.look_at <= now() AND ${state}
+   WHERE h.channel = $channel AND h.look_at <= now() AND ${holdCondition}
    ORDER BY h.look_at
-   LIMIT ${most}
+   LIMIT ${maxLanes}
 ), lane AS MATERIALIZED (
   SELECT h.*
     FROM seen JOIN ${schema}.delivery_lanes h ON h.channel = $channel AND h.lane = seen.lane AND h.parkings = seen.parkings
-   WHERE ${state}
+   WHERE ${holdCondition}
      FOR UPDATE OF h SKIP LOCKED
 )`;
 
@@ -162,7 +162,7 @@ export const firstParkedSql = (schema: string, lane: string, columns: string): s
  * A query for the number of deliveries to unpark in the lane `first`: its target `first.most`, minus those that already
  * wait unparked ahead of its first parked one.
  */
-const missingSql = (schema: string): string => `
+const unparkCountSql = (schema: string): string => `
       SELECT first.most - count(*) AS count
         FROM (SELECT FROM ${schema}.deliveries d
                WHERE d.channel = $channel AND ${laneConditions('d').unparked} AND d.tenant = first.tenant AND d.lane = first.lane
@@ -189,7 +189,7 @@ WITH ${seenLanes(schema, 'h.held_until <= now()', 100)}, first AS MATERIALIZED (
     FROM lane LEFT JOIN LATERAL (${firstParkedSql(schema, 'lane.lane', 'd.tenant, d.due_at')}) d ON true
 ), waiting AS MATERIALIZED (
   SELECT r.id, first.lane
-    FROM first CROSS JOIN LATERAL (${startsSlowly ? missingSql(schema) : 'SELECT $most::integer AS count'}) missing
+    FROM first CROSS JOIN LATERAL (${startsSlowly ? unparkCountSql(schema) : 'SELECT $most::integer AS count'}) missing
    CROSS JOIN LATERAL (
       SELECT d.id FROM ${schema}.deliveries d
        WHERE d.channel = $channel AND ${laneConditions('d').parked} AND d.lane = first.lane
@@ -241,7 +241,7 @@ ON CONFLICT DO NOTHING`;
  *   hold) and `late` (the delivery would expire during the hold)
  * @param probeDelays the SQL parameter with the delays before the probes, from `Probing`
  */
-export const takeTurnsSql = (schema: string, locked: string, waits: string): string => `
+export const takeTurnsSql = (schema: string, locked: string, probeDelays: string): string => `
 turn AS MATERIALIZED (
   SELECT p.id, h.lane
     FROM (SELECT DISTINCT ON (lane) id, lane FROM ${locked} WHERE held AND NOT late ORDER BY lane, due_at) p
@@ -249,7 +249,7 @@ turn AS MATERIALIZED (
      FOR UPDATE OF h SKIP LOCKED
 ), turned AS (
   UPDATE ${schema}.delivery_lanes h
-     SET turn_at = clock_timestamp() + (${waits}::float8[])[least(least(h.probes, 1000) + 2, cardinality(${waits}::float8[]))] * interval '1 ms',
+     SET turn_at = clock_timestamp() + (${probeDelays}::float8[])[least(least(h.probes, 1000) + 2, cardinality(${probeDelays}::float8[]))] * interval '1 ms',
          probes = least(h.probes, 1000) + 1
     FROM turn
    WHERE h.channel = $channel AND h.lane = turn.lane

@@ -5,12 +5,12 @@ import { asyncValue, withAsyncValue } from '../process/async-values';
 export type Cause = Pick<Delivery, 'id' | 'eventId'>;
 
 /** The value in the async context of a running handler. Its cause is removed when the handler ends. */
-interface Running {
+interface CauseHolder {
   cause: Cause | undefined;
 }
 
 /** The key under which the async context stores the running handler's delivery. */
-const key = {};
+const causeContextKey = {};
 
 /**
  * Runs `work` with this delivery as the cause of everything that it records or publishes. That ends when `work` does,
@@ -18,13 +18,13 @@ const key = {};
  * the process.
  */
 export async function asCause<T>({ id, eventId }: Cause, work: () => Promise<T>): Promise<T> {
-  const running: Running = { cause: { id, eventId } };
+  const holder: CauseHolder = { cause: { id, eventId } };
   try {
-    return await withAsyncValue(key, running, work);
+    return await withAsyncValue(causeContextKey, holder, work);
   } finally {
-    running.cause = undefined;
+    holder.cause = undefined;
   }
 }
 
 /** Returns the delivery whose handler is running in the current async context, if there is one. */
-export const currentCause = (): Cause | undefined => (asyncValue(key) as Running | undefined)?.cause;
+export const currentCause = (): Cause | undefined => (asyncValue(causeContextKey) as CauseHolder | undefined)?.cause;

@@ -36,15 +36,15 @@ export interface Naming {
 }
 
 /** The {@link Naming} that each channel instance has registered. */
-const namings = new WeakMap<object, Naming>();
+const namingByChannel = new WeakMap<object, Naming>();
 
 /** Registers which searchable names a channel gives its deliveries. Call it in the channel's constructor. */
 export function nameDeliveries(channel: object, naming: Naming): void {
-  namings.set(channel, naming);
+  namingByChannel.set(channel, naming);
 }
 
 /** Returns the {@link Naming} that a channel has registered, or the default. */
-export const namingOf = (channel: object | null): Naming => (channel && namings.get(channel)) ?? {};
+export const namingOf = (channel: object | null): Naming => (channel && namingByChannel.get(channel)) ?? {};
 
 /**
  * Returns the names by which operators can find a new delivery, besides its subject.

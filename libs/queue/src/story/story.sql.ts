@@ -1,5 +1,5 @@
 import { NIL } from 'uuid';
-import { answering, type GuardedStatement } from '../database/guarded-statement';
+import { answerStatement, type GuardedStatement } from '../database/guarded-statement';
 import { arrayOf } from '../delivery/row';
 import type { Cause } from './cause';
 import { type NameKind, nameKinds, type Names, storedName } from './names';
@@ -8,7 +8,7 @@ import { type NameKind, nameKinds, type Names, storedName } from './names';
 export const wholeEvent = NIL;
 
 /** The value of an SQL parameter of type text, which may be null. */
-type Text = string | null;
+type TextParameter = string | null;
 
 /** A row of `delivery_subjects`: one name by which operators can find an event or a delivery. */
 interface NameRow {
@@ -19,7 +19,7 @@ interface NameRow {
 }
 
 /** The database functions that store names and causes, each with the number of its arguments after the first. */
-const arities = { record_subject: 4, record_story: 4 } as const;
+const storyFunctionArities = { record_subject: 4, record_story: 4 } as const;
 
 /**
  * A call of the database function that stores the "story" of new events: their searchable names and their cause. It
@@ -27,8 +27,8 @@ const arities = { record_subject: 4, record_story: 4 } as const;
  */
 export interface StoryCall {
   /** The name of the database function. */
-  readonly of: keyof typeof arities;
-  readonly values: readonly Text[];
+  readonly of: keyof typeof storyFunctionArities;
+  readonly values: readonly TextParameter[];
 }
 
 /** A new event, with the subject by which operators can search for it. */
@@ -87,8 +87,8 @@ function nameRows(events: readonly NamedEvent[], deliveries: readonly NamedDeliv
 }
 
 /** Returns a list of `count` SQL placeholders that follow `offset` others, such as `$3, $4`. */
-const parameters = (count: number, after: number): string =>
-  Array.from({ length: count }, (_, index) => `$${after + index + 1}`).join(', ');
+const placeholderList = (count: number, offset: number): string =>
+  Array.from({ length: count }, (_, index) => `$${offset + index + 1}`).join(', ');
 
 /**
  * SQL for a {@link StoryCall}, which stores names and causes, and passes on the result of the call that it wraps.
@@ -96,12 +96,12 @@ const parameters = (count: number, after: number): string =>
  * @param answer SQL for the text that it returns
  * @param offset the number of parameters before its values
  */
-export const storySql = (schema: string, of: StoryCall['of'], answer: string, after: number): string =>
-  `${schema}.${of}(${answer}, ${parameters(arities[of], after)})`;
+export const storySql = (schema: string, of: StoryCall['of'], answer: string, offset: number): string =>
+  `${schema}.${of}(${answer}, ${placeholderList(storyFunctionArities[of], offset)})`;
 
 /** Builds the statement for a `guardedCall` that is wrapped in a {@link StoryCall}. The story's values come last. */
 export const callWithStory = (schema: string, name: string, count: number, of: StoryCall['of']): GuardedStatement =>
-  answering(
+  answerStatement(
     `deliveries_${name}_${of.slice('record_'.length)}`,
-    `SELECT ${storySql(schema, of, `${schema}.${name}(${parameters(count, 0)})`, count)} AS answer`,
+    `SELECT ${storySql(schema, of, `${schema}.${name}(${placeholderList(count, 0)})`, count)} AS answer`,
   );
