@@ -80,7 +80,7 @@ interface RetryOptions {
    * for the locks of the deliveries behind it.
    */
   readonly isNamed: boolean;
-  /** An SQL condition for whether to restart the age of the blocked deliveries too. The expression `behind` lists them. */
+  /** SQL condition: restart the age of the blocked deliveries too. The expression `behind` lists them. */
   readonly behind: string;
   /** SQL for the time in ms until `d` is due. */
   readonly delay?: string;

@@ -42,7 +42,11 @@ UPDATE ${schema}.deliveries d
   FROM locked
  WHERE ${byId('d', 'locked.id')}`;
 
-/** Selects the ids of a lane's pending and failed deliveries that have subject keys. $1 channel · $2 tenant · $3 lane */
+/**
+ * Selects the ids of a lane's pending and failed deliveries that have subject keys.
+ *
+ * $1 channel · $2 tenant · $3 lane
+ */
 const orderedIdsSql = (schema: string): string => `
 SELECT d.id FROM ${schema}.deliveries d
  WHERE d.channel = $1 AND ${inSubjectKeys('d', '$3')} AND d.status IN ('pending', 'failed') AND d.tenant = $2
@@ -111,7 +115,7 @@ export class LaneControl {
     this.wakeUps.changed(channel);
   }
 
-  /** Removes the ordering keys from a lane's waiting and failed deliveries, so that they no longer wait for each other. */
+  /** Removes the ordering keys from a lane's waiting and failed deliveries, which makes them unordered. */
   async endOrder({ channel, tenant, lane }: Lane & { readonly tenant: string }): Promise<void> {
     const { schema } = this.tables;
     const changed = await this.changeAll(orderedIdsSql(schema), [channel, tenant, lane], endOrderSql(schema));

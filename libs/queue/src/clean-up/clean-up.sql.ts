@@ -238,7 +238,7 @@ WITH past AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count, max(occurred_at) AS last FROM deleted`;
 
-/** Deletes a batch of old events that never caused a delivery. The parameters are those of {@link deleteOldEventsSql}. */
+/** Deletes a batch of old events that never caused a delivery. For the parameters, see {@link deleteOldEventsSql}. */
 export const deleteIdleEventsSql = (schema: string): string =>
   deleteOldEventsSql(schema, `e.delivery_ids = '{}' AND NOT e.audit`);
 

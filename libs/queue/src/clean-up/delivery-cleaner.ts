@@ -207,7 +207,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     );
   }
 
-  /** Returns the batch that carries out a step, by deleting deliveries or abandoning keys, and counts them in `tally`. */
+  /** Returns the batch that carries out a step: it deletes deliveries or abandons keys, and counts them in `tally`. */
   private batchForStep(step: CleanUpStep, tally: CleanUpTally): CleanUpBatch {
     const { channel, after, handlers } = step;
     if (step.do === 'delete') {

@@ -31,7 +31,10 @@ interface BlockingFailure {
 
 /** The maximum number of keys that one transaction abandons, because their operators and recorders wait for it. */
 const maxKeysPerTransaction = 1_000;
-/** The number of deliveries after which a transaction takes no further key. Keys are never split, so it may exceed it. */
+/**
+ * The number of deliveries after which a transaction takes no further key. It never splits a key, so it may change more
+ * rows than this.
+ */
 const maxRowsPerTransaction = 10_000;
 
 /** The cursor that comes before every failed delivery. */

@@ -141,7 +141,7 @@ export function addToTally(
   sum.orderings += orderings;
 }
 
-/** Formats the counts of a clean-up pass for the log. It leaves out zeros, so the text is empty if nothing was deleted. */
+/** Formats the counts of a clean-up pass for the log. It leaves out zeros, so the text may be empty. */
 export function cleanUpInWords({ deleted, abandoned, events, auditEvents, orderings }: CleanUpTally): string {
   const counts: [number, string][] = [
     [deleted.succeeded, 'succeeded deliveries deleted'],

@@ -15,7 +15,7 @@ export function guardConnections(pool: Pick<Pool, 'on'>): void {
   pool.on('connect', (client) => client.on('error', () => undefined));
 }
 
-/** Adds a permanent error listener to each connection of the application's `DataSource`; see {@link guardConnections}. */
+/** Adds a permanent error listener to the connections of the application's pool; see {@link guardConnections}. */
 export function guardHostConnections(dataSource: DataSource): void {
   const driver = dataSource.driver as { master?: Partial<Pool> } | undefined;
   if (typeof driver?.master?.on === 'function') guardConnections(driver.master as Pool);

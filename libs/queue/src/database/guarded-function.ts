@@ -17,8 +17,8 @@ export class GuardedFunction {
    * - Only an id that was assigned before this statement proves that a transaction is open. Timestamps don't: with
    *   parameters, those of statement and transaction differ even without BEGIN. So `answer` comes before the column
    *   that assigns an id.
-   * - In a database without the function, naming it would abort the caller's transaction. `query_to_xml` is PostgreSQL's
-   *   way to run dynamic SQL in a query. Its text is constant and returns no column, so it needs no XML support.
+   * - Where the function is missing, naming it would abort the caller's transaction. `query_to_xml` is PostgreSQL's way
+   *   to run dynamic SQL in a query. Its text is constant and returns no column, so it needs no XML support.
    */
   readonly opening: PreparedStatement;
   /** Calls the function in a transaction in which the call's token is already registered. $1 token · $2 argument */

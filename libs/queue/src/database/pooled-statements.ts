@@ -130,7 +130,7 @@ export class PooledStatements {
     return this.survey;
   }
 
-  /** Checks which worker functions can be called, and logs new advice. After an outage, the next statement checks again. */
+  /** Checks which worker functions can be called, and logs new advice. After an outage, the next call checks again. */
   private async takeSurvey(): Promise<FunctionSurvey> {
     try {
       const settings = `${saveBlockingSettingSql(this.timeoutMs)}, ${ofOneStatement}`;
@@ -147,7 +147,7 @@ export class PooledStatements {
     }
   }
 
-  /** Returns a sentence on the grant or setting that would make statements behind the pooler cheaper, if there is one. */
+  /** Names the grant or setting that would make statements behind the pooler cheaper, if there is one. */
   private adviceFor({ isAnyForbidden, obstacle }: FunctionSurvey): string | undefined {
     const cost = 'Through the pooler, each statement of the workers takes three round trips instead of one';
     if (isAnyForbidden) {

@@ -4,7 +4,7 @@ import type { Obstacle, Obstacles } from './obstacles';
 /** The SQLSTATE `too_many_connections`. */
 const tooManyConnectionsCode = '53300';
 
-/** The texts that explain each lack of a resource, by SQLSTATE: all of class 53 (insufficient resources) and `io_error`. */
+/** The texts for each lack of a resource, by SQLSTATE: all of class 53 (insufficient resources) and `io_error`. */
 const shortageTexts: Readonly<Record<string, readonly [problem: string, action: string, solved: string] | undefined>> =
   {
     '53000': [

@@ -42,7 +42,7 @@ export const incomingOf = (channel: string): string => `${channel}.incoming`;
 /** SQL for the name of a channel's incoming channel, like {@link incomingOf}. */
 export const incomingOfSql = (channel: string): string => `${channel} || '${incomingOf('')}'`;
 
-/** Returns the channel to which an incoming channel's deliveries move once prepared. Other channels stay as they are. */
+/** Returns the channel to which an incoming channel's deliveries move once prepared. Any other is returned as is. */
 export const preparedOf = (channel: string): string =>
   handlerChannels.find((handlerChannel) => incomingOf(handlerChannel) === channel) ?? channel;
 
@@ -108,7 +108,7 @@ export function gaveUpType(destination: string): string {
   return prefix + (prefix.length + type.length > 200 ? digestOf(type) : type);
 }
 
-/** Parses a {@link gaveUpType} into the handler that failed and its event type. Returns undefined for all other types. */
+/** Parses a {@link gaveUpType} into the handler that failed and its event type. Returns undefined for other types. */
 export function reactedTo(eventType: string): { readonly handler: string; readonly type: string } | undefined {
   const [, handler, type] = /^gave_up:([^/]+)\/(.+)$/s.exec(eventType) ?? [];
   return handler === undefined || type === undefined ? undefined : { handler, type };

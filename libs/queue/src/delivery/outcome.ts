@@ -55,7 +55,7 @@ export function kindOfThrown(thrown: unknown): string {
 export type RetryAfter = number | string | readonly string[];
 
 /**
- * The result of an attempt, as reported by the channel. Create it with {@link succeeded}, {@link retry}, {@link failed},
+ * The result that a channel reports for an attempt. Create it with {@link succeeded}, {@link retry}, {@link failed},
  * {@link skipped}, {@link cancelled} or {@link postponed}.
  */
 export type Outcome =

@@ -96,7 +96,7 @@ export interface ClaimRow extends QueuePosition {
   readonly attempts: number;
   readonly attempts_at_retry: number;
   readonly crashes: number;
-  /** When it was created, in ms since 1970. It is a number, because parsing a date takes the driver four times as long. */
+  /** The creation time in ms since 1970. It is a number, because parsing a date takes the driver four times as long. */
   readonly created_ms: number;
   readonly waiting_ms: number;
   readonly retried_at: Date | null;
@@ -118,8 +118,8 @@ const positionColumns: Record<keyof QueuePosition, string> = {
 };
 
 /**
- * SQL for the columns of a {@link ClaimRow} besides its position in the queue. `d` is the claimed row, and `due` is what
- * the claim read of it before.
+ * SQL for the columns of a {@link ClaimRow} besides its queue position. `d` is the claimed row, and `due` is what the
+ * claim read of it before.
  */
 const deliveryColumns: Record<keyof Omit<ClaimRow, keyof QueuePosition | 'held'>, string> = {
   id: 'd.id',

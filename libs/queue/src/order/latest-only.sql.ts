@@ -1,7 +1,7 @@
 import { isLatestOnly, replacedByPrefix, replacedError } from '../delivery/handler-rows';
 import { byId, unfinished, unleased } from '../delivery/row';
 
-/** SQL that follows FROM: the unfinished deliveries `o` that come before (`<`) or after (`>`) one in its ordering key. */
+/** SQL that follows FROM: the unfinished deliveries `o` before (`<`) or after (`>`) `d` in its ordering key. */
 const keySiblingsSql = (schema: string, side: '<' | '>', d = 'd'): string => `${schema}.deliveries o
    WHERE o.channel = ${d}.channel AND ${unfinished('o')} AND o.ordering_key = ${d}.ordering_key AND o.ordinal ${side} ${d}.ordinal`;
 
@@ -53,8 +53,8 @@ export const replaceOlderSql = (
 )`;
 
 /**
- * SQL condition for a statement with {@link replaceOlderSql}: it leaves no unfinished delivery before `d`, or the key of
- * `d` is not `latestOnly`.
+ * SQL condition for use with {@link replaceOlderSql}: that leaves no unfinished delivery before `d`, or the key of `d`
+ * is not `latestOnly`.
  */
 export const replacesAllOlder = (schema: string): string => `(NOT ${isLatestOnly('d')}
   OR (SELECT o.id FROM ${keySiblingsSql(schema, '<')} AND o.id NOT IN (SELECT id FROM outdated) ORDER BY o.ordinal LIMIT 1) IS NULL)`;

@@ -27,7 +27,7 @@ export const takenSql = (schema: string, condition: string): string => `taken AS
   RETURNING channel, ordering_key, last_ordinal
 )`;
 
-/** The statement that reserves ordinals in the caller's transaction, and returns each key's last; see {@link takenSql}. */
+/** The statement that reserves ordinals in the caller's transaction, and returns the last one of each key. */
 export const takeOrdinals = (schema: string): GuardedStatement =>
   new GuardedStatement(takenSql(schema, isOpen()), {
     name: 'deliveries_ordinals',

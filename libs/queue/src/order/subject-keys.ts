@@ -31,5 +31,5 @@ export const isSubjectKey = (key: string | null, lane: string | null): boolean =
 /** SQL condition: the delivery's age doesn't count towards `maxAge` yet, because it starts with the first attempt. */
 export const isAgeless = (alias: string): string => `(${alias}.ages_from_turn IS TRUE AND ${alias}.attempts = 0)`;
 
-/** An SQL assignment for claims of an ordered delivery `d`. It starts the age of one that ages from its first attempt. */
+/** An SQL assignment for the claim of an ordered delivery `d`: starts its age if that counts from attempt 1. */
 export const startAge = `waiting_since = CASE WHEN ${isAgeless('d')} THEN clock_timestamp() ELSE d.waiting_since END`;

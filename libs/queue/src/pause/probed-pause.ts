@@ -89,7 +89,7 @@ export class ProbedPause<T extends Trouble = Trouble> {
     return 2 * (this.probe.interval + this.probe.patience);
   }
 
-  /** Checks whether the channels can send. Then it extends the pause, ends it, or lets a delivery through as a trial. */
+  /** Checks whether the channels can send, and then extends the pause, ends it, or allows a trial delivery. */
   private async runProbe(): Promise<void> {
     const { generation } = this;
     const result = await this.probe.check();

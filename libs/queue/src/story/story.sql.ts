@@ -44,7 +44,7 @@ interface NamedDelivery {
   readonly names: Names;
 }
 
-/** Builds the call that stores the names and the cause of new events. Returns undefined if there is nothing to store. */
+/** Builds the call that stores the names and the cause of new events. Returns undefined if they have neither. */
 export function storyCall(
   events: readonly NamedEvent[],
   deliveries: readonly NamedDelivery[],
