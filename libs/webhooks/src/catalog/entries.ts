@@ -1,4 +1,7 @@
-/** The entries that subscribe to a type: `order.item.added`, `*`, `order.*` and `order.item.*`. */
+/**
+ * Returns the subscription entries that match an event type. For `order.item.added`, they are that type, `*`, `order.*`
+ * and `order.item.*`.
+ */
 export const entriesFor = (type: string): string[] => [
   type,
   '*',

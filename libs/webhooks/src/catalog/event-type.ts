@@ -9,14 +9,16 @@ export interface StandardSchema<Input = any> {
   };
 }
 
+/** The type of the values that a Standard Schema accepts. */
 type InputOf<S extends StandardSchema> = NonNullable<S['~standard']['types']>['input'];
 
+/** The documentation of an event type, which customers see. */
 interface About<Data> {
-  /** For your customers: when the event is sent. */
+  /** Tells your customers when the event is sent. */
   readonly description: string;
-  /** Shown in the catalogue, and sent by test events of this type. */
+  /** An example of `data`. It is shown in the catalogue, and sent by test events of this type. */
   readonly example: Data;
-  /** Only offered to endpoints that already subscribe to it. */
+  /** Whether the type is only offered to endpoints that already subscribe to it. */
   readonly deprecated?: boolean;
 }
 
@@ -43,6 +45,7 @@ export function eventType(given: EventType<unknown>): EventType<unknown> {
 /** The event types of an application, by their name on the wire, such as `order.paid`. */
 export type Catalog = Readonly<Record<string, EventType<any>>>;
 
+/** The type of an event type's `data`. */
 type DataOf<E> = E extends EventType<infer Data> ? Data : never;
 
 /** What to send: `data` of the event's type, or the exact bytes of the whole body. */
@@ -61,7 +64,10 @@ export type Message<C extends Catalog, Id = string> = {
   [Type in keyof C & string]: {
     readonly tenant: Id;
     readonly type: Type;
-    /** Idempotency key: while the message is stored, publishing the same key again sends nothing. 1 to 255 characters. */
+    /**
+     * An idempotency key of 1 to 255 characters. While the message is stored, publishing the same key again sends
+     * nothing.
+     */
     readonly key?: Id;
     /**
      * What the message is about, such as `ord_123`, to find it again. It is stored unencrypted, and not sent. 1 to 255

@@ -29,7 +29,11 @@ export const openApiOf = (
   ),
 });
 
-/** @param request undefined without a default format */
+/**
+ * Builds the OpenAPI operation that describes the request for one event type.
+ *
+ * @param request undefined without a default format
+ */
 function operationOf(entry: CatalogEntry, request: ExampleRequest | undefined): object {
   const { type, description, deprecated } = entry;
   const ownHeaders = request?.headerNames;
@@ -57,6 +61,7 @@ function operationOf(entry: CatalogEntry, request: ExampleRequest | undefined): 
   };
 }
 
+/** Builds the OpenAPI media type, with schema and example, of an event in the standard envelope. */
 const envelopeMedia = ({ type, example, schema = {} }: CatalogEntry): object => ({
   schema: {
     type: 'object',
@@ -72,7 +77,8 @@ const envelopeMedia = ({ type, example, schema = {} }: CatalogEntry): object => 
 });
 
 /**
- * The body of a format has no schema, because the catalogue only describes `data`.
+ * Builds the OpenAPI media type of a body that a format renders. It has no schema, because the catalogue only describes
+ * `data`.
  *
  * @param body null if there is no example
  */

@@ -22,7 +22,7 @@ export interface CatalogEntry {
 export const testType = 'webhook.test';
 
 /**
- * Checks the option `eventTypes`.
+ * Validates the option `eventTypes`, and returns the catalogue that tenants see.
  *
  * @throws WebhookConfigurationError
  */
@@ -50,10 +50,17 @@ async function readEventType(type: string, given: EventType<unknown>): Promise<C
   return { type, description, example, schema: jsonSchemaOf(schema), deprecated };
 }
 
-const placeOf = (path: readonly unknown[] = []): string =>
-  path.length === 0 ? '' : `${path.map((key) => String(isObject(key) && 'key' in key ? key.key : key)).join('.')}: `;
+/** Formats the path of a schema's issue as the prefix of an error message, such as `items.0.price: `. */
+function placeOf(path: readonly unknown[] = []): string {
+  if (path.length === 0) return '';
+  const segments = path.map((key) => String(isObject(key) && 'key' in key ? key.key : key));
+  return `${segments.join('.')}: `;
+}
 
-/** Zod and other libraries convert their schemas, although their types don't always show it. */
+/**
+ * Returns an event type's schema as JSON Schema, if possible. Zod and other libraries can convert their schemas,
+ * although their types don't always show it.
+ */
 function jsonSchemaOf(schema: EventType<unknown>['schema']): JsonSchema | undefined {
   if (!schema || !('~standard' in schema)) return schema;
   const { jsonSchema } = schema['~standard'] as {

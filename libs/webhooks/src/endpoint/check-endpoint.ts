@@ -9,27 +9,33 @@ import { readUrl, type UrlRules } from './read-url';
 import type { EndpointScheme } from './secrets';
 import { isPattern, patternsOf } from './subscription';
 
-/** What depends on the module's options. */
+/** The module's options against which an endpoint's settings are validated. */
 export interface EndpointRules extends UrlRules {
   readonly eventTypes: ReadonlySet<string>;
 }
 
 const schemes = ['rullst-v1', 'standard', 'ed25519'] as const satisfies readonly EndpointScheme[];
 
+/** Throws the input error for an invalid setting of an endpoint. */
 const refuse = (subject: string, rule: string, field: string): never => {
   throw new WebhookInputError(subject, rule, field);
 };
 
-/** @throws WebhookInputError */
+/**
+ * Validates the signature schemes of a new endpoint, and returns them without duplicates.
+ *
+ * @throws WebhookInputError
+ */
 export function checkSchemes(given: unknown): readonly EndpointScheme[] {
-  const list = Array.isArray(given) && given.length <= 100 ? Array.from(given, (each) => choiceIn(each, schemes)) : [];
-  return list.length > 0 && list.every((each) => each !== undefined)
-    ? [...new Set(list)]
-    : refuse('list of schemes', `one or more of ${schemes.join(', ')}`, 'schemes');
+  const isShortList = Array.isArray(given) && given.length <= 100;
+  const choices = isShortList ? Array.from(given, (entry) => choiceIn(entry, schemes)) : [];
+  if (choices.length > 0 && choices.every((choice) => choice !== undefined)) return [...new Set(choices)];
+  return refuse('list of schemes', `one or more of ${schemes.join(', ')}`, 'schemes');
 }
 
 /**
- * Lists begin after the nil UUID, so an endpoint with that id would be hidden.
+ * Validates an endpoint id that the caller chose. The nil UUID is refused, because lists begin after it and would hide
+ * the endpoint.
  *
  * @throws WebhookInputError
  */
@@ -39,9 +45,9 @@ export function checkNewId(given: unknown): string {
 }
 
 /**
- * Reads the settings that are given, which may come unchecked from a request.
+ * Validates the endpoint settings that are present. They may come unchecked from a request.
  *
- * @returns the same settings, in their clean spelling
+ * @returns the same settings, normalized
  * @throws WebhookInputError
  */
 export function readSettings<T extends EndpointChanges>(given: T, rules: EndpointRules): T {
@@ -60,6 +66,7 @@ export function readSettings<T extends EndpointChanges>(given: T, rules: Endpoin
   };
 }
 
+/** Validates an endpoint's subscription against the catalogue's types, and returns it normalized. */
 function readEventTypes(given: unknown, known: ReadonlySet<string>): '*' | string[] {
   if (choiceIn(given, ['*'])) return '*';
   if (!Array.isArray(given) || given.length === 0) {
@@ -77,6 +84,7 @@ function readEventTypes(given: unknown, known: ReadonlySet<string>): '*' | strin
   return Array.from(given, (entry) => choiceIn(entry, choices) ?? refuseEventType(entry, choices.slice(1)));
 }
 
+/** Throws an error that says why an entry of a subscription matches nothing in the catalogue. */
 function refuseEventType(given: unknown, choices: readonly string[]): never {
   const entry = typeof given === 'string' ? given.slice(0, 200) : '';
   const name = kindPattern.test(entry.replaceAll('*', '_')) ? `"${entry}"` : 'one of these';
@@ -92,8 +100,11 @@ function readDescription(given: unknown): string {
 }
 
 function checkMetadata(given: unknown): object {
-  const values = isObject(given) ? Object.values(given) : [undefined];
-  const json = values.length <= 20 && values.every((value) => typeof value === 'string') && JSON.stringify(given);
-  if (json && json.length <= 2_048 && !/\\u(0000|[dD][89a-fA-F])/.test(json)) return given as object;
+  if (isObject(given)) {
+    const values = Object.values(given);
+    const json = values.length <= 20 && values.every((value) => typeof value === 'string') && JSON.stringify(given);
+    // PostgreSQL's jsonb refuses NUL and unpaired surrogates.
+    if (json && json.length <= 2_048 && !/\\u(0000|[dD][89a-fA-F])/.test(json)) return given;
+  }
   return refuse('metadata', 'an object with at most 20 texts, and 2 KiB in all', 'metadata');
 }

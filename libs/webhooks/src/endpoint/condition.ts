@@ -3,7 +3,7 @@ import { isAccepted } from '../message/attempt-reason';
 import type { WebhookAttempt } from '../message/message-views';
 
 /**
- * The first of these that applies:
+ * One word for how an endpoint is doing. The first label that applies is used:
  *
  * - `disabled`
  * - `failing`: its requests fail, and not only those of rejected types
@@ -28,7 +28,7 @@ export type EndpointLabel =
 export interface RejectedType {
   readonly type: string;
   readonly status: number;
-  /** Messages that got this status since it last accepted the type, among the newest 1,000 attempts. */
+  /** How many messages got this status since the type was last accepted, among the newest 1,000 attempts. */
   readonly messages: number;
   readonly since: Date;
 }
@@ -36,15 +36,15 @@ export interface RejectedType {
 /** How an endpoint is doing now. */
 export interface EndpointCondition {
   readonly label: EndpointLabel;
-  /** When it was disabled, began to fail or to reject, or since when the oldest message waits. */
+  /** When the endpoint was disabled or began to fail or reject, or since when its oldest message has waited. */
   readonly since: Date | undefined;
   /** The newest failed request. `undefined` while it is `working` or `behind`. */
   readonly lastFailure: WebhookAttempt | undefined;
-  /** Those with the most messages first. */
+  /** The rejected event types, sorted by their number of messages, highest first. */
   readonly rejected: readonly RejectedType[];
   /** Messages that wait for an attempt, or are being sent. `recover` sends these and the failed ones. */
   readonly waiting: number;
-  /** Of these, those behind a message with the same subject that was not accepted. */
+  /** How many of the `waiting` messages are behind an unaccepted message with the same subject. */
   readonly blocked?: number;
   /** Why it is `behind`: its answers are slow, it has a rate limit, or the `sender` doesn't keep up. */
   readonly delayedBy?: 'answers' | 'rate_limit' | 'sender' | undefined;
@@ -54,9 +54,10 @@ export interface EndpointCondition {
   readonly capped: boolean;
 }
 
-/** A request. `status` is null without a response, and `at` is in ms since 1970. */
+/** A past request to an endpoint, as SQL returns it. `status` is null without a response, and `at` is in ms since 1970. */
 export type Request = readonly [type: string, message: string, status: number | null, at: number];
 
+/** The facts about an endpoint's attempts and deliveries from which its condition is derived. */
 export interface Evidence extends Pick<EndpointCondition, 'lastFailure' | 'waiting' | 'failed' | 'capped'> {
   readonly disabledAt: Date | null;
   readonly failingSince: Date | null;
@@ -69,66 +70,91 @@ export interface Evidence extends Pick<EndpointCondition, 'lastFailure' | 'waiti
   readonly hasAttempts: boolean;
   /** Whether no failed request began after the last accepted one had ended. */
   readonly hasAcceptedLast: boolean;
-  /** Oldest first, without failures that a person caused. May be left empty if all of them failed, or none. */
+  /**
+   * The recent requests, oldest first, without failures that a person caused. The list may be left empty if all of them
+   * failed, or none did.
+   */
   readonly requests: readonly Request[];
 }
 
+/** Derives an endpoint's label, and the details that explain it, from its recent attempts and its deliveries. */
 export function conditionOf(evidence: Evidence): EndpointCondition {
   const { waiting, blocked, failed, capped } = evidence;
   const rejected = rejectedTypes(evidence.requests);
-  const [label, since] = labelOf(evidence, rejected);
+  const { label, since } = labelOf(evidence, rejected);
   const lastFailure = label === 'working' || label === 'behind' ? undefined : evidence.lastFailure;
   const delay = label === 'behind' && { delayedBy: delayOf(evidence) };
   return { label, since, lastFailure, rejected, waiting, blocked, ...delay, failed, capped };
 }
 
-/** From this duration on, in ms, an endpoint counts as slow. */
+/** An endpoint counts as slow if its recent attempts took at least this long on average. */
 const slow = 1_000;
 
+/** Returns the likely reason why an endpoint is `behind`. */
 function delayOf({ recentMs, hasRateLimit }: Evidence): EndpointCondition['delayedBy'] {
   if (recentMs === null) return 'sender';
   if (recentMs >= slow) return 'answers';
   return hasRateLimit ? 'rate_limit' : 'sender';
 }
 
-function labelOf(evidence: Evidence, rejected: readonly RejectedType[]): [EndpointLabel, Date?] {
-  const { disabledAt, failingSince, behindSince, requests } = evidence;
-  if (disabledAt) return ['disabled', disabledAt];
+function labelOf(evidence: Evidence, rejected: readonly RejectedType[]): { label: EndpointLabel; since?: Date } {
+  const { disabledAt, failingSince, blockedSince, behindSince, requests } = evidence;
+  if (disabledAt) return { label: 'disabled', since: disabledAt };
   const onlyRejects =
     rejected.length > 0 &&
     afterLastAccepted(requests).every(([type, , status]) =>
-      rejected.some((each) => each.type === type && each.status === status),
+      rejected.some((rejection) => rejection.type === type && rejection.status === status),
     );
-  if (failingSince && !onlyRejects) return ['failing', failingSince];
-  if (rejected.length > 0) return ['rejecting', new Date(Math.min(...rejected.map(({ since }) => since.getTime())))];
-  if (evidence.blockedSince) return ['blocked', evidence.blockedSince];
-  if (behindSince) return ['behind', behindSince];
-  if (evidence.hasAcceptedLast) return ['working'];
-  return [evidence.hasAttempts || evidence.waiting + evidence.failed > 0 ? 'unconfirmed' : 'nothing_sent'];
+  if (failingSince && !onlyRejects) return { label: 'failing', since: failingSince };
+  if (rejected.length > 0) {
+    const firstRejectedAt = Math.min(...rejected.map(({ since }) => since.getTime()));
+    return { label: 'rejecting', since: new Date(firstRejectedAt) };
+  }
+  if (blockedSince) return { label: 'blocked', since: blockedSince };
+  if (behindSince) return { label: 'behind', since: behindSince };
+  if (evidence.hasAcceptedLast) return { label: 'working' };
+  const hasActivity = evidence.hasAttempts || evidence.waiting + evidence.failed > 0;
+  return { label: hasActivity ? 'unconfirmed' : 'nothing_sent' };
 }
 
+/** Returns the failed requests that follow the last accepted one, or all requests if none was accepted. */
 const afterLastAccepted = (requests: readonly Request[]): readonly Request[] =>
   requests.slice(requests.findLastIndex(([, , status]) => isAccepted(status)) + 1);
 
+/** Finds the event types that an endpoint keeps rejecting while it accepts at least one other type. */
 function rejectedTypes(requests: readonly Request[]): RejectedType[] {
-  const byType = new Map<string, Request[]>();
+  const requestsByType = new Map<string, Request[]>();
   for (const request of requests) {
-    if (!byType.get(request[0])?.push(request)) byType.set(request[0], [request]);
+    const [type] = request;
+    const typeRequests = requestsByType.get(type) ?? [];
+    typeRequests.push(request);
+    requestsByType.set(type, typeRequests);
   }
-  if (![...byType.values()].some((ofType) => isAccepted(ofType.at(-1)![2]))) return [];
-  const acceptedAt = requests.filter(([, , status]) => isAccepted(status)).map(([, , , at]) => at);
-  return [...byType]
-    .flatMap(([type, ofType]): RejectedType[] => {
-      const failures = afterLastAccepted(ofType);
-      const status = failures.at(-1)?.[2] ?? null;
-      if (status === null) return [];
-      const same = failures.filter((each) => each[2] === status);
-      const [first, last] = [same[0]![3], same.at(-1)![3]];
-      const messages = new Set(same.map(([, message]) => message)).size;
-      // One bad message says nothing about a type that was accepted before.
-      if (messages === 1 && failures.length < ofType.length) return [];
-      const isNoOutage = readFailure(status).fault === 'message' || acceptedAt.some((at) => at > first && at < last);
-      return isNoOutage ? [{ type, status, messages, since: new Date(first) }] : [];
-    })
+  const acceptsAnyType = [...requestsByType.values()].some((list) => afterLastAccepted(list).length === 0);
+  if (!acceptsAnyType) return [];
+  const acceptedTimes = requests.filter(([, , status]) => isAccepted(status)).map(([, , , at]) => at);
+  return [...requestsByType.values()]
+    .flatMap((typeRequests) => findRejection(typeRequests, acceptedTimes) ?? [])
     .toSorted((a, b) => b.messages - a.messages);
+}
+
+/**
+ * Decides whether the latest failures of one event type are a rejection of that type, rather than an outage.
+ *
+ * @param acceptedTimes when the endpoint accepted requests of any type, in ms since 1970
+ */
+function findRejection(typeRequests: readonly Request[], acceptedTimes: readonly number[]): RejectedType | undefined {
+  const failures = afterLastAccepted(typeRequests);
+  const lastFailure = failures.at(-1);
+  if (!lastFailure) return undefined;
+  const [type, , status, lastAt] = lastFailure;
+  if (status === null) return undefined;
+  const withSameStatus = failures.filter(([, , otherStatus]) => otherStatus === status);
+  const firstAt = Math.min(...withSameStatus.map(([, , , at]) => at));
+  const messages = new Set(withSameStatus.map(([, message]) => message)).size;
+  // One bad message says nothing about a type that was accepted before.
+  if (messages === 1 && failures.length < typeRequests.length) return undefined;
+  const isRejection =
+    readFailure(status).fault === 'message' || acceptedTimes.some((at) => at > firstAt && at < lastAt);
+  return isRejection ? { type, status, messages, since: new Date(firstAt) } : undefined;
 }

@@ -10,17 +10,17 @@ import {
   retry,
 } from 'nest-deliveries';
 import { BatchLoader, classNameOf, type LaneControl, type QueueSeam } from '../../../queue/src';
-import { withTimeout } from '../../../utils/src';
-import { Turns } from '../message/tenant-tables';
+import { KeyedMutex, withTimeout } from '../../../utils/src';
 import { endpointChannel, type EndpointName } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type Result } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 
-/** $1 ids */
+/** Reads the stored health of endpoints, with the database's time. $1 ids */
 export const currentSql = (schema: string): string => `
 SELECT e.id, ${healthSql} AS health, date_part('epoch', clock_timestamp()) * 1000 AS now
   FROM unnest($1::uuid[]) AS wanted (id) JOIN ${schema}.webhook_endpoints e ON e.id = wanted.id`;
 
+/** An endpoint's health as it is stored now. */
 interface Current {
   readonly id: string;
   readonly health: Health;
@@ -34,12 +34,12 @@ interface Current {
  */
 export type Trigger = 'schedule' | 'resent' | 'person' | 'test';
 
-/** An endpoint with its health before a request. */
+/** An endpoint with the health that it had when a request began. */
 type Seen = EndpointName & { readonly health: Health };
 
 /**
- * Counts how this process's overlapping requests to an endpoint have ended. A success writes nothing that would tell
- * their order.
+ * Counts how this process's overlapping requests to an endpoint have ended. The database can't tell their order,
+ * because a success writes nothing while the endpoint works.
  */
 interface Overlap {
   inFlight: number;
@@ -47,17 +47,19 @@ interface Overlap {
   failed: number;
 }
 
-/** Errors caused by this application, which say nothing about the endpoint. */
+/** The kinds of errors that this application causes. They say nothing about the endpoint's health. */
 const ours = new Set(['withdrawn', 'aborted']);
 
 /**
- * Decides what the result of a request means for its endpoint and its message. Errors of the database are logged and
- * affect neither.
+ * Updates an endpoint's health after each request, and decides what the result means for the message. Database errors
+ * are logged, and affect neither.
  */
 export class EndpointHealth {
   private readonly logger = new Logger('Webhooks');
+  /** Reads the stored health of endpoints in batches. */
   private readonly current = new BatchLoader((ids: readonly string[]) => this.read(ids));
-  private readonly turns = new Turns();
+  private readonly endpointMutex = new KeyedMutex();
+  /** The counts of overlapping requests, by endpoint id. An entry exists while a request is in flight. */
   private readonly overlaps = new Map<string, Overlap>();
 
   constructor(
@@ -68,7 +70,7 @@ export class EndpointHealth {
   ) {}
 
   /**
-   * Makes the request.
+   * Runs `request`, and updates the endpoint's health by its result.
    *
    * @returns the outcome of the delivery
    */
@@ -106,7 +108,11 @@ export class EndpointHealth {
     }
   }
 
-  /** @param isOvertaken whether the endpoint has accepted another request since this one began */
+  /**
+   * Records a failed request in the endpoint's health, and returns the outcome of its delivery.
+   *
+   * @param isOvertaken whether the endpoint has accepted another request since this one began
+   */
   private async afterFailure(
     endpoint: Seen,
     trigger: Trigger,
@@ -137,13 +143,19 @@ export class EndpointHealth {
     }
   }
 
+  /** Returns the health that follows from a request's result. Without a result, the health stays the same. */
   private next({ health, now }: Current, result: Result | undefined): Health {
     return result ? nextHealth(health, result, now) : health;
   }
 
-  /** Many attempts at an endpoint can end together. They take turns, so that only the first one writes. */
+  /**
+   * Stores the health that follows from a request, and restarts the lane after a repair. Many attempts at an endpoint
+   * can end together, so they run under a mutex, and only the first one writes.
+   *
+   * @returns the new health, or undefined if the endpoint was removed
+   */
   private change(endpoint: EndpointName, resultNow: () => Result | undefined): Promise<Health | undefined> {
-    return this.turns.take(endpoint.id, async () => {
+    return this.endpointMutex.run(endpoint.id, async () => {
       for (;;) {
         const current = await this.current.load(endpoint.id);
         if (!current) return undefined;
@@ -159,15 +171,19 @@ export class EndpointHealth {
   }
 
   /**
-   * Records the event for the application's channels in the same transaction.
+   * Writes an endpoint's health by compare-and-set. If the change warns or disables, the same transaction records an
+   * event for the application's channels.
    *
-   * @returns false if another process was faster
+   * @returns false if another process changed the health first
    */
   private async write(endpoint: EndpointName, before: Health, after: Health): Promise<boolean> {
     const text = changeHealthSql(this.seam.schema);
     const values = [endpoint.id, JSON.stringify(before), JSON.stringify(after)];
     const event = eventOf(endpoint, before, after, this.disableAfterMs);
-    if (!event) return (await this.seam.database.transaction((run) => run(text, values), 10_000)).length > 0;
+    if (!event) {
+      const changedRows = await this.seam.database.transaction((run) => run(text, values), 10_000);
+      return changedRows.length > 0;
+    }
     return this.recorder.transaction(async (tx) => {
       const open = openTransaction(tx);
       await open.query("SET LOCAL statement_timeout = '10s'", []);
@@ -190,6 +206,7 @@ export class EndpointHealth {
   }
 }
 
+/** Returns the event that tells the application that an endpoint was disabled or is due a warning, if any. */
 function eventOf(
   { id: endpointId, tenant }: EndpointName,
   before: Health,
@@ -199,6 +216,8 @@ function eventOf(
   const { disabledFor: reason, failingSince, warnings } = after;
   if (reason !== null) return { type: 'webhook_endpoint_disabled', payload: { endpointId, tenant, reason } };
   if (warnings <= before.warnings) return undefined;
-  const [since, disabledFrom] = [0, disableAfterMs].map((ms) => new Date(failingSince! + ms).toISOString());
+  const firstFailureAt = failingSince!;
+  const since = new Date(firstFailureAt).toISOString();
+  const disabledFrom = new Date(firstFailureAt + disableAfterMs).toISOString();
   return { type: 'webhook_endpoint_failing', payload: { endpointId, tenant, failingSince: since, disabledFrom } };
 }

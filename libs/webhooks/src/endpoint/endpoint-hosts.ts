@@ -3,22 +3,23 @@ import type { QueueSeam } from '../../../queue/src';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import { type EndpointRow, openContent } from './endpoint-store';
 
-/** Decrypted between two statements, so that the process stays responsive. */
+/** How many endpoints a search by host decrypts between two statements, so that the process stays responsive. */
 const pageSize = 500;
 
-/** $1 after this id */
+/** Reads the next page of all tenants' sealed endpoints. $1 after this id */
 const pageSql = (schema: string): string =>
   `SELECT e.id, e.tenant, e.sealed FROM ${schema}.webhook_endpoints e WHERE e.id > $1 ORDER BY e.id LIMIT ${pageSize}`;
 
 type Row = Pick<EndpointRow, 'id' | 'tenant' | 'sealed'>;
 
-/** Undefined unless the text is a URL, or a host with a dot. */
+/** Parses an operator's search text as a URL. Returns undefined unless it is a URL, or a host with a dot. */
 function urlIn(text: string): URL | undefined {
   const isHost = /^(?:[^\s@/:]+\.[^\s@/:]+|localhost|\[[\da-f:]+\])(?::\d+)?(?:\/|$)/i.test(text);
   const url = isHost ? `https://${text}` : text;
   return /^https?:\/\//i.test(url) && URL.canParse(url) ? new URL(url) : undefined;
 }
 
+/** Decrypts an endpoint's URL. Returns undefined if the keyring can't open it. */
 function urlOf(keyring: WebhookKeyring, row: Row): URL | undefined {
   try {
     return new URL(openContent(keyring, row).url);
@@ -29,8 +30,8 @@ function urlOf(keyring: WebhookKeyring, row: Row): URL | undefined {
 }
 
 /**
- * The endpoints at a host (exact) or at its subdomains. URLs are only stored encrypted, so this decrypts one endpoint
- * after the other.
+ * Finds the endpoints at a host (`isExact`) or at its subdomains. URLs are only stored encrypted, so this decrypts one
+ * endpoint after the other.
  */
 export async function endpointsAt(
   { database, schema }: Pick<QueueSeam, 'schema' | 'database'>,

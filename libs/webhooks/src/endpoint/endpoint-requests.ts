@@ -7,7 +7,7 @@ import type { SignedHeaders } from '../sign/signing-key';
 import { messageIdOf } from '../sign/values';
 import { signedHeaders } from '../send/post-webhook';
 
-/** What the application's own headers are made of. */
+/** The request that the application's `legacyHeaders` function signs. */
 export interface LegacySignature {
   /** `msg_…` */
   readonly id: string;
@@ -25,20 +25,21 @@ export interface LegacySignature {
 /** Returns headers in the format that the application used before, beside the standard ones. */
 export type LegacyHeaders = (message: LegacySignature) => Readonly<Record<string, string>>;
 
+/** A signed request to an endpoint, ready to be sent. */
 export interface EndpointRequest extends SentRequest {
   readonly url: string;
   readonly body: Buffer;
 }
 
-/** What differs between the attempts of a message. */
+/** The inputs of a request that differ between the attempts of a message. */
 interface AttemptFacts {
-  /** From 1. */
+  /** The number of the attempt, from 1. */
   readonly number: number;
   /** Whether an ordered endpoint gets the message outside the order of its subject. */
   readonly isOutOfOrder: boolean;
 }
 
-/** Makes the body and the headers of requests to endpoints. */
+/** Builds the body and the headers of requests to endpoints. */
 export class EndpointRequests {
   constructor(
     private readonly formats: Formats,
@@ -46,7 +47,11 @@ export class EndpointRequests {
     private readonly errorLog: FormatErrorLog,
   ) {}
 
-  /** @throws FormatError */
+  /**
+   * Renders a message for an endpoint, and signs it with the endpoint's schemes or its format's `headers`.
+   *
+   * @throws FormatError
+   */
   build(endpoint: OpenedEndpoint, message: IdentifiedMessage, attempt: AttemptFacts): EndpointRequest {
     const { url, keys, format } = endpoint;
     const formatted = this.formats.apply(endpoint, message);
@@ -102,6 +107,6 @@ export class EndpointRequests {
   }
 }
 
-/** Those of our headers that are sent as we made them. Only their values may be shown to customers. */
+/** Returns the signature headers that no format has overridden. Only their values may be shown to customers. */
 const notOverridden = (ours: SignedHeaders, sent: SignedHeaders): SignedHeaders =>
   Object.fromEntries(Object.entries(ours).filter(([name, value]) => sent[name] === value));

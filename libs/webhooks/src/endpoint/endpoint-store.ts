@@ -17,21 +17,21 @@ export const endpointChannel = 'webhooks';
 export interface EndpointRow {
   readonly id: string;
   readonly tenant: string;
-  /** `*`, patterns and exact types; see `subscription.ts`. */
+  /** The subscription: `*`, patterns and exact types. See `subscription.ts`. */
   readonly event_types: readonly string[];
   readonly schemes: readonly EndpointScheme[];
   readonly description: string | null;
   readonly metadata: Readonly<Record<string, string>>;
   readonly per_second: number | null;
   readonly ordered: boolean;
-  /** Open it with {@link openContent}. */
+  /** The encrypted URL, secrets and headers. {@link openContent} decrypts them. */
   readonly sealed: unknown;
   readonly status: 'enabled' | 'disabled';
   readonly disabled_reason: DisabledReason | null;
   readonly disabled_at: Date | null;
   readonly failing_since: Date | null;
   readonly health: Health;
-  /** The newest operation of `resendFailed`. */
+  /** The id of the newest operation that `resendFailed` started. */
   readonly last_resend: string | null;
   readonly created_at: Date;
 }
@@ -42,10 +42,10 @@ export type CurrentRow = EndpointRow & { readonly now: number };
 /** The sealed part of an endpoint. */
 export interface EndpointContent {
   readonly url: string;
-  /** Newest first. */
+  /** The signing secrets, newest first. */
   readonly secrets: readonly StoredSecret[];
   readonly headers: Readonly<Record<string, string>>;
-  /** The name of the endpoint's format, with a copy of the row's `metadata`, which the workers' statements don't read. */
+  /** The name of the endpoint's format, with a copy of `metadata`. Workers' statements don't read that column. */
   readonly format?: { readonly name: string; readonly metadata: Readonly<Record<string, string>> };
 }
 
@@ -59,20 +59,24 @@ export type EndpointName = Pick<EndpointRow, 'id' | 'tenant'>;
 const sealVersionWithFormat = 2;
 
 /**
- * The context that the content is bound to. It differs with a format, so that changing the version in the row opens
- * nothing.
+ * Returns the encryption context of an endpoint's content. It differs with a format, so that the content can't be
+ * decrypted after the version in the row was changed.
  */
 const sealContext = ({ id, tenant }: EndpointName, hasFormat: boolean): string[] =>
   hasFormat ? ['endpoint', id, tenant, 'format'] : ['endpoint', id, tenant];
 
-/** @returns JSON for the column `sealed` */
+/** Encrypts an endpoint's URL, secrets and headers, and returns the JSON for the column `sealed`. */
 export function sealContent(keyring: WebhookKeyring, endpoint: EndpointName, content: EndpointContent): string {
   const hasFormat = content.format !== undefined;
   const sealed = keyring.seal(sealContext(endpoint, hasFormat), Buffer.from(JSON.stringify(content)));
   return JSON.stringify(hasFormat ? { ...sealed, v: sealVersionWithFormat } : sealed);
 }
 
-/** @throws SealBrokenError */
+/**
+ * Decrypts an endpoint's URL, secrets and headers.
+ *
+ * @throws SealBrokenError
+ */
 export function openContent(
   keyring: WebhookKeyring,
   endpoint: EndpointName & { readonly sealed: unknown },
@@ -84,7 +88,11 @@ export function openContent(
   return { headers: {}, ...JSON.parse(json.toString('utf8')) };
 }
 
-/** @param content undefined if it can't be opened */
+/**
+ * Builds the public view of an endpoint, which reveals no secrets or header values.
+ *
+ * @param content undefined if it can't be decrypted
+ */
 export const endpointOf = (
   row: CurrentRow,
   content: EndpointContent | undefined,
@@ -111,7 +119,10 @@ export const endpointOf = (
   createdAt: row.created_at,
 });
 
-// Arrays as JSON, because only that is parsed without the type parsers of the application.
+/**
+ * The select list for a {@link CurrentRow} of the endpoint `e`. Arrays are read as JSON, because only that is parsed
+ * without the application's type parsers.
+ */
 const columns = `e.id, e.tenant, to_jsonb(e.event_types) AS event_types, to_jsonb(e.schemes) AS schemes, e.description, e.metadata,
        e.per_second::float8 AS per_second, e.sealed, e.status, e.disabled_reason, e.disabled_at, e.failing_since, e.last_resend,
        ${healthSql} AS health, e.ordered,
@@ -121,8 +132,8 @@ const columns = `e.id, e.tenant, to_jsonb(e.event_types) AS event_types, to_json
 const lockTenantSql = `SELECT pg_advisory_xact_lock(hashtextextended('webhook endpoints of ' || $1, 0))`;
 
 /**
- * `used`: another tenant's endpoint had this id, and its attempts or the operators' record of it remain. $1 tenant · $2
- * id
+ * Counts a tenant's endpoints before an insert. `used` says that another tenant's endpoint had the new id, and that its
+ * attempts or the operators' record of it remain. $1 tenant · $2 id
  */
 const countSql = (schema: string): string => `
 SELECT count(*)::integer AS count,
@@ -133,8 +144,8 @@ SELECT count(*)::integer AS count,
   FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1`;
 
 /**
- * $1 id · $2 tenant · $3 event types · $4 schemes · $5 description · $6 metadata · $7 rate · $8 sealed content · $9
- * ordered
+ * Inserts an endpoint. Returns no row if the id is taken. $1 id · $2 tenant · $3 event types · $4 schemes · $5
+ * description · $6 metadata · $7 rate · $8 sealed content · $9 ordered
  */
 const insertSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_endpoints AS e
@@ -143,32 +154,35 @@ VALUES ($1, $2, $3::text[], $4::text[], $5, $6::jsonb, $7, $8::jsonb, $9, clock_
 ON CONFLICT (id) DO NOTHING
 RETURNING ${columns}`;
 
-/** $1 tenant · $2 after this id · $3 limit */
+/** Reads a page of a tenant's endpoints. $1 tenant · $2 after this id · $3 limit */
 const listSql = (schema: string): string => `
 SELECT ${columns} FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND e.id > $2 ORDER BY e.id LIMIT $3`;
 
-/** $1 tenant · $2 id */
+/** Reads one endpoint of a tenant. $1 tenant · $2 id */
 const oneSql = (schema: string): string => `
 SELECT ${columns} FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND e.id = $2`;
 
-/** $1 tenant · $2 id · $3 event types · $4 description · $5 metadata · $6 rate · $7 sealed content · $8 ordered */
+/**
+ * Writes an endpoint's settings. $1 tenant · $2 id · $3 event types · $4 description · $5 metadata · $6 rate · $7
+ * sealed content · $8 ordered
+ */
 const updateSql = (schema: string): string => `
 UPDATE ${schema}.webhook_endpoints e
    SET event_types = $3::text[], description = $4, metadata = $5::jsonb, per_second = $6, sealed = $7::jsonb, ordered = $8
  WHERE e.tenant = $1 AND e.id = $2
 RETURNING ${columns}`;
 
-/** $1 tenant · $2 id · $3 operation */
+/** Stores the id of an endpoint's newest `resendFailed` operation. $1 tenant · $2 id · $3 operation */
 const resendSql = (schema: string): string =>
   `UPDATE ${schema}.webhook_endpoints SET last_resend = $3 WHERE tenant = $1 AND id = $2`;
 
-/** $1 id */
+/** Deletes an endpoint. $1 id */
 const deleteSql = (schema: string): string => `DELETE FROM ${schema}.webhook_endpoints WHERE id = $1`;
 
 /** Runs a statement of a transaction and returns its rows. */
 type Statement = <Row extends object>(text: string, values?: unknown[]) => Promise<Row[]>;
 
-/** What is written of an endpoint. */
+/** The settings and content that an insert or update of an endpoint writes. */
 export interface WrittenEndpoint extends Pick<
   EndpointRow,
   'event_types' | 'description' | 'metadata' | 'per_second' | 'ordered'
@@ -182,6 +196,7 @@ export interface StoredEndpoint {
   readonly content: EndpointContent | undefined;
 }
 
+/** The statement timeout of transactions that change endpoints. */
 const longestStatement = 10_000;
 
 /** Reads and writes endpoints. Every method takes the tenant and sees only its endpoints. */
@@ -193,8 +208,10 @@ export class EndpointStore {
   ) {}
 
   /**
-   * @param most the limit per tenant
-   * @returns `full` if the tenant has reached it, `taken` if the id exists. Neither writes anything
+   * Inserts a new endpoint.
+   *
+   * @param maxPerTenant how many endpoints the tenant may have
+   * @returns `full` if the tenant has reached the limit, `taken` if the id exists. Neither writes anything
    */
   insert(
     { id, tenant }: EndpointName,
@@ -217,9 +234,10 @@ export class EndpointStore {
     const { schema } = this.tables;
     return this.transaction(async (run) => {
       await run(lockTenantSql, [tenant]);
-      const [counted] = await run<{ count: number; used: boolean | null }>(countSql(schema), [tenant, id]);
-      if (counted!.count >= most) return 'full';
-      if (counted!.used) return 'taken';
+      const rows = await run<{ count: number; used: boolean | null }>(countSql(schema), [tenant, id]);
+      const { count, used } = rows[0]!;
+      if (count >= most) return 'full';
+      if (used) return 'taken';
       const [row] = await run<CurrentRow>(insertSql(schema), values);
       return row ?? 'taken';
     });
@@ -231,7 +249,7 @@ export class EndpointStore {
     return rows.map((row) => ({ row, content: this.opened(row) }));
   }
 
-  /** Undefined if the tenant has no such endpoint. */
+  /** Reads and decrypts an endpoint. Returns undefined if the tenant has no such endpoint. */
   async find(tenant: string, given: string): Promise<StoredEndpoint | undefined> {
     const id = uuidIn(given);
     if (id === undefined) return undefined;
@@ -239,7 +257,11 @@ export class EndpointStore {
     return row && { row, content: this.opened(row) };
   }
 
-  /** @throws WebhookNotFoundError */
+  /**
+   * Reads and decrypts an endpoint that must exist.
+   *
+   * @throws WebhookNotFoundError
+   */
   async require(tenant: string, id: string): Promise<StoredEndpoint> {
     return (await this.find(tenant, id)) ?? missing(id);
   }
@@ -254,7 +276,7 @@ export class EndpointStore {
     id: string,
     change: (row: CurrentRow, content: EndpointContent) => WrittenEndpoint,
   ): Promise<CurrentRow> {
-    const [before, after] = await this.locked(tenant, id, async (row, run) => {
+    const { before, after } = await this.locked(tenant, id, async (row, run) => {
       const old = openContent(this.keyring, row);
       const { event_types, description, metadata, per_second, ordered, content } = change(row, old);
       if (content.url !== old.url || !isDeepStrictEqual(content.headers, old.headers)) {
@@ -263,9 +285,9 @@ export class EndpointStore {
       const sealed = sealContent(this.keyring, row, content);
       const values = [tenant, row.id, event_types, description, JSON.stringify(metadata), per_second, sealed, ordered];
       const [changed] = await run<CurrentRow>(updateSql(this.tables.schema), values);
-      return [row, changed!] as const;
+      return { before: row, after: changed! };
     });
-    // Also if it was off before, so that a repeated call finishes an interrupted one.
+    // This also runs if order was off before, so that a repeated call finishes an interrupted one.
     if (!after.ordered) await this.endOrder(after);
     await this.restartIfRepaired(before, after.health);
     return after;
@@ -277,11 +299,10 @@ export class EndpointStore {
    * @throws WebhookNotFoundError
    */
   async switch(tenant: string, id: string, type: 'enabled' | 'disabled'): Promise<void> {
-    const [before, after] = await this.locked(
-      tenant,
-      id,
-      async (row, run) => [row, await this.changeHealth(run, row, { type })] as const,
-    );
+    const { before, after } = await this.locked(tenant, id, async (row, run) => ({
+      before: row,
+      after: await this.changeHealth(run, row, { type }),
+    }));
     await this.restartIfRepaired(before, after);
   }
 
@@ -291,16 +312,21 @@ export class EndpointStore {
     return next;
   }
 
-  /** After the commit, so that the messages are sent with the new settings. */
+  /** Sends a repaired endpoint's waiting messages at once. Call it after the commit, so that they use the new settings. */
   private async restartIfRepaired({ id, tenant, health }: EndpointRow, after: Health): Promise<void> {
     if (isRepair(health, after)) await this.lanes.restart({ channel: endpointChannel, tenant, lane: id });
   }
 
+  /** Remembers the operation of `resendFailed`, so that its progress can be shown. */
   async noteResend({ id, tenant }: EndpointName, operation: string): Promise<void> {
     await this.transaction((run) => run(resendSql(this.tables.schema), [tenant, id, operation]));
   }
 
-  /** @throws WebhookNotFoundError */
+  /**
+   * Deletes an endpoint, and removes the ordering keys of its deliveries.
+   *
+   * @throws WebhookNotFoundError
+   */
   async remove(tenant: string, id: string): Promise<void> {
     const removed = await this.locked(tenant, id, async (row, run) => {
       await run(deleteSql(this.tables.schema), [row.id]);
@@ -309,11 +335,19 @@ export class EndpointStore {
     await this.endOrder(removed);
   }
 
-  /** After the commit, so that no further messages join the order. */
+  /**
+   * Removes the ordering keys of an endpoint's deliveries. Call it after the commit, so that no further messages get
+   * one.
+   */
   private endOrder({ id, tenant }: EndpointName): Promise<void> {
     return this.lanes.endOrder({ channel: endpointChannel, tenant, lane: id });
   }
 
+  /**
+   * Runs `work` in a transaction that has locked the endpoint's row.
+   *
+   * @throws WebhookNotFoundError
+   */
   private async locked<T>(
     tenant: string,
     given: string,
@@ -330,6 +364,7 @@ export class EndpointStore {
     return this.tables.database.transaction(work, longestStatement);
   }
 
+  /** Decrypts an endpoint's content. Returns undefined if the keyring can't open it. */
   private opened(row: EndpointRow): EndpointContent | undefined {
     try {
       return openContent(this.keyring, row);

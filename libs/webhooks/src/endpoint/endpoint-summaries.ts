@@ -7,18 +7,25 @@ import { endpointChannel, endpointOf, type StoredEndpoint } from './endpoint-sto
 import type { EndpointSummary } from './endpoint-views';
 import { subscribesSql } from './subscription';
 
+/** How many of an endpoint's newest attempts its summary is based on. */
 const mostAttempts = 1_000;
+/** A summary stops counting waiting or failed deliveries at this number. */
 const mostCounted = 10_000;
 
+/** SQL condition: the endpoint accepted the attempt `a`. */
 const accepted = 'coalesce(a.status BETWEEN 200 AND 299, false)';
+/** SQL condition: the attempt `a` began in the last 24 hours. */
 const today = `a.started_at > clock_timestamp() - interval '1 day'`;
 
-/** A failure of the application's format must not lower the success rate that the customer sees. */
+/**
+ * SQL condition: the application's format didn't fail in the attempt `a`. Such a failure must not lower the success
+ * rate that the customer sees.
+ */
 const isNotFormatFailure = `a.cause IS DISTINCT FROM 'format_failed'`;
 
 /**
- * Types are looked up only if the endpoint `e` has both accepted and rejected something. Unsubscribing from a type ends
- * its rejection.
+ * Summarizes the newest attempts of the endpoint `e`. Event types are looked up only if it has both accepted and
+ * rejected something. Unsubscribing from a type ends its rejection.
  */
 const attemptsSql = (schema: string): string => `
    WITH newest AS MATERIALIZED (
@@ -39,12 +46,16 @@ const attemptsSql = (schema: string): string => `
              WHERE ${accepted} OR ${subscribesSql('m.type')}) END AS requests
      FROM newest a`;
 
+/** SQL condition: the delivery `d` goes to the endpoint `wanted` of the tenant $1. */
 const ofEndpoint = `d.channel = '${endpointChannel}' AND d.lane = wanted.id::text AND d.tenant = $1`;
 
+/** SQL for the time since which the delivery `d` has waited for its first attempt. It is null after that attempt. */
 const untriedSince = 'CASE WHEN d.attempts = d.attempts_at_retry THEN coalesce(d.retried_at, d.created_at) END';
 
+/** SQL condition: the delivery `d` has waited for its first attempt for over a minute. */
 const isLate = `d.untried_since < clock_timestamp() - interval '1 minute'`;
 
+/** Selects the pending deliveries of the endpoint `wanted`, and whether an earlier message blocks each. */
 const waitingSql = (schema: string): string =>
   pendingInLane('wanted.id::text')
     .map(
@@ -55,7 +66,7 @@ const waitingSql = (schema: string): string =>
     )
     .join(' UNION ALL ');
 
-/** $1 tenant · $2 endpoints */
+/** Reads a summary row for each endpoint. $1 tenant · $2 endpoints */
 const summariesSql = (schema: string): string => `
 SELECT wanted.id, recent.*, waiting.*,
        (SELECT count(*)::integer FROM (SELECT FROM ${schema}.deliveries d WHERE d.status = 'failed' AND ${ofEndpoint} LIMIT ${mostCounted + 1}) d) AS failed
@@ -68,6 +79,7 @@ SELECT wanted.id, recent.*, waiting.*,
           min(d.untried_since) FILTER (WHERE ${isLate} AND d.is_blocked) AS blocked_since
      FROM (${waitingSql(schema)} LIMIT ${mostCounted + 1}) d) waiting`;
 
+/** The figures of one endpoint's attempts and deliveries, as {@link summariesSql} returns them. */
 interface Row {
   readonly id: string;
   readonly attempts: number;
@@ -93,6 +105,7 @@ export class EndpointSummaries {
     private readonly disableAfterMs: number,
   ) {}
 
+  /** Returns the summaries of a tenant's endpoints, in the same order, with one statement. */
   async of(tenant: string, endpoints: readonly StoredEndpoint[]): Promise<EndpointSummary[]> {
     const ids = endpoints.map(({ row }) => row.id);
     const rows = await this.tables.database.rows<Row>(summariesSql(this.tables.schema), [tenant, ids]);

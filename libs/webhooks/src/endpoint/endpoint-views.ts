@@ -15,7 +15,7 @@ export type DisabledReason = 'manual' | 'gone' | 'failing';
 /** A receiver that a tenant registered. */
 export interface WebhookEndpoint {
   readonly id: string;
-  /** `undefined` if its storage key is missing from the keyring. */
+  /** The receiver's URL. `undefined` if its storage key is missing from the keyring. */
   readonly url: string | undefined;
   readonly description: string | undefined;
   readonly metadata: Readonly<Record<string, string>>;
@@ -27,13 +27,13 @@ export interface WebhookEndpoint {
   readonly perSecond: number | undefined;
   /** Whether messages with the same subject are sent in order. */
   readonly ordered?: boolean;
-  /** Empty if the `headers` of its format sign its requests. */
+  /** How requests are signed. Empty if the `headers` of the endpoint's format sign them. */
   readonly schemes: readonly EndpointScheme[];
   /** The name of its format in `endpoints.formats`, if it has one. */
   readonly format?: string;
   /** Identifies the current secret, without revealing it. */
   readonly secretId: string | undefined;
-  /** While secrets from before a rotation still sign: when the last one ends. */
+  /** When the last secret from before a rotation expires, if one still signs. */
   readonly oldSecretsExpireAt?: Date | undefined;
   readonly status: 'enabled' | 'disabled';
   readonly disabledReason: DisabledReason | undefined;
@@ -63,7 +63,7 @@ export interface EndpointSettings {
   readonly url: string;
   /** Names from the catalogue and patterns such as `order.*`, or `'*'` for all events. Default: `'*'`. */
   readonly eventTypes?: '*' | readonly string[];
-  /** At most 200 characters. */
+  /** A label of at most 200 characters. */
   readonly description?: string;
   /** Your own data about the endpoint: at most 20 entries and 2 KiB. */
   readonly metadata?: Readonly<Record<string, string>>;
@@ -71,10 +71,11 @@ export interface EndpointSettings {
   readonly headers?: Readonly<Record<string, string>>;
   /** Maximum number of requests per second, from 0.1 to 1,000. */
   readonly perSecond?: number;
-  /** Sends messages with the same `subject` one at a time, in the order in which they were committed. Default: false. */
+  /** Sends messages with the same `subject` one at a time, in commit order. Default: false. */
   readonly ordered?: boolean;
 }
 
+/** What `create` takes to register an endpoint. */
 export interface NewEndpoint extends EndpointSettings, Repeatable {
   /** A new UUID. Repeating the call with the same id creates nothing. Default: generated. */
   readonly id?: string;
@@ -83,38 +84,40 @@ export interface NewEndpoint extends EndpointSettings, Repeatable {
    * 1,024 characters, and `''` for none. Default: generated.
    */
   readonly secret?: string;
-  /** Default: `['standard']`. Leave it out if the format has `headers`. */
+  /** How requests are signed. Leave it out if the format has `headers`. Default: `['standard']`. */
   readonly schemes?: readonly EndpointScheme[];
   /** One of `endpoints.formats`, or `null` for none. It can't be changed later. Default: `endpoints.defaultFormat`. */
   readonly format?: string | null;
 }
 
-/** Settings to change. */
+/** The settings of an endpoint that `update` changes. Those that are left out stay as they are. */
 export interface EndpointChanges extends Partial<
   Pick<EndpointSettings, 'url' | 'eventTypes' | 'metadata' | 'ordered'>
 > {
-  /** `null` removes it. */
+  /** The new description. `null` removes it. */
   readonly description?: string | null;
   /**
    * Replaces all headers. `true` keeps the value of one, since values can't be read. If `url` changes to another host,
    * all values must be given again.
    */
   readonly headers?: Readonly<Record<string, string | true>>;
-  /** `null` removes the limit. */
+  /** The new limit of requests per second. `null` removes the limit. */
   readonly perSecond?: number | null;
 }
 
+/** What `create` returns: the endpoint and its secrets. */
 export interface CreatedEndpoint {
   readonly endpoint: WebhookEndpoint;
   /**
-   * Can't be read again. Empty if the endpoint existed, unless the call repeats an `idempotencyKey` of the last ten
-   * minutes.
+   * The secrets, which can't be read again. Empty if the endpoint existed, unless the call repeats an `idempotencyKey`
+   * of the last ten minutes.
    */
   readonly secrets: ShownSecrets;
   /** Whether an earlier call created it. */
   readonly existed: boolean;
 }
 
+/** The option that makes a tenant's call safe to repeat. */
 export interface Repeatable {
   /**
    * A random text of 1 to 255 characters, such as a UUID in a hidden field of a form. Calls with the same key act as

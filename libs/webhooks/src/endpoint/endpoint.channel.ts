@@ -42,8 +42,8 @@ import { OpenedEndpoints } from './opened-endpoints';
 import { type Shipment, shipmentOfDeliverySql, shipmentsSql } from './shipment.sql';
 
 /**
- * A claim is checked again before the request only if it is older than this, in ms. Its lease can't have expired by
- * then, and a cancel could as well have come just after the check.
+ * A claim is checked again before the request only if it is older than this. The lease of a younger claim can't have
+ * expired, and a cancel could as well have come just after the check.
  */
 const freshClaim = 250;
 
@@ -53,7 +53,10 @@ const formatFailed = 'format_failed';
 /** A shipment whose message exists. `uuid` is the message's. */
 type MessageShipment = Shipment & { readonly type: string; readonly uuid: string };
 
-/** The delays are the example of the Standard Webhooks specification: ten attempts in 75 hours outlast a weekend. */
+/**
+ * The default options of the channel that sends to endpoints. The retry delays are the example of the Standard Webhooks
+ * specification: ten attempts in 75 hours outlast a weekend.
+ */
 export const senderOptions: DeliveryChannelOptions = {
   name: endpointChannel,
   maxAge: '4d',
@@ -71,6 +74,7 @@ export const senderOptions: DeliveryChannelOptions = {
 export class EndpointSender {
   /** @internal */
   readonly [tuning]: Tuning = { reads: { name: 'shipments', sql: shipmentOfDeliverySql }, successesWait, filteredKind };
+  /** Loads the endpoint and the message of deliveries in batches, if the claim hasn't read them already. */
   private readonly shipments = new BatchLoader((all: readonly Delivery<MessageReference>[]) => this.read(all));
   private readonly largeBodies: LargeBodies;
   private readonly opened: OpenedEndpoints;
@@ -103,6 +107,12 @@ export class EndpointSender {
     );
   }
 
+  /**
+   * Makes one attempt to send a message to its endpoint, and logs it for the tenant.
+   *
+   * @param options.claimedAt when the delivery was claimed, by `performance.now()`
+   * @param options.needsSubscription whether an automatic attempt is cancelled if the endpoint has unsubscribed
+   */
   async send(
     delivery: Delivery<MessageReference>,
     attempt: Attempt,
@@ -156,7 +166,7 @@ export class EndpointSender {
     if ('type' in request) return notSent(request);
     return this.health.judge(shipment, trigger, attempt, async () => {
       let began = performance.now();
-      // The wait for the turn is no part of the endpoint's duration.
+      // The wait for the rate limit doesn't count toward the endpoint's response time.
       const beforeSend =
         turn &&
         (async (): Promise<void> => {
@@ -180,6 +190,7 @@ export class EndpointSender {
     });
   }
 
+  /** Whether the endpoint's format has a `filter`. False if the endpoint can't be decrypted. */
   private hasFilter(shipment: Shipment): boolean {
     if (this.formats.isEmpty) return false;
     const endpoint = this.orRetry(shipment, () => this.opened.open(shipment));
@@ -192,13 +203,14 @@ export class EndpointSender {
     if ('type' in message) return message;
     const endpoint = this.opened.open(shipment);
     const passes = this.orRetry(shipment, () => this.formats.apply(endpoint, message)?.passesFilter() !== false);
-    if (passes !== false) return passes === true ? message : passes;
+    if (passes === true) return message;
+    if (passes !== false) return passes;
     // If this fails, the next probe only comes at its usual time.
     if (isProbe(attempt)) await this.filteredBacklog.replaceProbe(endpoint).catch(() => undefined);
     return cancelled(filteredKind);
   }
 
-  /** Returns an outcome if the message can't be read. */
+  /** Decrypts a shipment's message, after loading its body if that is large. Returns an outcome if it can't be read. */
   private async openMessage(shipment: MessageShipment): Promise<IdentifiedMessage | Outcome> {
     const { tenant, uuid, type } = shipment;
     const body = shipment.body ?? (await this.largeBodies.read(tenant, uuid));
@@ -211,8 +223,8 @@ export class EndpointSender {
   }
 
   /**
-   * Turns an error that is the application's fault into a retry. The code or key may be repaired, or another process
-   * may have it.
+   * Runs `work`, and returns a retry if a format or a storage key of the application fails. The code or key may be
+   * repaired, or another process may have it.
    */
   private orRetry<T>({ id, type }: Shipment, work: () => T): T | Outcome {
     try {
@@ -227,15 +239,17 @@ export class EndpointSender {
     }
   }
 
-  /** Operators see the customer and the description of an endpoint, but not its URL. */
+  /** Returns the names that operators see for endpoints: the customer and the description, but not the URL. */
   receiverNames(lanes: readonly string[]): Promise<Map<string, string>> {
     return this.describer.receiverNames(lanes);
   }
 
+  /** Describes and finds this channel's messages for the dashboard and the command line. */
   get forOperators(): ChannelDescriber {
     return this.describer;
   }
 
+  /** Loads a delivery's endpoint and message. Returns undefined if the endpoint is gone, or an id is no UUID. */
   private async shipmentOf(delivery: Delivery<MessageReference>): Promise<Shipment | undefined> {
     const isValid = validate(delivery.lane) && validate(Object(delivery.payload).message);
     return isValid ? this.shipments.load(delivery) : undefined;
@@ -243,7 +257,7 @@ export class EndpointSender {
 
   private async read(deliveries: readonly Delivery<MessageReference>[]): Promise<(Shipment | undefined)[]> {
     const ids = [deliveries.map(({ lane }) => lane), deliveries.map(({ payload }) => payload.message)];
-    // `shipmentOf` has checked that they are UUIDs, which need no escaping.
+    // The loader's only caller has checked that these are UUIDs, which need no escaping.
     const values = ids.map((list) => `{${list.join()}}`);
     const text = shipmentsSql(this.seam.schema);
     const rows = await this.seam.queryForSend<Shipment & { number: number }>('webhooks_shipments', text, values);
@@ -252,6 +266,7 @@ export class EndpointSender {
   }
 }
 
+/** Returns why an attempt is made, which decides whether its failure counts against the endpoint. */
 function triggerOf({ payload, retriedAt }: Delivery<MessageReference>, { manual, number }: Attempt): Trigger {
   if (payload.test) return 'test';
   if (manual || (payload.manual && number === 1)) return 'person';

@@ -11,15 +11,19 @@ import type { Formats, FormatTarget } from '../format/formats';
 /** The `last_error` of a delivery that its endpoint's format has filtered. */
 export const filteredKind = 'filtered';
 
-/** One call looks at this many waiting messages. Later calls and the workers get to the others. */
+/** How many waiting deliveries one pass checks against the filter. Later calls and the workers handle the others. */
 const maxDeliveries = 20_000;
+/** How many messages one statement reads for the filter. */
 const batchSize = 250;
-/** A pass skips deliveries that a worker has locked for a moment, for example to park them. The next pass gets those. */
+/**
+ * How many passes one call makes over the backlog. A pass skips deliveries that a worker has locked for a moment, for
+ * example to park them, and the next pass gets those.
+ */
 const maxPasses = 3;
 /** A probe stops cancelling after this long, well within the time limit of its attempt. The next probe continues. */
 const maxProbeDurationMs = 5_000;
 
-/** Large bodies are left to the workers, which read them one at a time. $1 tenant · $2 ids */
+/** Reads the messages to filter. Large bodies are left to the workers, which read them one at a time. $1 tenant · $2 ids */
 const messagesSql = (schema: string): string => `
 SELECT m.*
   FROM unnest($2::uuid[]) AS wanted (id)
@@ -47,7 +51,7 @@ export class FilteredBacklog {
     private readonly formats: Formats,
   ) {}
 
-  /** Does nothing, and runs no statement, if the endpoint has no filter. */
+  /** Cancels the waiting messages that the endpoint's filter refuses. Runs no statement if it has no filter. */
   async discard(endpoint: FormatTarget, maxDurationMs = Infinity): Promise<void> {
     if (!this.formats.has(endpoint.format?.name, 'filter')) return;
     const endsAt = performance.now() + maxDurationMs;
@@ -58,7 +62,9 @@ export class FilteredBacklog {
   }
 
   /**
-   * @param endsAt by `performance.now()`
+   * Goes through the endpoint's waiting deliveries once, and cancels the filtered ones.
+   *
+   * @param endsAt the deadline, by `performance.now()`
    * @returns how many filtered deliveries it couldn't cancel
    */
   private async runPass(endpoint: FormatTarget, endsAt: number): Promise<number> {
@@ -74,14 +80,16 @@ export class FilteredBacklog {
       const rows = await this.tables.database.rows<MessageRow>(messagesSql(this.tables.schema), values);
       const filtered = new Set(rows.filter((row) => this.isFiltered(endpoint, row)).map(({ id }) => id));
       const ids = batch.filter(({ message }) => filtered.has(message)).map(({ id }) => id);
-      if (ids.length > 0) skipped += ids.length - (await this.lanes.discard(endpointChannel, ids, filteredKind));
+      if (ids.length === 0) continue;
+      const cancelledCount = await this.lanes.discard(endpointChannel, ids, filteredKind);
+      skipped += ids.length - cancelledCount;
     }
     return skipped;
   }
 
   /**
-   * Call it when the probe of a held endpoint was filtered. The next probe is due at once, and is a message that the
-   * endpoint wants.
+   * Cancels the filtered backlog after the probe of a held endpoint was filtered. The next probe is then due at once,
+   * and is a message that the endpoint wants.
    */
   async replaceProbe(endpoint: FormatTarget): Promise<void> {
     try {
@@ -103,6 +111,7 @@ export class FilteredBacklog {
   }
 }
 
+/** Returns the queue's lane that holds an endpoint's deliveries. */
 const laneOf = ({ id, tenant }: EndpointName): Parameters<LaneControl['pending']>[0] => ({
   channel: endpointChannel,
   tenant,

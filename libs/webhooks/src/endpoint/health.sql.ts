@@ -3,8 +3,8 @@ export const healthSql = `jsonb_build_object('version', e.version, 'disabledFor'
          'failingSince', floor(extract(epoch FROM e.failing_since) * 1000), 'warnings', e.warnings)`;
 
 /**
- * The only statement that writes an endpoint's health. Returns no row if that has changed since it was read. $1 id · $2
- * before · $3 after
+ * Writes an endpoint's health; no other statement does. Returns no row if the health has changed since it was read. $1
+ * id · $2 before · $3 after
  */
 export const changeHealthSql = (schema: string): string => `
 UPDATE ${schema}.webhook_endpoints e

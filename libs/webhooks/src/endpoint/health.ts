@@ -1,39 +1,38 @@
+import { dayMs } from '../../../utils/src';
 import type { DisabledReason } from './endpoint-views';
-
-const day = 86_400_000;
 
 /**
  * When the tenant is warned, in ms since the first failure: after one day, after three, and a day before the endpoint
  * is disabled.
  */
-const warningTimesMs = (disableAfterMs: number): number[] => [1 * day, 3 * day, disableAfterMs - day];
+const warningTimesMs = (disableAfterMs: number): number[] => [1 * dayMs, 3 * dayMs, disableAfterMs - dayMs];
 
-/** What is known about an endpoint. It is working, failing (`failingSince` is set) or disabled (`disabledFor` is set). */
+/** An endpoint's state: working, failing (`failingSince` is set) or disabled (`disabledFor` is set). */
 export interface Health {
-  /** Counts repairs. */
+  /** The number of repairs. It fences off the results of requests that began before the last one. */
   readonly version: number;
   readonly disabledFor: DisabledReason | null;
   /** The first failure since the last success, in ms since 1970. */
   readonly failingSince: number | null;
-  /** How many were given since then. */
+  /** How many warnings the tenant has had since `failingSince`. */
   readonly warnings: number;
 }
 
-/** What a customer does. `moved`: the URL or the headers changed. */
+/** A change by a customer that affects an endpoint's health. `moved` means that the URL or the headers changed. */
 export type Action = { readonly type: 'moved' | 'enabled' | 'disabled' };
 
 /** How a request ended. `seen` is the endpoint's health when it began. */
 export interface Result {
   readonly type: 'accepted' | 'test_accepted' | 'failed' | 'gone';
   readonly seen: Health;
-  /** The message had ended, and a person sent it again. Without that, an idle endpoint would have stayed enabled. */
+  /** Whether a person sent the message again after it had ended. Without that, an idle endpoint would stay enabled. */
   readonly isResent?: boolean;
-  /** The option `endpoints.disableAfter`: how long after its first failure an endpoint without a success is disabled. */
+  /** How long an endpoint may fail without a success before it is disabled (`endpoints.disableAfter`). */
   readonly disableAfterMs: number;
 }
 
 /**
- * All changes of an endpoint's health. Returns `health` itself if nothing changes.
+ * The state machine of an endpoint's health. Returns `health` itself if the event changes nothing.
  *
  * Days count instead of failures: a busy endpoint that is down for an hour fails more often than a quiet one that is
  * gone.
@@ -50,7 +49,7 @@ export function nextHealth(health: Health, event: Action | Result, now: number):
     case 'test_accepted':
       return repaired;
     case 'moved':
-      // A disabled endpoint keeps `failingSince`, from when on the customer resends.
+      // A disabled endpoint keeps `failingSince`, because the customer resends the messages from that time on.
       return disabledFor === null ? repaired : { ...health, version: version + 1 };
     case 'disabled':
       return disabledFor === null ? { ...health, disabledFor: 'manual' } : health;
@@ -72,8 +71,8 @@ export function nextHealth(health: Health, event: Action | Result, now: number):
 }
 
 /**
- * Whether the change ends the hold and the backoff of what waits. At a disabled endpoint, that would only fail it
- * sooner.
+ * Whether a change of health ends the hold and the backoff of the endpoint's waiting messages. At a disabled endpoint
+ * it doesn't, because they would only fail sooner.
  */
 export const isRepair = (before: Health, after: Health): boolean =>
   after.version !== before.version && after.disabledFor === null;

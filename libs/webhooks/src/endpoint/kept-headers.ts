@@ -4,8 +4,8 @@ import type { EndpointChanges } from './endpoint-views';
 import { readHeaders } from './read-headers';
 
 /**
- * Fills in the values to keep. They are never sent to another host: a user who can't read the values could receive them
- * by changing the URL.
+ * Returns an endpoint's custom headers after an update, with the stored value for each `true`. Stored values are never
+ * sent to another host, because a user who can't read them could receive them by changing the URL.
  *
  * @throws WebhookInputError
  */
@@ -22,9 +22,10 @@ export function headersAfter(
   const all = Object.fromEntries(
     Object.entries(given).map(([name, value]) => {
       if (value !== true) return [name, value];
-      if (!Object.hasOwn(stored, name)) refuse(`given with their values; there is none for ${name}`);
+      const storedValue = Object.hasOwn(stored, name) ? stored[name] : undefined;
+      if (storedValue === undefined) return refuse(`given with their values; there is none for ${name}`);
       if (isMoved) refuse('given again with their values, since the URL has another host');
-      return [name, stored[name]!];
+      return [name, storedValue];
     }),
   );
   return readHeaders(all, false);

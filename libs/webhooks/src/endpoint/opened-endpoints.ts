@@ -1,36 +1,38 @@
+import { BoundedMap } from '../../../utils/src';
 import type { WebhookKeyring } from '../seal/keyring';
 import { type EndpointContent, type EndpointName, openContent } from './endpoint-store';
 import { type EndpointKeys, type EndpointScheme, keysOf } from './secrets';
 
-/** What a send reads of an endpoint. `sealed` and `schemes` are JSON, which is only parsed if it has changed. */
+/** The columns of an endpoint that an attempt reads. `sealed` and `schemes` are JSON, parsed only after a change. */
 export type TargetRow = Readonly<Record<'id' | 'tenant' | 'sealed' | 'schemes', string>>;
 
-/** What a send needs of an endpoint. */
+/** A decrypted endpoint, with the keys that sign its requests now. */
 export interface OpenedEndpoint extends EndpointName, Omit<EndpointContent, 'secrets'> {
   readonly schemes: readonly EndpointScheme[];
   readonly keys: EndpointKeys;
 }
 
+/** A decrypted endpoint in the cache, with the row that it came from and its expiry. */
 interface Opened extends OpenedEndpoint {
   readonly row: TargetRow;
   /** When the first of the keys expires, in ms since 1970. */
   readonly until: number;
 }
 
-/** Enough for the endpoints in use at a time. Each takes about 2 KB. */
+/** The capacity of the cache: enough for the endpoints in use at a time. Each takes about 2 KB. */
 const mostOpened = 5_000;
 
-/**
- * Decrypts endpoints, and keeps their URLs and keys in memory until their rows change. `#byId` hides them from
- * `inspect`.
- */
+/** Decrypts endpoints, and caches their URLs and keys until their rows change or a secret expires. */
 export class OpenedEndpoints {
-  readonly #byId = new Map<string, Opened>();
+  /** The cached endpoints. The `#` hides their secrets from `inspect`. */
+  readonly #byId = new BoundedMap<string, Opened>(mostOpened);
 
   constructor(private readonly keyring: WebhookKeyring) {}
 
   /**
-   * @param row with the database's time in ms since 1970, which decides which secrets are valid
+   * Returns the decrypted endpoint of a row, from the cache if possible.
+   *
+   * @param row includes the database's time in ms since 1970, which decides which secrets are valid
    * @throws SealBrokenError
    */
   open(row: TargetRow & { readonly now: number }): OpenedEndpoint {
@@ -52,14 +54,14 @@ export class OpenedEndpoints {
       until: firstExpiry(secrets, now),
     };
     this.#byId.set(row.id, opened);
-    if (this.#byId.size > mostOpened) this.#byId.delete(this.#byId.keys().next().value!);
     return opened;
   }
 }
 
-/** The tenant counts too: a sealed value is bound to it, and can't be opened for another one. */
+/** Whether a cached endpoint still matches its row. The tenant counts too, because the sealed value is bound to it. */
 const isSame = (a: TargetRow, b: TargetRow): boolean =>
   a.tenant === b.tenant && a.sealed === b.sealed && a.schemes === b.schemes;
 
+/** Returns when the next of the valid secrets expires, in ms since 1970, or `Infinity` if none will. */
 const firstExpiry = (secrets: EndpointContent['secrets'], now: number): number =>
   Math.min(...secrets.map(({ expiresAt = Infinity }) => (expiresAt > now ? expiresAt : Infinity)));

@@ -2,10 +2,14 @@ import { checkHeaders, InvalidRequestError } from 'nest-deliveries/outbound-http
 import { isObject, visible } from '../../../options/src';
 import { WebhookInputError, type WebhookInputReason } from '../errors';
 
-/** Headers that the request sets itself, that could mislead a receiver about its origin, or that an object can't hold. */
+/**
+ * Matches the header names that customers can't use: those that the request sets itself, that could mislead a receiver
+ * about its origin, or that an object can't hold.
+ */
 const reserved =
   /^(webhook-|rullst-|content-|x-forwarded-|sec-)|^(cookie|forwarded|user-agent|accept-encoding|__proto__)$/i;
 
+/** The limits of custom headers, as error messages state them. */
 const limits = 'an object with at most 20 texts, and 4 KiB in all';
 
 /**
@@ -23,8 +27,10 @@ export function readHeaders(given: unknown, canKeep: boolean): Record<string, st
   for (const [written, value] of Object.entries(given)) {
     const isKept = canKeep && value === true;
     if (!isKept && typeof value !== 'string') refuse('header-value', limits);
-    const [name, text] = [visible(written), isKept ? '' : visible(value)];
-    if ((size += name.length + text.length) > 4_096) refuse('too-long', limits);
+    const name = visible(written);
+    const text = isKept ? '' : visible(value);
+    size += name.length + text.length;
+    if (size > 4_096) refuse('too-long', limits);
     checkHeader(name, text);
     if (Object.keys(headers).some((other) => other.toLowerCase() === name.toLowerCase())) {
       refuse('header-twice', `must have ${name} only once`, name);
@@ -46,6 +52,7 @@ function checkHeader(name: string, value: string): void {
   refuse('header-value', `must have values of one line, in ASCII; encode the value of ${name}`, name);
 }
 
+/** Returns the error code with which the HTTP client would refuse a header, or undefined if it is valid. */
 function problemOf(header: Record<string, string>): string | undefined {
   try {
     checkHeaders(header);

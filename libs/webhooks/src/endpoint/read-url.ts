@@ -2,20 +2,23 @@ import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { pasted } from '../../../options/src';
 import { WebhookInputError, type WebhookInputReason } from '../errors';
 
+/** The module's rules for the URLs that endpoints may have. */
 export interface UrlRules {
   readonly http: Pick<OutboundHttp, 'checkDestination'>;
   /** Ports that endpoints may use. Undefined in test mode, for any. */
   readonly ports: readonly number[] | undefined;
 }
 
+/** Why an endpoint's URL is invalid: a reason for programs, and the rule for the error message. */
 type Refusal = readonly [reason: WebhookInputReason, rule: string];
 
 const notPublic: Refusal = ['private', 'must be a public HTTPS address; this one is local, private or reserved'];
+const malformedRefusal: Refusal = ['malformed', 'must be an address such as https://example.com/webhooks'];
 
-/** By the reason of the HTTP client. All other reasons are about the address. */
+/** The errors for invalid URLs, by the HTTP client's reason. Any other reason means that the address isn't public. */
 const refusals: Readonly<Record<string, Refusal>> = {
   'not-https': ['not-https', 'must begin with https://'],
-  malformed: ['malformed', 'must be an address such as https://example.com/webhooks'],
+  malformed: malformedRefusal,
   'too-long': ['too-long', 'must be at most 2048 characters'],
   'forbidden-character': ['character', 'must not contain spaces, line breaks or backslashes; write a space as %20'],
   fragment: ['fragment', 'must not contain #, because the rest is never sent; remove it, or write # as %23'],
@@ -28,12 +31,12 @@ const refusals: Readonly<Record<string, Refusal>> = {
 };
 
 /**
- * Returns an endpoint's URL without what came along when it was pasted.
+ * Validates an endpoint's URL, and returns it without the stray characters that pasting adds.
  *
  * @throws WebhookInputError
  */
 export function readUrl(given: unknown, { http, ports }: UrlRules): string {
-  if (typeof given !== 'string') return refuse(refusals.malformed!);
+  if (typeof given !== 'string') return refuse(malformedRefusal);
   // The HTTP client accepts an international host name only in its composed, lower-case form.
   const url = pasted(given)
     .replace(/#$/, '')

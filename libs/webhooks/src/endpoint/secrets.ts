@@ -9,27 +9,29 @@ import { StandardPrivateKey, StandardSecret } from '../sign/standard';
 export interface StoredSecret {
   /** The key id of `rullst-v1`. */
   readonly id: string;
-  /** In base64, for the symmetric schemes: 32 bytes, or 24 to 75 of an imported secret. */
+  /** The key of the symmetric schemes, in base64: 32 bytes, or 24 to 75 if it was imported. */
   readonly shared: string;
-  /** 32 bytes in base64, for Ed25519. */
+  /** The seed of the Ed25519 key: 32 bytes in base64. */
   readonly seed: string;
   /** A secret that was imported as text, for the `headers` of a format. */
   readonly text?: string;
-  /** In ms since 1970; undefined for the current one. */
+  /** When the secret stops signing, in ms since 1970. Undefined for the current secret. */
   readonly expiresAt?: number;
   /** The call with an idempotency key that made it. */
   readonly origin?: Origin;
 }
 
+/** The idempotent call that created a secret. It lets a repeat of that call show the secret again. */
 export interface Origin {
+  /** The digest that identifies the call. */
   readonly call: string;
   /** A digest of the settings of a new endpoint. */
   readonly settings?: string;
-  /** Of a rotation, in ms since 1970. */
+  /** When a rotation created the secret, in ms since 1970. */
   readonly at?: number;
 }
 
-/** How long the repeat of a call gets its secret again, in ms. */
+/** How long a repeat of an idempotent call returns the same secret again. */
 export const shownAgainFor = 600_000;
 
 /**
@@ -37,11 +39,11 @@ export const shownAgainFor = 600_000;
  * minutes.
  */
 export interface ShownSecrets {
-  /** For `standard`: `whsec_…`. For a format with `headers`: the text that it signs with. */
+  /** The secret of `standard` (`whsec_…`), or the text that a format with `headers` signs with. */
   readonly secret?: string;
-  /** For `ed25519`: `whpk_…`, a public key. */
+  /** The public key of `ed25519`: `whpk_…`. */
   readonly publicKey?: string;
-  /** For `rullst-v1`. */
+  /** The key id of `rullst-v1`. */
   readonly keyId?: string;
   readonly signingKey?: string;
 }
@@ -49,11 +51,14 @@ export interface ShownSecrets {
 /** The maximum number of secrets per endpoint, expiring ones included. */
 const mostSecrets = 5;
 
+/** The maximum length of a secret that is imported as text, in characters. */
 const maxTextLength = 1_024;
-/** Customers can't choose a shorter text. The application can, because it must import the secrets that exist. */
+/** The minimum length of a text secret that a customer enters. The application may import shorter ones that exist. */
 const minCustomerTextLength = 16;
 
 /**
+ * Creates a secret for an endpoint: a random one, or one from the `imported` text.
+ *
  * @param schemes empty if the endpoint's format signs its requests
  * @param imported a secret that receivers already know
  * @param isFromCustomer whether a customer has entered it
@@ -90,7 +95,7 @@ export function newSecret(
 }
 
 /**
- * The text is never trimmed, because receivers sign with each of its characters.
+ * Validates a secret that is imported as text. It is never trimmed, because receivers sign with all its characters.
  *
  * @throws WebhookInputError
  */
@@ -114,13 +119,13 @@ const liveSecrets = (secrets: readonly StoredSecret[], now: number): StoredSecre
   secrets.filter(({ expiresAt }) => expiresAt === undefined || expiresAt > now);
 
 /**
- * Adds the secret `next`. None of the old ones outlives the new overlap: an overlap of 0 disables a leaked secret
- * immediately, even if an earlier rotation gave it longer.
+ * Returns an endpoint's secrets after a rotation to `next`. No old secret outlives the new overlap, so an overlap of 0
+ * disables a leaked secret immediately, even if an earlier rotation gave it longer.
  *
  * @param secrets newest first
  * @param now in ms since 1970
- * @param overlap in ms
- * @throws WebhookStateError
+ * @param call the digest of an idempotent call
+ * @throws WebhookStateError if the endpoint has too many valid secrets
  */
 export function rotated(
   secrets: readonly StoredSecret[],
@@ -140,18 +145,22 @@ export function rotated(
 }
 
 /**
- * The secret that an earlier rotation by this call made.
+ * Returns the secret that an earlier rotation with the same idempotency key created, if any.
  *
  * @param now in ms since 1970
- * @throws WebhookStateError if it may no longer be shown
+ * @throws WebhookStateError if that secret may no longer be shown
  */
 export function rotatedBefore(
   secrets: readonly StoredSecret[],
   call: string | undefined,
   now: number,
 ): StoredSecret | undefined {
-  const made = call === undefined ? undefined : secrets.find(({ origin }) => origin?.call === call);
-  if (!made || (made === secrets[0] && now - made.origin!.at! < shownAgainFor)) return made;
+  if (call === undefined) return undefined;
+  const secret = secrets.find(({ origin }) => origin?.call === call);
+  if (!secret) return undefined;
+  const rotatedAt = secret.origin?.at;
+  const isRecent = rotatedAt !== undefined && now - rotatedAt < shownAgainFor;
+  if (secret === secrets[0] && isRecent) return secret;
   throw new WebhookStateError('This request has rotated the secret already. Rotate again to get a new one.');
 }
 
@@ -165,9 +174,9 @@ export function endOfOverlap(secrets: readonly StoredSecret[], now: number): Dat
   return ends.length === 0 ? undefined : new Date(Math.max(...ends));
 }
 
-/** The keys of one attempt. */
+/** The keys that sign one attempt at an endpoint. */
 export interface EndpointKeys extends SigningKeys {
-  /** The valid shared secrets, newest first, for headers of the application's own. */
+  /** The valid shared secrets, newest first, for the application's `legacyHeaders`. */
   readonly secrets: readonly Buffer[];
   /** The oldest valid secret as it was imported or shown, for the `headers` of a format. */
   readonly secretText: string;
@@ -198,6 +207,7 @@ export function keysOf(
   };
 }
 
+/** Returns a secret in the forms that a tenant needs to verify the endpoint's schemes. */
 export function shownOf(secret: StoredSecret, schemes: readonly EndpointScheme[]): ShownSecrets {
   return {
     ...((schemes.length === 0 || schemes.includes('standard')) && { secret: textOf(secret) }),
@@ -206,8 +216,10 @@ export function shownOf(secret: StoredSecret, schemes: readonly EndpointScheme[]
   };
 }
 
+/** Returns a secret as it was imported as text, or else as `whsec_…`. */
 const textOf = ({ text, shared }: StoredSecret): string => text ?? `whsec_${shared}`;
 
+/** Returns a secret as the signing key of `rullst-v1`, in base64url. */
 const keyTextOf = ({ shared }: StoredSecret): string => Buffer.from(shared, 'base64').toString('base64url');
 
 /** How requests are signed: `standard` with a shared secret (`v1`), `ed25519` with a key pair (`v1a`). */

@@ -4,21 +4,21 @@ import { healthSql } from './health.sql';
 import type { TargetRow } from './opened-endpoints';
 import { subscribesSql } from './subscription';
 
-/** What to send where. */
+/** Everything that one attempt reads from the database: the sealed endpoint and the sealed message. */
 export interface Shipment extends TargetRow, Pick<CurrentRow, 'per_second' | 'health' | 'now'> {
   readonly is_subscribed: boolean;
-  /** The endpoint is ordered, and the message has a subject. */
+  /** Whether the endpoint is ordered and the message has a subject. */
   readonly expects_order: boolean;
-  /** Null if the message was deleted. */
+  /** The message's event type, or null if the message was deleted. */
   readonly type: string | null;
-  /** Also null if it is large. */
+  /** The sealed body. Null if the message was deleted, or is too large to be read in a batch. */
   readonly body: string | null;
 }
 
 /**
- * The tenant comes from the endpoint's row, so that a delivery whose lane was changed finds no message. LIMIT keeps the
- * lookup whole: as a plain join among many small tenants, it is planned by the tenant alone, and reads all messages of
- * a large one.
+ * Selects the {@link Shipment} of an endpoint and a message. The tenant comes from the endpoint's row, so that a
+ * delivery whose lane was changed finds no message. LIMIT keeps both conditions in the index lookup: among many small
+ * tenants, a plain join is planned by the tenant alone, and reads all messages of a large one.
  */
 const shipmentSql = (schema: string, endpoint: string, message: string): string => `
 SELECT e.id, e.tenant, to_json(e.schemes)::text AS schemes, e.per_second::float8 AS per_second,
@@ -30,13 +30,13 @@ SELECT e.id, e.tenant, to_json(e.schemes)::text AS schemes, e.per_second::float8
                       WHERE m.tenant = e.tenant AND m.id = ${message} LIMIT 1) m ON true
  WHERE e.id = ${endpoint}`;
 
-/** $1 endpoints · $2 messages */
+/** Reads the shipments of a batch, numbered by their position in it. $1 endpoints · $2 messages */
 export const shipmentsSql = (schema: string): string => `
 SELECT wanted.number::integer AS number, s.*
   FROM unnest($1::uuid[], $2::uuid[]) WITH ORDINALITY AS wanted (endpoint, message, number)
  CROSS JOIN LATERAL (${shipmentSql(schema, 'wanted.endpoint', 'wanted.message')}) s`;
 
-/** Null if the text is no UUID. A regular expression would take several times as long. */
+/** SQL that casts text to a UUID, or to null if it isn't one. A regular expression would take several times as long. */
 const uuidOf = (text: string): string =>
   `CASE WHEN ${text} LIKE '________-____-____-____-____________' AND translate(${text}, '0123456789abcdef', '') = '----' THEN (${text})::uuid END`;
 

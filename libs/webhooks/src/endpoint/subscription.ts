@@ -3,12 +3,13 @@ import { entriesFor } from '../catalog/entries';
 import type { TenantTables } from '../message/tenant-tables';
 
 /*
- * An endpoint subscribes to `*`, to exact types, and to patterns such as `order.*`. The column `event_types` holds each pattern together
- * with the types that it matches, because processes of 1.0.0-rc.1 publish only to exact types.
+ * An endpoint subscribes to `*`, to exact types, and to patterns such as `order.*`. The column `event_types` holds each
+ * pattern together with the types that it matches, because processes of 1.0.0-rc.1 publish only to exact types.
  */
 
 export const isPattern = (entry: string): boolean => entry.endsWith('.*');
 
+/** Returns the patterns that match an event type, such as `order.*` for `order.paid`. */
 const patternsFor = (type: string): string[] => entriesFor(type).filter(isPattern);
 
 /** SQL condition: the endpoint `e` subscribes to a type. */
@@ -19,15 +20,17 @@ export const subscribesSql = (type: string): string =>
 /** The patterns that match at least one of the types. */
 export const patternsOf = (types: Iterable<string>): Set<string> => new Set([...types].flatMap(patternsFor));
 
-/** The column `event_types` for a checked subscription. */
+/** Returns the column `event_types` for a validated subscription: its entries, and the types that its patterns match. */
 export function storedSubscription(given: '*' | readonly string[], catalog: Iterable<string>): string[] {
   if (given === '*') return ['*'];
   const entries = new Set(given);
-  for (const type of catalog) if (patternsFor(type).some((pattern) => entries.has(pattern))) entries.add(type);
+  for (const type of catalog) {
+    if (patternsFor(type).some((pattern) => entries.has(pattern))) entries.add(type);
+  }
   return [...entries];
 }
 
-/** The subscription without the types that its patterns cover. */
+/** Returns a stored subscription as tenants see it, without the types that its patterns cover. */
 export function shownSubscription(stored: readonly string[]): '*' | readonly string[] {
   const entries = new Set(stored);
   if (entries.has('*')) return '*';
@@ -35,8 +38,8 @@ export function shownSubscription(stored: readonly string[]): '*' | readonly str
 }
 
 /**
- * Locks in the order of ids, since processes start together. $1 patterns and $2 types that they match · $3 distinct
- * patterns
+ * Adds missing event types to the endpoints whose patterns match them. It locks them in the order of their ids, since
+ * processes start together. $1 patterns and $2 types that they match · $3 distinct patterns
  */
 const expandSql = (schema: string): string => {
   const missing = `ARRAY (SELECT DISTINCT m.type FROM unnest($1::text[], $2::text[]) AS m (pattern, type)
@@ -51,7 +54,7 @@ WITH behind AS MATERIALIZED (
 UPDATE ${schema}.webhook_endpoints e SET event_types = e.event_types || ${missing} FROM behind WHERE e.id = behind.id`;
 };
 
-/** At startup, adds the types that the catalogue has gained to the endpoints whose patterns match them. */
+/** Adds the catalogue's new event types to the endpoints whose patterns match them, at startup. */
 export class PatternExpander implements OnApplicationBootstrap {
   private readonly logger = new Logger('Webhooks');
 
@@ -60,7 +63,7 @@ export class PatternExpander implements OnApplicationBootstrap {
     private readonly catalog: readonly string[],
   ) {}
 
-  /** An error doesn't stop the start: this process matches patterns by itself. */
+  /** Expands the stored patterns. An error doesn't stop the start, because this process matches patterns itself. */
   async onApplicationBootstrap(): Promise<void> {
     const pairs = this.catalog.flatMap((type) => patternsFor(type).map((pattern) => ({ pattern, type })));
     if (pairs.length === 0) return;

@@ -2,7 +2,9 @@ import { isNativeError } from 'node:util/types';
 import { Logger } from '@nestjs/common';
 import { framesOf, frameText } from '../../../queue/src';
 
+/** How many stack frames of a format's error are logged. */
 const maxLoggedFrames = 5;
+/** The minimum time between two log lines about the same function of a format. */
 const logIntervalMs = 60_000;
 
 /** A mistake in the application's format or `legacyHeaders`. Its message contains no secret, body or header value. */
@@ -22,9 +24,9 @@ export class FormatError extends Error {
 }
 
 /**
- * Runs a function of the application.
+ * Runs a format's function or `legacyHeaders`, and converts what it throws into an error without secrets.
  *
- * @throws FormatError if it throws
+ * @throws FormatError
  */
 export function callApplication<T>(option: string, call: () => T): T {
   try {
@@ -49,10 +51,14 @@ export function errorIfPromise(option: string, result: unknown): FormatError | u
 /** Logs each faulty function at most once a minute, because it usually fails for every message. */
 export class FormatErrorLog {
   private readonly logger = new Logger('Webhooks');
-  /** By option, in ms since 1970. */
+  /** When each faulty option was last logged, in ms since 1970. */
   private readonly loggedAt = new Map<string, number>();
 
-  /** @param consequence a sentence that says what happened to the message */
+  /**
+   * Logs a format's error, unless the same option was logged in the last minute.
+   *
+   * @param consequence a sentence that says what happened to the message
+   */
   add(error: FormatError, about: { readonly type: string; readonly endpointId: string }, consequence: string): void {
     const now = Date.now();
     const lastLoggedAt = this.loggedAt.get(error.option) ?? -Infinity;

@@ -10,11 +10,15 @@ import { mergeHeaders } from './merge-headers';
 /** The time of all examples, in ms since 1970. */
 const exampleTime = Date.parse('2026-01-31T12:00:00.000Z');
 
+/** The fixed id of the message and the endpoint in all examples. */
 const exampleUuid = uuidv7({ msecs: exampleTime, random: new Uint8Array(16) });
 
 const exampleEndpoint = { id: exampleUuid, tenant: 'example', url: 'https://example.com/webhooks' };
 
-/** Over a second, so that a body with the current time differs even if it counts whole seconds. */
+/**
+ * The delay before the examples are rendered again for comparison. It is over a second, so that a body with the current
+ * time differs even if it counts whole seconds.
+ */
 const secondRenderingDelayMs = 1_100;
 
 /**
@@ -22,6 +26,7 @@ const secondRenderingDelayMs = 1_100;
  * after the start.
  */
 export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
+  /** The timer of the second rendering after the start. */
   private timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -29,7 +34,7 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
     private readonly eventTypes: Catalog,
   ) {}
 
-  /** Undefined without a default format. */
+  /** Returns the request that the default format makes for an event type's example. Undefined without a default format. */
   requestOf(type: string): ExampleRequest | undefined {
     const name = this.formats.defaultName;
     if (name === undefined) return undefined;
@@ -75,6 +80,7 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
     return unlessFormatFails(() => mergeHeaders(name, this.formatted(name, type)?.headers(signing)));
   }
 
+  /** Applies the format `name` to the example of an event type. */
   private formatted(name: string, type: string): ReturnType<Formats['apply']> {
     const json = callApplication(name, () => JSON.stringify(this.eventTypes[type]?.example));
     const body = Buffer.from(envelopeOf(type, exampleTime, undefined, json));
@@ -85,7 +91,10 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
   }
 }
 
-/** A format may fail for an example and work for real messages, for example because it needs an endpoint's `metadata`. */
+/**
+ * Runs `render`, and returns undefined if the format fails. A format may fail for an example and work for real
+ * messages, for example because it needs an endpoint's `metadata`.
+ */
 function unlessFormatFails<T>(render: () => T): T | undefined {
   try {
     return render();

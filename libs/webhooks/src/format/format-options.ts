@@ -3,8 +3,10 @@ import type { WebhookFormat } from './webhook-format';
 
 type FormatsByName = Readonly<Record<string, WebhookFormat>>;
 
+/** The rule for an option that must be a function. */
 const aFunction = like((value) => typeof value === 'function', 'must be a function', 'Write one, or leave it out');
 
+/** The rules for the three functions that a format may have. */
 const functions = { filter: aFunction, body: aFunction, headers: aFunction };
 
 /**

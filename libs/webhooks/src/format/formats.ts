@@ -5,7 +5,7 @@ import { FormatError } from './format-error';
 import { FormattedMessage } from './formatted-message';
 import type { WebhookFormat } from './webhook-format';
 
-/** What formats need of an endpoint. */
+/** The fields of an endpoint that applying its format needs. */
 export interface FormatTarget {
   readonly id: string;
   readonly tenant: string;
@@ -41,9 +41,9 @@ export class Formats {
   }
 
   /**
-   * Reads the `format` of a new endpoint.
+   * Validates the `format` of a new endpoint, and returns the name to store.
    *
-   * @returns undefined for none
+   * @returns undefined for no format
    * @throws WebhookInputError
    */
   choose(given: unknown): string | undefined {
@@ -77,7 +77,7 @@ export class Formats {
   }
 
   /**
-   * The body that an endpoint gets, for pages.
+   * Returns the body that an endpoint gets, to show it on pages.
    *
    * @returns undefined if its format fails
    */

@@ -36,6 +36,7 @@ export class FormattedMessage {
     throw this.wrongResult('filter', 'true or false', result);
   }
 
+  /** Returns the request's body: that of the format, or the stored one if it has no `body` or the message is raw. */
   body(): string {
     if (!this.format.body || !this.content.isEnvelope) return this.storedText;
     const result = this.call('body');
@@ -43,7 +44,7 @@ export class FormattedMessage {
     throw this.wrongResult('body', 'text that is not empty', result);
   }
 
-  /** @returns undefined if the format has no `headers`. The names and values aren't checked yet */
+  /** Calls the format's `headers`, and returns them unvalidated. Returns undefined if the format has none. */
   headers(signing: SigningContext): object | undefined {
     if (!this.format.headers) return undefined;
     const result = this.call('headers', signing);
@@ -56,6 +57,7 @@ export class FormattedMessage {
     return `formats.${this.formatName}.${functionName}`;
   }
 
+  /** Calls one of the format's functions with this message, and refuses a promise as its result. */
   private call(functionName: keyof WebhookFormat, signing?: SigningContext): unknown {
     const option = this.optionOf(functionName);
     return callApplication(option, () => {
@@ -66,7 +68,7 @@ export class FormattedMessage {
     });
   }
 
-  /** Each call gets a new copy, so that a function that changes its argument affects no other. */
+  /** Builds the argument of a format's function. Each call gets a new copy, so that changing it affects no other call. */
   private newArgument(): MessageContext & { readonly type: string; readonly data: unknown } {
     const { uuid, tenant, type, endpoint } = this.message;
     return {
@@ -80,6 +82,7 @@ export class FormattedMessage {
     };
   }
 
+  /** Builds the error for a format's function that returned the wrong kind of value. */
   private wrongResult(functionName: keyof WebhookFormat, rule: string, result: unknown): FormatError {
     const kind = result === null ? 'null' : typeof result;
     return new FormatError(this.optionOf(functionName), `must return ${rule}; got ${result === '' ? "''" : kind}`);

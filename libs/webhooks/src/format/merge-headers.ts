@@ -3,6 +3,7 @@ import { callApplication, FormatError } from './format-error';
 
 const maxLoggedNameLength = 60;
 
+/** The end of the error message for a header that can't be sent, by the HTTP client's error code. */
 const reasons: Readonly<Record<string, string>> = {
   FORBIDDEN_HEADER: 'which the HTTP client sets itself; leave it out',
   INVALID_HEADER: 'which must have a valid name, and a number or one line of ASCII text as its value',

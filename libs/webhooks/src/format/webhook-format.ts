@@ -19,6 +19,7 @@ type CatalogEvent<C extends Catalog> = 0 extends 1 & C
       };
     }[keyof C & string];
 
+/** The keys that any member of a union has. */
 type KeysOfAny<T> = T extends object ? keyof T : never;
 
 /** What `sendTest` sends without a type. Its `data` has none of the fields of the application's events. */

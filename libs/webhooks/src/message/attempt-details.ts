@@ -7,7 +7,7 @@ import { masked, responseBytes, responseText } from './response-text';
 /** A request as it was sent. */
 export interface SentRequest {
   readonly headers: Readonly<Record<string, string>>;
-  /** Those of `headers` that the signature schemes made. The values of all others may be secrets. */
+  /** The subset of `headers` that the signature schemes made. The values of all other headers may be secrets. */
   readonly signed: Readonly<Record<string, string>>;
 }
 
@@ -18,7 +18,7 @@ interface Detail {
   readonly response?: ResponseText | undefined;
 }
 
-/** What is kept of failed attempts. */
+/** The options that decide which details of failed attempts are stored and shown. */
 export interface DetailRules {
   readonly responses: boolean;
   readonly locations: boolean;
@@ -29,6 +29,7 @@ export interface DetailRules {
 export const attemptJson = `jsonb_build_object('endpoint', a.endpoint_id, 'message', a.message_id, 'at', a.started_at, 'duration', a.duration,
   'status', a.status, 'error', a.error, 'manual', a.manual, 'cause', a.cause, 'detail', encode(a.detail, 'hex'))`;
 
+/** A row of the attempt log, as SQL returns it in JSON. */
 export interface AttemptJson {
   readonly endpoint: string;
   readonly message: string;
@@ -38,17 +39,19 @@ export interface AttemptJson {
   readonly error: Exclude<AttemptReason, 'answered'> | null;
   readonly manual: boolean;
   readonly cause: string | null;
-  /** In hexadecimal digits. */
+  /** The sealed details of a failure, in hexadecimal digits. */
   readonly detail: string | null;
 }
 
+/** A redirect's `Location` is cut to this many characters before it is stored. */
 const longestLocation = 2_048;
 
+/** Returns the encryption context of an attempt's details, which binds them to their endpoint and message. */
 const placeOf = (endpoint: string, message: string): string[] => ['attempt', endpoint, message];
 
 /** Seals what helps a customer to find out why an attempt failed, and opens it again. */
 export class AttemptDetails {
-  /** Bytes to read of a response that is no 2xx. */
+  /** How many bytes to read of a response that isn't 2xx. It is 0 if responses aren't stored. */
   readonly responseBytes: number;
 
   constructor(
@@ -58,7 +61,7 @@ export class AttemptDetails {
     this.responseBytes = rules.responses ? responseBytes : 0;
   }
 
-  /** @returns base64 */
+  /** Encrypts the request headers, redirect and response of a failed attempt, without secrets. Returns base64. */
   async seal(
     endpoint: string,
     message: string,
@@ -86,7 +89,7 @@ export class AttemptDetails {
     return this.keyring.sealBytes(placeOf(endpoint, message), Buffer.from(JSON.stringify(detail))).toString('base64');
   }
 
-  /** An attempt as tenants see it. */
+  /** Converts a row of the attempt log into the attempt that tenants see. */
   attemptOf(row: AttemptJson): WebhookAttempt {
     const { headers, location, response } = this.opened(row) ?? {};
     const tls = row.error === 'certificate' ? tlsProblemOf(row.cause ?? '') : undefined;
@@ -105,6 +108,7 @@ export class AttemptDetails {
     };
   }
 
+  /** Decrypts an attempt's details. Returns undefined if it has none, or the keyring can't open them. */
   private opened({ endpoint, message, detail }: AttemptJson): Detail | undefined {
     if (detail === null) return undefined;
     try {

@@ -5,27 +5,30 @@ import { type AttemptDetails, attemptJson, type AttemptJson } from './attempt-de
 import type { EndpointAttempt, WebhookPage } from './message-views';
 import type { TenantTables } from './tenant-tables';
 
+/** How many attempts a page lists. */
 const pageSize = 50;
-/** Attempts that are sorted by time together: all of them, and if only failed ones are listed. */
-const [window, windowOfFailed] = [1_000, 10_000];
+/** How many consecutive attempts of the index are read and sorted by time together. */
+const windowSize = 1_000;
+/** How many consecutive attempts of the index are searched together if only failed ones are listed. */
+const failedWindowSize = 10_000;
 
-/** An attempt's place in the primary key: its message, and its time in ISO format. */
+/** An attempt's position in the primary key: its message, and its time in ISO format. */
 type Key = readonly [message: string, at: string];
 
-const [top, bottom]: readonly [Key, Key] = [
-  [MAX, '9999-01-01T00:00:00Z'],
-  [NIL, '1970-01-01T00:00:00Z'],
-];
+/** A key above those of all attempts, where the first page starts. */
+const highestKey: Key = [MAX, '9999-01-01T00:00:00Z'];
+/** A key below those of all attempts, where the last window ends. */
+const lowestKey: Key = [NIL, '1970-01-01T00:00:00Z'];
 
-/** The last attempt of a window. $1 endpoint · $2 before this message · $3 and time · $4 rows */
+/** Finds the last attempt of a window of the index. $1 endpoint · $2 before this message · $3 and time · $4 rows */
 const endSql = (schema: string): string => `
 SELECT a.message_id, a.started_at FROM ${schema}.webhook_attempts a
  WHERE a.endpoint_id = $1 AND (a.message_id, a.started_at) < ($2::uuid, $3::timestamptz)
  ORDER BY a.message_id DESC, a.started_at DESC OFFSET $4::integer - 1 LIMIT 1`;
 
 /**
- * $1 tenant · $2 endpoint · $3 only failed · $4 $5 start and $6 $7 end of the window · $8 $9 last attempt of the
- * previous page
+ * Reads a page of an endpoint's attempts within a window, newest first. $1 tenant · $2 endpoint · $3 only failed · $4
+ * $5 start and $6 $7 end of the window · $8 $9 last attempt of the previous page
  */
 const pageSql = (schema: string): string => `
 SELECT a.message_id, m.type, m.subject, a.started_at, ${attemptJson} AS attempt
@@ -38,6 +41,7 @@ SELECT a.message_id, m.type, m.subject, a.started_at, ${attemptJson} AS attempt
   LEFT JOIN ${schema}.webhook_messages m ON m.tenant = $1 AND m.id = a.message_id
  ORDER BY a.started_at DESC, a.message_id DESC`;
 
+/** A listed attempt, with the type and subject of its message. */
 interface Row {
   readonly message_id: string;
   readonly started_at: Date;
@@ -57,20 +61,21 @@ export class AttemptList {
   ) {}
 
   /**
-   * @param endpoint of the same tenant.
-   * @throws WebhookInputError
+   * Returns a page of an endpoint's attempts. The caller has checked that the endpoint belongs to the tenant.
+   *
+   * @throws WebhookInputError for an invalid cursor
    */
   async page(
     tenant: string,
     endpoint: string,
     { failed = false, before }: { readonly failed?: boolean; readonly before?: string },
   ): Promise<WebhookPage<EndpointAttempt>> {
-    const [start = top, knownEnd, after = top] = before === undefined ? [] : keysIn(before);
+    const [start = highestKey, knownEnd, after = highestKey] = before === undefined ? [] : keysIn(before);
     const { schema, database } = this.tables;
     return database.read(async (run) => {
-      const size = failed ? windowOfFailed : window;
+      const size = failed ? failedWindowSize : windowSize;
       const [last] = knownEnd ? [] : await run<Row>(endSql(schema), [endpoint, ...start, size]);
-      const end = knownEnd ?? (last ? keyOf(last) : bottom);
+      const end = knownEnd ?? (last ? keyOf(last) : lowestKey);
       const rows = await run<Row>(pageSql(schema), [tenant, endpoint, failed, ...start, ...end, ...after]);
       const items = rows.slice(0, pageSize).map((row) => ({
         ...this.details.attemptOf(row.attempt),
@@ -78,24 +83,31 @@ export class AttemptList {
         type: row.type ?? undefined,
         subject: row.subject ?? undefined,
       }));
-      if (rows.length > pageSize) return { items, next: cursorOf([start, end, keyOf(rows[pageSize - 1]!)]) };
-      return { items, next: end[0] === NIL ? undefined : cursorOf([end]) };
+      const lastListed = rows[pageSize - 1];
+      if (lastListed && rows.length > pageSize) return { items, next: cursorOf([start, end, keyOf(lastListed)]) };
+      const isLastWindow = end[0] === NIL;
+      return { items, next: isLastWindow ? undefined : cursorOf([end]) };
     });
   }
 }
 
 const keyOf = ({ message_id, started_at }: Row): Key => [message_id, started_at.toISOString()];
 
+/** Encodes the cursor of the next page: the start of a window and, within one, its end and the last listed attempt. */
 const cursorOf = (keys: readonly Key[]): string =>
   keys.map(([message, at]) => `${messageIdOf(message)}.${Date.parse(at)}`).join('-');
 
-/** @throws WebhookInputError */
+/**
+ * Decodes the cursor of a page of attempts into up to three keys.
+ *
+ * @throws WebhookInputError
+ */
 function keysIn(cursor: unknown): Key[] {
   return String(cursor)
     .split('-', 3)
     .map((part) => {
       const [id = '', ms = ''] = part.split('.');
-      const isValid = messageIdPattern.test(id) && /^\d{1,15}$/.test(ms) && Number(ms) <= Date.parse(top[1]);
+      const isValid = messageIdPattern.test(id) && /^\d{1,15}$/.test(ms) && Number(ms) <= Date.parse(highestKey[1]);
       if (isValid) return [uuidOf(id), new Date(Number(ms)).toISOString()];
       throw new WebhookInputError('cursor', 'the `next` of another page', 'before');
     });

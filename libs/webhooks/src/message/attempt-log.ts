@@ -5,17 +5,24 @@ import type { AttemptDetails, SentRequest } from './attempt-details';
 import { causeOf, isAccepted, reasonOf } from './attempt-reason';
 import type { AttemptReason } from './message-views';
 
-/** How long an attempt waits for others, in ms. In a batch of 500, an attempt costs the server 56 µs; alone, 1.8 ms. */
+/**
+ * How long a logged attempt waits for others to share its INSERT. In a batch of 500, an attempt costs the server 56 µs;
+ * alone, 1.8 ms.
+ */
 const gatherFor = 50;
-/** The same for a success that no person has asked for. */
+/** How long a successful attempt waits for its batch, in ms, unless a person asked for it. */
 export const successesWait = 200;
+/** How many attempts one INSERT writes at most. */
 const maxBatch = 1_000;
-/** Attempts to keep while the database doesn't answer. */
+/** How many unwritten attempts stay in memory while the database doesn't answer. */
 const maxWaiting = 10_000;
-/** Delay after an error, in ms. */
+/** How long the log waits after a failed INSERT before it tries again. */
 const errorDelay = 1_000;
 
-/** A message may have been erased during its attempt, and the response must not outlast it. $1 attempts as JSON */
+/**
+ * Inserts a batch of attempts. Details are dropped if the message was erased during its attempt, because the response
+ * must not outlast it. $1 attempts as JSON
+ */
 export const insertSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_attempts (endpoint_id, message_id, started_at, duration, status, error, manual, cause, detail)
 SELECT endpoint_id, message_id, timestamptz 'epoch' + started_ms * interval '1 ms', duration, status, error, manual, cause,
@@ -27,11 +34,11 @@ SELECT endpoint_id, message_id, timestamptz 'epoch' + started_ms * interval '1 m
           cause text, detail text)
 ON CONFLICT DO NOTHING`;
 
-/** One row of the log. */
+/** A row of the attempt log, as it is inserted. */
 export interface LoggedAttempt {
   readonly endpoint_id: string;
   readonly message_id: string;
-  /** In whole ms since 1970. */
+  /** When the attempt began, in whole ms since 1970. */
   readonly started_ms: number;
   readonly duration: number | null;
   readonly status: number | null;
@@ -40,10 +47,11 @@ export interface LoggedAttempt {
   readonly manual: boolean;
   /** The exact kind of `error`, for operators. */
   readonly cause?: string | undefined;
-  /** Of a failed request: sealed, in base64. */
+  /** The sealed details of a failed request, in base64. */
   readonly detail?: string | undefined;
 }
 
+/** The columns of the attempt log that say how an attempt ended. */
 export type ShownResult = Pick<LoggedAttempt, 'duration' | 'status' | 'error' | 'cause' | 'detail'>;
 
 /**
@@ -53,9 +61,10 @@ export type ShownResult = Pick<LoggedAttempt, 'duration' | 'status' | 'error' | 
 export class AttemptLog implements BeforeApplicationShutdown {
   private readonly logger = new Logger('Webhooks');
   private readonly text: string;
+  /** The attempts that haven't been written yet, oldest first. */
   private waiting: LoggedAttempt[] = [];
   private readonly loop = new Loop(() => this.write());
-  /** After an error, by `performance.now()`. */
+  /** When the backoff after a failed INSERT ends, by `performance.now()`. */
   private restsUntil = 0;
   private stopping = false;
 
@@ -68,8 +77,8 @@ export class AttemptLog implements BeforeApplicationShutdown {
   }
 
   /**
-   * Resolves immediately. During a shutdown, it resolves when the attempt is written, and workers wait for that before
-   * they stop.
+   * Buffers an attempt for the next batch, and resolves immediately. During a shutdown, it resolves when the attempt is
+   * written, and workers wait for that before they stop.
    */
   async add(attempt: LoggedAttempt): Promise<void> {
     this.waiting.push(attempt);
@@ -81,8 +90,8 @@ export class AttemptLog implements BeforeApplicationShutdown {
   }
 
   /**
-   * What is logged of a request. A failed connection has no duration, which would tell a closed port from an unknown
-   * host.
+   * Converts the result of a request into columns of the log. A failed connection has no duration, because that would
+   * tell a closed port from an unknown host.
    */
   resultOf(
     endpoint: string,
@@ -104,7 +113,7 @@ export class AttemptLog implements BeforeApplicationShutdown {
     return withDetail({ duration: error === 'not_connected' ? null : duration, status: null, error, cause });
   }
 
-  /** Runs before the connections are closed. */
+  /** Writes the remaining attempts before the connections are closed. */
   async beforeApplicationShutdown(): Promise<void> {
     this.stopping = true;
     await this.loop.stop();

@@ -2,7 +2,7 @@ import type { OutboundResult } from 'nest-deliveries/outbound-http';
 import { readFailure } from '../../../operations/src';
 import type { AttemptReason, TlsProblem } from './message-views';
 
-/** The exact kind of an error, as in a delivery's `last_error`. */
+/** Returns the exact kind of error of a request that got no response, as in a delivery's `last_error`. */
 export function causeOf(result: Exclude<OutboundResult, { type: 'responded' }>): string {
   switch (result.type) {
     case 'timedOut':
@@ -16,18 +16,21 @@ export function causeOf(result: Exclude<OutboundResult, { type: 'responded' }>):
   }
 }
 
+/** Returns the TLS problem that a kind of error stands for, or undefined if it isn't about TLS. */
 export function tlsProblemOf(error: string): TlsProblem | undefined {
   const { cause, detail } = readFailure(error);
   return cause === 'tls' ? detail : undefined;
 }
 
 /**
- * What tenants see of a cause. Everything that prevented a connection is one reason, so that endpoints can't be used to
- * look for internal hosts.
+ * Converts the exact kind of an error into the reason that tenants see. Everything that prevented a connection is one
+ * reason, so that endpoints can't be used to look for internal hosts.
  */
 export function reasonOf(error: string): Exclude<AttemptReason, 'answered'> {
   const { cause, detail } = readFailure(error);
-  return cause === 'tls' ? 'certificate' : cause === 'answer' ? 'not_connected' : detail;
+  if (cause === 'tls') return 'certificate';
+  return cause === 'answer' ? 'not_connected' : detail;
 }
 
+/** Whether an HTTP status means that the endpoint accepted the message. Null stands for no response. */
 export const isAccepted = (status: number | null): boolean => status !== null && status >= 200 && status <= 299;

@@ -1,13 +1,14 @@
+import { dayMs, hourMs, minuteMs } from '../../../utils/src';
 import { read } from '../read';
 import type { TenantTables } from './tenant-tables';
 
 export type StatisticsPeriod = '1h' | '24h' | '7d' | '30d';
 
-/** Requests of a time. */
+/** The counts and latencies of an endpoint's requests in a period. */
 export interface AttemptFigures {
   readonly accepted: number;
   readonly failed: number;
-  /** From 0 to 1. `undefined` without requests. */
+  /** The share of accepted requests, from 0 to 1. `undefined` without requests. */
   readonly successRate: number | undefined;
   /** Durations of the requests that got a connection. `undefined` if none did. */
   readonly medianMs: number | undefined;
@@ -26,23 +27,23 @@ export interface EndpointStatistics extends AttemptFigures {
   readonly buckets: readonly (AttemptFigures & { readonly at: Date })[];
 }
 
-const [minute, hour, day] = [60_000, 3_600_000, 86_400_000] as const;
-
+/** The length and number of the buckets into which each period of the statistics is divided. */
 const periods: Readonly<Record<StatisticsPeriod, { readonly stepMs: number; readonly steps: number }>> = {
-  '1h': { stepMs: 5 * minute, steps: 12 },
-  '24h': { stepMs: hour, steps: 24 },
-  '7d': { stepMs: 6 * hour, steps: 28 },
-  '30d': { stepMs: day, steps: 30 },
+  '1h': { stepMs: 5 * minuteMs, steps: 12 },
+  '24h': { stepMs: hourMs, steps: 24 },
+  '7d': { stepMs: 6 * hourMs, steps: 28 },
+  '30d': { stepMs: dayMs, steps: 30 },
 };
 
+/** How many of an endpoint's newest attempts the statistics count. */
 const mostAttempts = 10_000;
 
 /** SQL: an attempt `a` was a request whose result says something about the endpoint. */
 export const isRequestSql = `coalesce(a.error, '') NOT IN ('disabled', 'interrupted')`;
 
 /**
- * A row for each bucket with requests, and one with a null `step` for all. Times in ms. $1 endpoint · $2 step · $3
- * steps
+ * Aggregates an endpoint's requests: a row for each bucket that has any, and a total with a null `step`. Times are in
+ * ms. $1 endpoint · $2 step · $3 steps
  */
 const statisticsSql = (schema: string): string => `
 WITH newest AS MATERIALIZED (
@@ -58,6 +59,7 @@ SELECT floor(a.at / $2::float8) AS step, (SELECT now FROM clock) AS now,
    AND a.at <= (SELECT now FROM clock)
  GROUP BY GROUPING SETS ((1), ())`;
 
+/** The figures of one bucket of the statistics, or their total if `step` is null. */
 interface Row {
   readonly step: number | null;
   readonly now: number;
@@ -69,7 +71,7 @@ interface Row {
 }
 
 /**
- * The caller checks whose endpoint it is.
+ * Reads an endpoint's success rate and latency over a period. The caller checks that it belongs to the tenant.
  *
  * @throws WebhookInputError
  */

@@ -1,19 +1,24 @@
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 
-/** A message's body is sealed for its tenant and its id: copied to another row, it can't be opened. */
+/** Returns the encryption context of a message's body. A body that is copied to another row can't be decrypted. */
 const placeOf = (tenant: string, messageId: string): string[] => ['webhook', tenant, messageId];
 
+/** Encrypts a message's body for its row in `webhook_messages`. */
 export const sealBody = (keyring: WebhookKeyring, tenant: string, messageId: string, body: Uint8Array): Buffer =>
   keyring.sealBytes(placeOf(tenant, messageId), body);
 
-/** @throws SealBrokenError */
+/**
+ * Decrypts a message's body.
+ *
+ * @throws SealBrokenError
+ */
 export const openBody = (keyring: WebhookKeyring, tenant: string, messageId: string, sealed: Buffer): Buffer =>
   keyring.openBytes(placeOf(tenant, messageId), sealed);
 
 /** Reads a `bytea` as PostgreSQL writes it: `\x` and hexadecimal digits. */
 export const bytesOf = (written: string): Buffer => Buffer.from(written.slice(2), 'hex');
 
-/** Undefined if the body can't be opened. */
+/** Decrypts a message's body. Returns undefined if the keyring can't open it. */
 export function openedBody(
   keyring: WebhookKeyring,
   tenant: string,

@@ -5,20 +5,22 @@ import { WebhookInputError } from '../errors';
 import { checkContent, type CheckedContent, type Content } from './content';
 import { checkTenant } from '../sign/values';
 
-/** Limits of one call of `publish`. The process and PostgreSQL each hold several copies of its bodies. */
+/** How many messages one call of `publish` takes at most. */
 const mostMessages = 10_000;
+/** The total size of the bodies in one call of `publish`. The process and PostgreSQL each hold several copies. */
 const mostBytes = 32 * 1_024 * 1_024;
 
-/** In characters, like a `dedupeKey`. */
+/** The maximum length of a message's key or subject, in characters. A `dedupeKey` has the same limit. */
 const longestName = 255;
 
-/** What depends on the module's options. */
+/** The module's options against which published messages are validated. */
 export interface MessageRules {
   readonly eventTypes: ReadonlySet<string>;
-  /** Of a body, in bytes. */
+  /** The maximum size of a body, in bytes. */
   readonly maxSize: number;
 }
 
+/** A message that has passed validation, and is ready to be stored. */
 export interface CheckedMessage {
   readonly tenant: string;
   readonly key: string | undefined;
@@ -27,7 +29,8 @@ export interface CheckedMessage {
 }
 
 /**
- * A message that a list repeats under the same key is the same object in the result.
+ * Validates the list of messages of one `publish`. A message that the list repeats under the same key is the same
+ * object in the result.
  *
  * @throws WebhookInputError
  */
@@ -41,7 +44,8 @@ export function checkMessages(given: readonly unknown[], rules: MessageRules): C
   return Array.from(given, (each, index) => {
     const message = checkMessage(each, rules, `messages[${index}].`);
     const { tenant, key, content } = message;
-    if ((bytes += content.size) > mostBytes) refuse(`${mostBytes} bytes in all bodies`);
+    bytes += content.size;
+    if (bytes > mostBytes) refuse(`${mostBytes} bytes in all bodies`);
     if (key === undefined) return message;
     const name = `${tenant} ${key}`;
     const first = byKey.get(name) ?? message;
@@ -57,7 +61,9 @@ export function checkMessages(given: readonly unknown[], rules: MessageRules): C
 }
 
 /**
- * @param path begins the names in errors.
+ * Validates one message that the application publishes.
+ *
+ * @param path the prefix of field names in errors, such as `messages[2].`
  * @throws WebhookInputError
  */
 export function checkMessage(given: unknown, { eventTypes, maxSize }: MessageRules, path = ''): CheckedMessage {
@@ -72,7 +78,7 @@ export function checkMessage(given: unknown, { eventTypes, maxSize }: MessageRul
   };
 }
 
-/** Only the application sees this error, so it may name the type. */
+/** Words the error for an event type that isn't in the catalogue. Only the application sees it, so it may name types. */
 function unknownTypeRule(given: unknown, known: ReadonlySet<string>): string {
   const type = typeof given === 'string' ? given.slice(0, longestName) : given;
   const nearest = typeof type === 'string' && known.size > 0 ? `; the nearest is "${closest(type, [...known])}"` : '';
@@ -80,7 +86,7 @@ function unknownTypeRule(given: unknown, known: ReadonlySet<string>): string {
 }
 
 /**
- * Checks a key or a subject.
+ * Validates a message's optional key or subject, and returns it as text.
  *
  * @throws WebhookInputError
  */

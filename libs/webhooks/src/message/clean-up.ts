@@ -6,8 +6,9 @@ import { byIndexes, firstAttempt, lastOfAttemptsSql } from './batches';
 const batchSize = 1_000;
 
 /**
- * Deletes old messages whose deliveries have been deleted. It walks along the primary key, tenant by tenant, and needs
- * no further index. Returns the last message of a full batch. $1 age in ms · $2 after this tenant · $3 and message
+ * Deletes a batch of old messages whose deliveries have been deleted. It follows the primary key, tenant by tenant, and
+ * needs no further index. Returns the last message of a full batch. $1 age in ms · $2 after this tenant · $3 and
+ * message
  */
 const messagesSql = (schema: string): string => `
 WITH RECURSIVE t AS (
@@ -32,8 +33,8 @@ WITH RECURSIVE t AS (
 SELECT tenant, id FROM old ORDER BY tenant, id OFFSET ${batchSize - 1}`;
 
 /**
- * Deletes old attempts, and those of endpoints that were removed. Returns the last attempt of a full batch. $1 age in
- * ms · $2 after this endpoint, $3 message · $4 and time
+ * Deletes a batch of old attempts, and those of removed endpoints. Returns the last attempt of a full batch. $1 age in
+ * ms · $2 after this endpoint · $3 message · $4 and time
  */
 const attemptsSql = (schema: string): string => `
 WITH RECURSIVE e AS (
@@ -57,7 +58,7 @@ WITH RECURSIVE e AS (
 )
 ${lastOfAttemptsSql(batchSize)}`;
 
-/** Limits that have not been used for a day are full again. */
+/** Deletes a batch of rate limits that haven't been used for a day. They are full again, so they need no row. */
 const pacesSql = (schema: string): string => `
 WITH old AS MATERIALIZED (
   SELECT p.id FROM ${schema}.webhook_paces p WHERE p.next_at < clock_timestamp() - interval '1 day' LIMIT ${batchSize} FOR UPDATE SKIP LOCKED
@@ -76,8 +77,8 @@ function idBefore(age: string): string {
 }
 
 /**
- * Runs a statement batch by batch. Each continues after the row that the last one returned, so that rows which stay,
- * and deleted ones in the index, are read once per pass.
+ * Returns a clean-up step that runs a statement with a keyset cursor. Each batch continues after the row that the last
+ * one returned, so that rows which stay, and deleted ones in the index, are read once per pass.
  */
 function walk(text: string, keep: number, start: object): CleanUpBatch {
   let after = start;
@@ -90,12 +91,15 @@ function walk(text: string, keep: number, start: object): CleanUpBatch {
 }
 
 /**
- * The clean-up of messages, attempts and limits.
+ * Returns the clean-up steps that delete old messages, attempts and rate limits.
  *
- * @param keep age of messages and attempts, in ms
+ * @param retentionMs how long messages and attempts are kept
  */
 export const cleanUpOf = (schema: string, keep: number): CleanUpBatch[] => [
   walk(messagesSql(schema), keep, { tenant: '', id: NIL }),
   walk(attemptsSql(schema), keep, firstAttempt),
-  async (run) => (await run<{ count: number }>(pacesSql(schema)))[0]!.count === batchSize,
+  async (run) => {
+    const [deleted] = await run<{ count: number }>(pacesSql(schema));
+    return deleted?.count === batchSize;
+  },
 ];

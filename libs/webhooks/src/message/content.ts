@@ -16,14 +16,14 @@ export interface Content {
 /** Content that has been checked and copied, so that the caller may change its objects. */
 export interface CheckedContent {
   readonly type: string;
-  /** Of the body, in bytes. */
+  /** The size of the body, in bytes. */
   readonly size: number;
   /** Whether it is the application's own body, and could be taken for an envelope. */
   readonly mimicsEnvelope: boolean;
   /**
-   * The bytes that every endpoint without a format gets, in every attempt.
+   * Returns the bytes that every endpoint without a format gets, in every attempt.
    *
-   * @param time in ms since 1970
+   * @param time the envelope's timestamp, in ms since 1970
    */
   bodyAt(time: number): Buffer;
   /** Whether another body has the same content. The envelopes of equal data differ in their timestamp. */
@@ -31,8 +31,10 @@ export interface CheckedContent {
 }
 
 /**
- * @param limit of the body, in bytes
- * @param path begins the names in errors, such as `messages[2].`
+ * Validates and serializes the `data` or `body` of a message.
+ *
+ * @param limit the maximum size of the body, in bytes
+ * @param path the prefix of field names in errors, such as `messages[2].`
  * @throws WebhookInputError
  */
 export function checkContent(content: Content, limit: number, path = ''): CheckedContent {
@@ -72,6 +74,9 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
   };
 }
 
-/** Replaces half of a surrogate pair, which strict parsers refuse, by U+FFFD. `JSON.stringify` escapes only such halves. */
+/**
+ * Replaces unpaired surrogates in JSON, which strict parsers refuse, by U+FFFD. `JSON.stringify` escapes only the
+ * unpaired ones.
+ */
 const wellFormed = (json: string): string =>
   json.replaceAll(/\\(?:\\|ud[89a-f][0-9a-f]{2})/g, (escape) => (escape === '\\\\' ? escape : '\ufffd'));

@@ -1,38 +1,45 @@
 import { randomInt } from 'node:crypto';
 import { v7 as uuidv7 } from 'uuid';
 
-/** Ids stay in order across corrections of up to this many ms. */
+/** The clock doesn't go back for corrections up to this size, so that ids stay in order. */
 const smallCorrection = 1_000;
 
 /**
- * The database's time, as far as its answers have told. A message needs its time before it is stored, since the id and
- * the sealed body contain it. `webhook_publish` refuses a time that is off.
+ * Estimates the database's time from its answers. A message needs its time before it is stored, since the id and the
+ * sealed body contain it. `webhook_publish` refuses a time that is off.
  */
 export class DatabaseClock {
-  /** From `performance.now()` to the database's time. */
+  /** The difference between the database's time and `performance.now()`. */
   private offset = Date.now() - performance.now();
+  /** The time that {@link now} returned last, in ms since 1970. */
   private last = 0;
+  /** The counter that orders UUIDs within one millisecond. */
   private sequence = 0;
 
-  /** In whole ms since 1970. */
+  /** Returns the estimated time of the database, in whole ms since 1970. */
   now(): number {
     const now = Math.floor(performance.now() + this.offset);
-    if (now > this.last || now < this.last - smallCorrection) [this.last, this.sequence] = [now, randomInt(2 ** 31)];
+    if (now > this.last || now < this.last - smallCorrection) {
+      this.sequence = randomInt(2 ** 31);
+      this.last = now;
+    }
     return this.last;
   }
 
   /**
-   * A UUID of version 7 with the time that {@link now} returned last. `v7()` alone never goes back: after the clock of
-   * the process was ahead once, all further ids would be.
+   * Returns a UUID of version 7 with the time that {@link now} returned last. `v7()` alone never goes back: once the
+   * process's clock had been ahead, all further ids would be too.
    */
   newId(): string {
-    return uuidv7({ msecs: this.last, seq: (this.sequence += 1) });
+    this.sequence += 1;
+    return uuidv7({ msecs: this.last, seq: this.sequence });
   }
 
   /**
-   * Moves the clock as little as possible, so that it showed `time` between question and answer.
+   * Corrects the estimate as little as possible, so that it showed `time` at some moment during the query.
    *
-   * @param askedAt by `performance.now()`
+   * @param time the database's answer, in ms since 1970
+   * @param askedAt when the query was sent, by `performance.now()`
    */
   correct(time: number, askedAt: number): void {
     this.offset = Math.max(Math.min(this.offset, time - askedAt), time - performance.now());

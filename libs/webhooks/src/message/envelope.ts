@@ -1,18 +1,21 @@
 /*
- * A message that is published as `data` is stored in its envelope, and one that is published as `body` as those bytes. Formats must
- * tell the two apart, and the tables have no column for that. The start of the text decides. If the application's own body starts like
- * an envelope, its id gets a mark instead.
+ * A message that is published as `data` is stored in its envelope, and one that is published as `body` as those bytes.
+ * Formats must tell the two apart, and the tables have no column for that, so the start of the text decides. If the
+ * application's own body starts like an envelope, its id gets a mark instead.
  */
 
+/** Matches a JSON envelope up to the start of its `data`. */
 const envelopeStart = /^\{"type":"[^"]+","timestamp":"[^"]{24}",("test":true,)?"data":/;
 
-/** No envelope's start is longer than this. */
+/** How many bytes of a body are enough to recognize the start of an envelope. */
 const maxStartBytes = 256;
 
-/** Replaces the last 32 bits of an id, which are random otherwise. */
+/** The end of the id of a message whose raw body looks like an envelope. It replaces 32 random bits. */
 const ownBodyMark = 'b0d1b0d1';
 
 /**
+ * Builds the standard body of a webhook: JSON with `type`, `timestamp` and `data`.
+ *
  * @param time in ms since 1970
  * @param json the data as JSON
  */
@@ -35,7 +38,11 @@ export interface StoredContent {
   readonly dataJson: string;
 }
 
-/** @param uuid of the message */
+/**
+ * Extracts the data from a message's decrypted body, and tells whether that is an envelope.
+ *
+ * @param uuid the message's id, which may mark the body as raw
+ */
 export function readStoredContent(uuid: string, body: string): StoredContent {
   const start = uuid.endsWith(ownBodyMark) ? null : envelopeStart.exec(body);
   if (!start) return { isEnvelope: false, isTest: false, dataJson: body };

@@ -3,25 +3,31 @@ import type { WorkerStatement } from '../../../queue/src';
 import { type AttemptKey, byIndexes, firstAttempt, lastOfAttemptsSql } from './batches';
 import type { TenantTables } from './tenant-tables';
 
-/** Rows that one transaction deletes. */
+/** How many rows one transaction deletes when a tenant is erased. */
 const batchSize = 1_000;
 
-/** Endpoints first, so that nothing new is published. $1 tenant */
+/** Deletes a tenant's endpoints. It runs first, so that nothing new is published. $1 tenant */
 const endpointsSql = (schema: string): string => `
 DELETE FROM ${schema}.webhook_endpoints WHERE tenant = $1 RETURNING id::text AS lane`;
 
-/** Deliveries of the deprecated `WebhookEndpoints` contain their message until the first attempt. $1 tenant */
+/**
+ * Deletes a batch of a tenant's deliveries from the deprecated `WebhookEndpoints`, which contain their message until
+ * the first attempt. $1 tenant
+ */
 const unattemptedSql = (schema: string): string => `
 DELETE FROM ${schema}.deliveries WHERE id = ANY (ARRAY (
   SELECT d.id FROM ${schema}.deliveries d
    WHERE d.recipient @> jsonb_build_object('tenant', $1::text) AND d.channel = 'webhooks' LIMIT ${batchSize}))
 RETURNING lane`;
 
-/** $1 tenant · $2 after this message */
+/** Selects the next batch of a tenant's messages to erase. $1 tenant · $2 after this message */
 const nextMessagesSql = (schema: string): string => `
 SELECT m.id, m.deliveries, m.outcomes FROM ${schema}.webhook_messages m WHERE m.tenant = $1 AND m.id > $2::uuid ORDER BY m.id LIMIT ${batchSize}`;
 
-/** Clean-up also locks deliveries before their messages. $1 tenant · $2 after this message */
+/**
+ * Locks the deliveries of the next batch of messages. Clean-up also locks deliveries before their messages. $1 tenant ·
+ * $2 after this message
+ */
 const lockDeliveriesSql = (schema: string): string => `
 SELECT count(*) FROM (
   SELECT FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (SELECT unnest(m.deliveries) FROM (${nextMessagesSql(schema)}) m))
@@ -42,20 +48,20 @@ SELECT (SELECT id FROM gone ORDER BY id OFFSET ${batchSize - 1}) AS last,
        to_jsonb(ARRAY (SELECT lane FROM deliveries UNION SELECT o.value->>0 FROM gone, jsonb_each(gone.outcomes) o)) AS lanes`;
 
 /**
- * What the queue knows about the tenant's endpoints as receivers, including removed ones. Only 1.0.0-rc.1 names the
- * tenant in a hold. $1 tenant
+ * Deletes what the queue knows about the tenant's endpoints as receivers, including removed ones. Only 1.0.0-rc.1 names
+ * the tenant in a hold. $1 tenant
  */
 const receiversSql = (schema: string): string => `
 WITH lanes AS (DELETE FROM ${schema}.delivery_lanes WHERE channel = 'webhooks' AND tenant = $1 RETURNING lane),
      receivers AS (DELETE FROM ${schema}.delivery_receivers WHERE channel = 'webhooks' AND tenant = $1 RETURNING lane)
 SELECT lane FROM lanes UNION SELECT lane FROM receivers`;
 
-/** Leaves out ids that an endpoint of another tenant has by now. $1 lanes */
+/** Selects the endpoint ids that no endpoint has now, since another tenant may have reused one. $1 lanes */
 const unusedSql = (schema: string): string => `
 WITH ids AS MATERIALIZED (SELECT lane::uuid AS id FROM unnest($1::text[]) AS lane WHERE lane ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$')
 SELECT ids.id FROM ids WHERE (SELECT count(*) FROM ${schema}.webhook_endpoints e WHERE e.id = ids.id) = 0`;
 
-/** $1 endpoint · $2 after this message · $3 and time */
+/** Deletes a batch of an erased endpoint's attempts. $1 endpoint · $2 after this message · $3 and time */
 const attemptsSql = (schema: string): string => `
 WITH old AS MATERIALIZED (
   SELECT a.ctid, a.endpoint_id, a.message_id, a.started_at FROM ${schema}.webhook_attempts a
@@ -66,14 +72,14 @@ WITH old AS MATERIALIZED (
 )
 ${lastOfAttemptsSql(batchSize)}`;
 
-/** $1 endpoints */
+/** Deletes the queue's counts, holds, outages and receiver records of erased endpoints. $1 endpoints */
 const historySql = (schema: string): string => `
 WITH counts AS (DELETE FROM ${schema}.delivery_counts WHERE channel = 'webhooks' AND lane = ANY ($1::text[])),
      lanes AS (DELETE FROM ${schema}.delivery_lanes WHERE channel = 'webhooks' AND lane = ANY ($1::text[])),
      outages AS (DELETE FROM ${schema}.delivery_outages WHERE channel = 'webhooks' AND lane = ANY ($1::text[]))
 DELETE FROM ${schema}.delivery_receivers WHERE channel = 'webhooks' AND lane = ANY ($1::text[])`;
 
-/** $1 endpoints, and what tenants may do, with the tenant */
+/** Deletes the rate limits of an erased tenant and its endpoints. $1 the ids of the limits */
 const pacesSql = (schema: string): string => `DELETE FROM ${schema}.webhook_paces WHERE id = ANY ($1::text[])`;
 
 /** Removes the tenant from the events about its endpoints. $1 tenant */
@@ -83,8 +89,8 @@ UPDATE ${schema}.events e SET payload = e.payload - 'tenant'
 
 /**
  * Deletes everything that is stored for a tenant, in short transactions that read only its own rows. Each batch
- * continues where the last one ended, since deleted rows stay in an index until VACUUM. Clean-up deletes the attempts
- * that end just now.
+ * continues where the last one ended, since deleted rows stay in an index until VACUUM. Attempts that end during the
+ * call are left to clean-up.
  */
 export async function forgetTenant({ database, schema }: TenantTables, tenant: string): Promise<void> {
   const transaction = <T>(work: (run: WorkerStatement) => Promise<T>): Promise<T> =>
@@ -102,25 +108,31 @@ export async function forgetTenant({ database, schema }: TenantTables, tenant: s
   };
 
   await deleteByTenant(endpointsSql(schema));
-  while ((await deleteByTenant(unattemptedSql(schema))) === batchSize);
+  let deletedCount: number;
+  do {
+    deletedCount = await deleteByTenant(unattemptedSql(schema));
+  } while (deletedCount === batchSize);
   for (let after: string | null = NIL; after !== null;) {
     const values: unknown[] = [tenant, after];
-    const [batch] = await transaction(async (run) => {
+    const batches = await transaction(async (run) => {
       await run(lockDeliveriesSql(schema), values);
       return run<{ last: string | null; lanes: string[] }>(messagesSql(schema), values);
     });
-    for (const lane of batch!.lanes) lanes.add(lane);
-    after = batch!.last;
+    const batch = batches[0]!;
+    for (const lane of batch.lanes) lanes.add(lane);
+    after = batch.last;
   }
   await deleteByTenant(receiversSql(schema));
 
-  const endpoints = (await rows<{ id: string }>(unusedSql(schema), [[...lanes]])).map(({ id }) => id);
+  const unusedIds = await rows<{ id: string }>(unusedSql(schema), [[...lanes]]);
+  const endpoints = unusedIds.map(({ id }) => id);
   for (const endpoint of endpoints) {
     for (let after: AttemptKey | undefined = firstAttempt; after;) {
       [after] = await rows<AttemptKey>(attemptsSql(schema), [endpoint, after.message_id, after.started_at]);
     }
   }
   await rows(historySql(schema), [endpoints]);
-  await rows(pacesSql(schema), [[...endpoints, ...['tests', 'changes', 'resends'].map((what) => `${what} ${tenant}`)]]);
+  const tenantLimitIds = ['tests', 'changes', 'resends'].map((action) => `${action} ${tenant}`);
+  await rows(pacesSql(schema), [[...endpoints, ...tenantLimitIds]]);
   await rows(eventsSql(schema), [tenant]);
 }

@@ -1,14 +1,14 @@
 import type { QueueSeam } from '../../../queue/src';
+import { KeyedMutex } from '../../../utils/src';
 import { bytesOf } from './body';
-import { Turns } from './tenant-tables';
 
 /** Sealed bodies up to this size come with the batch that reads their endpoints. It covers a body of 64 KiB. */
 export const mostBytesInBatch = 66_000;
 
-/** How long an attempt waits for its turn, in ms. The rest of its time belongs to the receiver. */
+/** How long an attempt may wait to read its large body. The rest of the attempt's time belongs to the receiver. */
 const patience = 2_000;
 
-/** $1 tenant · $2 message */
+/** Reads the sealed body of one message. $1 tenant · $2 message */
 export const bodySql = (schema: string): string =>
   `SELECT m.body FROM ${schema}.webhook_messages m WHERE m.tenant = $1 AND m.id = $2::uuid`;
 
@@ -17,17 +17,18 @@ export const bodySql = (schema: string): string =>
  * messages of other tenants would wait for all of them.
  */
 export class LargeBodies {
-  private readonly turns = new Turns();
+  /** Lets one large body be read at a time. All reads use the same key. */
+  private readonly readMutex = new KeyedMutex();
   private readonly text: string;
 
   constructor(private readonly seam: QueueSeam) {
     this.text = bodySql(seam.schema);
   }
 
-  /** @returns the sealed body; null if the message was deleted; `busy` if too many others came first */
+  /** Reads a message's sealed body. Returns null if the message was deleted, and `busy` if the wait was too long. */
   read(tenant: string, message: string): Promise<Buffer | null | 'busy'> {
     const askedAt = performance.now();
-    return this.turns.take('all', async () => {
+    return this.readMutex.run('all', async () => {
       if (performance.now() - askedAt > patience) return 'busy';
       const [row] = await this.seam.queryForSend<{ body: string }>('webhooks_body', this.text, [tenant, message]);
       return row ? bytesOf(row.body) : null;

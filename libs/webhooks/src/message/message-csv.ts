@@ -13,11 +13,12 @@ const columns = [
 ];
 
 /**
- * Where a spreadsheet would begin a formula: at the start of a cell, also with full-width signs. Where the separator of
- * lists is a semicolon or a tab, it ignores our quotes, and begins cells within ours.
+ * Matches where a spreadsheet would begin a formula: at the start of a cell, also with full-width signs. If its list
+ * separator is a semicolon or a tab, it ignores our quotes, and begins cells within ours.
  */
 const formulaStart = /(?<=^|[;\t\r\n])(?=[\s"\p{Cc}\p{Cf}]*[=+\-@＝＋－＠])|^(?=[\t\r\n])/gu;
 
+/** Quotes a CSV cell, and keeps spreadsheets from running it as a formula. */
 function cellOf(text: string): string {
   const inert = text.replaceAll(formulaStart, "'");
   return /[",;\s]/.test(inert) ? `"${inert.replaceAll('"', '""')}"` : inert;
@@ -25,14 +26,14 @@ function cellOf(text: string): string {
 
 const lineOf = (cells: readonly string[]): string => `${cells.map(cellOf).join(',')}\r\n`;
 
-/** Spreadsheets read this as a time, but not the ISO format. */
+/** Formats a time in UTC so that spreadsheets recognize it. They don't recognize the ISO format. */
 const timeOf = (at: Date | undefined): string => at?.toISOString().slice(0, 19).replace('T', ' ') ?? '';
 
 /**
- * A line for each message at each endpoint, as in RFC 4180. It reads a page whenever the last one has been taken, and
- * holds no connection in between.
+ * Yields a CSV file as in RFC 4180, with a line for each message at each endpoint. It reads the next page when the last
+ * one has been consumed, and holds no connection in between.
  *
- * @param descriptions by endpoint
+ * @param descriptions the endpoints' descriptions, by id
  */
 export async function* messagesAsCsv(
   first: WebhookPage<MessageSummary>,

@@ -12,15 +12,15 @@ import type { TenantTables } from './tenant-tables';
 import type { MessageDetail, MessageFilter, MessageState, MessageSummary, WebhookPage } from './message-views';
 
 /**
- * Rows to look through for a page, if not all of them match. A state that never occurs would otherwise take as long as
- * the table.
+ * How many messages one page scans at most if a filter may not match them. A state that never occurs would otherwise
+ * scan the whole table.
  */
 const mostLooked = 1_000;
 
 /**
- * The state of a message at each endpoint is that of its newest delivery. When a delivery is deleted, a trigger stores
- * its outcome with the message. The log of attempts may have gaps; it only speaks for deliveries that were deleted
- * before the trigger existed.
+ * Selects the state of the message `m` at each endpoint, which is that of its newest delivery. When a delivery is
+ * deleted, a trigger stores its outcome with the message. The log of attempts may have gaps, so it only decides for
+ * deliveries that were deleted before the trigger existed.
  */
 const statesSql = (schema: string): string => `
   SELECT coalesce(jsonb_agg(jsonb_build_object('endpointId', e.id, 'dueAt', d.due_at, 'state',
@@ -43,15 +43,16 @@ const statesSql = (schema: string): string => `
                         LIMIT 1) a ON true
    WHERE d.status IS NOT NULL OR a.started_at IS NOT NULL`;
 
-/** $1 tenant · $2 endpoint or null for all */
+/** Defines the CTE `own`, with the ids of the tenant's endpoints. $1 tenant · $2 endpoint or null for all */
 const ownSql = (schema: string): string => `
 own AS MATERIALIZED (SELECT e.id FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND ($2::uuid IS NULL OR e.id = $2))`;
 
 /**
- * Newest first. $3 before this id · $4 from this id · $5 rows to look through · $6 type or null · $7 JSON that the
- * states contain, or null · $8 limit · $9 subject or null · $10 only these ids, or null
+ * Lists a tenant's messages with their states, newest first. $1 tenant · $2 endpoint or null · $3 before this id · $4
+ * from this id · $5 rows to scan · $6 type or null · $7 JSON that the states contain, or null · $8 limit · $9 subject
+ * or null · $10 only these ids, or null
  *
- * @param and a further condition on `m`
+ * @param extraCondition a further condition on `m`
  */
 const listSql = (schema: string, and: string): string => `
 WITH ${ownSql(schema)}
@@ -67,15 +68,15 @@ SELECT m.id, m.type, m.subject, m.key, states.endpoints
  LIMIT $8`;
 
 /**
- * The last row that {@link listSql} looked at, if there may be more. $1 tenant · $2 before this id · $3 from this id ·
- * $4 rows · $5 subject or null
+ * Finds the last message that {@link listSql} scanned, if there may be more. $1 tenant · $2 before this id · $3 from
+ * this id · $4 rows · $5 subject or null
  */
 const lookedSql = (schema: string): string => `
 SELECT m.id FROM ${schema}.webhook_messages m
  WHERE m.tenant = $1 AND m.id < $2::uuid AND m.id >= $3::uuid AND ($5::text IS NULL OR m.subject = $5)
  ORDER BY m.id DESC OFFSET $4::integer - 1 LIMIT 1`;
 
-/** $1 tenant · $2 endpoint or null for all · $3 id */
+/** Reads one message with its body, states and attempts. $1 tenant · $2 endpoint or null for all · $3 id */
 const oneSql = (schema: string): string => `
 WITH ${ownSql(schema)}
 SELECT m.id, m.type, m.subject, m.key, m.body, states.endpoints,
@@ -88,6 +89,7 @@ SELECT m.id, m.type, m.subject, m.key, m.body, states.endpoints,
  CROSS JOIN LATERAL (${statesSql(schema)}) states
  WHERE m.tenant = $1 AND m.id = $3`;
 
+/** A listed message, with its state at each endpoint. */
 interface MessageRow {
   readonly id: string;
   readonly type: string;
@@ -98,6 +100,12 @@ interface MessageRow {
     readonly state: MessageState;
     readonly dueAt: string | null;
   }[];
+}
+
+/** A message with its sealed body, and its attempts by endpoint id. */
+interface MessageDetailRow extends MessageRow {
+  readonly body: string;
+  readonly attempts: Readonly<Record<string, readonly AttemptJson[]>>;
 }
 
 const summaryOf = ({ id, type, subject, key, endpoints }: MessageRow): MessageSummary => ({
@@ -113,12 +121,13 @@ const summaryOf = ({ id, type, subject, key, endpoints }: MessageRow): MessageSu
   })),
 });
 
+/** The values that the `state` filter of the message list accepts. */
 const states = ['waiting', 'accepted', 'failed', 'not_sent', 'blocking'] as const;
 
-/** Greater than every UUID of version 7. */
+/** A UUID that is greater than every message id, for lists without an upper bound. */
 const lastId = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
 
-/** The smallest UUID of version 7 of a time. */
+/** Returns the smallest UUID of version 7 of a time, as a bound for message ids. Without a time, returns `fallback`. */
 function idAt(time: Date | undefined, otherwise: string): string {
   if (time === undefined) return otherwise;
   const hex = Math.max(0, time.getTime()).toString(16).padStart(12, '0');
@@ -134,7 +143,9 @@ export class MessageLog {
   ) {}
 
   /**
-   * @param endpoint of the same tenant.
+   * Returns a page of a tenant's messages, newest first.
+   *
+   * @param endpoint must belong to the tenant
    * @throws WebhookInputError
    */
   async list(
@@ -152,12 +163,15 @@ export class MessageLog {
     const subject = optionalName(filter.subject, 'subject') ?? null;
     const end = idAt(until, lastId);
     const cursor = before === undefined ? end : cursorOf(before);
-    const [last, first] = [cursor < end ? cursor : end, idAt(from, '00000000-0000-0000-0000-000000000000')];
+    const last = cursor < end ? cursor : end;
+    const first = idAt(from, '00000000-0000-0000-0000-000000000000');
     read.span(from, until);
-    const matches = search ?? (type === undefined || subject !== null ? undefined : [['type', type] as const]);
-    const closely =
-      state !== undefined || endpoint !== undefined || [search, type, filter.subject].filter(Boolean).length > 1;
-    const look = closely ? mostLooked : pageSize + 1;
+    const usesTypeIndex = type !== undefined && subject === null;
+    const matches = search ?? (usesTypeIndex ? [['type', type] as const] : undefined);
+    // An index serves one text filter. Any other filter drops rows after they were read.
+    const textFilterCount = [search, type, filter.subject].filter(Boolean).length;
+    const dropsRows = state !== undefined || endpoint !== undefined || textFilterCount > 1;
+    const look = dropsRows ? mostLooked : pageSize + 1;
     // Blocking messages are the oldest ones, so they are found through their deliveries.
     const blocking = state === 'blocking';
     const wanted = state === undefined || blocking ? null : JSON.stringify([{ state }]);
@@ -178,23 +192,27 @@ export class MessageLog {
       ];
       const rows = await run<MessageRow>(listSql(schema, blocking ? isBlocking(schema) : 'true'), values);
       const items = rows.slice(0, pageSize).map(summaryOf);
-      if (rows.length > pageSize) return { items, next: items.at(-1)!.id };
-      if (ids) return { items, next: ids.length === look ? messageIdOf(ids.at(-1)!) : undefined };
+      if (rows.length > pageSize) return { items, next: items.at(-1)?.id };
+      if (ids) {
+        const lastScannedId = ids.length === look ? ids.at(-1) : undefined;
+        return { items, next: lastScannedId && messageIdOf(lastScannedId) };
+      }
       if (blocking) return { items, next: undefined };
       const [looked] = await run<{ id: string }>(lookedSql(schema), [tenant, last, first, look, subject]);
       return { items, next: looked && messageIdOf(looked.id) };
     });
   }
 
-  /** @throws WebhookNotFoundError */
+  /**
+   * Reads one message of a tenant, with its decrypted body and its attempts.
+   *
+   * @throws WebhookNotFoundError
+   */
   async one(tenant: string, messageId: string): Promise<MessageDetail> {
     const id = uuidIn(messageId);
     const values = [tenant, null, id];
-    const [row] = id
-      ? await this.tables.database.rows<
-          MessageRow & { readonly body: string; readonly attempts: Readonly<Record<string, readonly AttemptJson[]>> }
-        >(oneSql(this.tables.schema), values)
-      : [];
+    const { database, schema } = this.tables;
+    const [row] = id ? await database.rows<MessageDetailRow>(oneSql(schema), values) : [];
     if (!row) throw new WebhookNotFoundError(`message ${messageId}`);
     const body = openedBody(this.keyring, tenant, row.id, bytesOf(row.body));
     const summary = summaryOf(row);
@@ -209,7 +227,11 @@ export class MessageLog {
   }
 }
 
-/** @throws WebhookInputError */
+/**
+ * Converts the cursor of a page of messages into the UUID before which that page starts.
+ *
+ * @throws WebhookInputError
+ */
 function cursorOf(before: string): string {
   if (messageIdPattern.test(before)) return uuidOf(before);
   throw new WebhookInputError('cursor', 'the `next` of another page', 'before');

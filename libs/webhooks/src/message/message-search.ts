@@ -2,14 +2,15 @@ import { choiceIn, pasted, uuidIn } from '../../../options/src';
 import type { WorkerStatement } from '../../../queue/src';
 import { read } from '../read';
 
-/** A message matches if one of these columns has the value. Each has an index. */
+/** The terms of a message search. A message matches if one of these columns has its value. Each column has an index. */
 export type Matches = readonly (readonly [column: 'id' | 'key' | 'subject' | 'type', value: string])[];
 
-/** Longer texts match nothing, apart from quotes and spaces around them. */
+/** The maximum length of a search text. Longer ones could match nothing, apart from quotes and spaces around them. */
 const longestSearch = 1_000;
 
 /**
- * What a search text may mean. Keys and subjects are compared exactly, with and without what surrounds a pasted text.
+ * Turns a search text into the columns and values that it may mean. Keys and subjects are compared exactly, with and
+ * without the stray characters around a pasted text.
  *
  * @returns undefined for an empty text
  * @throws WebhookInputError
@@ -19,7 +20,8 @@ export function matchesOf(given: unknown, eventTypes: readonly string[]): Matche
   const text = read.text(given, 'search');
   if (text.length > longestSearch) read.refuse('search', `must be at most ${longestSearch} characters`);
   if (text.trim() === '') return undefined;
-  const [id, type] = [uuidIn(text), choiceIn(text, eventTypes)];
+  const id = uuidIn(text);
+  const type = choiceIn(text, eventTypes);
   return [
     ...[...new Set([text, pasted(text)])].flatMap((each): Matches => [
       ['subject', each],
@@ -30,7 +32,7 @@ export function matchesOf(given: unknown, eventTypes: readonly string[]): Matche
   ];
 }
 
-/** A part of a tenant's messages: from the id `first`, and before `last`. */
+/** A range of a tenant's messages: from the id `first`, and before `last`. */
 export interface MessageRange {
   readonly tenant: string;
   readonly last: string;
@@ -39,8 +41,8 @@ export interface MessageRange {
 }
 
 /**
- * The ids of the newest messages that match. One branch per index: with OR, PostgreSQL would read all matches, or all
- * messages.
+ * Returns the ids of the newest messages that match a search. The query has one branch per index: with OR, PostgreSQL
+ * would read all matches, or all messages.
  */
 export async function findMessages(
   run: WorkerStatement,

@@ -23,7 +23,7 @@ import { markAsOwnBody } from './envelope';
 
 /** What `publish` returns. */
 export interface Published {
-  /** `undefined` if no endpoint of the tenant subscribes to the type; then nothing is stored. */
+  /** The message's id. `undefined` if no endpoint of the tenant subscribes to the type; then nothing is stored. */
   readonly id: string | undefined;
   /** Whether the key was used before. Nothing was sent then. */
   readonly duplicate: boolean;
@@ -31,17 +31,19 @@ export interface Published {
 
 /** One call of `webhook_publish`, which its migration describes. */
 interface Call extends FunctionCall {
-  /** By their new ids. */
+  /** The messages of the call, by their new ids. */
   readonly messages: ReadonlyMap<string, CheckedMessage>;
   /** The id of the event that lists the deliveries. */
   readonly event: string;
-  /** By `performance.now()`. */
+  /** When the call was prepared, by `performance.now()`. */
   readonly askedAt: number;
 }
 
+/** The JSON that `webhook_publish` returns. */
 interface Answer {
-  /** In ms since 1970. */
+  /** The database's time, in ms since 1970. */
   readonly now: number;
+  /** The ids of the messages that were stored. It is missing if the call must be repeated. */
   readonly stored?: readonly string[];
   readonly deliveries?: number;
   /** How many of the deliveries have an ordering key. */
@@ -49,8 +51,9 @@ interface Answer {
   readonly taken?: readonly TakenKey[];
 }
 
+/** A new message whose idempotency key a stored message already has. */
 interface TakenKey {
-  /** The new message. */
+  /** The id of the new message. */
   readonly id: string;
   /** Id, type and sealed body of the message that has its key. A much longer body is left out. */
   readonly holder: string;
@@ -58,23 +61,25 @@ interface TakenKey {
   readonly body: string | null;
 }
 
+/** The statements that publish a list of messages, and a single one at a lower cost. */
 interface Statements {
   readonly list: GuardedFunction;
   readonly one: GuardedStatement;
 }
 
 /**
- * A call is repeated if the clock was off, without its duplicates, and if a key became free. Only races cause more than
- * three.
+ * How often one `publish` calls `webhook_publish` at most. A call is repeated if the clock was off, without its
+ * duplicates, and if a key became free. Only races cause more than three calls.
  */
 const mostCalls = 20;
 
 /** Stores messages with their deliveries. Only one statement writes, so a COMMIT can't fall between the two. */
 export class MessageStore {
+  /** The statements for publishing outside a handler. */
   private readonly plain: Statements;
-  /** For calls from a handler. They also store its delivery as the cause. */
+  /** The statements for publishing from a handler. They also store its delivery as the cause. */
   private readonly caused: Statements;
-  /** The subscriptions that match a type of the catalogue, as an array of PostgreSQL. */
+  /** A cache of the subscription entries that match each event type, as PostgreSQL array literals. */
   private readonly entries = new Map<string, string>();
 
   constructor(
@@ -94,7 +99,9 @@ export class MessageStore {
   }
 
   /**
-   * @param shape turns the results into that of the call. A `then` would lose the handling of a forgotten `await`
+   * Stores validated messages and their deliveries in the caller's transaction.
+   *
+   * @param toResult turns the results into the return value. A `then` would lose the handling of a forgotten `await`
    * @throws WebhookKeyError, TransactionRequiredError
    */
   store<T>(tx: Transaction, messages: readonly CheckedMessage[], shape: (results: Published[]) => T): Promise<T> {
@@ -104,7 +111,7 @@ export class MessageStore {
       return shape(
         messages.map((message) => {
           const result = results.get(message)!;
-          // For a repetition in the same list.
+          // If the list repeats this message, the next occurrence is a duplicate.
           results.set(message, { id: result.id, duplicate: result.id !== undefined });
           return result;
         }),
@@ -112,6 +119,7 @@ export class MessageStore {
     });
   }
 
+  /** Reads the answer of `webhook_publish`, and repeats the call until every message has a result. */
   private async finish(tx: CallerTransaction, call: Call, text: string): Promise<Map<CheckedMessage, Published>> {
     const results = new Map<CheckedMessage, Published>();
     for (let calls = 1; ; calls += 1) {
@@ -139,6 +147,11 @@ export class MessageStore {
     }
   }
 
+  /**
+   * Gives the messages new ids, encrypts their bodies, and builds the call that stores them.
+   *
+   * @param checksClock whether the database refuses the call if the estimated time is off
+   */
   private callOf(given: readonly CheckedMessage[], checksClock: boolean): Call {
     const askedAt = performance.now();
     const time = this.clock.now();
@@ -150,24 +163,33 @@ export class MessageStore {
       const body = sealBody(this.keyring, tenant, id, content.bodyAt(time)).toString('base64');
       return { id, tenant, type: content.type, key, subject, body };
     });
-    const [at, event, traceparent] = [checksClock ? time : null, this.clock.newId(), currentTraceparent()];
+    const at = checksClock ? time : null;
+    const event = this.clock.newId();
+    const traceparent = currentTraceparent();
     const cause = currentCause();
     const { list, one } = cause ? this.caused : this.plain;
     const argument = (): string => JSON.stringify({ at, event, traceparent, cause, messages: rows });
-    if (rows.length !== 1) return { of: list, argument, messages, event, askedAt };
-    const { id, tenant, type, key = null, subject = null, body } = rows[0]!;
+    const onlyRow = rows.length === 1 ? rows[0] : undefined;
+    if (!onlyRow) return { of: list, argument, messages, event, askedAt };
+    const { id, tenant, type, key = null, subject = null, body } = onlyRow;
     const entries = this.entriesOf(type);
     const values = [at?.toString() ?? null, event, traceparent, id, tenant, type, entries, key, subject, body];
     if (cause) values.push(...storyCall([{ id: event }], [], cause)!.values);
     return { of: list, argument, shortcut: { statement: one, values }, messages, event, askedAt };
   }
 
+  /** Returns the subscription entries that match an event type, as a PostgreSQL array literal. */
   private entriesOf(type: string): string {
-    // The characters of types need no escaping.
-    if (!this.entries.has(type)) this.entries.set(type, `{"${entriesFor(type).join('","')}"}`);
-    return this.entries.get(type)!;
+    let literal = this.entries.get(type);
+    if (literal === undefined) {
+      // The characters of types need no escaping.
+      literal = `{"${entriesFor(type).join('","')}"}`;
+      this.entries.set(type, literal);
+    }
+    return literal;
   }
 
+  /** Whether a new message has the same type and content as the stored message that has its key. */
   private isDuplicate({ tenant, content }: CheckedMessage, { holder, type, body }: TakenKey): boolean {
     if (type !== content.type || body === null) return false;
     const stored = openedBody(this.keyring, tenant, holder, Buffer.from(body, 'base64'));

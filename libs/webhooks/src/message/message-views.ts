@@ -49,36 +49,38 @@ export type TlsProblem =
 
 /** The start of a response's body. The receiver chose it: show it as text. */
 export interface ResponseText {
-  /** At most 1 KiB. Bytes that are no text are U+FFFD, and values of custom headers are `[hidden]`. */
+  /** The first KiB of the body. Bytes that aren't text are U+FFFD, and values of custom headers are `[hidden]`. */
   readonly text: string;
   /** Whether the body was longer, or didn't end in time. */
   readonly truncated: boolean;
 }
 
+/** A header that was sent with a failed attempt. */
 export interface RequestHeader {
   readonly name: string;
   /** `undefined` for custom and legacy headers, whose values may be secrets. */
   readonly value: string | undefined;
 }
 
+/** One attempt to send a message to an endpoint, as tenants see it. */
 export interface WebhookAttempt {
   readonly at: Date;
-  /** In ms. */
+  /** How long the request took, in ms. */
   readonly duration: number | undefined;
-  /** Of the response. */
+  /** The HTTP status of the response. */
   readonly status: number | undefined;
   readonly reason: AttemptReason;
   /** Whether the endpoint accepted the message: a status of 200 to 299. */
   readonly accepted: boolean;
   /** Whether it was requested with `resend`, `recover`, `resendFailed` or `sendTest`. */
   readonly manual: boolean;
-  /** With the reason `certificate`. */
+  /** Why TLS failed, if the reason is `certificate`. */
   readonly tls?: TlsProblem;
   /** The `Location` of a redirect, which is never followed. The receiver chose it: show it as text. */
   readonly location?: string;
-  /** Of a failed attempt, with the option `endpoints.responses`. Missing if the body was empty. */
+  /** The start of a failed attempt's response, with the option `endpoints.responses`. Missing if it was empty. */
   readonly response?: ResponseText;
-  /** Of a failed attempt. */
+  /** The headers that a failed attempt sent. */
   readonly requestHeaders?: readonly RequestHeader[];
 }
 
@@ -90,36 +92,41 @@ export interface EndpointAttempt extends WebhookAttempt {
   readonly subject?: string | undefined;
 }
 
-/** `not_sent`: it was cancelled or filtered, or the endpoint was disabled or had unsubscribed when it was due. */
+/**
+ * A message's state at one endpoint. `not_sent` means that it was cancelled or filtered, or that the endpoint was
+ * disabled or had unsubscribed when it was due.
+ */
 export type MessageState = 'waiting' | 'accepted' | 'failed' | 'not_sent';
 
 /** A message at one endpoint. */
 export interface MessageAtEndpoint {
   readonly endpointId: string;
   readonly state: MessageState;
-  /** Of a waiting message. In the past while it is being sent. */
+  /** When a waiting message is due. The time is in the past while it is being sent. */
   readonly nextAttemptAt: Date | undefined;
-  /** At an ordered endpoint: how many messages with the same subject wait for this one. */
+  /** How many messages with the same subject wait for this one at an ordered endpoint. */
   readonly blocks?: number;
-  /** At an ordered endpoint: the id of the first message with the same subject, for which this one waits. */
+  /** The id of the first message with the same subject, if this one waits for it at an ordered endpoint. */
   readonly waitsFor?: string;
-  /** It is `not_sent` because of `skip`. */
+  /** Set if the message is `not_sent` because of `skip`. */
   readonly skipped?: true;
 }
 
+/** A published message in a list, with its state at each endpoint. */
 export interface MessageSummary {
   /** `msg_…`, as in the header `webhook-id`. */
   readonly id: string;
   readonly type: string;
-  /** As it was given to `publish`. */
+  /** The subject that was passed to `publish`. */
   readonly subject?: string | undefined;
-  /** As it was given to `publish`. */
+  /** The idempotency key that was passed to `publish`. */
   readonly key?: string | undefined;
   readonly createdAt: Date;
-  /** Only endpoints that still exist. */
+  /** The message's state at each endpoint that still exists. */
   readonly endpoints: readonly MessageAtEndpoint[];
 }
 
+/** A published message with its body and its attempts. */
 export interface MessageDetail extends MessageSummary {
   /**
    * The exact text that is sent. `undefined` if its storage key is missing from the keyring, or the endpoint's format
@@ -141,20 +148,22 @@ export interface MessageFilter extends TimeSpan {
   /** Compared exactly. */
   readonly subject?: string;
   /**
-   * At one of the endpoints, or at `endpoint`. `blocking`: an attempt has failed, and others with the same subject wait
-   * for it.
+   * The state at any endpoint, or at `endpoint`. `blocking` means that an attempt has failed, and that other messages
+   * with the same subject wait for this one.
    */
   readonly state?: MessageState | 'blocking';
   /** The `next` of the previous page. */
   readonly before?: string;
 }
 
+/** A range of time. A missing bound leaves that side open. */
 export interface TimeSpan {
   readonly from?: Date;
-  /** Exclusive. */
+  /** The end of the range, which is exclusive. */
   readonly until?: Date;
 }
 
+/** How many failed messages `resendFailed` would send again. */
 export interface FailedCount {
   readonly count: number;
   /** Whether counting took too long: there are more than `count`. */

@@ -4,9 +4,9 @@ import { type Message, openMessage, SealBrokenError, type WebhookKeyring } from 
 import { bytesOf, openBody, sealBody } from './body';
 
 /*
- * Release 0.1.0 sealed the type and the body of a message together, for its delivery. Migrations have no keyring, so they move such a
- * message to `webhook_messages` as it is: with an empty type, and a body that is a zero byte followed by the old seal as JSON. They
- * also list it in `webhook_reseals`.
+ * Release 0.1.0 sealed the type and the body of a message together, for its delivery. Migrations have no keyring, so
+ * they move such a message to `webhook_messages` as it is: with an empty type, and a body that is a zero byte followed
+ * by the old seal as JSON. They also list it in `webhook_reseals`.
  */
 
 /** A row of `webhook_messages`. */
@@ -19,7 +19,7 @@ interface StoredMessage {
 }
 
 /**
- * Opens a message in either format, since workers start before the old ones are converted.
+ * Decrypts a message in the current format or that of 0.1.0, since workers start before old messages are converted.
  *
  * @throws SealBrokenError
  */
@@ -29,6 +29,7 @@ export function openStoredMessage(keyring: WebhookKeyring, { tenant, id, type, b
   return openMessage(keyring, ['webhooks', id], oldSealIn(bytes));
 }
 
+/** Parses the seal of release 0.1.0, which follows the zero byte at the start of a migrated body. */
 function oldSealIn(body: Buffer): unknown {
   try {
     return JSON.parse(body.toString('utf8', 1));
@@ -41,23 +42,23 @@ function oldSealIn(body: Buffer): unknown {
 export const storageKeySql = `CASE WHEN type = '' THEN substring(encode(substring(body FROM 2), 'escape') FROM '"key": "([^"]*)"')
   ELSE encode(substring(body FROM 2 FOR get_byte(body, 0)), 'escape') END`;
 
-/** A body has at most 64 KiB. */
+/** How many messages of 0.1.0 one transaction converts. Each body has at most 64 KiB. */
 const batchSize = 200;
 
 /**
- * A role may only publish, or have its rights from before `webhook_reseals` existed. Another process then converts. $1
- * schema
+ * Checks whether this role may convert old messages. It may only have the right to publish, or grants from before
+ * `webhook_reseals` existed. Another process then converts them. $1 schema
  */
 const mayResealSql = `
 SELECT bool_and(has_table_privilege($1::text || '.' || name, privilege)) AS allowed
   FROM (VALUES ('webhook_reseals', 'SELECT'), ('webhook_reseals', 'DELETE'), ('webhook_messages', 'SELECT'), ('webhook_messages', 'UPDATE'))
        AS needed (name, privilege)`;
 
-/** $1 after this tenant · $2 and id */
+/** Reads the next batch of old messages that wait for conversion. $1 after this tenant · $2 and id */
 const listedSql = (schema: string): string => `
 SELECT tenant, id FROM ${schema}.webhook_reseals WHERE (tenant, id) > ($1, $2::uuid) ORDER BY tenant, id LIMIT ${batchSize}`;
 
-/** Locks in the same order as `Webhooks.forget`. $1 tenants · $2 ids */
+/** Reads and locks unconverted messages, in the same order as `Webhooks.forget`. $1 tenants · $2 ids */
 const lockSql = (schema: string): string => `
 SELECT m.tenant, m.id, m.type, m.body
   FROM unnest($1::text[], $2::uuid[]) AS listed (tenant, id)
@@ -66,16 +67,16 @@ SELECT m.tenant, m.id, m.type, m.body
  ORDER BY m.tenant, m.id
    FOR UPDATE OF m`;
 
-/** $1 JSON of the converted messages, with bodies in base64 */
+/** Writes the types and bodies of converted messages. $1 the messages as JSON, with bodies in base64 */
 const storeSql = (schema: string): string => `
 UPDATE ${schema}.webhook_messages m SET type = converted.type, body = decode(converted.body, 'base64')
   FROM json_to_recordset($1::json) AS converted (tenant text, id uuid, type text, body text)
  WHERE m.tenant = converted.tenant AND m.id = converted.id`;
 
-/** Processes that start together take turns, batch by batch. $1 schema */
+/** Serializes the conversion batches of processes that start together. $1 schema */
 const takeTurnSql = `SELECT pg_advisory_xact_lock(hashtextextended('webhook reseals of ' || $1, 0))`;
 
-/** $1 tenants · $2 ids · $3 ids that stay */
+/** Removes messages from the list of those that wait for conversion. $1 tenants · $2 ids · $3 ids that stay */
 const unlistSql = (schema: string): string => `
 DELETE FROM ${schema}.webhook_reseals r USING unnest($1::text[], $2::uuid[]) AS listed (tenant, id)
  WHERE r.tenant = listed.tenant AND r.id = listed.id AND r.id <> ALL ($3::uuid[])`;
@@ -91,17 +92,17 @@ export class OldMessages implements OnApplicationBootstrap {
     private readonly keyring: WebhookKeyring,
   ) {}
 
-  /** Beside the workers, which need not wait for it. */
+  /** Schedules the conversion for after the start, because workers need not wait for it. */
   onApplicationBootstrap(): void {
     this.seam.afterStart(() => this.convert());
   }
 
-  /** Each batch commits, so an interrupted start loses no work. */
+  /** Converts all messages of 0.1.0. Each batch commits, so an interrupted start loses no work. */
   private async convert(): Promise<void> {
     const { database, schema, isCommandProcess } = this.seam;
     if (isCommandProcess) return;
     const [rights] = await database.rows<{ allowed: boolean }>(mayResealSql, [schema]);
-    if (!rights!.allowed) return;
+    if (!rights?.allowed) return;
     let unopened = 0;
     let after: Listed = { tenant: '', id: '00000000-0000-0000-0000-000000000000' };
     for (;;) {
@@ -116,7 +117,10 @@ export class OldMessages implements OnApplicationBootstrap {
     );
   }
 
-  /** Messages that can't be opened stay in the list for the next start, until clean-up has deleted them. */
+  /**
+   * Converts the next batch of old messages. Those that can't be decrypted stay in the list for the next start, until
+   * clean-up has deleted them.
+   */
   private convertAfter(after: Listed): Promise<{ last: Listed | undefined; unopened: number }> {
     const { database, schema } = this.seam;
     return database.transaction(async (run) => {
@@ -133,7 +137,7 @@ export class OldMessages implements OnApplicationBootstrap {
     });
   }
 
-  /** Undefined if the message can't be opened. */
+  /** Returns an old message in the current format, or undefined if it can't be decrypted. */
   private converted(row: StoredMessage): StoredMessage | undefined {
     try {
       const { kind, body } = openStoredMessage(this.keyring, row);

@@ -1,11 +1,12 @@
 import { abandonedSql, inSubjectKeys, skippedError, unfinished } from '../../../queue/src';
 
+/** SQL condition: the delivery `alias` is an unfinished webhook with the ordering key `key`. */
 const ofKey = (alias: string, key: string): string =>
   `${alias}.channel = 'webhooks' AND ${alias}.ordering_key = ${key} AND ${unfinished(alias)}`;
 
 /**
- * The newest delivery of messages to each endpoint, if it was skipped or has a place in an order. $1 tenant · $2
- * messages
+ * Reads where messages stand in the order of each endpoint: their newest delivery, if it was skipped or has an ordering
+ * key. $1 tenant · $2 messages
  */
 export const placesSql = (schema: string): string => `
 SELECT m.id AS message, d.lane AS endpoint, d.id AS delivery, head.id IS NULL AS is_skipped,
@@ -28,8 +29,8 @@ SELECT m.id AS message, d.lane AS endpoint, d.id AS delivery, head.id IS NULL AS
    AND (head.id IS NOT NULL OR (d.status = 'cancelled' AND d.last_error = '${skippedError}'))`;
 
 /**
- * SQL for a message `m` that is first in its key, has failed at least once, and has others behind it. It reads the
- * index entries of all that waits in order at the endpoints `own`.
+ * SQL condition: the message `m` is first in its ordering key, has failed at least once, and has others behind it. It
+ * reads the index entries of all deliveries that wait in order at the endpoints `own`.
  */
 export const isBlocking = (schema: string): string => `m.id = ANY (ARRAY (
   SELECT (head.payload->>'message')::uuid
@@ -42,17 +43,15 @@ export const isBlocking = (schema: string): string => `m.id = ANY (ARRAY (
        WHERE ${ofKey('h', 'k.ordering_key')} ORDER BY h.ordinal LIMIT 1) head
    WHERE head.status <> 'cancelled' AND head.last_error IS NOT NULL))`;
 
-/** $1 tenant · $2 message */
+/** Returns a row if the tenant has the message. $1 tenant · $2 message */
 export const existsSql = (schema: string): string =>
   `SELECT FROM ${schema}.webhook_messages m WHERE m.tenant = $1 AND m.id = $2`;
 
 /**
- * Deletes failed deliveries that are past their retention, so that those behind them are sent. It cancels only those
- * that had waited as long before the failure: at an endpoint that stays disabled, a key would otherwise grow for ever.
- * Like all of clean-up, it waits for no delivery. `coalesce` rules out the index of unfinished deliveries, which holds
- * all that wait behind the failures.
- *
- * $1 retention in ms · $2 maximum number of failures
+ * Deletes ordered failures that are past their retention, so that the deliveries behind them are sent. It cancels only
+ * those that had waited as long before the failure: at an endpoint that stays disabled, a key would otherwise grow
+ * forever. Like all of clean-up, it waits for no lock on a delivery. `coalesce` rules out the index of unfinished
+ * deliveries, which holds all that wait behind the failures. $1 retention in ms · $2 maximum number of failures
  */
 export const endOldFailuresSql = (schema: string): string => `
 WITH failure AS MATERIALIZED (

@@ -1,9 +1,10 @@
+import { type KeyedMutex, minuteMs } from '../../../utils/src';
 import { WebhookLimitError } from '../errors';
-import type { TenantTables, Turns } from './tenant-tables';
+import type { TenantTables } from './tenant-tables';
 
 /**
- * Takes a permit, if one is free, for all processes. `next_at` is when the permits that were taken have been earned,
- * minus the burst. $1 what is limited · $2 interval in ms · $3 burst in ms
+ * Takes a permit from a rate limit that all processes share. Returns no row if none is free. `next_at` is when the
+ * permits that were taken have been earned, minus the burst. $1 the limit's id · $2 interval in ms · $3 burst in ms
  */
 const takeSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_paces AS p (id, next_at)
@@ -13,9 +14,10 @@ ON CONFLICT (id) DO UPDATE
  WHERE p.next_at <= clock_timestamp()
 RETURNING 1 AS taken`;
 
-/** What tenants may do per minute. */
+/** How many calls of each kind a tenant may make per minute. */
 const limits = { tests: 10, changes: 30, resends: 60 } as const;
 
+/** A kind of call that is rate-limited per tenant. */
 export type Limit = keyof typeof limits;
 
 /** Calls that wait for the same limit of a tenant. */
@@ -24,18 +26,19 @@ interface Waiting {
   isRefused: boolean;
 }
 
-/** Limits what tenants do by themselves. */
+/** Rate-limits the tests, changes and resends of each tenant, across all processes. */
 export class TenantPaces {
+  /** The calls that wait for a permit, by the id of their limit. */
   private readonly waiting = new Map<string, Waiting>();
 
   constructor(
     private readonly tables: TenantTables,
-    private readonly turns: Turns,
+    private readonly turns: KeyedMutex,
   ) {}
 
   /**
-   * Takes a permit in the tenant's turn. A refusal also applies to the calls that wait behind it, which then need no
-   * statement.
+   * Takes a permit under the tenant's mutex. A refusal also applies to the calls that wait behind it, which then need
+   * no statement.
    *
    * @param check runs first; if it throws, no permit is used
    * @throws WebhookLimitError
@@ -46,7 +49,7 @@ export class TenantPaces {
     this.waiting.set(key, waiting);
     waiting.count += 1;
     try {
-      return await this.turns.take(tenant, async () => {
+      return await this.turns.run(tenant, async () => {
         if (!waiting.isRefused) {
           const checked = await check();
           if (await this.isFree(key, limits[what])) return checked;
@@ -61,10 +64,12 @@ export class TenantPaces {
     }
   }
 
+  /** Takes a permit from a rate limit in the database. Returns false if none is free. */
   private async isFree(key: string, perMinute: number): Promise<boolean> {
     const { schema, database } = this.tables;
-    const interval = 60_000 / perMinute;
-    const taken = await database.transaction((run) => run(takeSql(schema), [key, interval, 60_000 - interval]), 10_000);
+    const intervalMs = minuteMs / perMinute;
+    const burstMs = minuteMs - intervalMs;
+    const taken = await database.transaction((run) => run(takeSql(schema), [key, intervalMs, burstMs]), 10_000);
     return taken.length > 0;
   }
 }

@@ -10,16 +10,17 @@ import { checkContent, type Content } from './content';
 import { DatabaseClock } from './database-clock';
 import { MessageStore, type Published } from './message-store';
 
-/** The payload of a delivery. */
+/** The payload of a delivery to an endpoint. It refers to the stored message instead of containing it. */
 export interface MessageReference {
   /** The message's UUID. */
   readonly message: string;
-  /** Sent by a call for this endpoint, and not by `publish`. */
+  /** Set if a call for this endpoint sent the message, rather than `publish`. */
   readonly manual?: true;
-  /** Sent once, and its failure changes nothing. */
+  /** Set for a test message, which is sent once, and whose failure changes nothing. */
   readonly test?: true;
 }
 
+/** Reads the database's time in ms since 1970, in the caller's transaction. */
 const time = new GuardedStatement(
   `clock AS (SELECT date_part('epoch', clock_timestamp()) * 1000 AS now WHERE ${isOpen()})`,
   {
@@ -37,7 +38,10 @@ const storeOne = (schema: string): GuardedStatement =>
 )`,
   );
 
-/** Adds a delivery to a message. Returns no row if the message doesn't exist. $2 tenant · $3 id · $4 id of the delivery */
+/**
+ * Adds a delivery to a stored message. Returns no row if the message doesn't exist. $2 tenant · $3 id · $4 id of the
+ * delivery
+ */
 const sendAgain = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `message AS (
@@ -69,20 +73,17 @@ export class Publisher {
   }
 
   /**
-   * Not `async`, since another promise around the result would lose the handling of a forgotten `await`.
-   *
-   * @param given a message or a list
+   * Validates and stores one message or a list. It isn't `async`, since another promise around the result would lose
+   * the handling of a forgotten `await`.
    */
   publish(tx: Transaction, given: unknown): Promise<Published | Published[]> {
     try {
       if (Array.isArray(given)) {
-        return this.messages.store(
-          tx,
-          checkedForApplication(() => checkMessages(given, this.rules)),
-          (all) => all,
-        );
+        const messages = checkedForApplication(() => checkMessages(given, this.rules));
+        return this.messages.store(tx, messages, (results) => results);
       }
-      return this.messages.store(tx, [checkedForApplication(() => checkMessage(given, this.rules))], ([only]) => only!);
+      const message = checkedForApplication(() => checkMessage(given, this.rules));
+      return this.messages.store(tx, [message], ([result]) => result!);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -91,13 +92,14 @@ export class Publisher {
   /**
    * Sends a new message to one endpoint, even if it does not subscribe to the type.
    *
-   * @param as its UUID
+   * @param uuid the UUID that the message gets. Default: generated
    * @returns the message's id
    */
-  async sendTo(endpoint: string, tenant: string, content: Content, as?: string): Promise<string> {
+  async sendTo(endpoint: string, tenant: string, content: Content, uuid?: string): Promise<string> {
     const checked = checkContent(content, this.rules.maxSize);
     return this.transaction(async (joined) => {
-      const { id, now } = { ...(await this.newId(joined)), ...(as !== undefined && { id: as }) };
+      const { id: generatedId, now } = await this.newId(joined);
+      const id = uuid ?? generatedId;
       const sealed = sealBody(this.keyring, tenant, id, checked.bodyAt(now)).toString('base64');
       await joined.query(this.storeText, [joined.token, tenant, content.type, id, id, sealed]);
       const draft = draftOf(id, tenant, endpoint, { message: id, manual: true, ...(content.test && { test: true }) });
@@ -122,7 +124,7 @@ export class Publisher {
     });
   }
 
-  /** An id with the database's time. */
+  /** Asks the database for its time, and returns that with a new UUID that contains it. */
   private async newId(joined: CallerTransaction): Promise<{ id: string; now: number }> {
     const askedAt = performance.now();
     const [row] = await joined.query<{ now: string }>(time, [joined.token]);
@@ -135,6 +137,7 @@ export class Publisher {
   }
 }
 
+/** Builds the delivery of a message to one endpoint, in that endpoint's lane. */
 const draftOf = (
   id: string,
   tenant: string,

@@ -1,10 +1,11 @@
 import { DeliveryNotFoundError, type DeliveryOperations, DeliveryStateError } from 'nest-deliveries';
-import type { LaneControl } from '../../../queue/src';
+import type { DeliveryStatus, LaneControl } from '../../../queue/src';
 import { uuidIn } from '../../../options/src';
+import type { KeyedMutex } from '../../../utils/src';
 import { WebhookNotFoundError, WebhookStateError } from '../errors';
 import { uuidOf } from '../sign/values';
 import type { Publisher } from './publisher';
-import type { TenantTables, Turns } from './tenant-tables';
+import type { TenantTables } from './tenant-tables';
 
 /** The newest delivery of a message to an endpoint. $1 tenant · $2 message · $3 endpoint */
 const newestSql = (schema: string): string => `
@@ -15,13 +16,15 @@ SELECT d.id, d.status, cardinality(m.deliveries) AS deliveries, m.type = 'webhoo
  ORDER BY d.id DESC NULLS LAST
  LIMIT 1`;
 
-interface Newest {
-  readonly id: string | null;
-  readonly status: string | null;
+/** The newest delivery of a message to an endpoint. `id` and `status` are null if there is none. */
+type Newest = (
+  | { readonly id: string; readonly status: DeliveryStatus }
+  | { readonly id: null; readonly status: null }
+) & {
   /** Number of deliveries of the message, to all endpoints. */
   readonly deliveries: number;
   readonly is_test: boolean;
-}
+};
 
 /**
  * Maximum number of deliveries of a message, of which `publish` creates up to 1,000. Each one rewrites the list of all:
@@ -29,7 +32,7 @@ interface Newest {
  */
 const mostDeliveries = 2_000;
 
-/** How often to look again if the delivery changes at the same time. An operator may also have paused the lane. */
+/** How often a resend is tried if the delivery changes at the same time, or an operator has paused the lane. */
 const mostTries = 3;
 
 /** Sends messages to an endpoint again. */
@@ -39,7 +42,7 @@ export class Resender {
     private readonly operations: DeliveryOperations,
     private readonly publisher: Publisher,
     private readonly lanes: LaneControl,
-    private readonly turns: Turns,
+    private readonly turns: KeyedMutex,
   ) {}
 
   /** Sends a new message before the endpoint's others, even during a hold. Its first delivery has its id. */
@@ -48,15 +51,16 @@ export class Resender {
   }
 
   /**
-   * A waiting delivery gets an extra attempt, and a failed one is retried: then it no longer counts as failed. An
-   * accepted one keeps its history and its retention, so it gets a successor.
+   * Sends a message to an endpoint again. A waiting delivery gets an extra attempt. A failed one is retried, and then
+   * no longer counts as failed. An accepted one keeps its history and its retention, so the message gets a new
+   * delivery.
    *
    * @throws WebhookNotFoundError
    */
   async resend(tenant: string, endpoint: string, messageId: string): Promise<void> {
     const id = uuidIn(messageId);
     for (let tries = 1; ; tries += 1) {
-      const newest = id && (await this.turns.take(tenant, () => this.newest(tenant, endpoint, id)));
+      const newest = id && (await this.turns.run(tenant, () => this.newest(tenant, endpoint, id)));
       if (!newest) throw new WebhookNotFoundError(`message ${messageId}`);
       try {
         await this.sendAgain(tenant, endpoint, id, newest);
@@ -71,15 +75,15 @@ export class Resender {
 
   private async sendAgain(tenant: string, endpoint: string, message: string, newest: Newest): Promise<void> {
     if (newest.status === 'pending') {
-      await this.operations.sendNow({ id: newest.id! }, { actor: 'tenant' });
+      await this.operations.sendNow({ id: newest.id }, { actor: 'tenant' });
     } else if (newest.status === 'failed') {
-      // Without the tenant's name, which would stay in the audit trail after it is erased.
-      await this.operations.retry(newest.id!, { actor: 'tenant' });
+      // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
+      await this.operations.retry(newest.id, { actor: 'tenant' });
     } else if (newest.deliveries >= mostDeliveries) {
       throw new WebhookStateError(`The message has been sent ${mostDeliveries} times, which is the limit.`);
     } else {
       const delivery = await this.publisher.sendAgain(endpoint, tenant, message, newest.is_test);
-      if (delivery !== undefined) await this.turns.take(tenant, () => this.lanes.sendFirst(delivery));
+      if (delivery !== undefined) await this.turns.run(tenant, () => this.lanes.sendFirst(delivery));
     }
   }
 

@@ -2,13 +2,14 @@ import { createBrotliDecompress, createUnzip } from 'node:zlib';
 import type { ResponseHeaders } from 'nest-deliveries/outbound-http';
 import type { ResponseText } from './message-views';
 
-/** Bytes of a response that are kept. */
+/** How many bytes of a failed attempt's response are stored. */
 const kept = 1_024;
-/** Bytes to read. A header value that begins in the kept part ends within them, so that it is recognized. */
+/** How many bytes of a response are read. A secret that begins in the stored part ends within them, and is masked. */
 export const responseBytes = kept + 4_096;
-/** Shorter header values, such as `1` or `true`, are no secrets, and would match ordinary text. */
+/** Shorter header values, such as `1` or `true`, aren't masked. They aren't secrets, and would match ordinary text. */
 const shortestSecret = 6;
 
+/** The part of an endpoint's response that was read. */
 interface Response {
   readonly headers: ResponseHeaders;
   readonly body: Buffer;
@@ -27,12 +28,12 @@ export async function responseText(response: Response, secrets: readonly string[
   const whole = masked(decoded(bytes, response.headers['content-type']), secrets)
     .replaceAll(/\r\n?/g, '\n')
     .replaceAll(/(?![\n\t])[\p{Cc}\p{Bidi_Control}]/gu, '\ufffd');
-  // Ends before a character that doesn't fit.
+  // The text ends before the first character that doesn't fit.
   const text = whole.slice(0, new TextEncoder().encodeInto(whole, new Uint8Array(kept)).read);
   return { text, truncated: response.truncated || bytes.length >= responseBytes || text.length < whole.length };
 }
 
-/** Replaces header values, and the credentials in values such as `Bearer …`. */
+/** Replaces the values of custom headers in a text by `[hidden]`, and also the credentials in values such as `Bearer …`. */
 export function masked(text: string, secrets: readonly string[]): string {
   return secrets
     .flatMap((value) => [value, value.slice(value.indexOf(' ') + 1)])
@@ -43,8 +44,8 @@ export function masked(text: string, secrets: readonly string[]): string {
 }
 
 /**
- * Requests don't ask for compression, but some servers use it anyway. Stops at the limit, however much the bytes would
- * expand to.
+ * Decompresses the start of a response. Requests don't ask for compression, but some servers use it anyway. It stops at
+ * the read limit, however much the bytes would expand to.
  */
 async function decompressed({ headers, body }: Response): Promise<Buffer> {
   const encoding = String(headers['content-encoding']).toLowerCase();
@@ -55,7 +56,8 @@ async function decompressed({ headers, body }: Response): Promise<Buffer> {
   await new Promise((resolve) => {
     stream.on('data', (chunk: Buffer) => {
       chunks.push(chunk);
-      if ((length += chunk.length) >= responseBytes) stream.destroy();
+      length += chunk.length;
+      if (length >= responseBytes) stream.destroy();
     });
     // A body that was cut ends with an error, after the bytes that it had.
     stream.on('error', resolve).on('close', resolve).end(body);
@@ -63,6 +65,7 @@ async function decompressed({ headers, body }: Response): Promise<Buffer> {
   return length === 0 ? body : Buffer.concat(chunks).subarray(0, responseBytes);
 }
 
+/** Decodes a response's body with the charset of its content type, or as UTF-8 if that is unknown. */
 function decoded(bytes: Buffer, contentType: unknown): string {
   const [, charset = 'utf-8'] = /charset="?([\w-]+)/i.exec(String(contentType)) ?? [];
   try {

@@ -14,6 +14,7 @@ import { type Message, SealBrokenError, type WebhookKeyring } from '../seal/keyr
 import { messageIdOf } from '../sign/values';
 import { endpointsSql, sealedEndpointsSql, findSql, messagesSql, namesSql, removedSql } from './search.sql';
 
+/** An endpoint's row with its content still encrypted. */
 interface SealedEndpoint {
   readonly id: string;
   readonly tenant: string;
@@ -30,6 +31,7 @@ export type BodyInFormat = (
   message: Message & { readonly uuid: string },
 ) => string | undefined;
 
+/** A message as operators' queries read it. The optional columns are only read for details and searches. */
 interface MessageRow {
   readonly tenant: string;
   readonly id: string;
@@ -50,9 +52,10 @@ interface MessageRow {
  * @internal
  */
 export class EndpointDescriber implements ChannelDescriber {
+  /** The kinds of errors that mean that the endpoint is disabled or gone. */
   readonly disabledErrors: readonly string[] = ['endpoint_disabled', 'endpoint_deleted', '410'];
 
-  /** @param keyring without it, descriptions have no body */
+  /** @param keyring decrypts bodies. Without it, descriptions have no body */
   constructor(
     private readonly tables: Pick<QueueSeam, 'schema' | 'database'>,
     private readonly keyring?: WebhookKeyring,
@@ -60,6 +63,7 @@ export class EndpointDescriber implements ChannelDescriber {
     private readonly bodyInFormat?: BodyInFormat,
   ) {}
 
+  /** Describes the message of each delivery, with its body if `inDetail` is set. */
   async describe(
     deliveries: readonly Delivery[],
     { inDetail }: { readonly inDetail: boolean },
@@ -81,12 +85,16 @@ export class EndpointDescriber implements ChannelDescriber {
     });
   }
 
+  /** Finds the newest messages whose id, subject, key, type or tenant is the search text. */
   async find({ text, customer, before, limit }: MessageQuery): Promise<FoundMessage[]> {
     const values = [text, uuidIn(text) ?? null, customer ?? null, before ?? MAX, limit];
-    return (await this.tables.database.rows<MessageRow>(findSql(this.tables.schema), values)).map(messageOf);
+    const rows = await this.tables.database.rows<MessageRow>(findSql(this.tables.schema), values);
+    return rows.map(messageOf);
   }
 
+  /** Finds endpoints by their name, their tenant, or the start of their tenant. */
   findReceivers(text: string, limit: number): Promise<{ lane: string; isExact: boolean }[]> {
+    // A name is "tenant: description (id)", so the tenant may end before any of these separators.
     const tenants = [text, ...Array.from(text.matchAll(/: | \(/g), ({ index }) => text.slice(0, index))];
     return this.tables.database.rows(endpointsSql(this.tables.schema), [text, tenants, limit]);
   }
@@ -97,19 +105,21 @@ export class EndpointDescriber implements ChannelDescriber {
     return new Map(rows.map(({ id, name }) => [id, name]));
   }
 
+  /** Returns the lanes whose endpoints no longer exist. */
   async removedReceivers(lanes: readonly string[]): Promise<string[]> {
     const ids = lanes.filter((lane) => validate(lane));
-    return (await this.tables.database.rows<{ id: string }>(removedSql(this.tables.schema), [ids])).map(({ id }) => id);
+    const rows = await this.tables.database.rows<{ id: string }>(removedSql(this.tables.schema), [ids]);
+    return rows.map(({ id }) => id);
   }
 
-  /** The endpoints of the deliveries, if any of them can have a format. */
+  /** Reads the endpoints of the deliveries, unless the application has no formats. */
   private async sealedEndpoints(deliveries: readonly Delivery[]): Promise<SealedEndpoint[]> {
     if (!this.bodyInFormat) return [];
     const ids = deliveries.map(({ lane }) => lane).filter((lane) => validate(lane));
     return this.tables.database.rows<SealedEndpoint>(sealedEndpointsSql(this.tables.schema), [ids]);
   }
 
-  /** The body that the endpoint gets, or the stored one if its format fails. Null if it can't be decrypted. */
+  /** Returns the body that the endpoint gets, or the stored one if its format fails. Null if it can't be decrypted. */
   private bodyOf({ body, ...row }: MessageRow, endpoint: SealedEndpoint | undefined): Buffer | null | undefined {
     if (body === undefined) return undefined;
     if (!this.keyring) return null;

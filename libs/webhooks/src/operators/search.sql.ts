@@ -1,13 +1,15 @@
+/** The columns of a message `m` that operators see in lists. */
 const columns = 'm.tenant, m.id, m.type, m.subject, m.key';
+/** The columns of a message `m`, with the ids of its deliveries and the outcomes of deleted ones. */
 const withDeliveries = `${columns}, to_jsonb(m.deliveries) AS deliveries, m.outcomes`;
 
-/** $1 tenants · $2 ids */
+/** Reads messages by id, with their deliveries and bodies if `inDetail` is set. $1 tenants · $2 ids */
 export const messagesSql = (schema: string, inDetail: boolean): string => `
 SELECT ${inDetail ? `${withDeliveries}, m.body` : columns}
   FROM unnest($1::text[], $2::uuid[]) AS wanted (tenant, id)
  CROSS JOIN LATERAL (SELECT * FROM ${schema}.webhook_messages m WHERE m.tenant = wanted.tenant AND m.id = wanted.id LIMIT 1) m`;
 
-/** Defines `name`: the values of an index's column, at one probe each. The last row is null. */
+/** Defines the recursive CTE `name`: the distinct values of an indexed column, at one probe each. The last row is null. */
 const distinct = (schema: string, name: string, column: string, where: string): string => `${name} AS (
   (SELECT m.${column} FROM ${schema}.webhook_messages m WHERE ${where} ORDER BY m.${column} LIMIT 1)
    UNION ALL
@@ -47,15 +49,15 @@ SELECT ${withDeliveries}
 };
 
 /**
- * The customer and the description, but not the URL. Endpoints that would have the same name also get the end of their
- * id.
+ * SQL for the name that operators see for the endpoint `e`: the customer and the description, but not the URL.
+ * Endpoints that would have the same name also get the end of their id.
  */
 const nameSql = (schema: string): string => `concat_ws(': ', e.tenant, e.description) || CASE WHEN EXISTS (
          SELECT FROM ${schema}.webhook_endpoints o
           WHERE o.tenant = e.tenant AND o.id <> e.id AND o.description IS NOT DISTINCT FROM e.description OFFSET 0)
        THEN ' (' || right(e.id::text, 6) || ')' ELSE '' END`;
 
-/** $1 ids */
+/** Reads the names that operators see for endpoints, including removed ones. $1 ids */
 export const namesSql = (schema: string): string => `
 SELECT e.id, ${nameSql(schema)} AS name FROM ${schema}.webhook_endpoints e WHERE e.id = ANY ($1::uuid[])
  UNION ALL
@@ -63,11 +65,14 @@ SELECT gone.id, r.tenant || ' (removed endpoint)'
   FROM (${removedSql(schema)}) gone JOIN ${schema}.delivery_receivers r ON r.channel = 'webhooks' AND r.lane = gone.id::text
  WHERE r.tenant NOT IN ('', r.lane)`;
 
-/** $1 ids */
+/** Selects those of the ids whose endpoints no longer exist. $1 ids */
 export const removedSql = (schema: string): string => `
 SELECT asked.id FROM unnest($1::uuid[]) AS asked (id) WHERE NOT EXISTS (SELECT FROM ${schema}.webhook_endpoints e WHERE e.id = asked.id)`;
 
-/** $1 text · $2 the tenants whose endpoints could have it as their name · $3 limit */
+/**
+ * Finds endpoints by their exact name or tenant, and by the start of their tenant. $1 text · $2 the tenants whose
+ * endpoints could have it as their name · $3 limit
+ */
 export const endpointsSql = (schema: string): string => `
 (SELECT e.id AS lane, true AS "isExact" FROM ${schema}.webhook_endpoints e
   WHERE e.tenant = ANY ($2::text[]) AND $1 IN (e.tenant, concat_ws(': ', e.tenant, e.description), ${nameSql(schema)})
@@ -76,6 +81,6 @@ export const endpointsSql = (schema: string): string => `
 (SELECT e.id, false FROM ${schema}.webhook_endpoints e
   WHERE e.tenant > $1 AND e.tenant < $1 || chr(1114111) ORDER BY e.tenant, e.id LIMIT $3)`;
 
-/** $1 ids */
+/** Reads the encrypted content of endpoints, which includes their format. $1 ids */
 export const sealedEndpointsSql = (schema: string): string =>
   `SELECT e.id, e.tenant, e.sealed FROM ${schema}.webhook_endpoints e WHERE e.id = ANY ($1::uuid[])`;

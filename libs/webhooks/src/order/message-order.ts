@@ -16,9 +16,9 @@ interface MessagePosition {
   readonly endpoint: string;
   readonly delivery: string;
   readonly is_skipped: boolean;
-  /** The first message of its key, if that is another one. */
+  /** The first message with the same ordering key, if this one waits for it. */
   readonly waits_for: string | null;
-  /** Only of the first one. */
+  /** How many messages wait behind this one. Null unless it is the first of its ordering key. */
   readonly blocks: number | null;
 }
 
@@ -30,9 +30,9 @@ export class MessageOrder {
   ) {}
 
   /**
-   * Adds `blocks`, `waitsFor` and `skipped`.
+   * Adds `blocks`, `waitsFor` and `skipped` to each message's state at ordered endpoints.
    *
-   * @param messages of the tenant
+   * @param messages must belong to the tenant
    */
   async describe<M extends MessageSummary>(tenant: string, messages: readonly M[]): Promise<readonly M[]> {
     const open = messages.filter(
@@ -50,7 +50,11 @@ export class MessageOrder {
     }));
   }
 
-  /** @throws WebhookStateError if the message waits for another one at this endpoint */
+  /**
+   * Checks that a message doesn't wait for another one at an ordered endpoint.
+   *
+   * @throws WebhookStateError
+   */
   async requireFirst(endpoint: EndpointName, messageId: string): Promise<void> {
     const first = (await this.placeOf(endpoint, messageId))?.waits_for;
     if (!first) return;
@@ -59,7 +63,11 @@ export class MessageOrder {
     );
   }
 
-  /** @throws WebhookNotFoundError, WebhookStateError */
+  /**
+   * Cancels a message at an ordered endpoint, so that those behind it are sent.
+   *
+   * @throws WebhookNotFoundError, WebhookStateError
+   */
   async skip(endpoint: EndpointName, messageId: string): Promise<void> {
     const { database, schema } = this.tables;
     const place = await this.placeOf(endpoint, messageId);
@@ -69,7 +77,7 @@ export class MessageOrder {
       throw found.length > 0 ? cannotSkip() : new WebhookNotFoundError(`message ${messageId}`);
     }
     try {
-      // Without the tenant's name, which would stay in the audit trail after it is erased.
+      // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
       await this.operations.cancel(place.delivery, { actor: 'tenant', ...asSkipped });
     } catch (error) {
       if (!(error instanceof DeliveryStateError || error instanceof DeliveryNotFoundError)) throw error;
@@ -80,7 +88,8 @@ export class MessageOrder {
 
   private async placeOf({ id, tenant }: EndpointName, messageId: string): Promise<MessagePosition | undefined> {
     const message = uuidIn(messageId);
-    return (await this.placesOf(tenant, message ? [message] : [])).find(({ endpoint }) => endpoint === id);
+    const positions = await this.placesOf(tenant, message ? [message] : []);
+    return positions.find(({ endpoint }) => endpoint === id);
   }
 
   private async placesOf(tenant: string, messages: readonly string[]): Promise<MessagePosition[]> {
@@ -93,19 +102,20 @@ export class MessageOrder {
 const cannotSkip = (): WebhookStateError =>
   new WebhookStateError('Only a message that is sent in order, and that waits or has failed, can be skipped.');
 
+/** Returns the fields that show tenants a message's position at an ordered endpoint. */
 function shownOf(place: MessagePosition | undefined): Partial<MessageAtEndpoint> {
   if (place?.is_skipped) return { skipped: true };
   if (place?.waits_for) return { waitsFor: messageIdOf(place.waits_for), nextAttemptAt: undefined };
   return place?.blocks ? { blocks: place.blocks } : {};
 }
 
-/** Failures per transaction. Each may have many deliveries behind it. */
+/** How many old failures one clean-up transaction deletes. Each may have many deliveries behind it. */
 const batchSize = 200;
 
 /**
- * The clean-up of failed deliveries to ordered endpoints.
+ * Returns the clean-up step that deletes old failed deliveries to ordered endpoints.
  *
- * @param retention returns that of the channel's failures, in ms
+ * @param retention returns how long the channel keeps failures, in ms
  */
 export const cleanUpOfOrder =
   (schema: string, retention: () => number | 'manual'): CleanUpBatch =>
@@ -114,5 +124,5 @@ export const cleanUpOfOrder =
     if (after === 'manual') return false;
     await run(byIndexes);
     const [row] = await run<{ count: number }>(endOldFailuresSql(schema), [after, batchSize]);
-    return row!.count === batchSize;
+    return row?.count === batchSize;
   };

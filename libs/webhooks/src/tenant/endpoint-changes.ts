@@ -1,5 +1,6 @@
 import type { Duration } from 'nest-deliveries';
 import { v7 as uuidv7 } from 'uuid';
+import { dayMs } from '../../../utils/src';
 import { checkNewId, checkSchemes, readSettings } from '../endpoint/check-endpoint';
 import { endpointOf, type EndpointStore, type StoredEndpoint } from '../endpoint/endpoint-store';
 import type {
@@ -27,15 +28,20 @@ import { read } from '../read';
 import { callOf, digestOf } from './repeats';
 import type { TenantScope } from './tenant-scope';
 
-const longestOverlap = 30 * 86_400_000;
+/** The longest time for which old secrets may keep signing after a rotation. */
+const longestOverlap = 30 * dayMs;
 
+/**
+ * Validates and stores a tenant's new endpoint. If an earlier call with the same id or idempotency key created it,
+ * returns that endpoint instead.
+ */
 export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Promise<CreatedEndpoint> {
   const { parts, tenant } = scope;
   const settings = readSettings({ ...given, url: given?.url ?? '' }, parts.rules);
   const { url, eventTypes = '*', metadata = {}, description = null, perSecond = null, ordered = false } = settings;
   const format = parts.formats.choose(given.format);
   const schemes = schemesOf(given, parts.formats.has(format, 'headers'));
-  // Here, there are no values to keep.
+  // A new endpoint has no stored header values that `true` could keep.
   const headers = readHeaders(settings.headers ?? {}, false);
   const call = callOf(given, tenant, 'create');
   const origin = call === undefined ? undefined : { call, settings: digestOf(settings, schemes, given.secret) };
@@ -55,8 +61,8 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   };
   const claimed = given.id === undefined && call !== undefined ? await parts.repeats.claim(tenant, call) : undefined;
   const id = given.id === undefined ? (claimed?.id ?? uuidv7()) : checkNewId(given.id);
-  const insert = (as: string): ReturnType<EndpointStore['insert']> =>
-    scope.inTurn(() => parts.store.insert({ id: as, tenant }, schemes, written, parts.maxPerTenant));
+  const insert = (endpointId: string): ReturnType<EndpointStore['insert']> =>
+    scope.inTurn(() => parts.store.insert({ id: endpointId, tenant }, schemes, written, parts.maxPerTenant));
   let row = await insert(id);
   if (typeof row === 'string' && (given.id !== undefined || claimed)) {
     // A concurrent call may have created it.
@@ -76,6 +82,8 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
 }
 
 /**
+ * Validates the signature schemes of a new endpoint. The list is empty if its format signs the requests.
+ *
  * @param hasOwnSignature whether the endpoint's format has `headers`
  * @throws WebhookInputError
  */
@@ -90,6 +98,12 @@ function schemesOf({ schemes }: NewEndpoint, hasOwnSignature: boolean): readonly
   );
 }
 
+/**
+ * Returns the endpoint that an earlier `create` stored under this id, if any. Only a recent repeat of that call gets
+ * the secrets again.
+ *
+ * @throws WebhookStateError if the idempotency key was used with other settings
+ */
 async function findCreated(
   scope: TenantScope,
   id: string,
@@ -98,7 +112,9 @@ async function findCreated(
   const found = await scope.inTurn(() => scope.parts.store.find(scope.tenant, checkNewId(id)));
   if (!found) return undefined;
   const { row, content } = found;
-  const secret = origin && content?.secrets[0]?.origin?.call === origin.call ? content.secrets[0] : undefined;
+  const newestSecret = content?.secrets[0];
+  const isSameCall = origin !== undefined && newestSecret?.origin?.call === origin.call;
+  const secret = isSameCall ? newestSecret : undefined;
   if (secret && secret.origin?.settings !== origin?.settings) {
     throw new WebhookStateError(
       'An endpoint with other settings was created with this idempotency key. Use a new key.',
@@ -144,6 +160,11 @@ export async function updateEndpoint(
   return endpoint;
 }
 
+/**
+ * Gives an endpoint a new secret, and returns it. Old secrets keep signing for `overlap`.
+ *
+ * @param replaces the id that the current secret must have, if the caller wants that checked
+ */
 export async function rotateSecret(
   scope: TenantScope,
   id: string,
@@ -165,7 +186,7 @@ export async function rotateSecret(
       shown = shownOf(before, row.schemes);
       return { ...row, content };
     }
-    if (replaces !== undefined && replaces !== content.secrets[0]!.id) {
+    if (replaces !== undefined && replaces !== content.secrets[0]?.id) {
       throw new WebhookStateError('The secret has been rotated in the meantime. Rotate again to get a new one.');
     }
     const secrets = rotated(content.secrets, newSecret(row.schemes, secret, scope.limited), row.now, ms, call);

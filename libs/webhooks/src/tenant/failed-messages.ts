@@ -18,24 +18,31 @@ export class FailedMessages {
     private readonly store: EndpointStore,
   ) {}
 
-  /** @throws WebhookInputError */
+  /**
+   * Counts the messages that failed at an endpoint in a time span.
+   *
+   * @throws WebhookInputError
+   */
   async count(endpoint: EndpointName, span: TimeSpan): Promise<FailedCount> {
     const { count, capped, asOf } = await asInput(() => this.operations.preview('retry', conditionsOf(endpoint, span)));
     return { count, capped, asOf };
   }
 
   /**
+   * Starts an operation that retries the messages that failed at an endpoint in a time span.
+   *
    * @returns the number of messages
    * @throws WebhookInputError
    */
   async resend(endpoint: EndpointName, span: TimeSpan, asOf: Date, over: Duration | undefined): Promise<number> {
-    // Without the tenant's name, which would stay after it is erased.
+    // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
     const options: BeginOptions = { actor: 'tenant', asOf, ...(over !== undefined && { over }) };
     const { id, expected } = await asInput(() => this.operations.begin('retry', conditionsOf(endpoint, span), options));
     await this.store.noteResend(endpoint, id);
     return expected;
   }
 
+  /** Returns the progress of an endpoint's last `resendFailed`, if its operation still exists. */
   async progress({ last_resend: id }: EndpointRow): Promise<ResendProgress | undefined> {
     if (id === null) return undefined;
     try {
@@ -49,7 +56,7 @@ export class FailedMessages {
 }
 
 function progressOf({ status, expected, done, skipped, gaveUp, startedAt, endedAt }: Operation): ResendProgress {
-  // Other errors would tell why there was no connection.
+  // Only an HTTP status is shown. Other errors would reveal why there was no connection.
   const answer = Number(gaveUp[0]?.error ?? NaN);
   return {
     state: status === 'done' || status === 'stopped' ? status : 'sending',
@@ -61,7 +68,10 @@ function progressOf({ status, expected, done, skipped, gaveUp, startedAt, endedA
   };
 }
 
-/** The tenant counts too: another one may have had an endpoint with this id. */
+/**
+ * Returns the conditions that select an endpoint's failed deliveries. They include the tenant, because another one may
+ * have had an endpoint with this id.
+ */
 export const conditionsOf = ({ id, tenant }: EndpointName, { from, until }: TimeSpan): DeliveryConditions => ({
   channel: endpointChannel,
   lane: id,
@@ -71,7 +81,11 @@ export const conditionsOf = ({ id, tenant }: EndpointName, { from, until }: Time
   ...(until && { until }),
 });
 
-/** @throws WebhookInputError for an invalid time span */
+/**
+ * Runs an operation of the queue, and reports its invalid arguments as errors of the tenant's input.
+ *
+ * @throws WebhookInputError for an invalid time span
+ */
 export async function asInput<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();

@@ -8,9 +8,10 @@ const switchNames = ['disabled', 'enabled', 'active', 'status'];
 /** Warns of calls that succeed, but probably don't do what the application meant. Each warning appears once. */
 export class MistakeWarnings {
   private readonly logger = new Logger('Webhooks');
+  /** The warnings that have been logged already. */
   private readonly logged = new Set<string>();
 
-  /** Call it for a secret that an endpoint signs with by Standard Webhooks. */
+  /** Warns if a secret that is imported for Standard Webhooks looks hexadecimal instead of base64. */
   checkImportedSecret(secret: string | undefined): void {
     if (secret === undefined || !/^whsec_[0-9a-f]{32,}$/i.test(secret.trim())) return;
     this.warnOnce(
@@ -19,14 +20,20 @@ export class MistakeWarnings {
     );
   }
 
-  /** An import that relies on such a field would send to endpoints that were switched off. */
+  /**
+   * Warns if a new endpoint has a field such as `disabled`, which `create` ignores. An import that relies on it would
+   * send to endpoints that were switched off.
+   */
   checkNewEndpoint(given: NewEndpoint): void {
     const name = switchNames.find((each) => Object(given)[each] !== undefined);
     if (name === undefined) return;
     this.warnOnce(`create() ignores ${name}, so the new endpoint is enabled. Call disable(id) to switch it off.`);
   }
 
-  /** Callers may pass a whole endpoint to `update`, so only values that differ from the stored ones count. */
+  /**
+   * Warns if `update` gets a secret, format or schemes, which it ignores. Callers may pass a whole endpoint, so only
+   * values that differ from the stored ones count.
+   */
   checkUpdate(changes: Partial<NewEndpoint>, stored: WebhookEndpoint): void {
     if (changes.secret !== undefined) {
       this.warnOnce('update() ignores secret. Call rotateSecret(id, { secret }) instead.');

@@ -1,6 +1,7 @@
 import type { DeliveryConditions, DeliveryOperations, Duration } from 'nest-deliveries';
 import { causeOf, ofTenant } from '../../../operations/src';
 import { isBehind } from '../../../queue/src';
+import { hourMs } from '../../../utils/src';
 import { endpointChannel, type EndpointName } from '../endpoint/endpoint-store';
 import { reasonOf, tlsProblemOf } from '../message/attempt-reason';
 import type { TimeSpan, WebhookAttempt } from '../message/message-views';
@@ -19,34 +20,40 @@ export interface Recovery {
   readonly state: 'sending' | 'done' | 'stopped';
   readonly count: number;
   readonly accepted: number;
-  /** Sent again, and not accepted. They are retried by the schedule. */
+  /** Messages that were sent again, and not accepted. They are retried by the schedule. */
   readonly failed: number;
-  /** Not sent yet. After a stop, they remain waiting or failed. */
+  /** Messages that weren't sent yet. After a stop, they remain waiting or failed. */
   readonly left: number;
-  /** Cancelled in the meantime. */
+  /** Messages that were cancelled in the meantime. */
   readonly skipped: number;
-  /** Of the newest one in `failed`. */
+  /** Why the newest of the `failed` messages wasn't accepted. */
   readonly lastFailure: Pick<WebhookAttempt, 'reason' | 'status' | 'tls'> | undefined;
   readonly startedAt: Date;
   readonly endedAt: Date | undefined;
 }
 
-/** `from` and `until` select failed messages by when they failed. Waiting ones are always sent. */
+/**
+ * The options of `recover`. `from` and `until` select failed messages by when they failed. Waiting ones are always
+ * sent.
+ */
 export interface RecoveryOptions extends TimeSpan, Repeatable {
-  /** At most 24 hours. Default: 25 messages per second, in at most an hour. */
+  /** How long sending takes, at most 24 hours. Default: 25 messages per second, in at most an hour. */
   readonly spreadOver?: Duration;
 }
 
+/** The default pace of a recovery: 25 messages per second. */
 const msPerMessage = 40;
-const longestByDefault = 3_600_000;
+/** The longest time over which a recovery is spread, unless the caller sets `spreadOver`. */
+const longestByDefault = hourMs;
 
-/** $1 tenant · $2 endpoint · $3 operations */
+/** Stores the ids of the operations of an endpoint's newest recovery. $1 tenant · $2 endpoint · $3 operations */
 const noteSql = (schema: string): string =>
   `UPDATE ${schema}.webhook_endpoints SET last_recovery = $3::uuid[] WHERE tenant = $1 AND id = $2`;
 
 /**
- * An operation only queues messages, so their deliveries tell the result. It reads each of them, and ends a day after
- * the operations did, so that pages don't pay for that for ever. $1 tenant · $2 endpoint
+ * Counts the results of an endpoint's last recovery. An operation only queues messages, so the query reads each of
+ * their deliveries. It returns no row from a day after the operations ended, so that pages don't pay for that forever.
+ * $1 tenant · $2 endpoint
  */
 const progressSql = (schema: string): string => `
 WITH whole AS MATERIALIZED (
@@ -81,6 +88,7 @@ SELECT whole.started_at, whole.is_queuing, whole.was_stopped, counts.*, greatest
            bool_or(result = 'left' AND claim_token IS NOT NULL) AS is_in_flight
       FROM message) counts`;
 
+/** The counts and flags from which the progress of a recovery is derived. */
 interface Row extends Pick<Recovery, 'accepted' | 'failed' | 'left' | 'skipped'> {
   readonly deleted: number;
   readonly started_at: Date;
@@ -90,9 +98,9 @@ interface Row extends Pick<Recovery, 'accepted' | 'failed' | 'left' | 'skipped'>
   readonly is_in_flight: boolean | null;
   readonly was_stopped: boolean;
   readonly is_held: boolean;
-  /** Nothing has happened for a minute: the lane is paused, or no worker runs. */
+  /** Whether nothing has happened for a minute, because the lane is paused or no worker runs. */
   readonly is_idle: boolean;
-  /** A message that is left waits, and no earlier one blocks it. */
+  /** Whether one of the remaining messages is pending, and no earlier one blocks it. */
   readonly can_move: boolean;
 }
 
@@ -104,7 +112,7 @@ export class Recoveries {
   ) {}
 
   /**
-   * Does nothing while an earlier one is sending.
+   * Starts the recovery of an endpoint, and returns its progress. Starts nothing while an earlier one is sending.
    *
    * @throws WebhookInputError
    */
@@ -117,32 +125,44 @@ export class Recoveries {
       status: 'pending',
       ...{ [ofTenant]: endpoint.tenant },
     };
-    // Waiting ones first: those that the second operation queues must not get an extra attempt as well.
-    const parts = [
-      ['send', waiting],
-      ['retry', conditionsOf(endpoint, { ...(from && { from }), ...(until && { until }) })],
-    ] as const;
-    const ids = await asInput(async () => {
-      const count = async ([kind, conditions]: (typeof parts)[number]): Promise<number> =>
-        (await this.operations.preview(kind, conditions)).count;
-      const over =
-        spreadOver ?? Math.min(longestByDefault, ((await count(parts[0])) + (await count(parts[1]))) * msPerMessage);
-      const begun: string[] = [];
-      for (const part of parts) {
-        // Counted again, since a waiting message may have failed meanwhile. The tenant's name would stay after it is
-        // erased.
-        if ((await count(part)) > 0) {
-          begun.push((await this.operations.begin(part[0], part[1], { actor: 'tenant', over })).id);
-        }
-      }
-      return begun;
-    });
+    const failed = conditionsOf(endpoint, { ...(from && { from }), ...(until && { until }) });
+    const ids = await asInput(() => this.beginOperations(waiting, failed, spreadOver));
     if (ids.length === 0) return nothingToSend();
     const { schema, database } = this.tables;
     await database.transaction((run) => run(noteSql(schema), [endpoint.tenant, endpoint.id, ids]), 10_000);
     return (await this.progress(endpoint)) ?? nothingToSend();
   }
 
+  /** Starts one operation for the waiting deliveries and one for the failed ones, if any match. Returns their ids. */
+  private async beginOperations(
+    waiting: DeliveryConditions,
+    failed: DeliveryConditions,
+    spreadOver: Duration | undefined,
+  ): Promise<string[]> {
+    const sendWaiting = { kind: 'send', conditions: waiting } as const;
+    const retryFailed = { kind: 'retry', conditions: failed } as const;
+    const count = async ({ kind, conditions }: typeof sendWaiting | typeof retryFailed): Promise<number> =>
+      (await this.operations.preview(kind, conditions)).count;
+    let over = spreadOver;
+    if (over === undefined || over === null) {
+      const waitingCount = await count(sendWaiting);
+      const failedCount = await count(retryFailed);
+      over = Math.min(longestByDefault, (waitingCount + failedCount) * msPerMessage);
+    }
+    const ids: string[] = [];
+    // Waiting ones come first, because those that the second operation queues must not get an extra attempt as well.
+    for (const step of [sendWaiting, retryFailed]) {
+      // Count again, since a waiting message may have failed meanwhile.
+      if ((await count(step)) > 0) {
+        // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
+        const operation = await this.operations.begin(step.kind, step.conditions, { actor: 'tenant', over });
+        ids.push(operation.id);
+      }
+    }
+    return ids;
+  }
+
+  /** Returns the progress of an endpoint's last recovery, or undefined if there was none in the last day. */
   async progress({ id, tenant }: EndpointName): Promise<Recovery | undefined> {
     const [row] = await this.tables.database.rows<Row>(progressSql(this.tables.schema), [tenant, id]);
     if (!row) return undefined;
@@ -170,12 +190,14 @@ function stateOf(row: Row): Recovery['state'] {
   return row.was_stopped || row.is_held || row.is_idle || !row.can_move ? 'stopped' : 'sending';
 }
 
+/** Converts a delivery's kind of error into the failure that tenants see. */
 function failureOf(error: string): Recovery['lastFailure'] {
   if (causeOf(error) === 'answer') return { reason: 'answered', status: Number(error) };
   const tls = tlsProblemOf(error);
   return { reason: reasonOf(error), status: undefined, ...(tls && { tls }) };
 }
 
+/** Returns the result of a recovery that found no messages. */
 export function nothingToSend(): Recovery {
   const now = new Date();
   const counts = { count: 0, accepted: 0, failed: 0, left: 0, skipped: 0 };

@@ -1,17 +1,19 @@
 import { createHash } from 'node:crypto';
 import { v7 as uuidv7 } from 'uuid';
+import type { KeyedMutex } from '../../../utils/src';
 import type { Repeatable } from '../endpoint/endpoint-views';
-import type { TenantTables, Turns } from '../message/tenant-tables';
+import type { TenantTables } from '../message/tenant-tables';
 import { read } from '../read';
 
+/** Returns the SHA-256 of the values' JSON, in base64url. */
 export const digestOf = (...values: readonly unknown[]): string =>
   createHash('sha256').update(JSON.stringify(values)).digest('base64url');
 
 /**
- * Identifies a call, without revealing its tenant or key.
+ * Returns the digest that identifies an idempotent call, without revealing its tenant or key.
  *
- * @param what the action and its target
- * @returns undefined without a key
+ * @param action the name of the action, and its target
+ * @returns undefined without an idempotency key
  * @throws WebhookInputError
  */
 export function callOf(given: Repeatable | undefined, tenant: string, ...what: readonly unknown[]): string | undefined {
@@ -21,34 +23,41 @@ export function callOf(given: Repeatable | undefined, tenant: string, ...what: r
   return digestOf(tenant, key, ...what);
 }
 
-/** The table of limits has what this needs: a time by a name, which clean-up deletes after a day. $1 call */
+/**
+ * Claims an idempotent call. Returns no row if it was claimed before. The table of rate limits has what this needs: a
+ * time by a name, which clean-up deletes after a day. $1 call
+ */
 const claimSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_paces (id, next_at) VALUES ('call ' || $1, clock_timestamp()) ON CONFLICT (id) DO NOTHING RETURNING next_at`;
 
-/** $1 call */
+/** Reads when an idempotent call was first claimed. $1 call */
 const claimedSql = (schema: string): string => `SELECT next_at FROM ${schema}.webhook_paces WHERE id = 'call ' || $1`;
 
-/** $1 call */
+/** Deletes the claim of an idempotent call, so that a repeat runs again. $1 call */
 const releaseSql = (schema: string): string => `DELETE FROM ${schema}.webhook_paces WHERE id = 'call ' || $1`;
 
 /** Recognizes calls that are repeated, by a double click or by a client that missed the answer. */
 export class Repeats {
+  /** The idempotent calls that are in progress in this process, by digest. Repeats share their promise. */
   private readonly running = new Map<string, Promise<string>>();
 
   constructor(
     private readonly tables: TenantTables,
-    private readonly turns: Turns,
+    private readonly turns: KeyedMutex,
   ) {}
 
-  /** @returns a UUID with the time of the first call, which is the same for its repeats */
+  /**
+   * Claims an idempotent call for all processes. Returns whether this is the first call, and a UUID with the time of
+   * the first call, which is the same for its repeats.
+   */
   async claim(tenant: string, call: string): Promise<{ readonly id: string; readonly isFirst: boolean }> {
     const { schema, database } = this.tables;
-    const [at, isFirst] = await this.turns.take(tenant, () =>
+    const { at, isFirst } = await this.turns.run(tenant, () =>
       database.transaction(async (run) => {
         for (;;) {
           const [made] = await run<{ next_at: Date }>(claimSql(schema), [call]);
           const [row] = made ? [made] : await run<{ next_at: Date }>(claimedSql(schema), [call]);
-          if (row) return [row.next_at, made !== undefined] as const;
+          if (row) return { at: row.next_at, isFirst: made !== undefined };
         }
       }, 10_000),
     );
@@ -56,7 +65,7 @@ export class Repeats {
   }
 
   /**
-   * Does the work unless an earlier call has. If it fails, a repeat tries again.
+   * Runs `work` unless an earlier call with the same digest has. If it fails, a repeat tries again.
    *
    * @param work gets the id of the {@link claim}, or undefined without a call
    * @returns that id
@@ -72,6 +81,7 @@ export class Repeats {
     return running;
   }
 
+  /** Runs `work` if this call wins the claim, and releases the claim if it fails. Returns the claim's id. */
   private async first(tenant: string, call: string, work: (id: string) => Promise<unknown>): Promise<string> {
     const { id, isFirst } = await this.claim(tenant, call);
     if (!isFirst) return id;
@@ -80,7 +90,7 @@ export class Repeats {
       return id;
     } catch (error) {
       const { schema, database } = this.tables;
-      await this.turns.take(tenant, () => database.transaction((run) => run(releaseSql(schema), [call]), 10_000));
+      await this.turns.run(tenant, () => database.transaction((run) => run(releaseSql(schema), [call]), 10_000));
       throw error;
     }
   }

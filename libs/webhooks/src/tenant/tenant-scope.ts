@@ -1,3 +1,4 @@
+import type { KeyedMutex } from '../../../utils/src';
 import type { CatalogEntry } from '../catalog/read-catalog';
 import type { EndpointRules } from '../endpoint/check-endpoint';
 import type { EndpointStore, StoredEndpoint } from '../endpoint/endpoint-store';
@@ -10,7 +11,7 @@ import type { AttemptList } from '../message/attempt-list';
 import type { MessageLog } from '../message/message-log';
 import type { Limit, TenantPaces } from '../message/paces';
 import type { Publisher } from '../message/publisher';
-import type { TenantTables, Turns } from '../message/tenant-tables';
+import type { TenantTables } from '../message/tenant-tables';
 import type { Resender } from '../message/resender';
 import type { MessageOrder } from '../order/message-order';
 import type { FailedMessages } from './failed-messages';
@@ -18,7 +19,7 @@ import type { MistakeWarnings } from './mistake-warnings';
 import type { Recoveries } from './recoveries';
 import type { Repeats } from './repeats';
 
-/** What all tenants share. */
+/** The services and options that the `TenantWebhooks` of all tenants share. */
 export interface TenantParts {
   readonly store: EndpointStore;
   readonly tables: TenantTables;
@@ -32,7 +33,8 @@ export interface TenantParts {
   readonly failed: FailedMessages;
   readonly order: MessageOrder;
   readonly paces: TenantPaces;
-  readonly turns: Turns;
+  /** Runs one call of each tenant at a time, so that many requests of one don't delay the others. */
+  readonly turns: KeyedMutex;
   readonly rules: EndpointRules;
   readonly catalog: readonly CatalogEntry[];
   readonly formats: Formats;
@@ -43,7 +45,7 @@ export interface TenantParts {
   readonly disableAfterMs: number;
 }
 
-/** Runs the calls of one tenant. If they are `limited`, they take turns and count against its limits. */
+/** Runs the calls of one tenant. If they are `limited`, they run one at a time and count against its rate limits. */
 export class TenantScope {
   constructor(
     readonly parts: TenantParts,
@@ -51,28 +53,38 @@ export class TenantScope {
     readonly limited: boolean,
   ) {}
 
-  /** @throws WebhookNotFoundError */
+  /**
+   * Reads one of the tenant's endpoints and runs `work` with it, both under the tenant's mutex.
+   *
+   * @throws WebhookNotFoundError
+   */
   atEndpoint<T>(id: string, work: (endpoint: StoredEndpoint) => Promise<T>): Promise<T> {
     return this.inTurn(async () => work(await this.parts.store.require(this.tenant, id)));
   }
 
+  /** Updates one of the tenant's endpoints under the tenant's mutex. */
   change(id: string, change: Parameters<EndpointStore['update']>[2]): ReturnType<EndpointStore['update']> {
     return this.inTurn(() => this.parts.store.update(this.tenant, id, change));
   }
 
-  /** @throws WebhookNotFoundError, WebhookStateError */
+  /**
+   * Reads one of the tenant's endpoints, which must be enabled.
+   *
+   * @throws WebhookNotFoundError, WebhookStateError
+   */
   async requireEnabled(id: string): Promise<StoredEndpoint> {
     const endpoint = await this.parts.store.require(this.tenant, id);
     if (endpoint.row.status === 'enabled') return endpoint;
     throw new WebhookStateError('The endpoint is disabled. Enable it first.');
   }
 
+  /** Runs `work` after the tenant's earlier calls have ended, or at once if this scope isn't `limited`. */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
-    return this.limited ? this.parts.turns.take(this.tenant, work) : work();
+    return this.limited ? this.parts.turns.run(this.tenant, work) : work();
   }
 
   /**
-   * Takes a permit if `check` passes.
+   * Runs `check`, and takes a permit from the tenant's rate limit if it passes. Returns the result of `check`.
    *
    * @throws WebhookLimitError
    */
@@ -80,6 +92,11 @@ export class TenantScope {
     return this.limited ? this.parts.paces.take(this.tenant, what, check) : check();
   }
 
+  /**
+   * Takes a permit from the tenant's rate limit.
+   *
+   * @throws WebhookLimitError
+   */
   limit(what: Limit): Promise<void> {
     return this.admit(what, () => Promise.resolve());
   }

@@ -35,7 +35,9 @@ import { callOf } from './repeats';
 import { type TenantParts, TenantScope } from './tenant-scope';
 
 const pageSize = 100;
-const [messagesPerPage, messagesPerChunk] = [50, 500];
+const messagesPerPage = 50;
+/** How many messages the CSV export reads at a time. */
+const messagesPerChunk = 500;
 
 /**
  * The endpoints and messages of one tenant. Ids of other tenants don't exist here: they throw `WebhookNotFoundError`,
@@ -62,13 +64,20 @@ export class TenantWebhooks {
       const start = after === NIL ? NIL : checkNewId(after);
       const rows = await this.parts.store.list(this.tenant, start, pageSize + 1);
       const items = await this.parts.summaries.of(this.tenant, rows.slice(0, pageSize));
-      return { items, next: rows.length > pageSize ? items.at(-1)!.id : undefined };
+      return { items, next: rows.length > pageSize ? items.at(-1)?.id : undefined };
     });
   }
 
-  /** @throws WebhookNotFoundError */
+  /**
+   * Returns an endpoint with its condition and its attempts of the last 24 hours.
+   *
+   * @throws WebhookNotFoundError
+   */
   async endpoint(id: string): Promise<EndpointSummary> {
-    return this.scope.atEndpoint(id, async (found) => (await this.parts.summaries.of(this.tenant, [found]))[0]!);
+    return this.scope.atEndpoint(id, async (found) => {
+      const [summary] = await this.parts.summaries.of(this.tenant, [found]);
+      return summary!;
+    });
   }
 
   /**
@@ -102,8 +111,8 @@ export class TenantWebhooks {
   }
 
   /**
-   * Waiting messages are sent at once. Those that failed while the endpoint was disabled are not; see
-   * {@link resendFailed}.
+   * Enables an endpoint, and sends its waiting messages at once. Those that failed while it was disabled aren't sent;
+   * see {@link resendFailed}.
    *
    * @throws WebhookNotFoundError
    */
@@ -113,7 +122,7 @@ export class TenantWebhooks {
   }
 
   /**
-   * Messages that become due while the endpoint is disabled fail.
+   * Disables an endpoint. Messages that become due while it is disabled fail.
    *
    * @throws WebhookNotFoundError
    */
@@ -123,7 +132,7 @@ export class TenantWebhooks {
   }
 
   /**
-   * Waiting messages fail.
+   * Deletes an endpoint. Its waiting messages fail.
    *
    * @throws WebhookNotFoundError
    */
@@ -183,16 +192,13 @@ export class TenantWebhooks {
     const { row } = await this.scope.admit('tests', () => this.scope.requireEnabled(id));
     const data = entry ? entry.example : { test: true };
     let messageId: string | undefined;
-    const first = await this.parts.repeats.once(
-      this.tenant,
-      callOf(options, this.tenant, 'test', row.id, type),
-      async (as) => {
-        const sent = await this.parts.publisher.sendTo(row.id, this.tenant, { type, data, test: true }, as);
-        messageId = sent;
-        await this.scope.inTurn(() => this.parts.resender.sendFirst(sent));
-      },
-    );
-    return { messageId: messageId ?? messageIdOf(first!) };
+    const call = callOf(options, this.tenant, 'test', row.id, type);
+    const claimedUuid = await this.parts.repeats.once(this.tenant, call, async (uuid) => {
+      const sentId = await this.parts.publisher.sendTo(row.id, this.tenant, { type, data, test: true }, uuid);
+      messageId = sentId;
+      await this.scope.inTurn(() => this.parts.resender.sendFirst(sentId));
+    });
+    return { messageId: messageId ?? messageIdOf(claimedUuid!) };
   }
 
   /**
@@ -219,8 +225,8 @@ export class TenantWebhooks {
   }
 
   /**
-   * All messages that match, newest first, as CSV with a line for each endpoint. No cell can become a formula in a
-   * spreadsheet.
+   * Exports all messages that match, newest first, as CSV with a line for each endpoint. No cell can become a formula
+   * in a spreadsheet.
    *
    * @returns parts of the file, which are read as you take them
    * @throws WebhookNotFoundError for an unknown endpoint; WebhookInputError
@@ -232,6 +238,7 @@ export class TenantWebhooks {
     return messagesAsCsv(first, (before) => this.page({ ...filter, before }, messagesPerChunk), descriptions);
   }
 
+  /** Reads a page of messages that match the filter, with their positions at ordered endpoints. */
   private async page(filter: MessageFilter, size: number): Promise<WebhookPage<MessageSummary>> {
     const search = matchesOf(filter.search, [...this.parts.rules.eventTypes, testType]);
     const { endpoint } = filter;
@@ -258,13 +265,15 @@ export class TenantWebhooks {
   message(id: string, options?: { readonly endpoint?: string | undefined }): Promise<MessageDetail> {
     const { log, order } = this.parts;
     return this.scope.inTurn(async () => {
-      const message = (await order.describe(this.tenant, [await log.one(this.tenant, id)]))[0]!;
+      const stored = await log.one(this.tenant, id);
+      const described = await order.describe(this.tenant, [stored]);
+      const message = described[0]!;
       return { ...message, body: await this.bodyAt(message, options?.endpoint) };
     });
   }
 
   /**
-   * The body that an endpoint gets.
+   * Returns a message's body in the format of the chosen endpoint, or else of its first endpoint.
    *
    * @throws WebhookNotFoundError for a chosen endpoint that doesn't exist
    */
@@ -316,7 +325,7 @@ export class TenantWebhooks {
     const { row, content } = await this.scope.admit('resends', () => this.scope.requireEnabled(endpointId));
     let begun: Recovery | undefined;
     await repeats.once(this.tenant, callOf(options, this.tenant, 'recover', row.id), async () => {
-      begun = await turns.take(this.tenant, async () => {
+      begun = await turns.run(this.tenant, async () => {
         if (content) await filteredBacklog.discard({ ...row, ...content });
         return recoveries.begin(row, options);
       });
@@ -367,7 +376,7 @@ export class TenantWebhooks {
       throw new WebhookInputError('asOf', 'that of countFailed: count first, and show how many it would be', 'asOf');
     });
     return this.scope.atEndpoint(endpointId, async ({ row }) => {
-      // Operations take turns. Thousands of one customer would delay those of operators by hours.
+      // Operations share one runner in turn, so thousands from one customer would delay those of operators by hours.
       if (this.scope.limited && (await failed.progress(row))?.state === 'sending') {
         throw new WebhookStateError(
           'Failed messages of this endpoint are being sent already. Wait until that has ended.',
