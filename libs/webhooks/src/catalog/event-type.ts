@@ -13,7 +13,7 @@ export interface StandardSchema<Input = any> {
 type InputOf<S extends StandardSchema> = NonNullable<S['~standard']['types']>['input'];
 
 /** The documentation of an event type, which customers see. */
-interface About<Data> {
+interface EventDocumentation<Data> {
   /** Tells your customers when the event is sent. */
   readonly description: string;
   /** An example of `data`. It is shown in the catalogue, and sent by test events of this type. */
@@ -23,7 +23,7 @@ interface About<Data> {
 }
 
 /** An entry of the catalogue: what the event means, and the type of its `data`. */
-export interface EventType<Data> extends About<Data> {
+export interface EventType<Data> extends EventDocumentation<Data> {
   readonly schema?: JsonSchema | StandardSchema;
 }
 
@@ -32,11 +32,11 @@ export interface EventType<Data> extends About<Data> {
  * })`. The example is checked against the schema at startup.
  */
 export function eventType<S extends StandardSchema>(
-  given: About<InputOf<S>> & { readonly schema: S },
+  given: EventDocumentation<InputOf<S>> & { readonly schema: S },
 ): EventType<InputOf<S>>;
 // With `never`, a forgotten type argument is an error at the example.
 export function eventType<Data = never>(
-  given: About<NoInfer<Data>> & { readonly schema?: JsonSchema },
+  given: EventDocumentation<NoInfer<Data>> & { readonly schema?: JsonSchema },
 ): EventType<Data>;
 export function eventType(given: EventType<unknown>): EventType<unknown> {
   return given;

@@ -22,10 +22,10 @@ const standardHeaders = ['webhook-id', 'webhook-timestamp', 'webhook-signature']
 /** Describes each event type as OpenAPI 3.1 does: as a request that your customers receive. */
 export const openApiOf = (
   catalog: readonly CatalogEntry[],
-  requestOf: (type: string) => ExampleRequest | undefined,
+  exampleRequest: (type: string) => ExampleRequest | undefined,
 ): OpenApiWebhooks => ({
   webhooks: Object.fromEntries(
-    catalog.map((entry) => [entry.type, { post: operationOf(entry, requestOf(entry.type)) }]),
+    catalog.map((entry) => [entry.type, { post: buildOperation(entry, exampleRequest(entry.type)) }]),
   ),
 });
 
@@ -34,24 +34,24 @@ export const openApiOf = (
  *
  * @param request undefined without a default format
  */
-function operationOf(entry: CatalogEntry, request: ExampleRequest | undefined): object {
+function buildOperation(entry: CatalogEntry, request: ExampleRequest | undefined): object {
   const { type, description, deprecated } = entry;
-  const ownHeaders = request?.headerNames;
+  const formatHeaders = request?.headerNames;
   const contentType = request?.contentType ?? 'application/json';
   return {
     operationId: type,
     summary: description,
     ...(deprecated && { deprecated }),
-    parameters: (ownHeaders ?? standardHeaders).map((name) => ({
+    parameters: (formatHeaders ?? standardHeaders).map((name) => ({
       name,
       in: 'header',
       // A format may leave a header out, such as the signature for an endpoint without a secret.
-      ...(!ownHeaders && { required: true }),
+      ...(!formatHeaders && { required: true }),
       schema: { type: 'string' },
     })),
     requestBody: {
       required: true,
-      content: { [contentType]: request?.body === undefined ? envelopeMedia(entry) : ownMedia(request.body) },
+      content: { [contentType]: request?.body === undefined ? envelopeMedia(entry) : formatMedia(request.body) },
     },
     responses: {
       '2XX': { description: 'The message was accepted.' },
@@ -82,7 +82,7 @@ const envelopeMedia = ({ type, example, schema = {} }: CatalogEntry): object => 
  *
  * @param body null if there is no example
  */
-function ownMedia(body: string | null): object {
+function formatMedia(body: string | null): object {
   if (body === null) return {};
   try {
     return { example: JSON.parse(body) };

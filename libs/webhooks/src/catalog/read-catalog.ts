@@ -45,13 +45,14 @@ async function readEventType(type: string, given: EventType<unknown>): Promise<C
     const { issues } = (await (schema as StandardSchema)['~standard'].validate(example)) as {
       readonly issues?: readonly { readonly message: string; readonly path?: readonly unknown[] }[];
     };
-    if (issues?.[0]) refuse(`has an example that its schema refuses: ${placeOf(issues[0].path)}${issues[0].message}`);
+    if (issues?.[0])
+      refuse(`has an example that its schema refuses: ${issuePathPrefix(issues[0].path)}${issues[0].message}`);
   }
-  return { type, description, example, schema: jsonSchemaOf(schema), deprecated };
+  return { type, description, example, schema: toJsonSchema(schema), deprecated };
 }
 
 /** Formats the path of a schema's issue as the prefix of an error message, such as `items.0.price: `. */
-function placeOf(path: readonly unknown[] = []): string {
+function issuePathPrefix(path: readonly unknown[] = []): string {
   if (path.length === 0) return '';
   const segments = path.map((key) => String(isObject(key) && 'key' in key ? key.key : key));
   return `${segments.join('.')}: `;
@@ -61,7 +62,7 @@ function placeOf(path: readonly unknown[] = []): string {
  * Returns an event type's schema as JSON Schema, if possible. Zod and other libraries can convert their schemas,
  * although their types don't always show it.
  */
-function jsonSchemaOf(schema: EventType<unknown>['schema']): JsonSchema | undefined {
+function toJsonSchema(schema: EventType<unknown>['schema']): JsonSchema | undefined {
   if (!schema || !('~standard' in schema)) return schema;
   const { jsonSchema } = schema['~standard'] as {
     readonly jsonSchema?: { input(options: { readonly target: string }): JsonSchema };

@@ -7,17 +7,17 @@ import type { EndpointChanges } from './endpoint-views';
 import { readHeaders } from './read-headers';
 import { readUrl, type UrlRules } from './read-url';
 import type { EndpointScheme } from './secrets';
-import { isPattern, patternsOf } from './subscription';
+import { isPattern, patternsMatchingAny } from './subscription';
 
 /** The module's options against which an endpoint's settings are validated. */
 export interface EndpointRules extends UrlRules {
   readonly eventTypes: ReadonlySet<string>;
 }
 
-const schemes = ['rullst-v1', 'standard', 'ed25519'] as const satisfies readonly EndpointScheme[];
+const supportedSchemes = ['rullst-v1', 'standard', 'ed25519'] as const satisfies readonly EndpointScheme[];
 
 /** Throws the input error for an invalid setting of an endpoint. */
-const refuse = (subject: string, rule: string, field: string): never => {
+const refuseSetting = (subject: string, rule: string, field: string): never => {
   throw new WebhookInputError(subject, rule, field);
 };
 
@@ -28,9 +28,9 @@ const refuse = (subject: string, rule: string, field: string): never => {
  */
 export function checkSchemes(given: unknown): readonly EndpointScheme[] {
   const isShortList = Array.isArray(given) && given.length <= 100;
-  const choices = isShortList ? Array.from(given, (entry) => choiceIn(entry, schemes)) : [];
+  const choices = isShortList ? Array.from(given, (entry) => choiceIn(entry, supportedSchemes)) : [];
   if (choices.length > 0 && choices.every((choice) => choice !== undefined)) return [...new Set(choices)];
-  return refuse('list of schemes', `one or more of ${schemes.join(', ')}`, 'schemes');
+  return refuseSetting('list of schemes', `one or more of ${supportedSchemes.join(', ')}`, 'schemes');
 }
 
 /**
@@ -41,7 +41,7 @@ export function checkSchemes(given: unknown): readonly EndpointScheme[] {
  */
 export function checkNewId(given: unknown): string {
   const id = uuidIn(given);
-  return id !== undefined && id !== NIL && validate(id) ? id : refuse('id', 'a new UUID', 'id');
+  return id !== undefined && id !== NIL && validate(id) ? id : refuseSetting('id', 'a new UUID', 'id');
 }
 
 /**
@@ -67,20 +67,20 @@ export function readSettings<T extends EndpointChanges>(given: T, rules: Endpoin
 }
 
 /** Validates an endpoint's subscription against the catalogue's types, and returns it normalized. */
-function readEventTypes(given: unknown, known: ReadonlySet<string>): '*' | string[] {
+function readEventTypes(given: unknown, catalogTypes: ReadonlySet<string>): '*' | string[] {
   if (choiceIn(given, ['*'])) return '*';
   if (!Array.isArray(given) || given.length === 0) {
-    return refuse(
+    return refuseSetting(
       'event types',
       "'*' for all events, or a list of event types and patterns such as order.*",
       'eventTypes',
     );
   }
-  const patterns = patternsOf(known);
+  const patterns = patternsMatchingAny(catalogTypes);
   // Leaves room for duplicates in short lists.
-  const most = Math.max(100, known.size + patterns.size);
-  if (given.length > most) refuse('event types', `a list of at most ${most} entries`, 'eventTypes');
-  const choices = ['*', ...known, ...patterns];
+  const maxEntries = Math.max(100, catalogTypes.size + patterns.size);
+  if (given.length > maxEntries) refuseSetting('event types', `a list of at most ${maxEntries} entries`, 'eventTypes');
+  const choices = ['*', ...catalogTypes, ...patterns];
   return Array.from(given, (entry) => choiceIn(entry, choices) ?? refuseEventType(entry, choices.slice(1)));
 }
 
@@ -88,15 +88,16 @@ function readEventTypes(given: unknown, known: ReadonlySet<string>): '*' | strin
 function refuseEventType(given: unknown, choices: readonly string[]): never {
   const entry = typeof given === 'string' ? given.slice(0, 200) : '';
   const name = kindPattern.test(entry.replaceAll('*', '_')) ? `"${entry}"` : 'one of these';
-  if (isPattern(entry)) refuse('event types', `in the catalogue (${name} matches none)`, 'eventTypes');
-  if (entry.includes('*')) refuse('event types', `exact, or patterns that end with .* (${name} is not)`, 'eventTypes');
-  return refuse('event types', `in the catalogue (${name} is not)${didYouMean(entry, choices)}`, 'eventTypes');
+  if (isPattern(entry)) refuseSetting('event types', `in the catalogue (${name} matches none)`, 'eventTypes');
+  if (entry.includes('*'))
+    refuseSetting('event types', `exact, or patterns that end with .* (${name} is not)`, 'eventTypes');
+  return refuseSetting('event types', `in the catalogue (${name} is not)${didYouMean(entry, choices)}`, 'eventTypes');
 }
 
 function readDescription(given: unknown): string {
   const text = typeof given === 'string' ? given.trim() : undefined;
   if (text !== undefined && text.length <= 200 && !/[\p{Cc}\p{Surrogate}]/u.test(text)) return text;
-  return refuse('description', 'one line of at most 200 characters', 'description');
+  return refuseSetting('description', 'one line of at most 200 characters', 'description');
 }
 
 function checkMetadata(given: unknown): object {
@@ -106,5 +107,5 @@ function checkMetadata(given: unknown): object {
     // PostgreSQL's jsonb refuses NUL and unpaired surrogates.
     if (json && json.length <= 2_048 && !/\\u(0000|[dD][89a-fA-F])/.test(json)) return given;
   }
-  return refuse('metadata', 'an object with at most 20 texts, and 2 KiB in all', 'metadata');
+  return refuseSetting('metadata', 'an object with at most 20 texts, and 2 KiB in all', 'metadata');
 }

@@ -55,10 +55,10 @@ export interface EndpointCondition {
 }
 
 /** A past request to an endpoint, as SQL returns it. `status` is null without a response, and `at` is in ms since 1970. */
-export type Request = readonly [type: string, message: string, status: number | null, at: number];
+export type PastRequest = readonly [type: string, message: string, status: number | null, at: number];
 
 /** The facts about an endpoint's attempts and deliveries from which its condition is derived. */
-export interface Evidence extends Pick<EndpointCondition, 'lastFailure' | 'waiting' | 'failed' | 'capped'> {
+export interface ConditionFacts extends Pick<EndpointCondition, 'lastFailure' | 'waiting' | 'failed' | 'capped'> {
   readonly disabledAt: Date | null;
   readonly failingSince: Date | null;
   readonly behindSince: Date | null;
@@ -74,35 +74,35 @@ export interface Evidence extends Pick<EndpointCondition, 'lastFailure' | 'waiti
    * The recent requests, oldest first, without failures that a person caused. The list may be left empty if all of them
    * failed, or none did.
    */
-  readonly requests: readonly Request[];
+  readonly requests: readonly PastRequest[];
 }
 
 /** Derives an endpoint's label, and the details that explain it, from its recent attempts and its deliveries. */
-export function conditionOf(evidence: Evidence): EndpointCondition {
-  const { waiting, blocked, failed, capped } = evidence;
-  const rejected = rejectedTypes(evidence.requests);
-  const { label, since } = labelOf(evidence, rejected);
-  const lastFailure = label === 'working' || label === 'behind' ? undefined : evidence.lastFailure;
-  const delay = label === 'behind' && { delayedBy: delayOf(evidence) };
+export function deriveCondition(facts: ConditionFacts): EndpointCondition {
+  const { waiting, blocked, failed, capped } = facts;
+  const rejected = findRejectedTypes(facts.requests);
+  const { label, since } = chooseLabel(facts, rejected);
+  const lastFailure = label === 'working' || label === 'behind' ? undefined : facts.lastFailure;
+  const delay = label === 'behind' && { delayedBy: explainDelay(facts) };
   return { label, since, lastFailure, rejected, waiting, blocked, ...delay, failed, capped };
 }
 
 /** An endpoint counts as slow if its recent attempts took at least this long on average. */
-const slow = 1_000;
+const slowResponseMs = 1_000;
 
 /** Returns the likely reason why an endpoint is `behind`. */
-function delayOf({ recentMs, hasRateLimit }: Evidence): EndpointCondition['delayedBy'] {
+function explainDelay({ recentMs, hasRateLimit }: ConditionFacts): EndpointCondition['delayedBy'] {
   if (recentMs === null) return 'sender';
-  if (recentMs >= slow) return 'answers';
+  if (recentMs >= slowResponseMs) return 'answers';
   return hasRateLimit ? 'rate_limit' : 'sender';
 }
 
-function labelOf(evidence: Evidence, rejected: readonly RejectedType[]): { label: EndpointLabel; since?: Date } {
-  const { disabledAt, failingSince, blockedSince, behindSince, requests } = evidence;
+function chooseLabel(facts: ConditionFacts, rejected: readonly RejectedType[]): { label: EndpointLabel; since?: Date } {
+  const { disabledAt, failingSince, blockedSince, behindSince, requests } = facts;
   if (disabledAt) return { label: 'disabled', since: disabledAt };
   const onlyRejects =
     rejected.length > 0 &&
-    afterLastAccepted(requests).every(([type, , status]) =>
+    failuresSinceLastAccepted(requests).every(([type, , status]) =>
       rejected.some((rejection) => rejection.type === type && rejection.status === status),
     );
   if (failingSince && !onlyRejects) return { label: 'failing', since: failingSince };
@@ -112,25 +112,25 @@ function labelOf(evidence: Evidence, rejected: readonly RejectedType[]): { label
   }
   if (blockedSince) return { label: 'blocked', since: blockedSince };
   if (behindSince) return { label: 'behind', since: behindSince };
-  if (evidence.hasAcceptedLast) return { label: 'working' };
-  const hasActivity = evidence.hasAttempts || evidence.waiting + evidence.failed > 0;
+  if (facts.hasAcceptedLast) return { label: 'working' };
+  const hasActivity = facts.hasAttempts || facts.waiting + facts.failed > 0;
   return { label: hasActivity ? 'unconfirmed' : 'nothing_sent' };
 }
 
 /** Returns the failed requests that follow the last accepted one, or all requests if none was accepted. */
-const afterLastAccepted = (requests: readonly Request[]): readonly Request[] =>
+const failuresSinceLastAccepted = (requests: readonly PastRequest[]): readonly PastRequest[] =>
   requests.slice(requests.findLastIndex(([, , status]) => isAccepted(status)) + 1);
 
 /** Finds the event types that an endpoint keeps rejecting while it accepts at least one other type. */
-function rejectedTypes(requests: readonly Request[]): RejectedType[] {
-  const requestsByType = new Map<string, Request[]>();
+function findRejectedTypes(requests: readonly PastRequest[]): RejectedType[] {
+  const requestsByType = new Map<string, PastRequest[]>();
   for (const request of requests) {
     const [type] = request;
     const typeRequests = requestsByType.get(type) ?? [];
     typeRequests.push(request);
     requestsByType.set(type, typeRequests);
   }
-  const acceptsAnyType = [...requestsByType.values()].some((list) => afterLastAccepted(list).length === 0);
+  const acceptsAnyType = [...requestsByType.values()].some((list) => failuresSinceLastAccepted(list).length === 0);
   if (!acceptsAnyType) return [];
   const acceptedTimes = requests.filter(([, , status]) => isAccepted(status)).map(([, , , at]) => at);
   return [...requestsByType.values()]
@@ -143,8 +143,11 @@ function rejectedTypes(requests: readonly Request[]): RejectedType[] {
  *
  * @param acceptedTimes when the endpoint accepted requests of any type, in ms since 1970
  */
-function findRejection(typeRequests: readonly Request[], acceptedTimes: readonly number[]): RejectedType | undefined {
-  const failures = afterLastAccepted(typeRequests);
+function findRejection(
+  typeRequests: readonly PastRequest[],
+  acceptedTimes: readonly number[],
+): RejectedType | undefined {
+  const failures = failuresSinceLastAccepted(typeRequests);
   const lastFailure = failures.at(-1);
   if (!lastFailure) return undefined;
   const [type, , status, lastAt] = lastFailure;

@@ -12,7 +12,7 @@ import {
 import { BatchLoader, classNameOf, type LaneControl, type QueueSeam } from '../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../utils/src';
 import { endpointChannel, type EndpointName } from './endpoint-store';
-import { type Health, isRepair, nextHealth, type Result } from './health';
+import { type Health, isRepair, nextHealth, type RequestResult } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 
 /** Reads the stored health of endpoints, with the database's time. $1 ids */
@@ -21,7 +21,7 @@ SELECT e.id, ${healthSql} AS health, date_part('epoch', clock_timestamp()) * 100
   FROM unnest($1::uuid[]) AS wanted (id) JOIN ${schema}.webhook_endpoints e ON e.id = wanted.id`;
 
 /** An endpoint's health as it is stored now. */
-interface Current {
+interface StoredHealth {
   readonly id: string;
   readonly health: Health;
   /** The database's clock, in ms since 1970. */
@@ -32,23 +32,23 @@ interface Current {
  * Why a request is made: by the retry schedule, by that of a message which a person sent again, because a person asked
  * for this attempt, or as a test.
  */
-export type Trigger = 'schedule' | 'resent' | 'person' | 'test';
+export type AttemptTrigger = 'schedule' | 'resent' | 'person' | 'test';
 
 /** An endpoint with the health that it had when a request began. */
-type Seen = EndpointName & { readonly health: Health };
+type EndpointWithHealth = EndpointName & { readonly health: Health };
 
 /**
  * Counts how this process's overlapping requests to an endpoint have ended. The database can't tell their order,
  * because a success writes nothing while the endpoint works.
  */
-interface Overlap {
+interface OverlapCounts {
   inFlight: number;
   accepted: number;
   failed: number;
 }
 
 /** The kinds of errors that this application causes. They say nothing about the endpoint's health. */
-const ours = new Set(['withdrawn', 'aborted']);
+const localErrorKinds = new Set(['withdrawn', 'aborted']);
 
 /**
  * Updates an endpoint's health after each request, and decides what the result means for the message. Database errors
@@ -57,10 +57,10 @@ const ours = new Set(['withdrawn', 'aborted']);
 export class EndpointHealth {
   private readonly logger = new Logger('Webhooks');
   /** Reads the stored health of endpoints in batches. */
-  private readonly current = new BatchLoader((ids: readonly string[]) => this.read(ids));
+  private readonly healthLoader = new BatchLoader((ids: readonly string[]) => this.readHealthBatch(ids));
   private readonly endpointMutex = new KeyedMutex();
   /** The counts of overlapping requests, by endpoint id. An entry exists while a request is in flight. */
-  private readonly overlaps = new Map<string, Overlap>();
+  private readonly overlaps = new Map<string, OverlapCounts>();
 
   constructor(
     private readonly seam: QueueSeam,
@@ -74,7 +74,12 @@ export class EndpointHealth {
    *
    * @returns the outcome of the delivery
    */
-  async judge(endpoint: Seen, trigger: Trigger, attempt: Attempt, request: () => Promise<Outcome>): Promise<Outcome> {
+  async trackRequest(
+    endpoint: EndpointWithHealth,
+    trigger: AttemptTrigger,
+    attempt: Attempt,
+    request: () => Promise<Outcome>,
+  ): Promise<Outcome> {
     const overlap = this.overlaps.get(endpoint.id) ?? { inFlight: 0, accepted: 0, failed: 0 };
     this.overlaps.set(endpoint.id, overlap);
     const { accepted, failed } = overlap;
@@ -85,7 +90,7 @@ export class EndpointHealth {
         overlap.accepted += 1;
         if (trigger !== 'test' && endpoint.health.failingSince === null && overlap.failed === failed) return outcome;
         const type = trigger === 'test' ? 'test_accepted' : 'accepted';
-        const changed = this.change(endpoint, () => ({
+        const changed = this.updateHealth(endpoint, () => ({
           type,
           seen: endpoint.health,
           disableAfterMs: this.disableAfterMs,
@@ -93,15 +98,15 @@ export class EndpointHealth {
         // Restarting a large backlog continues afterwards.
         await withTimeout(
           attempt.remaining() / 2,
-          changed.catch((error: unknown) => this.warn(endpoint, error)),
+          changed.catch((error: unknown) => this.warnHealthNotStored(endpoint, error)),
         );
         return outcome;
       }
-      if (!('kind' in outcome) || ours.has(outcome.kind)) return outcome;
+      if (!('kind' in outcome) || localErrorKinds.has(outcome.kind)) return outcome;
       // Cancelled, so that it counts neither as a failed message nor as a problem for operators.
       if (trigger === 'test') return cancelled('test_failed');
       overlap.failed += 1;
-      return await this.afterFailure(endpoint, trigger, outcome, () => overlap.accepted > accepted);
+      return await this.recordFailure(endpoint, trigger, outcome, () => overlap.accepted > accepted);
     } finally {
       overlap.inFlight -= 1;
       if (overlap.inFlight === 0) this.overlaps.delete(endpoint.id);
@@ -113,14 +118,14 @@ export class EndpointHealth {
    *
    * @param isOvertaken whether the endpoint has accepted another request since this one began
    */
-  private async afterFailure(
-    endpoint: Seen,
-    trigger: Trigger,
+  private async recordFailure(
+    endpoint: EndpointWithHealth,
+    trigger: AttemptTrigger,
     outcome: Extract<Outcome, { kind: string }>,
     isOvertaken: () => boolean,
   ): Promise<Outcome> {
     const isGone = outcome.kind === '410';
-    const resultNow = (): Result | undefined =>
+    const currentResult = (): RequestResult | undefined =>
       isOvertaken() || (trigger === 'person' && !isGone)
         ? undefined
         : {
@@ -130,21 +135,21 @@ export class EndpointHealth {
             disableAfterMs: this.disableAfterMs,
           };
     try {
-      const current = await this.current.load(endpoint.id);
-      const isChange = current && this.next(current, resultNow()) !== current.health;
-      const health = isChange ? await this.change(endpoint, resultNow) : current?.health;
+      const current = await this.healthLoader.load(endpoint.id);
+      const isChange = current && this.healthAfter(current, currentResult()) !== current.health;
+      const health = isChange ? await this.updateHealth(endpoint, currentResult) : current?.health;
       if (!health) return outcome;
       // The endpoint was repaired meanwhile: send the message again, as if this attempt had not been made.
       if (health.version !== endpoint.health.version) return postponed(0, { keepPlace: true });
       return isGone && health.disabledFor === null ? retry(outcome.kind) : outcome;
     } catch (error) {
-      this.warn(endpoint, error);
+      this.warnHealthNotStored(endpoint, error);
       return outcome;
     }
   }
 
   /** Returns the health that follows from a request's result. Without a result, the health stays the same. */
-  private next({ health, now }: Current, result: Result | undefined): Health {
+  private healthAfter({ health, now }: StoredHealth, result: RequestResult | undefined): Health {
     return result ? nextHealth(health, result, now) : health;
   }
 
@@ -154,14 +159,17 @@ export class EndpointHealth {
    *
    * @returns the new health, or undefined if the endpoint was removed
    */
-  private change(endpoint: EndpointName, resultNow: () => Result | undefined): Promise<Health | undefined> {
+  private updateHealth(
+    endpoint: EndpointName,
+    currentResult: () => RequestResult | undefined,
+  ): Promise<Health | undefined> {
     return this.endpointMutex.run(endpoint.id, async () => {
       for (;;) {
-        const current = await this.current.load(endpoint.id);
+        const current = await this.healthLoader.load(endpoint.id);
         if (!current) return undefined;
-        const next = this.next(current, resultNow());
+        const next = this.healthAfter(current, currentResult());
         if (next === current.health) return next;
-        if (!(await this.write(endpoint, current.health, next))) continue;
+        if (!(await this.writeHealth(endpoint, current.health, next))) continue;
         if (isRepair(current.health, next)) {
           await this.lanes.restart({ channel: endpointChannel, tenant: endpoint.tenant, lane: endpoint.id });
         }
@@ -176,10 +184,10 @@ export class EndpointHealth {
    *
    * @returns false if another process changed the health first
    */
-  private async write(endpoint: EndpointName, before: Health, after: Health): Promise<boolean> {
+  private async writeHealth(endpoint: EndpointName, before: Health, after: Health): Promise<boolean> {
     const text = changeHealthSql(this.seam.schema);
     const values = [endpoint.id, JSON.stringify(before), JSON.stringify(after)];
-    const event = eventOf(endpoint, before, after, this.disableAfterMs);
+    const event = healthChangeEvent(endpoint, before, after, this.disableAfterMs);
     if (!event) {
       const changedRows = await this.seam.database.transaction((run) => run(text, values), 10_000);
       return changedRows.length > 0;
@@ -193,21 +201,21 @@ export class EndpointHealth {
     });
   }
 
-  private async read(ids: readonly string[]): Promise<(Current | undefined)[]> {
+  private async readHealthBatch(ids: readonly string[]): Promise<(StoredHealth | undefined)[]> {
     const text = currentSql(this.seam.schema);
-    const rows = await this.seam.queryForSend<Current>('webhooks_health', text, [[...new Set(ids)]]);
+    const rows = await this.seam.queryForSend<StoredHealth>('webhooks_health', text, [[...new Set(ids)]]);
     const byId = new Map(rows.map((row) => [row.id, row]));
     return ids.map((id) => byId.get(id));
   }
 
-  private warn({ id }: EndpointName, error: unknown): void {
+  private warnHealthNotStored({ id }: EndpointName, error: unknown): void {
     const name = error instanceof Error ? classNameOf(error) : typeof error;
     this.logger.warn(`Endpoint ${id}: its health could not be stored (${name}).`);
   }
 }
 
 /** Returns the event that tells the application that an endpoint was disabled or is due a warning, if any. */
-function eventOf(
+function healthChangeEvent(
   { id: endpointId, tenant }: EndpointName,
   before: Health,
   after: Health,

@@ -7,20 +7,20 @@ import { type EndpointRow, openContent } from './endpoint-store';
 const pageSize = 500;
 
 /** Reads the next page of all tenants' sealed endpoints. $1 after this id */
-const pageSql = (schema: string): string =>
+const endpointPageSql = (schema: string): string =>
   `SELECT e.id, e.tenant, e.sealed FROM ${schema}.webhook_endpoints e WHERE e.id > $1 ORDER BY e.id LIMIT ${pageSize}`;
 
-type Row = Pick<EndpointRow, 'id' | 'tenant' | 'sealed'>;
+type SealedEndpointRow = Pick<EndpointRow, 'id' | 'tenant' | 'sealed'>;
 
 /** Parses an operator's search text as a URL. Returns undefined unless it is a URL, or a host with a dot. */
-function urlIn(text: string): URL | undefined {
+function parseHostOrUrl(text: string): URL | undefined {
   const isHost = /^(?:[^\s@/:]+\.[^\s@/:]+|localhost|\[[\da-f:]+\])(?::\d+)?(?:\/|$)/i.test(text);
   const url = isHost ? `https://${text}` : text;
   return /^https?:\/\//i.test(url) && URL.canParse(url) ? new URL(url) : undefined;
 }
 
 /** Decrypts an endpoint's URL. Returns undefined if the keyring can't open it. */
-function urlOf(keyring: WebhookKeyring, row: Row): URL | undefined {
+function tryDecryptUrl(keyring: WebhookKeyring, row: SealedEndpointRow): URL | undefined {
   try {
     return new URL(openContent(keyring, row).url);
   } catch (error) {
@@ -33,19 +33,19 @@ function urlOf(keyring: WebhookKeyring, row: Row): URL | undefined {
  * Finds the endpoints at a host (`isExact`) or at its subdomains. URLs are only stored encrypted, so this decrypts one
  * endpoint after the other.
  */
-export async function endpointsAt(
+export async function findEndpointsByHost(
   { database, schema }: Pick<QueueSeam, 'schema' | 'database'>,
   keyring: WebhookKeyring,
   text: string,
   limit: number,
 ): Promise<{ lane: string; isExact: boolean }[]> {
-  const wanted = urlIn(text);
+  const wanted = parseHostOrUrl(text);
   const found: { lane: string; isExact: boolean }[] = [];
   if (!wanted) return found;
   for (let after: string | undefined = NIL; after !== undefined && found.length < limit;) {
-    const rows: Row[] = await database.rows<Row>(pageSql(schema), [after]);
+    const rows: SealedEndpointRow[] = await database.rows<SealedEndpointRow>(endpointPageSql(schema), [after]);
     for (const row of rows) {
-      const url = urlOf(keyring, row);
+      const url = tryDecryptUrl(keyring, row);
       if (!url || (wanted.port !== '' && url.port !== wanted.port)) continue;
       const isExact = url.hostname === wanted.hostname;
       if (isExact || url.hostname.endsWith(`.${wanted.hostname}`)) found.push({ lane: row.id, isExact });

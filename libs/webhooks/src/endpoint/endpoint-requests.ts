@@ -65,11 +65,11 @@ export class EndpointRequests {
     };
 
     if (formatted && text !== undefined) {
-      const option = formatted.optionOf('headers');
-      const own = formatted.headers({ body: text, secret: keys.secretText, attempt: attempt.number });
-      if (own) {
-        const headers = mergeHeaders(option, endpoint.headers, signed, own);
-        return { url, body, headers, signed: notOverridden(signed, headers) };
+      const option = formatted.optionPath('headers');
+      const formatHeaders = formatted.headers({ body: text, secret: keys.secretText, attempt: attempt.number });
+      if (formatHeaders) {
+        const headers = mergeHeaders(option, endpoint.headers, signed, formatHeaders);
+        return { url, body, headers, signed: keptSignatureHeaders(signed, headers) };
       }
       if (endpoint.schemes.length === 0) {
         throw new FormatError(
@@ -108,5 +108,5 @@ export class EndpointRequests {
 }
 
 /** Returns the signature headers that no format has overridden. Only their values may be shown to customers. */
-const notOverridden = (ours: SignedHeaders, sent: SignedHeaders): SignedHeaders =>
-  Object.fromEntries(Object.entries(ours).filter(([name, value]) => sent[name] === value));
+const keptSignatureHeaders = (signatureHeaders: SignedHeaders, sent: SignedHeaders): SignedHeaders =>
+  Object.fromEntries(Object.entries(signatureHeaders).filter(([name, value]) => sent[name] === value));

@@ -5,7 +5,7 @@ import { WebhookNotFoundError } from '../errors';
 import type { TenantTables } from '../message/tenant-tables';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import type { DisabledReason, WebhookEndpoint } from './endpoint-views';
-import { type Action, type Health, isRepair, nextHealth } from './health';
+import { type CustomerAction, type Health, isRepair, nextHealth } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 import { endOfOverlap, type EndpointScheme, type StoredSecret } from './secrets';
 import { shownSubscription } from './subscription';
@@ -93,7 +93,7 @@ export function openContent(
  *
  * @param content undefined if it can't be decrypted
  */
-export const endpointOf = (
+export const toEndpointView = (
   row: CurrentRow,
   content: EndpointContent | undefined,
   disableAfterMs: number,
@@ -123,7 +123,7 @@ export const endpointOf = (
  * The select list for a {@link CurrentRow} of the endpoint `e`. Arrays are read as JSON, because only that is parsed
  * without the application's type parsers.
  */
-const columns = `e.id, e.tenant, to_jsonb(e.event_types) AS event_types, to_jsonb(e.schemes) AS schemes, e.description, e.metadata,
+const endpointColumnsSql = `e.id, e.tenant, to_jsonb(e.event_types) AS event_types, to_jsonb(e.schemes) AS schemes, e.description, e.metadata,
        e.per_second::float8 AS per_second, e.sealed, e.status, e.disabled_reason, e.disabled_at, e.failing_since, e.last_resend,
        ${healthSql} AS health, e.ordered,
        e.created_at, date_part('epoch', clock_timestamp()) * 1000 AS now`;
@@ -135,7 +135,7 @@ const lockTenantSql = `SELECT pg_advisory_xact_lock(hashtextextended('webhook en
  * Counts a tenant's endpoints before an insert. `used` says that another tenant's endpoint had the new id, and that its
  * attempts or the operators' record of it remain. $1 tenant · $2 id
  */
-const countSql = (schema: string): string => `
+const countEndpointsSql = (schema: string): string => `
 SELECT count(*)::integer AS count,
        (SELECT NOT EXISTS (SELECT FROM ${schema}.webhook_messages m WHERE m.tenant = $1 AND m.id = a.message_id)
           FROM ${schema}.webhook_attempts a WHERE a.endpoint_id = $2::uuid ORDER BY a.message_id DESC LIMIT 1)
@@ -147,43 +147,43 @@ SELECT count(*)::integer AS count,
  * Inserts an endpoint. Returns no row if the id is taken. $1 id · $2 tenant · $3 event types · $4 schemes · $5
  * description · $6 metadata · $7 rate · $8 sealed content · $9 ordered
  */
-const insertSql = (schema: string): string => `
+const insertEndpointSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_endpoints AS e
        (id, tenant, event_types, schemes, description, metadata, per_second, sealed, ordered, created_at)
 VALUES ($1, $2, $3::text[], $4::text[], $5, $6::jsonb, $7, $8::jsonb, $9, clock_timestamp())
 ON CONFLICT (id) DO NOTHING
-RETURNING ${columns}`;
+RETURNING ${endpointColumnsSql}`;
 
 /** Reads a page of a tenant's endpoints. $1 tenant · $2 after this id · $3 limit */
-const listSql = (schema: string): string => `
-SELECT ${columns} FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND e.id > $2 ORDER BY e.id LIMIT $3`;
+const listEndpointsSql = (schema: string): string => `
+SELECT ${endpointColumnsSql} FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND e.id > $2 ORDER BY e.id LIMIT $3`;
 
 /** Reads one endpoint of a tenant. $1 tenant · $2 id */
-const oneSql = (schema: string): string => `
-SELECT ${columns} FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND e.id = $2`;
+const selectEndpointSql = (schema: string): string => `
+SELECT ${endpointColumnsSql} FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND e.id = $2`;
 
 /**
  * Writes an endpoint's settings. $1 tenant · $2 id · $3 event types · $4 description · $5 metadata · $6 rate · $7
  * sealed content · $8 ordered
  */
-const updateSql = (schema: string): string => `
+const updateEndpointSql = (schema: string): string => `
 UPDATE ${schema}.webhook_endpoints e
    SET event_types = $3::text[], description = $4, metadata = $5::jsonb, per_second = $6, sealed = $7::jsonb, ordered = $8
  WHERE e.tenant = $1 AND e.id = $2
-RETURNING ${columns}`;
+RETURNING ${endpointColumnsSql}`;
 
 /** Stores the id of an endpoint's newest `resendFailed` operation. $1 tenant · $2 id · $3 operation */
-const resendSql = (schema: string): string =>
+const saveLastResendSql = (schema: string): string =>
   `UPDATE ${schema}.webhook_endpoints SET last_resend = $3 WHERE tenant = $1 AND id = $2`;
 
 /** Deletes an endpoint. $1 id */
-const deleteSql = (schema: string): string => `DELETE FROM ${schema}.webhook_endpoints WHERE id = $1`;
+const deleteEndpointSql = (schema: string): string => `DELETE FROM ${schema}.webhook_endpoints WHERE id = $1`;
 
 /** Runs a statement of a transaction and returns its rows. */
 type Statement = <Row extends object>(text: string, values?: unknown[]) => Promise<Row[]>;
 
 /** The settings and content that an insert or update of an endpoint writes. */
-export interface WrittenEndpoint extends Pick<
+export interface EndpointValues extends Pick<
   EndpointRow,
   'event_types' | 'description' | 'metadata' | 'per_second' | 'ordered'
 > {
@@ -197,7 +197,7 @@ export interface StoredEndpoint {
 }
 
 /** The statement timeout of transactions that change endpoints. */
-const longestStatement = 10_000;
+const statementTimeoutMs = 10_000;
 
 /** Reads and writes endpoints. Every method takes the tenant and sees only its endpoints. */
 export class EndpointStore {
@@ -216,8 +216,8 @@ export class EndpointStore {
   insert(
     { id, tenant }: EndpointName,
     schemes: readonly EndpointScheme[],
-    { event_types, description, metadata, per_second, ordered, content }: WrittenEndpoint,
-    most: number,
+    { event_types, description, metadata, per_second, ordered, content }: EndpointValues,
+    maxPerTenant: number,
   ): Promise<CurrentRow | 'full' | 'taken'> {
     const sealed = sealContent(this.keyring, { id, tenant }, content);
     const values = [
@@ -234,27 +234,27 @@ export class EndpointStore {
     const { schema } = this.tables;
     return this.transaction(async (run) => {
       await run(lockTenantSql, [tenant]);
-      const rows = await run<{ count: number; used: boolean | null }>(countSql(schema), [tenant, id]);
+      const rows = await run<{ count: number; used: boolean | null }>(countEndpointsSql(schema), [tenant, id]);
       const { count, used } = rows[0]!;
-      if (count >= most) return 'full';
+      if (count >= maxPerTenant) return 'full';
       if (used) return 'taken';
-      const [row] = await run<CurrentRow>(insertSql(schema), values);
+      const [row] = await run<CurrentRow>(insertEndpointSql(schema), values);
       return row ?? 'taken';
     });
   }
 
   async list(tenant: string, after: string, limit: number): Promise<StoredEndpoint[]> {
-    const text = listSql(this.tables.schema);
+    const text = listEndpointsSql(this.tables.schema);
     const rows = await this.tables.database.rows<CurrentRow>(text, [tenant, after, limit]);
-    return rows.map((row) => ({ row, content: this.opened(row) }));
+    return rows.map((row) => ({ row, content: this.tryOpenContent(row) }));
   }
 
   /** Reads and decrypts an endpoint. Returns undefined if the tenant has no such endpoint. */
-  async find(tenant: string, given: string): Promise<StoredEndpoint | undefined> {
-    const id = uuidIn(given);
+  async find(tenant: string, rawId: string): Promise<StoredEndpoint | undefined> {
+    const id = uuidIn(rawId);
     if (id === undefined) return undefined;
-    const [row] = await this.tables.database.rows<CurrentRow>(oneSql(this.tables.schema), [tenant, id]);
-    return row && { row, content: this.opened(row) };
+    const [row] = await this.tables.database.rows<CurrentRow>(selectEndpointSql(this.tables.schema), [tenant, id]);
+    return row && { row, content: this.tryOpenContent(row) };
   }
 
   /**
@@ -263,7 +263,7 @@ export class EndpointStore {
    * @throws WebhookNotFoundError
    */
   async require(tenant: string, id: string): Promise<StoredEndpoint> {
-    return (await this.find(tenant, id)) ?? missing(id);
+    return (await this.find(tenant, id)) ?? throwEndpointNotFound(id);
   }
 
   /**
@@ -274,9 +274,9 @@ export class EndpointStore {
   async update(
     tenant: string,
     id: string,
-    change: (row: CurrentRow, content: EndpointContent) => WrittenEndpoint,
+    change: (row: CurrentRow, content: EndpointContent) => EndpointValues,
   ): Promise<CurrentRow> {
-    const { before, after } = await this.locked(tenant, id, async (row, run) => {
+    const { before, after } = await this.withLockedEndpoint(tenant, id, async (row, run) => {
       const old = openContent(this.keyring, row);
       const { event_types, description, metadata, per_second, ordered, content } = change(row, old);
       if (content.url !== old.url || !isDeepStrictEqual(content.headers, old.headers)) {
@@ -284,7 +284,7 @@ export class EndpointStore {
       }
       const sealed = sealContent(this.keyring, row, content);
       const values = [tenant, row.id, event_types, description, JSON.stringify(metadata), per_second, sealed, ordered];
-      const [changed] = await run<CurrentRow>(updateSql(this.tables.schema), values);
+      const [changed] = await run<CurrentRow>(updateEndpointSql(this.tables.schema), values);
       return { before: row, after: changed! };
     });
     // This also runs if order was off before, so that a repeated call finishes an interrupted one.
@@ -298,15 +298,15 @@ export class EndpointStore {
    *
    * @throws WebhookNotFoundError
    */
-  async switch(tenant: string, id: string, type: 'enabled' | 'disabled'): Promise<void> {
-    const { before, after } = await this.locked(tenant, id, async (row, run) => ({
+  async setStatus(tenant: string, id: string, type: 'enabled' | 'disabled'): Promise<void> {
+    const { before, after } = await this.withLockedEndpoint(tenant, id, async (row, run) => ({
       before: row,
       after: await this.changeHealth(run, row, { type }),
     }));
     await this.restartIfRepaired(before, after);
   }
 
-  private async changeHealth(run: Statement, { id, health, now }: CurrentRow, action: Action): Promise<Health> {
+  private async changeHealth(run: Statement, { id, health, now }: CurrentRow, action: CustomerAction): Promise<Health> {
     const next = nextHealth(health, action, now);
     await run(changeHealthSql(this.tables.schema), [id, JSON.stringify(health), JSON.stringify(next)]);
     return next;
@@ -318,8 +318,8 @@ export class EndpointStore {
   }
 
   /** Remembers the operation of `resendFailed`, so that its progress can be shown. */
-  async noteResend({ id, tenant }: EndpointName, operation: string): Promise<void> {
-    await this.transaction((run) => run(resendSql(this.tables.schema), [tenant, id, operation]));
+  async saveLastResend({ id, tenant }: EndpointName, operation: string): Promise<void> {
+    await this.transaction((run) => run(saveLastResendSql(this.tables.schema), [tenant, id, operation]));
   }
 
   /**
@@ -328,8 +328,8 @@ export class EndpointStore {
    * @throws WebhookNotFoundError
    */
   async remove(tenant: string, id: string): Promise<void> {
-    const removed = await this.locked(tenant, id, async (row, run) => {
-      await run(deleteSql(this.tables.schema), [row.id]);
+    const removed = await this.withLockedEndpoint(tenant, id, async (row, run) => {
+      await run(deleteEndpointSql(this.tables.schema), [row.id]);
       return row;
     });
     await this.endOrder(removed);
@@ -348,24 +348,24 @@ export class EndpointStore {
    *
    * @throws WebhookNotFoundError
    */
-  private async locked<T>(
+  private async withLockedEndpoint<T>(
     tenant: string,
-    given: string,
+    rawId: string,
     work: (row: CurrentRow, run: Statement) => Promise<T>,
   ): Promise<T> {
-    const id = uuidIn(given) ?? missing(given);
+    const id = uuidIn(rawId) ?? throwEndpointNotFound(rawId);
     return this.transaction(async (run) => {
-      const [row] = await run<CurrentRow>(`${oneSql(this.tables.schema)} FOR UPDATE`, [tenant, id]);
-      return row ? work(row, run) : missing(id);
+      const [row] = await run<CurrentRow>(`${selectEndpointSql(this.tables.schema)} FOR UPDATE`, [tenant, id]);
+      return row ? work(row, run) : throwEndpointNotFound(id);
     });
   }
 
   private transaction<T>(work: (run: Statement) => Promise<T>): Promise<T> {
-    return this.tables.database.transaction(work, longestStatement);
+    return this.tables.database.transaction(work, statementTimeoutMs);
   }
 
   /** Decrypts an endpoint's content. Returns undefined if the keyring can't open it. */
-  private opened(row: EndpointRow): EndpointContent | undefined {
+  private tryOpenContent(row: EndpointRow): EndpointContent | undefined {
     try {
       return openContent(this.keyring, row);
     } catch (error) {
@@ -375,6 +375,6 @@ export class EndpointStore {
   }
 }
 
-function missing(id: string): never {
+function throwEndpointNotFound(id: string): never {
   throw new WebhookNotFoundError(`endpoint ${id}`);
 }

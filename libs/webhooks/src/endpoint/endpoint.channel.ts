@@ -25,7 +25,7 @@ import { validate } from 'uuid';
 import { type FilteredBacklog, filteredKind } from './filtered-backlog';
 import { FormatError, FormatErrorLog } from '../format/format-error';
 import type { Formats, IdentifiedMessage } from '../format/formats';
-import { type AttemptLog, type ShownResult, successesWait } from '../message/attempt-log';
+import { type AttemptLog, type AttemptResultColumns, successBatchDelayMs } from '../message/attempt-log';
 import { openStoredMessage } from '../message/old-messages';
 import { LargeBodies } from '../message/large-bodies';
 import type { MessageReference } from '../message/publisher';
@@ -35,20 +35,20 @@ import { toEndpoints } from '../send/endpoint-http';
 import { endpointOutcome } from '../send/endpoint-outcome';
 import { EndpointRequests, type LegacyHeaders } from './endpoint-requests';
 import { postWebhook } from '../send/post-webhook';
-import type { EndpointHealth, Trigger } from './endpoint-health';
-import { endpointsAt } from './endpoint-hosts';
+import type { EndpointHealth, AttemptTrigger } from './endpoint-health';
+import { findEndpointsByHost } from './endpoint-hosts';
 import { endpointChannel, openContent } from './endpoint-store';
-import { OpenedEndpoints } from './opened-endpoints';
+import { EndpointCache } from './opened-endpoints';
 import { type Shipment, shipmentOfDeliverySql, shipmentsSql } from './shipment.sql';
 
 /**
  * A claim is checked again before the request only if it is older than this. The lease of a younger claim can't have
  * expired, and a cancel could as well have come just after the check.
  */
-const freshClaim = 250;
+const claimTrustedForMs = 250;
 
 /** The error of an attempt for which the application's format or `legacyHeaders` failed. */
-const formatFailed = 'format_failed';
+const formatFailedKind = 'format_failed';
 
 /** A shipment whose message exists. `uuid` is the message's. */
 type MessageShipment = Shipment & { readonly type: string; readonly uuid: string };
@@ -73,11 +73,17 @@ export const senderOptions: DeliveryChannelOptions = {
  */
 export class EndpointSender {
   /** @internal */
-  readonly [tuning]: Tuning = { reads: { name: 'shipments', sql: shipmentOfDeliverySql }, successesWait, filteredKind };
+  readonly [tuning]: Tuning = {
+    reads: { name: 'shipments', sql: shipmentOfDeliverySql },
+    successesWait: successBatchDelayMs,
+    filteredKind,
+  };
   /** Loads the endpoint and the message of deliveries in batches, if the claim hasn't read them already. */
-  private readonly shipments = new BatchLoader((all: readonly Delivery<MessageReference>[]) => this.read(all));
+  private readonly shipmentLoader = new BatchLoader((deliveries: readonly Delivery<MessageReference>[]) =>
+    this.readShipmentBatch(deliveries),
+  );
   private readonly largeBodies: LargeBodies;
-  private readonly opened: OpenedEndpoints;
+  private readonly endpointCache: EndpointCache;
   private readonly pacer: Pacer;
   private readonly describer: EndpointDescriber;
   private readonly formatErrors = new FormatErrorLog();
@@ -95,14 +101,14 @@ export class EndpointSender {
   ) {
     this.requests = new EndpointRequests(formats, legacyHeaders, this.formatErrors);
     this.largeBodies = new LargeBodies(seam);
-    this.opened = new OpenedEndpoints(keyring);
+    this.endpointCache = new EndpointCache(keyring);
     this.pacer = new Pacer(seam);
     const bodyInFormat: BodyInFormat = (endpoint, message) =>
       formats.bodyFor({ ...endpoint, ...openContent(keyring, endpoint) }, message);
     this.describer = new EndpointDescriber(
       seam,
       keyring,
-      (text, limit) => endpointsAt(seam, keyring, text, limit),
+      (text, limit) => findEndpointsByHost(seam, keyring, text, limit),
       formats.isEmpty ? undefined : bodyInFormat,
     );
   }
@@ -118,13 +124,13 @@ export class EndpointSender {
     attempt: Attempt,
     { claimedAt = performance.now(), needsSubscription = true } = {},
   ): Promise<Outcome> {
-    const trustedUntil = claimedAt + freshClaim;
-    const shipment = (readWithClaim.get(delivery) as Shipment | undefined) ?? (await this.shipmentOf(delivery));
+    const trustedUntil = claimedAt + claimTrustedForMs;
+    const shipment = (readWithClaim.get(delivery) as Shipment | undefined) ?? (await this.loadShipment(delivery));
     // A failure would block its subject, and customers can't skip what no longer exists.
     const giveUp = isSubjectKey(delivery.orderingKey, delivery.lane) ? cancelled : failed;
     if (!shipment) return giveUp('endpoint_deleted');
     if (shipment.type === null) return giveUp('message_deleted');
-    const log = ({ duration, status, error, cause, detail }: ShownResult): Promise<void> =>
+    const log = ({ duration, status, error, cause, detail }: AttemptResultColumns): Promise<void> =>
       this.log.add({
         endpoint_id: shipment.id,
         message_id: delivery.payload.message,
@@ -136,43 +142,46 @@ export class EndpointSender {
         cause,
         detail,
       });
-    const trigger = triggerOf(delivery, attempt);
+    const trigger = classifyTrigger(delivery, attempt);
     const isAutomatic = trigger === 'schedule' || trigger === 'resent';
     if (isAutomatic && needsSubscription && !shipment.is_subscribed) return cancelled('unsubscribed');
-    const notSent = async (outcome: Outcome): Promise<Outcome> => {
+    const logUnsentAttempt = async (outcome: Outcome): Promise<Outcome> => {
       if (outcome.type !== 'retry') return outcome;
       await log({ duration: null, status: null, error: 'interrupted', cause: outcome.kind });
-      return trigger === 'test' && outcome.kind === formatFailed ? cancelled('test_failed') : outcome;
+      return trigger === 'test' && outcome.kind === formatFailedKind ? cancelled('test_failed') : outcome;
     };
     const stored = { ...shipment, type: shipment.type, uuid: delivery.payload.message };
     // The filter comes first, so that a filtered message neither fails at a disabled endpoint nor uses up its rate
     // limit.
-    const wanted = trigger !== 'test' && this.hasFilter(shipment) ? await this.filter(stored, attempt) : undefined;
-    if (wanted && 'type' in wanted) return notSent(wanted);
+    const filterResult =
+      trigger !== 'test' && this.hasFilter(shipment) ? await this.applyFilter(stored, attempt) : undefined;
+    if (filterResult && 'type' in filterResult) return logUnsentAttempt(filterResult);
     // Fail instead of waiting: after enabling the endpoint, its failed messages can be sent again.
     if (shipment.health.disabledFor !== null) {
       await log({ duration: null, status: null, error: 'disabled' });
       return trigger === 'test' ? cancelled('endpoint_disabled') : failed('endpoint_disabled');
     }
-    const turn =
+    const rateLimitTurn =
       shipment.per_second === null
         ? undefined
         : await this.pacer.approach(shipment.id, shipment.per_second, slotOf(attempt));
-    if (typeof turn === 'object') return turn;
-    const message = wanted ?? (await this.openMessage(stored));
-    if ('type' in message) return notSent(message);
+    if (typeof rateLimitTurn === 'object') return rateLimitTurn;
+    const message = filterResult ?? (await this.openMessage(stored));
+    if ('type' in message) return logUnsentAttempt(message);
     const facts = { number: attempt.number, isOutOfOrder: shipment.expects_order && delivery.orderingKey === null };
-    const request = this.orRetry(stored, () => this.requests.build(this.opened.open(shipment), message, facts));
-    if ('type' in request) return notSent(request);
-    return this.health.judge(shipment, trigger, attempt, async () => {
-      let began = performance.now();
+    const request = this.runOrRetry(stored, () =>
+      this.requests.build(this.endpointCache.open(shipment), message, facts),
+    );
+    if ('type' in request) return logUnsentAttempt(request);
+    return this.health.trackRequest(shipment, trigger, attempt, async () => {
+      let startedAt = performance.now();
       // The wait for the rate limit doesn't count toward the endpoint's response time.
       const beforeSend =
-        turn &&
+        rateLimitTurn &&
         (async (): Promise<void> => {
-          const from = performance.now();
-          await turn();
-          began += performance.now() - from;
+          const waitStartedAt = performance.now();
+          await rateLimitTurn();
+          startedAt += performance.now() - waitStartedAt;
         });
       const result = await postWebhook(this.http, request.url, request.headers, request.body, attempt, {
         ...toEndpoints,
@@ -180,29 +189,29 @@ export class EndpointSender {
         beforeSend,
         keepOfFailure: this.log.details.responseBytes,
       });
-      const took = Math.round(performance.now() - began);
+      const durationMs = Math.round(performance.now() - startedAt);
       // Without the claim, nothing was sent. Another worker may log its own attempt.
       const isWithdrawn = result.type === 'unreachable' && result.kind === 'withdrawn';
       if (!isWithdrawn) {
-        await log(await this.log.resultOf(shipment.id, delivery.payload.message, request, result, took));
+        await log(await this.log.toResultColumns(shipment.id, delivery.payload.message, request, result, durationMs));
       }
-      return endpointOutcome(result, shipment.now + took);
+      return endpointOutcome(result, shipment.now + durationMs);
     });
   }
 
   /** Whether the endpoint's format has a `filter`. False if the endpoint can't be decrypted. */
   private hasFilter(shipment: Shipment): boolean {
     if (this.formats.isEmpty) return false;
-    const endpoint = this.orRetry(shipment, () => this.opened.open(shipment));
+    const endpoint = this.runOrRetry(shipment, () => this.endpointCache.open(shipment));
     return !('type' in endpoint) && this.formats.has(endpoint.format?.name, 'filter');
   }
 
   /** Returns the message if the endpoint's filter lets it pass, and an outcome otherwise. */
-  private async filter(shipment: MessageShipment, attempt: Attempt): Promise<IdentifiedMessage | Outcome> {
+  private async applyFilter(shipment: MessageShipment, attempt: Attempt): Promise<IdentifiedMessage | Outcome> {
     const message = await this.openMessage(shipment);
     if ('type' in message) return message;
-    const endpoint = this.opened.open(shipment);
-    const passes = this.orRetry(shipment, () => this.formats.apply(endpoint, message)?.passesFilter() !== false);
+    const endpoint = this.endpointCache.open(shipment);
+    const passes = this.runOrRetry(shipment, () => this.formats.apply(endpoint, message)?.passesFilter() !== false);
     if (passes === true) return message;
     if (passes !== false) return passes;
     // If this fails, the next probe only comes at its usual time.
@@ -216,7 +225,7 @@ export class EndpointSender {
     const body = shipment.body ?? (await this.largeBodies.read(tenant, uuid));
     if (body === null) return failed('message_deleted');
     if (body === 'busy') return postponed(1_000);
-    return this.orRetry(shipment, () => ({
+    return this.runOrRetry(shipment, () => ({
       ...openStoredMessage(this.keyring, { tenant, id: uuid, type, body }),
       uuid,
     }));
@@ -226,7 +235,7 @@ export class EndpointSender {
    * Runs `work`, and returns a retry if a format or a storage key of the application fails. The code or key may be
    * repaired, or another process may have it.
    */
-  private orRetry<T>({ id, type }: Shipment, work: () => T): T | Outcome {
+  private runOrRetry<T>({ id, type }: Shipment, work: () => T): T | Outcome {
     try {
       return work();
     } catch (error) {
@@ -235,7 +244,7 @@ export class EndpointSender {
       }
       if (!(error instanceof FormatError)) throw error;
       this.formatErrors.add(error, { type: type ?? '', endpointId: id }, 'Nothing was sent.');
-      return retry(formatFailed);
+      return retry(formatFailedKind);
     }
   }
 
@@ -250,12 +259,14 @@ export class EndpointSender {
   }
 
   /** Loads a delivery's endpoint and message. Returns undefined if the endpoint is gone, or an id is no UUID. */
-  private async shipmentOf(delivery: Delivery<MessageReference>): Promise<Shipment | undefined> {
+  private async loadShipment(delivery: Delivery<MessageReference>): Promise<Shipment | undefined> {
     const isValid = validate(delivery.lane) && validate(Object(delivery.payload).message);
-    return isValid ? this.shipments.load(delivery) : undefined;
+    return isValid ? this.shipmentLoader.load(delivery) : undefined;
   }
 
-  private async read(deliveries: readonly Delivery<MessageReference>[]): Promise<(Shipment | undefined)[]> {
+  private async readShipmentBatch(
+    deliveries: readonly Delivery<MessageReference>[],
+  ): Promise<(Shipment | undefined)[]> {
     const ids = [deliveries.map(({ lane }) => lane), deliveries.map(({ payload }) => payload.message)];
     // The loader's only caller has checked that these are UUIDs, which need no escaping.
     const values = ids.map((list) => `{${list.join()}}`);
@@ -267,7 +278,10 @@ export class EndpointSender {
 }
 
 /** Returns why an attempt is made, which decides whether its failure counts against the endpoint. */
-function triggerOf({ payload, retriedAt }: Delivery<MessageReference>, { manual, number }: Attempt): Trigger {
+function classifyTrigger(
+  { payload, retriedAt }: Delivery<MessageReference>,
+  { manual, number }: Attempt,
+): AttemptTrigger {
   if (payload.test) return 'test';
   if (manual || (payload.manual && number === 1)) return 'person';
   return payload.manual || retriedAt !== null ? 'resent' : 'schedule';

@@ -1,7 +1,7 @@
 import { validate } from 'uuid';
 import type { LaneControl } from '../../../queue/src';
 import { endpointChannel, type EndpointName } from './endpoint-store';
-import { mostBytesInBatch } from '../message/large-bodies';
+import { maxBatchedBodyBytes } from '../message/large-bodies';
 import { openStoredMessage } from '../message/old-messages';
 import type { TenantTables } from '../message/tenant-tables';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
@@ -12,7 +12,7 @@ import type { Formats, FormatTarget } from '../format/formats';
 export const filteredKind = 'filtered';
 
 /** How many waiting deliveries one pass checks against the filter. Later calls and the workers handle the others. */
-const maxDeliveries = 20_000;
+const maxDeliveriesPerPass = 20_000;
 /** How many messages one statement reads for the filter. */
 const batchSize = 250;
 /**
@@ -24,11 +24,11 @@ const maxPasses = 3;
 const maxProbeDurationMs = 5_000;
 
 /** Reads the messages to filter. Large bodies are left to the workers, which read them one at a time. $1 tenant · $2 ids */
-const messagesSql = (schema: string): string => `
+const smallMessagesSql = (schema: string): string => `
 SELECT m.*
   FROM unnest($2::uuid[]) AS wanted (id)
  CROSS JOIN LATERAL (SELECT m.id, m.type, m.body FROM ${schema}.webhook_messages m
-                      WHERE m.tenant = $1 AND m.id = wanted.id AND octet_length(m.body) <= ${mostBytesInBatch} LIMIT 1) m`;
+                      WHERE m.tenant = $1 AND m.id = wanted.id AND octet_length(m.body) <= ${maxBatchedBodyBytes} LIMIT 1) m`;
 
 interface MessageRow {
   readonly id: string;
@@ -69,7 +69,7 @@ export class FilteredBacklog {
    */
   private async runPass(endpoint: FormatTarget, endsAt: number): Promise<number> {
     let skipped = 0;
-    const pending = await this.lanes.pending(laneOf(endpoint), maxDeliveries);
+    const pending = await this.lanes.pending(endpointLane(endpoint), maxDeliveriesPerPass);
     const deliveries = pending.flatMap(({ id, payload }) => {
       const { message, test } = Object(payload) as { readonly message: string; readonly test?: true };
       return validate(message) && !test ? [{ id, message }] : [];
@@ -77,7 +77,7 @@ export class FilteredBacklog {
     for (let start = 0; start < deliveries.length && performance.now() < endsAt; start += batchSize) {
       const batch = deliveries.slice(start, start + batchSize);
       const values = [endpoint.tenant, batch.map(({ message }) => message)];
-      const rows = await this.tables.database.rows<MessageRow>(messagesSql(this.tables.schema), values);
+      const rows = await this.tables.database.rows<MessageRow>(smallMessagesSql(this.tables.schema), values);
       const filtered = new Set(rows.filter((row) => this.isFiltered(endpoint, row)).map(({ id }) => id));
       const ids = batch.filter(({ message }) => filtered.has(message)).map(({ id }) => id);
       if (ids.length === 0) continue;
@@ -95,7 +95,7 @@ export class FilteredBacklog {
     try {
       await this.discard(endpoint, maxProbeDurationMs);
     } finally {
-      await this.lanes.repeatProbe(laneOf(endpoint));
+      await this.lanes.repeatProbe(endpointLane(endpoint));
     }
   }
 
@@ -112,7 +112,7 @@ export class FilteredBacklog {
 }
 
 /** Returns the queue's lane that holds an endpoint's deliveries. */
-const laneOf = ({ id, tenant }: EndpointName): Parameters<LaneControl['pending']>[0] => ({
+const endpointLane = ({ id, tenant }: EndpointName): Parameters<LaneControl['pending']>[0] => ({
   channel: endpointChannel,
   tenant,
   lane: id,

@@ -19,10 +19,10 @@ export interface Health {
 }
 
 /** A change by a customer that affects an endpoint's health. `moved` means that the URL or the headers changed. */
-export type Action = { readonly type: 'moved' | 'enabled' | 'disabled' };
+export type CustomerAction = { readonly type: 'moved' | 'enabled' | 'disabled' };
 
 /** How a request ended. `seen` is the endpoint's health when it began. */
-export interface Result {
+export interface RequestResult {
   readonly type: 'accepted' | 'test_accepted' | 'failed' | 'gone';
   readonly seen: Health;
   /** Whether a person sent the message again after it had ended. Without that, an idle endpoint would stay enabled. */
@@ -39,7 +39,7 @@ export interface Result {
  *
  * @param now in ms since 1970
  */
-export function nextHealth(health: Health, event: Action | Result, now: number): Health {
+export function nextHealth(health: Health, event: CustomerAction | RequestResult, now: number): Health {
   const { version, disabledFor, failingSince, warnings } = health;
   const working = { version, disabledFor: null, failingSince: null, warnings: 0 };
   const repaired = { ...working, version: version + 1 };

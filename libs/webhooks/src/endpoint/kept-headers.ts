@@ -9,18 +9,18 @@ import { readHeaders } from './read-headers';
  *
  * @throws WebhookInputError
  */
-export function headersAfter(
+export function headersAfterUpdate(
   { headers, url }: EndpointChanges,
   { headers: stored, url: oldUrl }: EndpointContent,
 ): Readonly<Record<string, string>> {
   const isMoved = url !== undefined && new URL(url).origin !== new URL(oldUrl).origin;
   if (headers === undefined && !isMoved) return stored;
-  const given = headers ?? Object.fromEntries(Object.keys(stored).map((name) => [name, true as const]));
+  const requestedHeaders = headers ?? Object.fromEntries(Object.keys(stored).map((name) => [name, true as const]));
   const refuse = (rule: string): never => {
     throw new WebhookInputError('headers', rule, 'headers');
   };
-  const all = Object.fromEntries(
-    Object.entries(given).map(([name, value]) => {
+  const resolvedHeaders = Object.fromEntries(
+    Object.entries(requestedHeaders).map(([name, value]) => {
       if (value !== true) return [name, value];
       const storedValue = Object.hasOwn(stored, name) ? stored[name] : undefined;
       if (storedValue === undefined) return refuse(`given with their values; there is none for ${name}`);
@@ -28,5 +28,5 @@ export function headersAfter(
       return [name, storedValue];
     }),
   );
-  return readHeaders(all, false);
+  return readHeaders(resolvedHeaders, false);
 }

@@ -1,10 +1,10 @@
 import { BoundedMap } from '../../../utils/src';
 import type { WebhookKeyring } from '../seal/keyring';
 import { type EndpointContent, type EndpointName, openContent } from './endpoint-store';
-import { type EndpointKeys, type EndpointScheme, keysOf } from './secrets';
+import { type EndpointKeys, type EndpointScheme, currentSigningKeys } from './secrets';
 
 /** The columns of an endpoint that an attempt reads. `sealed` and `schemes` are JSON, parsed only after a change. */
-export type TargetRow = Readonly<Record<'id' | 'tenant' | 'sealed' | 'schemes', string>>;
+export type SealedEndpointColumns = Readonly<Record<'id' | 'tenant' | 'sealed' | 'schemes', string>>;
 
 /** A decrypted endpoint, with the keys that sign its requests now. */
 export interface OpenedEndpoint extends EndpointName, Omit<EndpointContent, 'secrets'> {
@@ -13,19 +13,19 @@ export interface OpenedEndpoint extends EndpointName, Omit<EndpointContent, 'sec
 }
 
 /** A decrypted endpoint in the cache, with the row that it came from and its expiry. */
-interface Opened extends OpenedEndpoint {
-  readonly row: TargetRow;
+interface CachedEndpoint extends OpenedEndpoint {
+  readonly row: SealedEndpointColumns;
   /** When the first of the keys expires, in ms since 1970. */
   readonly until: number;
 }
 
 /** The capacity of the cache: enough for the endpoints in use at a time. Each takes about 2 KB. */
-const mostOpened = 5_000;
+const maxCachedEndpoints = 5_000;
 
 /** Decrypts endpoints, and caches their URLs and keys until their rows change or a secret expires. */
-export class OpenedEndpoints {
+export class EndpointCache {
   /** The cached endpoints. The `#` hides their secrets from `inspect`. */
-  readonly #byId = new BoundedMap<string, Opened>(mostOpened);
+  readonly #byId = new BoundedMap<string, CachedEndpoint>(maxCachedEndpoints);
 
   constructor(private readonly keyring: WebhookKeyring) {}
 
@@ -35,20 +35,20 @@ export class OpenedEndpoints {
    * @param row includes the database's time in ms since 1970, which decides which secrets are valid
    * @throws SealBrokenError
    */
-  open(row: TargetRow & { readonly now: number }): OpenedEndpoint {
+  open(row: SealedEndpointColumns & { readonly now: number }): OpenedEndpoint {
     const { now } = row;
-    const known = this.#byId.get(row.id);
-    if (known && now < known.until && isSame(known.row, row)) return known;
+    const cached = this.#byId.get(row.id);
+    if (cached && now < cached.until && isSameRow(cached.row, row)) return cached;
     this.#byId.delete(row.id);
     const { id, tenant, sealed, schemes } = row;
     const { secrets, ...content } = openContent(this.keyring, { id, tenant, sealed: JSON.parse(sealed) });
     const parsedSchemes = JSON.parse(schemes) as readonly EndpointScheme[];
-    const opened: Opened = {
+    const opened: CachedEndpoint = {
       ...content,
       id,
       tenant,
       schemes: parsedSchemes,
-      keys: keysOf(secrets, parsedSchemes, now),
+      keys: currentSigningKeys(secrets, parsedSchemes, now),
       // A copy of the row, without the message that was read with it.
       row: { id, tenant, sealed, schemes },
       until: firstExpiry(secrets, now),
@@ -59,7 +59,7 @@ export class OpenedEndpoints {
 }
 
 /** Whether a cached endpoint still matches its row. The tenant counts too, because the sealed value is bound to it. */
-const isSame = (a: TargetRow, b: TargetRow): boolean =>
+const isSameRow = (a: SealedEndpointColumns, b: SealedEndpointColumns): boolean =>
   a.tenant === b.tenant && a.sealed === b.sealed && a.schemes === b.schemes;
 
 /** Returns when the next of the valid secrets expires, in ms since 1970, or `Infinity` if none will. */

@@ -6,11 +6,11 @@ import { WebhookInputError, type WebhookInputReason } from '../errors';
  * Matches the header names that customers can't use: those that the request sets itself, that could mislead a receiver
  * about its origin, or that an object can't hold.
  */
-const reserved =
+const reservedHeaderPattern =
   /^(webhook-|rullst-|content-|x-forwarded-|sec-)|^(cookie|forwarded|user-agent|accept-encoding|__proto__)$/i;
 
 /** The limits of custom headers, as error messages state them. */
-const limits = 'an object with at most 20 texts, and 4 KiB in all';
+const headerLimitsRule = 'an object with at most 20 texts, and 4 KiB in all';
 
 /**
  * Returns custom headers without white space and invisible characters around their names and values.
@@ -21,19 +21,19 @@ const limits = 'an object with at most 20 texts, and 4 KiB in all';
 export function readHeaders(given: unknown, canKeep: false): Record<string, string>;
 export function readHeaders(given: unknown, canKeep: true): Record<string, string | true>;
 export function readHeaders(given: unknown, canKeep: boolean): Record<string, string | true> {
-  if (!isObject(given) || Object.keys(given).length > 20) return refuse('too-long', limits);
+  if (!isObject(given) || Object.keys(given).length > 20) return refuseHeaders('too-long', headerLimitsRule);
   const headers: Record<string, string | true> = {};
   let size = 0;
-  for (const [written, value] of Object.entries(given)) {
+  for (const [rawName, value] of Object.entries(given)) {
     const isKept = canKeep && value === true;
-    if (!isKept && typeof value !== 'string') refuse('header-value', limits);
-    const name = visible(written);
+    if (!isKept && typeof value !== 'string') refuseHeaders('header-value', headerLimitsRule);
+    const name = visible(rawName);
     const text = isKept ? '' : visible(value);
     size += name.length + text.length;
-    if (size > 4_096) refuse('too-long', limits);
+    if (size > 4_096) refuseHeaders('too-long', headerLimitsRule);
     checkHeader(name, text);
     if (Object.keys(headers).some((other) => other.toLowerCase() === name.toLowerCase())) {
-      refuse('header-twice', `must have ${name} only once`, name);
+      refuseHeaders('header-twice', `must have ${name} only once`, name);
     }
     headers[name] = isKept || text;
   }
@@ -41,19 +41,19 @@ export function readHeaders(given: unknown, canKeep: boolean): Record<string, st
 }
 
 function checkHeader(name: string, value: string): void {
-  const ofName = problemOf({ [name]: '' });
-  if (ofName === 'INVALID_HEADER') {
-    refuse('header-name', 'must have names of letters, digits and hyphens, such as X-Api-Key');
+  const nameError = headerErrorCode({ [name]: '' });
+  if (nameError === 'INVALID_HEADER') {
+    refuseHeaders('header-name', 'must have names of letters, digits and hyphens, such as X-Api-Key');
   }
-  if (ofName !== undefined || reserved.test(name)) {
-    refuse('header-reserved', `free of ${name}, which can't be set`, name);
+  if (nameError !== undefined || reservedHeaderPattern.test(name)) {
+    refuseHeaders('header-reserved', `free of ${name}, which can't be set`, name);
   }
-  if (problemOf({ [name]: value }) === undefined) return;
-  refuse('header-value', `must have values of one line, in ASCII; encode the value of ${name}`, name);
+  if (headerErrorCode({ [name]: value }) === undefined) return;
+  refuseHeaders('header-value', `must have values of one line, in ASCII; encode the value of ${name}`, name);
 }
 
 /** Returns the error code with which the HTTP client would refuse a header, or undefined if it is valid. */
-function problemOf(header: Record<string, string>): string | undefined {
+function headerErrorCode(header: Record<string, string>): string | undefined {
   try {
     checkHeaders(header);
     return undefined;
@@ -63,6 +63,6 @@ function problemOf(header: Record<string, string>): string | undefined {
   }
 }
 
-function refuse(reason: WebhookInputReason, rule: string, header?: string): never {
+function refuseHeaders(reason: WebhookInputReason, rule: string, header?: string): never {
   throw new WebhookInputError('headers', rule, 'headers', { reason, ...(header !== undefined && { header }) });
 }

@@ -10,13 +10,16 @@ export interface UrlRules {
 }
 
 /** Why an endpoint's URL is invalid: a reason for programs, and the rule for the error message. */
-type Refusal = readonly [reason: WebhookInputReason, rule: string];
+type UrlRefusal = readonly [reason: WebhookInputReason, rule: string];
 
-const notPublic: Refusal = ['private', 'must be a public HTTPS address; this one is local, private or reserved'];
-const malformedRefusal: Refusal = ['malformed', 'must be an address such as https://example.com/webhooks'];
+const notPublicRefusal: UrlRefusal = [
+  'private',
+  'must be a public HTTPS address; this one is local, private or reserved',
+];
+const malformedRefusal: UrlRefusal = ['malformed', 'must be an address such as https://example.com/webhooks'];
 
 /** The errors for invalid URLs, by the HTTP client's reason. Any other reason means that the address isn't public. */
-const refusals: Readonly<Record<string, Refusal>> = {
+const refusalsByReason: Readonly<Record<string, UrlRefusal>> = {
   'not-https': ['not-https', 'must begin with https://'],
   malformed: malformedRefusal,
   'too-long': ['too-long', 'must be at most 2048 characters'],
@@ -36,18 +39,18 @@ const refusals: Readonly<Record<string, Refusal>> = {
  * @throws WebhookInputError
  */
 export function readUrl(given: unknown, { http, ports }: UrlRules): string {
-  if (typeof given !== 'string') return refuse(malformedRefusal);
+  if (typeof given !== 'string') return refuseUrl(malformedRefusal);
   // The HTTP client accepts an international host name only in its composed, lower-case form.
   const url = pasted(given)
     .replace(/#$/, '')
     .replace(/^https?:\/\/[^/?#]*/i, (start) => (/\P{ASCII}/u.test(start) ? start.normalize().toLowerCase() : start));
-  if (url === '') refuse(['empty', 'must be given, such as https://example.com/webhooks']);
+  if (url === '') refuseUrl(['empty', 'must be given, such as https://example.com/webhooks']);
   const verdict = http.checkDestination(url, { profile: 'strict' });
-  if (!verdict.allowed) refuse(refusals[verdict.reason] ?? notPublic);
-  if (ports && !ports.includes(Number(new URL(url).port || 443))) refuse(['port', `on port ${ports.join(' or ')}`]);
+  if (!verdict.allowed) refuseUrl(refusalsByReason[verdict.reason] ?? notPublicRefusal);
+  if (ports && !ports.includes(Number(new URL(url).port || 443))) refuseUrl(['port', `on port ${ports.join(' or ')}`]);
   return url;
 }
 
-function refuse([reason, rule]: Refusal): never {
+function refuseUrl([reason, rule]: UrlRefusal): never {
   throw new WebhookInputError('URL', rule.replace(/^must be /, ''), 'url', { reason });
 }

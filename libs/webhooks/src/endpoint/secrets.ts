@@ -18,11 +18,11 @@ export interface StoredSecret {
   /** When the secret stops signing, in ms since 1970. Undefined for the current secret. */
   readonly expiresAt?: number;
   /** The call with an idempotency key that made it. */
-  readonly origin?: Origin;
+  readonly origin?: SecretOrigin;
 }
 
 /** The idempotent call that created a secret. It lets a repeat of that call show the secret again. */
-export interface Origin {
+export interface SecretOrigin {
   /** The digest that identifies the call. */
   readonly call: string;
   /** A digest of the settings of a new endpoint. */
@@ -32,7 +32,7 @@ export interface Origin {
 }
 
 /** How long a repeat of an idempotent call returns the same secret again. */
-export const shownAgainFor = 600_000;
+export const secretRepeatWindowMs = 600_000;
 
 /**
  * What a tenant needs to verify requests. Returned only by the call that creates the secret, and by its repeats for ten
@@ -49,7 +49,7 @@ export interface ShownSecrets {
 }
 
 /** The maximum number of secrets per endpoint, expiring ones included. */
-const mostSecrets = 5;
+const maxSecrets = 5;
 
 /** The maximum length of a secret that is imported as text, in characters. */
 const maxTextLength = 1_024;
@@ -127,20 +127,20 @@ const liveSecrets = (secrets: readonly StoredSecret[], now: number): StoredSecre
  * @param call the digest of an idempotent call
  * @throws WebhookStateError if the endpoint has too many valid secrets
  */
-export function rotated(
+export function rotateSecrets(
   secrets: readonly StoredSecret[],
   next: StoredSecret,
   now: number,
-  overlap: number,
+  overlapMs: number,
   call?: string,
 ): [StoredSecret, ...StoredSecret[]] {
   const outgoing = liveSecrets(
-    secrets.map((old) => ({ ...old, expiresAt: Math.min(old.expiresAt ?? Infinity, now + overlap) })),
+    secrets.map((old) => ({ ...old, expiresAt: Math.min(old.expiresAt ?? Infinity, now + overlapMs) })),
     now,
   );
-  if (outgoing.length < mostSecrets) return [{ ...next, ...(call && { origin: { call, at: now } }) }, ...outgoing];
+  if (outgoing.length < maxSecrets) return [{ ...next, ...(call && { origin: { call, at: now } }) }, ...outgoing];
   throw new WebhookStateError(
-    `The endpoint has ${mostSecrets} valid secrets already. Wait until one expires, or rotate with an overlap of 0, which ends them all.`,
+    `The endpoint has ${maxSecrets} valid secrets already. Wait until one expires, or rotate with an overlap of 0, which ends them all.`,
   );
 }
 
@@ -150,7 +150,7 @@ export function rotated(
  * @param now in ms since 1970
  * @throws WebhookStateError if that secret may no longer be shown
  */
-export function rotatedBefore(
+export function findRepeatedRotation(
   secrets: readonly StoredSecret[],
   call: string | undefined,
   now: number,
@@ -159,7 +159,7 @@ export function rotatedBefore(
   const secret = secrets.find(({ origin }) => origin?.call === call);
   if (!secret) return undefined;
   const rotatedAt = secret.origin?.at;
-  const isRecent = rotatedAt !== undefined && now - rotatedAt < shownAgainFor;
+  const isRecent = rotatedAt !== undefined && now - rotatedAt < secretRepeatWindowMs;
   if (secret === secrets[0] && isRecent) return secret;
   throw new WebhookStateError('This request has rotated the secret already. Rotate again to get a new one.');
 }
@@ -189,7 +189,7 @@ export interface EndpointKeys extends SigningKeys {
  * @param secrets newest first
  * @param now in ms since 1970
  */
-export function keysOf(
+export function currentSigningKeys(
   secrets: readonly StoredSecret[],
   schemes: readonly EndpointScheme[],
   now: number,
@@ -197,30 +197,30 @@ export function keysOf(
   const live = liveSecrets(secrets, now);
   const oldest = live.at(-1)!;
   return {
-    rullst: schemes.includes('rullst-v1') ? new WebhookSigningKey(oldest.id, keyTextOf(oldest)) : undefined,
+    rullst: schemes.includes('rullst-v1') ? new WebhookSigningKey(oldest.id, rullstKeyText(oldest)) : undefined,
     standard: [
       ...(schemes.includes('standard') ? live.map(({ shared }) => new StandardSecret(`whsec_${shared}`)) : []),
       ...(schemes.includes('ed25519') ? live.map(({ seed }) => new StandardPrivateKey(`whsk_${seed}`)) : []),
     ],
     secrets: live.map(({ shared }) => Buffer.from(shared, 'base64')),
-    secretText: textOf(oldest),
+    secretText: secretAsText(oldest),
   };
 }
 
 /** Returns a secret in the forms that a tenant needs to verify the endpoint's schemes. */
-export function shownOf(secret: StoredSecret, schemes: readonly EndpointScheme[]): ShownSecrets {
+export function revealSecret(secret: StoredSecret, schemes: readonly EndpointScheme[]): ShownSecrets {
   return {
-    ...((schemes.length === 0 || schemes.includes('standard')) && { secret: textOf(secret) }),
+    ...((schemes.length === 0 || schemes.includes('standard')) && { secret: secretAsText(secret) }),
     ...(schemes.includes('ed25519') && { publicKey: new StandardPrivateKey(`whsk_${secret.seed}`).publicKey }),
-    ...(schemes.includes('rullst-v1') && { keyId: secret.id, signingKey: keyTextOf(secret) }),
+    ...(schemes.includes('rullst-v1') && { keyId: secret.id, signingKey: rullstKeyText(secret) }),
   };
 }
 
 /** Returns a secret as it was imported as text, or else as `whsec_…`. */
-const textOf = ({ text, shared }: StoredSecret): string => text ?? `whsec_${shared}`;
+const secretAsText = ({ text, shared }: StoredSecret): string => text ?? `whsec_${shared}`;
 
 /** Returns a secret as the signing key of `rullst-v1`, in base64url. */
-const keyTextOf = ({ shared }: StoredSecret): string => Buffer.from(shared, 'base64').toString('base64url');
+const rullstKeyText = ({ shared }: StoredSecret): string => Buffer.from(shared, 'base64').toString('base64url');
 
 /** How requests are signed: `standard` with a shared secret (`v1`), `ed25519` with a key pair (`v1a`). */
 export type EndpointScheme = 'rullst-v1' | 'standard' | 'ed25519';

@@ -10,7 +10,7 @@ import type { TenantTables } from '../message/tenant-tables';
 export const isPattern = (entry: string): boolean => entry.endsWith('.*');
 
 /** Returns the patterns that match an event type, such as `order.*` for `order.paid`. */
-const patternsFor = (type: string): string[] => entriesFor(type).filter(isPattern);
+const patternsMatchingType = (type: string): string[] => entriesFor(type).filter(isPattern);
 
 /** SQL condition: the endpoint `e` subscribes to a type. */
 export const subscribesSql = (type: string): string =>
@@ -18,14 +18,15 @@ export const subscribesSql = (type: string): string =>
             WHERE entry = ${type} OR (right(entry, 1) = '*' AND starts_with(${type}, left(entry, -1))))`;
 
 /** The patterns that match at least one of the types. */
-export const patternsOf = (types: Iterable<string>): Set<string> => new Set([...types].flatMap(patternsFor));
+export const patternsMatchingAny = (types: Iterable<string>): Set<string> =>
+  new Set([...types].flatMap(patternsMatchingType));
 
 /** Returns the column `event_types` for a validated subscription: its entries, and the types that its patterns match. */
 export function storedSubscription(given: '*' | readonly string[], catalog: Iterable<string>): string[] {
   if (given === '*') return ['*'];
   const entries = new Set(given);
   for (const type of catalog) {
-    if (patternsFor(type).some((pattern) => entries.has(pattern))) entries.add(type);
+    if (patternsMatchingType(type).some((pattern) => entries.has(pattern))) entries.add(type);
   }
   return [...entries];
 }
@@ -34,14 +35,16 @@ export function storedSubscription(given: '*' | readonly string[], catalog: Iter
 export function shownSubscription(stored: readonly string[]): '*' | readonly string[] {
   const entries = new Set(stored);
   if (entries.has('*')) return '*';
-  return stored.filter((entry) => isPattern(entry) || !patternsFor(entry).some((pattern) => entries.has(pattern)));
+  return stored.filter(
+    (entry) => isPattern(entry) || !patternsMatchingType(entry).some((pattern) => entries.has(pattern)),
+  );
 }
 
 /**
  * Adds missing event types to the endpoints whose patterns match them. It locks them in the order of their ids, since
  * processes start together. $1 patterns and $2 types that they match · $3 distinct patterns
  */
-const expandSql = (schema: string): string => {
+const expandPatternsSql = (schema: string): string => {
   const missing = `ARRAY (SELECT DISTINCT m.type FROM unnest($1::text[], $2::text[]) AS m (pattern, type)
                            WHERE m.pattern = ANY (e.event_types) AND m.type <> ALL (e.event_types))`;
   return `
@@ -65,11 +68,15 @@ export class PatternExpander implements OnApplicationBootstrap {
 
   /** Expands the stored patterns. An error doesn't stop the start, because this process matches patterns itself. */
   async onApplicationBootstrap(): Promise<void> {
-    const pairs = this.catalog.flatMap((type) => patternsFor(type).map((pattern) => ({ pattern, type })));
+    const pairs = this.catalog.flatMap((type) => patternsMatchingType(type).map((pattern) => ({ pattern, type })));
     if (pairs.length === 0) return;
-    const values = [pairs.map(({ pattern }) => pattern), pairs.map(({ type }) => type), [...patternsOf(this.catalog)]];
+    const values = [
+      pairs.map(({ pattern }) => pattern),
+      pairs.map(({ type }) => type),
+      [...patternsMatchingAny(this.catalog)],
+    ];
     try {
-      await this.tables.database.transaction((run) => run(expandSql(this.tables.schema), values), 10_000);
+      await this.tables.database.transaction((run) => run(expandPatternsSql(this.tables.schema), values), 10_000);
     } catch (error) {
       const { code } = Object(error) as { code?: string };
       // 42501, insufficient_privilege: the role of a process that only publishes.

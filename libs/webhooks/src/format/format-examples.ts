@@ -2,7 +2,7 @@ import { Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nest
 import { v7 as uuidv7 } from 'uuid';
 import type { Catalog } from '../catalog/event-type';
 import type { ExampleRequest } from '../catalog/open-api';
-import { envelopeOf } from '../message/envelope';
+import { buildEnvelope } from '../message/envelope';
 import { callApplication, FormatError } from './format-error';
 import type { Formats } from './formats';
 import { mergeHeaders } from './merge-headers';
@@ -27,7 +27,7 @@ const secondRenderingDelayMs = 1_100;
  */
 export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
   /** The timer of the second rendering after the start. */
-  private timer: NodeJS.Timeout | undefined;
+  private comparisonTimer: NodeJS.Timeout | undefined;
 
   constructor(
     private readonly formats: Formats,
@@ -38,8 +38,8 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
   requestOf(type: string): ExampleRequest | undefined {
     const name = this.formats.defaultName;
     if (name === undefined) return undefined;
-    const body = this.bodyOf(name, type);
-    const headers = Object.entries(this.headersOf(name, type, body ?? '') ?? {});
+    const body = this.renderExampleBody(name, type);
+    const headers = Object.entries(this.renderExampleHeaders(name, type, body ?? '') ?? {});
     const names = headers.map(([header]) => header).filter((header) => !/^(content-type|user-agent)$/i.test(header));
     return {
       body: this.formats.has(name, 'body') ? (body ?? null) : undefined,
@@ -53,10 +53,13 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
     const types = Object.keys(this.eventTypes);
     const names = this.formats.names.filter((name) => this.formats.has(name, 'body'));
     if (names.length === 0) return;
-    const firstRenderings = names.map((name) => ({ name, bodies: types.map((type) => this.bodyOf(name, type)) }));
+    const firstRenderings = names.map((name) => ({
+      name,
+      bodies: types.map((type) => this.renderExampleBody(name, type)),
+    }));
     const compare = (): void => {
       for (const { name, bodies } of firstRenderings) {
-        const changedType = types.find((type, index) => this.bodyOf(name, type) !== bodies[index]);
+        const changedType = types.find((type, index) => this.renderExampleBody(name, type) !== bodies[index]);
         if (changedType === undefined) continue;
         new Logger('Webhooks').error(
           `endpoints.formats.${name}.body returned two different bodies for the example of ${changedType}, so a retry differs from ` +
@@ -64,26 +67,26 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
         );
       }
     };
-    this.timer = setTimeout(compare, secondRenderingDelayMs).unref();
+    this.comparisonTimer = setTimeout(compare, secondRenderingDelayMs).unref();
   }
 
   onModuleDestroy(): void {
-    clearTimeout(this.timer);
+    clearTimeout(this.comparisonTimer);
   }
 
-  private bodyOf(name: string, type: string): string | undefined {
-    return unlessFormatFails(() => this.formatted(name, type)?.body());
+  private renderExampleBody(name: string, type: string): string | undefined {
+    return unlessFormatFails(() => this.formatExample(name, type)?.body());
   }
 
-  private headersOf(name: string, type: string, body: string): Record<string, string> | undefined {
+  private renderExampleHeaders(name: string, type: string, body: string): Record<string, string> | undefined {
     const signing = { body, secret: 'example-secret', attempt: 1 };
-    return unlessFormatFails(() => mergeHeaders(name, this.formatted(name, type)?.headers(signing)));
+    return unlessFormatFails(() => mergeHeaders(name, this.formatExample(name, type)?.headers(signing)));
   }
 
   /** Applies the format `name` to the example of an event type. */
-  private formatted(name: string, type: string): ReturnType<Formats['apply']> {
+  private formatExample(name: string, type: string): ReturnType<Formats['apply']> {
     const json = callApplication(name, () => JSON.stringify(this.eventTypes[type]?.example));
-    const body = Buffer.from(envelopeOf(type, exampleTime, undefined, json));
+    const body = Buffer.from(buildEnvelope(type, exampleTime, undefined, json));
     return this.formats.apply(
       { ...exampleEndpoint, format: { name, metadata: {} } },
       { uuid: exampleUuid, kind: type, body },

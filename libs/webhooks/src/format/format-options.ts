@@ -4,10 +4,10 @@ import type { WebhookFormat } from './webhook-format';
 type FormatsByName = Readonly<Record<string, WebhookFormat>>;
 
 /** The rule for an option that must be a function. */
-const aFunction = like((value) => typeof value === 'function', 'must be a function', 'Write one, or leave it out');
+const functionRule = like((value) => typeof value === 'function', 'must be a function', 'Write one, or leave it out');
 
 /** The rules for the three functions that a format may have. */
-const functions = { filter: aFunction, body: aFunction, headers: aFunction };
+const formatFunctionRules = { filter: functionRule, body: functionRule, headers: functionRule };
 
 /**
  * The rule for the option `endpoints.formats`. It keeps the given objects, because a format may be an instance with
@@ -20,7 +20,7 @@ export const formatsRule: Rule<FormatsByName, FormatsByName> = {
       // In an object literal, another key is a misspelt function. An instance of a class has fields that aren't
       // options.
       const fields = isObject(format) && !isPlainObject(format) ? Object.keys(format) : [];
-      at.at(name).read(functions, format, undefined, fields);
+      at.at(name).read(formatFunctionRules, format, undefined, fields);
     }
     return formats;
   },

@@ -53,13 +53,13 @@ export class FormattedMessage {
   }
 
   /** The name of one of the format's functions, as it appears in the log. */
-  optionOf(functionName: keyof WebhookFormat): string {
+  optionPath(functionName: keyof WebhookFormat): string {
     return `formats.${this.formatName}.${functionName}`;
   }
 
   /** Calls one of the format's functions with this message, and refuses a promise as its result. */
   private call(functionName: keyof WebhookFormat, signing?: SigningContext): unknown {
-    const option = this.optionOf(functionName);
+    const option = this.optionPath(functionName);
     return callApplication(option, () => {
       const result: unknown = this.format[functionName]?.({ ...this.newArgument(), ...signing } as never);
       const error = errorIfPromise(option, result);
@@ -85,6 +85,6 @@ export class FormattedMessage {
   /** Builds the error for a format's function that returned the wrong kind of value. */
   private wrongResult(functionName: keyof WebhookFormat, rule: string, result: unknown): FormatError {
     const kind = result === null ? 'null' : typeof result;
-    return new FormatError(this.optionOf(functionName), `must return ${rule}; got ${result === '' ? "''" : kind}`);
+    return new FormatError(this.optionPath(functionName), `must return ${rule}; got ${result === '' ? "''" : kind}`);
   }
 }

@@ -4,7 +4,7 @@ import { callApplication, FormatError } from './format-error';
 const maxLoggedNameLength = 60;
 
 /** The end of the error message for a header that can't be sent, by the HTTP client's error code. */
-const reasons: Readonly<Record<string, string>> = {
+const headerErrorAdvice: Readonly<Record<string, string>> = {
   FORBIDDEN_HEADER: 'which the HTTP client sets itself; leave it out',
   INVALID_HEADER: 'which must have a valid name, and a number or one line of ASCII text as its value',
 };
@@ -37,6 +37,6 @@ function checkHeader(option: string, name: string, value: string): void {
   } catch (error) {
     if (!(error instanceof InvalidRequestError)) throw error;
     const quotedName = JSON.stringify(name.slice(0, maxLoggedNameLength));
-    throw new FormatError(option, `returned the header ${quotedName}, ${reasons[error.code]}`);
+    throw new FormatError(option, `returned the header ${quotedName}, ${headerErrorAdvice[error.code]}`);
   }
 }

@@ -1,8 +1,8 @@
 import type { OutboundResult } from 'nest-deliveries/outbound-http';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
-import { isAccepted, tlsProblemOf } from './attempt-reason';
+import { isAccepted, toTlsProblem } from './attempt-reason';
 import type { AttemptReason, RequestHeader, ResponseText, WebhookAttempt } from './message-views';
-import { masked, responseBytes, responseText } from './response-text';
+import { maskSecrets, maxReadResponseBytes, responseText } from './response-text';
 
 /** A request as it was sent. */
 export interface SentRequest {
@@ -12,7 +12,7 @@ export interface SentRequest {
 }
 
 /** The sealed part of a failed attempt. */
-interface Detail {
+interface FailureDetail {
   readonly headers: readonly (readonly [name: string, value?: string])[];
   readonly location?: string | undefined;
   readonly response?: ResponseText | undefined;
@@ -26,7 +26,7 @@ export interface DetailRules {
 }
 
 /** SQL for the {@link AttemptJson} of an attempt `a`. */
-export const attemptJson = `jsonb_build_object('endpoint', a.endpoint_id, 'message', a.message_id, 'at', a.started_at, 'duration', a.duration,
+export const attemptJsonSql = `jsonb_build_object('endpoint', a.endpoint_id, 'message', a.message_id, 'at', a.started_at, 'duration', a.duration,
   'status', a.status, 'error', a.error, 'manual', a.manual, 'cause', a.cause, 'detail', encode(a.detail, 'hex'))`;
 
 /** A row of the attempt log, as SQL returns it in JSON. */
@@ -44,10 +44,10 @@ export interface AttemptJson {
 }
 
 /** A redirect's `Location` is cut to this many characters before it is stored. */
-const longestLocation = 2_048;
+const maxLocationLength = 2_048;
 
 /** Returns the encryption context of an attempt's details, which binds them to their endpoint and message. */
-const placeOf = (endpoint: string, message: string): string[] => ['attempt', endpoint, message];
+const detailEncryptionContext = (endpoint: string, message: string): string[] => ['attempt', endpoint, message];
 
 /** Seals what helps a customer to find out why an attempt failed, and opens it again. */
 export class AttemptDetails {
@@ -58,7 +58,7 @@ export class AttemptDetails {
     private readonly keyring: WebhookKeyring,
     private readonly rules: DetailRules,
   ) {
-    this.responseBytes = rules.responses ? responseBytes : 0;
+    this.responseBytes = rules.responses ? maxReadResponseBytes : 0;
   }
 
   /** Encrypts the request headers, redirect and response of a failed attempt, without secrets. Returns base64. */
@@ -74,25 +74,27 @@ export class AttemptDetails {
     const answer = result.type === 'responded' ? result : undefined;
     const isRedirect = answer !== undefined && answer.status >= 300 && answer.status <= 399;
     const location = isRedirect && this.rules.locations ? [answer.headers.location].flat()[0] : undefined;
-    const detail: Detail = {
+    const detail: FailureDetail = {
       headers: [
         ...names.map((name) => (Object.hasOwn(signed, name) ? ([name, signed[name]] as const) : ([name] as const))),
         ...(hasAgent ? [] : [['User-Agent', this.rules.userAgent] as const]),
       ],
       location:
         location &&
-        masked(location, secrets)
-          .slice(0, longestLocation)
+        maskSecrets(location, secrets)
+          .slice(0, maxLocationLength)
           .replaceAll(/[\p{Cc}\p{Bidi_Control}]/gu, '\ufffd'),
       response: answer && (await responseText(answer, secrets)),
     };
-    return this.keyring.sealBytes(placeOf(endpoint, message), Buffer.from(JSON.stringify(detail))).toString('base64');
+    return this.keyring
+      .sealBytes(detailEncryptionContext(endpoint, message), Buffer.from(JSON.stringify(detail)))
+      .toString('base64');
   }
 
   /** Converts a row of the attempt log into the attempt that tenants see. */
-  attemptOf(row: AttemptJson): WebhookAttempt {
-    const { headers, location, response } = this.opened(row) ?? {};
-    const tls = row.error === 'certificate' ? tlsProblemOf(row.cause ?? '') : undefined;
+  toAttemptView(row: AttemptJson): WebhookAttempt {
+    const { headers, location, response } = this.tryOpenDetail(row) ?? {};
+    const tls = row.error === 'certificate' ? toTlsProblem(row.cause ?? '') : undefined;
     return {
       at: new Date(row.at),
       duration: row.duration ?? undefined,
@@ -109,12 +111,12 @@ export class AttemptDetails {
   }
 
   /** Decrypts an attempt's details. Returns undefined if it has none, or the keyring can't open them. */
-  private opened({ endpoint, message, detail }: AttemptJson): Detail | undefined {
+  private tryOpenDetail({ endpoint, message, detail }: AttemptJson): FailureDetail | undefined {
     if (detail === null) return undefined;
     try {
       return JSON.parse(
-        this.keyring.openBytes(placeOf(endpoint, message), Buffer.from(detail, 'hex')).toString('utf8'),
-      ) as Detail;
+        this.keyring.openBytes(detailEncryptionContext(endpoint, message), Buffer.from(detail, 'hex')).toString('utf8'),
+      ) as FailureDetail;
     } catch (error) {
       if (error instanceof SealBrokenError) return undefined;
       throw error;

@@ -1,7 +1,7 @@
 import { MAX, NIL } from 'uuid';
 import { WebhookInputError } from '../errors';
 import { messageIdOf, messageIdPattern, uuidOf } from '../sign/values';
-import { type AttemptDetails, attemptJson, type AttemptJson } from './attempt-details';
+import { type AttemptDetails, attemptJsonSql, type AttemptJson } from './attempt-details';
 import type { EndpointAttempt, WebhookPage } from './message-views';
 import type { TenantTables } from './tenant-tables';
 
@@ -13,15 +13,15 @@ const windowSize = 1_000;
 const failedWindowSize = 10_000;
 
 /** An attempt's position in the primary key: its message, and its time in ISO format. */
-type Key = readonly [message: string, at: string];
+type AttemptPosition = readonly [message: string, at: string];
 
 /** A key above those of all attempts, where the first page starts. */
-const highestKey: Key = [MAX, '9999-01-01T00:00:00Z'];
+const highestKey: AttemptPosition = [MAX, '9999-01-01T00:00:00Z'];
 /** A key below those of all attempts, where the last window ends. */
-const lowestKey: Key = [NIL, '1970-01-01T00:00:00Z'];
+const lowestKey: AttemptPosition = [NIL, '1970-01-01T00:00:00Z'];
 
 /** Finds the last attempt of a window of the index. $1 endpoint · $2 before this message · $3 and time · $4 rows */
-const endSql = (schema: string): string => `
+const windowEndSql = (schema: string): string => `
 SELECT a.message_id, a.started_at FROM ${schema}.webhook_attempts a
  WHERE a.endpoint_id = $1 AND (a.message_id, a.started_at) < ($2::uuid, $3::timestamptz)
  ORDER BY a.message_id DESC, a.started_at DESC OFFSET $4::integer - 1 LIMIT 1`;
@@ -30,8 +30,8 @@ SELECT a.message_id, a.started_at FROM ${schema}.webhook_attempts a
  * Reads a page of an endpoint's attempts within a window, newest first. $1 tenant · $2 endpoint · $3 only failed · $4
  * $5 start and $6 $7 end of the window · $8 $9 last attempt of the previous page
  */
-const pageSql = (schema: string): string => `
-SELECT a.message_id, m.type, m.subject, a.started_at, ${attemptJson} AS attempt
+const attemptPageSql = (schema: string): string => `
+SELECT a.message_id, m.type, m.subject, a.started_at, ${attemptJsonSql} AS attempt
   FROM (SELECT * FROM ${schema}.webhook_attempts a
          WHERE a.endpoint_id = $2 AND (NOT $3::boolean OR a.status IS NULL OR a.status NOT BETWEEN 200 AND 299)
            AND a.message_id BETWEEN $6::uuid AND $4::uuid
@@ -42,7 +42,7 @@ SELECT a.message_id, m.type, m.subject, a.started_at, ${attemptJson} AS attempt
  ORDER BY a.started_at DESC, a.message_id DESC`;
 
 /** A listed attempt, with the type and subject of its message. */
-interface Row {
+interface ListedAttemptRow {
   readonly message_id: string;
   readonly started_at: Date;
   readonly type: string | null;
@@ -70,31 +70,42 @@ export class AttemptList {
     endpoint: string,
     { failed = false, before }: { readonly failed?: boolean; readonly before?: string },
   ): Promise<WebhookPage<EndpointAttempt>> {
-    const [start = highestKey, knownEnd, after = highestKey] = before === undefined ? [] : keysIn(before);
+    const [start = highestKey, knownEnd, after = highestKey] = before === undefined ? [] : decodeCursor(before);
     const { schema, database } = this.tables;
     return database.read(async (run) => {
       const size = failed ? failedWindowSize : windowSize;
-      const [last] = knownEnd ? [] : await run<Row>(endSql(schema), [endpoint, ...start, size]);
-      const end = knownEnd ?? (last ? keyOf(last) : lowestKey);
-      const rows = await run<Row>(pageSql(schema), [tenant, endpoint, failed, ...start, ...end, ...after]);
+      const [last] = knownEnd ? [] : await run<ListedAttemptRow>(windowEndSql(schema), [endpoint, ...start, size]);
+      const end = knownEnd ?? (last ? attemptPosition(last) : lowestKey);
+      const rows = await run<ListedAttemptRow>(attemptPageSql(schema), [
+        tenant,
+        endpoint,
+        failed,
+        ...start,
+        ...end,
+        ...after,
+      ]);
       const items = rows.slice(0, pageSize).map((row) => ({
-        ...this.details.attemptOf(row.attempt),
+        ...this.details.toAttemptView(row.attempt),
         messageId: messageIdOf(row.message_id),
         type: row.type ?? undefined,
         subject: row.subject ?? undefined,
       }));
       const lastListed = rows[pageSize - 1];
-      if (lastListed && rows.length > pageSize) return { items, next: cursorOf([start, end, keyOf(lastListed)]) };
+      if (lastListed && rows.length > pageSize)
+        return { items, next: encodeCursor([start, end, attemptPosition(lastListed)]) };
       const isLastWindow = end[0] === NIL;
-      return { items, next: isLastWindow ? undefined : cursorOf([end]) };
+      return { items, next: isLastWindow ? undefined : encodeCursor([end]) };
     });
   }
 }
 
-const keyOf = ({ message_id, started_at }: Row): Key => [message_id, started_at.toISOString()];
+const attemptPosition = ({ message_id, started_at }: ListedAttemptRow): AttemptPosition => [
+  message_id,
+  started_at.toISOString(),
+];
 
 /** Encodes the cursor of the next page: the start of a window and, within one, its end and the last listed attempt. */
-const cursorOf = (keys: readonly Key[]): string =>
+const encodeCursor = (keys: readonly AttemptPosition[]): string =>
   keys.map(([message, at]) => `${messageIdOf(message)}.${Date.parse(at)}`).join('-');
 
 /**
@@ -102,7 +113,7 @@ const cursorOf = (keys: readonly Key[]): string =>
  *
  * @throws WebhookInputError
  */
-function keysIn(cursor: unknown): Key[] {
+function decodeCursor(cursor: unknown): AttemptPosition[] {
   return String(cursor)
     .split('-', 3)
     .map((part) => {

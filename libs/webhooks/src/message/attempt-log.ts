@@ -2,22 +2,22 @@ import { type BeforeApplicationShutdown, Logger } from '@nestjs/common';
 import { Loop, type QueueSeam } from '../../../queue/src';
 import type { OutboundResult } from 'nest-deliveries/outbound-http';
 import type { AttemptDetails, SentRequest } from './attempt-details';
-import { causeOf, isAccepted, reasonOf } from './attempt-reason';
+import { errorKindOfResult, isAccepted, toAttemptReason } from './attempt-reason';
 import type { AttemptReason } from './message-views';
 
 /**
  * How long a logged attempt waits for others to share its INSERT. In a batch of 500, an attempt costs the server 56 µs;
  * alone, 1.8 ms.
  */
-const gatherFor = 50;
+const batchDelayMs = 50;
 /** How long a successful attempt waits for its batch, in ms, unless a person asked for it. */
-export const successesWait = 200;
+export const successBatchDelayMs = 200;
 /** How many attempts one INSERT writes at most. */
-const maxBatch = 1_000;
+const maxBatchSize = 1_000;
 /** How many unwritten attempts stay in memory while the database doesn't answer. */
-const maxWaiting = 10_000;
+const maxBufferedAttempts = 10_000;
 /** How long the log waits after a failed INSERT before it tries again. */
-const errorDelay = 1_000;
+const retryDelayMs = 1_000;
 
 /**
  * Inserts a batch of attempts. Details are dropped if the message was erased during its attempt, because the response
@@ -52,7 +52,7 @@ export interface LoggedAttempt {
 }
 
 /** The columns of the attempt log that say how an attempt ended. */
-export type ShownResult = Pick<LoggedAttempt, 'duration' | 'status' | 'error' | 'cause' | 'detail'>;
+export type AttemptResultColumns = Pick<LoggedAttempt, 'duration' | 'status' | 'error' | 'cause' | 'detail'>;
 
 /**
  * Writes attempts for tenants, successes included, in batches. If the process crashes, the last batch is missing in the
@@ -60,19 +60,19 @@ export type ShownResult = Pick<LoggedAttempt, 'duration' | 'status' | 'error' | 
  */
 export class AttemptLog implements BeforeApplicationShutdown {
   private readonly logger = new Logger('Webhooks');
-  private readonly text: string;
+  private readonly insertAttemptsSql: string;
   /** The attempts that haven't been written yet, oldest first. */
-  private waiting: LoggedAttempt[] = [];
-  private readonly loop = new Loop(() => this.write());
+  private bufferedAttempts: LoggedAttempt[] = [];
+  private readonly writeLoop = new Loop(() => this.writeBufferedAttempts());
   /** When the backoff after a failed INSERT ends, by `performance.now()`. */
-  private restsUntil = 0;
-  private stopping = false;
+  private backoffUntil = 0;
+  private isStopping = false;
 
   constructor(
     private readonly seam: QueueSeam,
     readonly details: AttemptDetails,
   ) {
-    this.text = insertSql(seam.schema);
+    this.insertAttemptsSql = insertSql(seam.schema);
     seam.afterDrain(() => this.flush());
   }
 
@@ -81,11 +81,13 @@ export class AttemptLog implements BeforeApplicationShutdown {
    * written, and workers wait for that before they stop.
    */
   async add(attempt: LoggedAttempt): Promise<void> {
-    this.waiting.push(attempt);
-    if (this.stopping) return this.flush();
-    const isQuiet = !attempt.manual && attempt.status !== null && isAccepted(attempt.status);
-    if (performance.now() >= this.restsUntil) {
-      this.loop.wake(isQuiet && this.waiting.length < maxBatch ? successesWait : gatherFor);
+    this.bufferedAttempts.push(attempt);
+    if (this.isStopping) return this.flush();
+    const isRoutineSuccess = !attempt.manual && attempt.status !== null && isAccepted(attempt.status);
+    if (performance.now() >= this.backoffUntil) {
+      this.writeLoop.wake(
+        isRoutineSuccess && this.bufferedAttempts.length < maxBatchSize ? successBatchDelayMs : batchDelayMs,
+      );
     }
   }
 
@@ -93,60 +95,60 @@ export class AttemptLog implements BeforeApplicationShutdown {
    * Converts the result of a request into columns of the log. A failed connection has no duration, because that would
    * tell a closed port from an unknown host.
    */
-  resultOf(
+  toResultColumns(
     endpoint: string,
     message: string,
     request: SentRequest,
     result: OutboundResult,
     duration: number,
-  ): ShownResult | Promise<ShownResult> {
-    const withDetail = async (shown: ShownResult): Promise<ShownResult> => ({
-      ...shown,
+  ): AttemptResultColumns | Promise<AttemptResultColumns> {
+    const withDetail = async (columns: AttemptResultColumns): Promise<AttemptResultColumns> => ({
+      ...columns,
       detail: await this.details.seal(endpoint, message, request, result),
     });
     if (result.type === 'responded') {
       const answered = { duration, status: result.status, error: null };
       return isAccepted(result.status) ? answered : withDetail(answered);
     }
-    const cause = causeOf(result);
-    const error = reasonOf(cause);
+    const cause = errorKindOfResult(result);
+    const error = toAttemptReason(cause);
     return withDetail({ duration: error === 'not_connected' ? null : duration, status: null, error, cause });
   }
 
   /** Writes the remaining attempts before the connections are closed. */
   async beforeApplicationShutdown(): Promise<void> {
-    this.stopping = true;
-    await this.loop.stop();
+    this.isStopping = true;
+    await this.writeLoop.stop();
     await this.flush();
   }
 
   private async flush(): Promise<void> {
     // A pass in progress has taken only what waited when it began.
-    await this.loop.runOnce.running;
-    await this.loop.runOnce();
+    await this.writeLoop.runOnce.running;
+    await this.writeLoop.runOnce();
   }
 
-  private async write(): Promise<void> {
-    for (let left = this.waiting.length; left > 0; left -= maxBatch) {
-      const batch = this.waiting.splice(0, maxBatch);
+  private async writeBufferedAttempts(): Promise<void> {
+    for (let left = this.bufferedAttempts.length; left > 0; left -= maxBatchSize) {
+      const batch = this.bufferedAttempts.splice(0, maxBatchSize);
       // Otherwise a customer could see an accepted attempt of a message that is still waiting.
       await this.seam.writeOutcomes();
       try {
-        await this.seam.queryForSend('webhooks_attempts', this.text, [JSON.stringify(batch)]);
+        await this.seam.queryForSend('webhooks_attempts', this.insertAttemptsSql, [JSON.stringify(batch)]);
       } catch {
-        if (this.stopping) return;
-        this.waiting = [...batch, ...this.waiting];
-        this.dropOldest();
-        this.restsUntil = performance.now() + errorDelay;
-        return this.loop.wake(errorDelay);
+        if (this.isStopping) return;
+        this.bufferedAttempts = [...batch, ...this.bufferedAttempts];
+        this.dropOldestAttempts();
+        this.backoffUntil = performance.now() + retryDelayMs;
+        return this.writeLoop.wake(retryDelayMs);
       }
     }
   }
 
-  private dropOldest(): void {
-    const excess = this.waiting.length - maxWaiting;
+  private dropOldestAttempts(): void {
+    const excess = this.bufferedAttempts.length - maxBufferedAttempts;
     if (excess <= 0) return;
-    this.waiting.splice(0, excess);
+    this.bufferedAttempts.splice(0, excess);
     this.logger.warn(
       `${excess} attempts are missing in the log of webhooks, because PostgreSQL didn't store them in time.`,
     );

@@ -3,7 +3,7 @@ import { readFailure } from '../../../operations/src';
 import type { AttemptReason, TlsProblem } from './message-views';
 
 /** Returns the exact kind of error of a request that got no response, as in a delivery's `last_error`. */
-export function causeOf(result: Exclude<OutboundResult, { type: 'responded' }>): string {
+export function errorKindOfResult(result: Exclude<OutboundResult, { type: 'responded' }>): string {
   switch (result.type) {
     case 'timedOut':
       return `timeout:${result.phase}`;
@@ -17,7 +17,7 @@ export function causeOf(result: Exclude<OutboundResult, { type: 'responded' }>):
 }
 
 /** Returns the TLS problem that a kind of error stands for, or undefined if it isn't about TLS. */
-export function tlsProblemOf(error: string): TlsProblem | undefined {
+export function toTlsProblem(error: string): TlsProblem | undefined {
   const { cause, detail } = readFailure(error);
   return cause === 'tls' ? detail : undefined;
 }
@@ -26,7 +26,7 @@ export function tlsProblemOf(error: string): TlsProblem | undefined {
  * Converts the exact kind of an error into the reason that tenants see. Everything that prevented a connection is one
  * reason, so that endpoints can't be used to look for internal hosts.
  */
-export function reasonOf(error: string): Exclude<AttemptReason, 'answered'> {
+export function toAttemptReason(error: string): Exclude<AttemptReason, 'answered'> {
   const { cause, detail } = readFailure(error);
   if (cause === 'tls') return 'certificate';
   return cause === 'answer' ? 'not_connected' : detail;

@@ -28,7 +28,7 @@ export interface EndpointStatistics extends AttemptFigures {
 }
 
 /** The length and number of the buckets into which each period of the statistics is divided. */
-const periods: Readonly<Record<StatisticsPeriod, { readonly stepMs: number; readonly steps: number }>> = {
+const bucketsByPeriod: Readonly<Record<StatisticsPeriod, { readonly stepMs: number; readonly steps: number }>> = {
   '1h': { stepMs: 5 * minuteMs, steps: 12 },
   '24h': { stepMs: hourMs, steps: 24 },
   '7d': { stepMs: 6 * hourMs, steps: 28 },
@@ -36,7 +36,7 @@ const periods: Readonly<Record<StatisticsPeriod, { readonly stepMs: number; read
 };
 
 /** How many of an endpoint's newest attempts the statistics count. */
-const mostAttempts = 10_000;
+const maxCountedAttempts = 10_000;
 
 /** SQL: an attempt `a` was a request whose result says something about the endpoint. */
 export const isRequestSql = `coalesce(a.error, '') NOT IN ('disabled', 'interrupted')`;
@@ -48,10 +48,10 @@ export const isRequestSql = `coalesce(a.error, '') NOT IN ('disabled', 'interrup
 const statisticsSql = (schema: string): string => `
 WITH newest AS MATERIALIZED (
   SELECT date_part('epoch', a.started_at) * 1000 AS at, a.duration, a.status, a.error FROM ${schema}.webhook_attempts a
-   WHERE a.endpoint_id = $1 ORDER BY a.message_id DESC, a.started_at DESC LIMIT ${mostAttempts}
+   WHERE a.endpoint_id = $1 ORDER BY a.message_id DESC, a.started_at DESC LIMIT ${maxCountedAttempts}
 ), clock AS MATERIALIZED (SELECT date_part('epoch', clock_timestamp()) * 1000 AS now)
 SELECT floor(a.at / $2::float8) AS step, (SELECT now FROM clock) AS now,
-       (SELECT min(at) FROM newest HAVING count(*) = ${mostAttempts}) AS cut_at,
+       (SELECT min(at) FROM newest HAVING count(*) = ${maxCountedAttempts}) AS cut_at,
        count(*)::integer AS requests, count(*) FILTER (WHERE a.status BETWEEN 200 AND 299)::integer AS accepted,
        percentile_disc(0.5) WITHIN GROUP (ORDER BY a.duration) AS median, percentile_disc(0.95) WITHIN GROUP (ORDER BY a.duration) AS p95
   FROM newest a
@@ -60,7 +60,7 @@ SELECT floor(a.at / $2::float8) AS step, (SELECT now FROM clock) AS now,
  GROUP BY GROUPING SETS ((1), ())`;
 
 /** The figures of one bucket of the statistics, or their total if `step` is null. */
-interface Row {
+interface BucketRow {
   readonly step: number | null;
   readonly now: number;
   readonly cut_at: number | null;
@@ -80,28 +80,29 @@ export async function attemptStatistics(
   endpoint: string,
   period: StatisticsPeriod = '24h',
 ): Promise<EndpointStatistics> {
-  const { stepMs, steps } = periods[read.choice(period, 'period', Object.keys(periods) as StatisticsPeriod[])];
-  const rows = await database.rows<Row>(statisticsSql(schema), [endpoint, stepMs, steps]);
+  const { stepMs, steps } =
+    bucketsByPeriod[read.choice(period, 'period', Object.keys(bucketsByPeriod) as StatisticsPeriod[])];
+  const rows = await database.rows<BucketRow>(statisticsSql(schema), [endpoint, stepMs, steps]);
   const byStep = new Map(rows.map((row) => [row.step, row]));
-  const all = byStep.get(null)!;
-  const last = Math.floor(all.now / stepMs);
+  const total = byStep.get(null)!;
+  const last = Math.floor(total.now / stepMs);
   const start = (last - steps + 1) * stepMs;
-  const from = Math.max(start, all.cut_at ?? start);
+  const from = Math.max(start, total.cut_at ?? start);
   const first = Math.floor(from / stepMs);
   return {
-    ...figuresOf(all),
+    ...toAttemptFigures(total),
     from: new Date(from),
-    until: new Date(all.now),
+    until: new Date(total.now),
     stepMs,
     capped: from > start,
     buckets: Array.from({ length: last - first + 1 }, (_, index) => ({
       at: new Date((first + index) * stepMs),
-      ...figuresOf(byStep.get(first + index)),
+      ...toAttemptFigures(byStep.get(first + index)),
     })),
   };
 }
 
-function figuresOf(row: Row | undefined): AttemptFigures {
+function toAttemptFigures(row: BucketRow | undefined): AttemptFigures {
   const { requests = 0, accepted = 0, median, p95 } = row ?? {};
   return {
     accepted,

@@ -4,7 +4,7 @@ import { NIL } from 'uuid';
  * SQL that makes the transaction use indexes. With poor statistics, the planner might otherwise read a whole table, or
  * all rows of a tenant, for each batch.
  */
-export const byIndexes = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off';
+export const forceIndexScansSql = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off';
 
 /** The primary key of an attempt, after which the next batch begins. */
 export interface AttemptKey {
@@ -15,7 +15,7 @@ export interface AttemptKey {
 }
 
 /** A key below those of all attempts, after which the first batch begins. */
-export const firstAttempt: AttemptKey = { endpoint_id: NIL, message_id: NIL, started_at: '-infinity' };
+export const lowestAttemptKey: AttemptKey = { endpoint_id: NIL, message_id: NIL, started_at: '-infinity' };
 
 /** Returns the last {@link AttemptKey} of the rows in `old`, or no row if the batch was not full. */
 export const lastOfAttemptsSql = (batchSize: number): string => `

@@ -1,11 +1,11 @@
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 
 /** Returns the encryption context of a message's body. A body that is copied to another row can't be decrypted. */
-const placeOf = (tenant: string, messageId: string): string[] => ['webhook', tenant, messageId];
+const bodyEncryptionContext = (tenant: string, messageId: string): string[] => ['webhook', tenant, messageId];
 
 /** Encrypts a message's body for its row in `webhook_messages`. */
 export const sealBody = (keyring: WebhookKeyring, tenant: string, messageId: string, body: Uint8Array): Buffer =>
-  keyring.sealBytes(placeOf(tenant, messageId), body);
+  keyring.sealBytes(bodyEncryptionContext(tenant, messageId), body);
 
 /**
  * Decrypts a message's body.
@@ -13,13 +13,13 @@ export const sealBody = (keyring: WebhookKeyring, tenant: string, messageId: str
  * @throws SealBrokenError
  */
 export const openBody = (keyring: WebhookKeyring, tenant: string, messageId: string, sealed: Buffer): Buffer =>
-  keyring.openBytes(placeOf(tenant, messageId), sealed);
+  keyring.openBytes(bodyEncryptionContext(tenant, messageId), sealed);
 
 /** Reads a `bytea` as PostgreSQL writes it: `\x` and hexadecimal digits. */
-export const bytesOf = (written: string): Buffer => Buffer.from(written.slice(2), 'hex');
+export const bytesOf = (hexText: string): Buffer => Buffer.from(hexText.slice(2), 'hex');
 
 /** Decrypts a message's body. Returns undefined if the keyring can't open it. */
-export function openedBody(
+export function tryOpenBody(
   keyring: WebhookKeyring,
   tenant: string,
   messageId: string,

@@ -6,12 +6,12 @@ import { checkContent, type CheckedContent, type Content } from './content';
 import { checkTenant } from '../sign/values';
 
 /** How many messages one call of `publish` takes at most. */
-const mostMessages = 10_000;
+const maxMessagesPerPublish = 10_000;
 /** The total size of the bodies in one call of `publish`. The process and PostgreSQL each hold several copies. */
-const mostBytes = 32 * 1_024 * 1_024;
+const maxBytesPerPublish = 32 * 1_024 * 1_024;
 
 /** The maximum length of a message's key or subject, in characters. A `dedupeKey` has the same limit. */
-const longestName = 255;
+const maxKeyOrSubjectLength = 255;
 
 /** The module's options against which published messages are validated. */
 export interface MessageRules {
@@ -38,14 +38,14 @@ export function checkMessages(given: readonly unknown[], rules: MessageRules): C
   const refuse = (limit: string): never => {
     throw new WebhookInputError('list of messages', `at most ${limit}; publish it in parts`, 'messages');
   };
-  if (given.length > mostMessages) refuse(`${mostMessages} messages`);
+  if (given.length > maxMessagesPerPublish) refuse(`${maxMessagesPerPublish} messages`);
   const byKey = new Map<string, CheckedMessage>();
   let bytes = 0;
-  return Array.from(given, (each, index) => {
-    const message = checkMessage(each, rules, `messages[${index}].`);
+  return Array.from(given, (entry, index) => {
+    const message = checkMessage(entry, rules, `messages[${index}].`);
     const { tenant, key, content } = message;
     bytes += content.size;
-    if (bytes > mostBytes) refuse(`${mostBytes} bytes in all bodies`);
+    if (bytes > maxBytesPerPublish) refuse(`${maxBytesPerPublish} bytes in all bodies`);
     if (key === undefined) return message;
     const name = `${tenant} ${key}`;
     const first = byKey.get(name) ?? message;
@@ -72,16 +72,17 @@ export function checkMessage(given: unknown, { eventTypes, maxSize }: MessageRul
   if (!eventTypes.has(type)) throw new WebhookInputError(`${path}type`, unknownTypeRule(type, eventTypes), 'type');
   return {
     tenant: checkTenant(tenant, `${path}tenant`),
-    key: optionalName(key, 'key', path),
-    subject: optionalName(subject, 'subject', path),
+    key: checkKeyOrSubject(key, 'key', path),
+    subject: checkKeyOrSubject(subject, 'subject', path),
     content: checkContent({ type, data, body }, maxSize, path),
   };
 }
 
 /** Words the error for an event type that isn't in the catalogue. Only the application sees it, so it may name types. */
-function unknownTypeRule(given: unknown, known: ReadonlySet<string>): string {
-  const type = typeof given === 'string' ? given.slice(0, longestName) : given;
-  const nearest = typeof type === 'string' && known.size > 0 ? `; the nearest is "${closest(type, [...known])}"` : '';
+function unknownTypeRule(given: unknown, catalogTypes: ReadonlySet<string>): string {
+  const type = typeof given === 'string' ? given.slice(0, maxKeyOrSubjectLength) : given;
+  const nearest =
+    typeof type === 'string' && catalogTypes.size > 0 ? `; the nearest is "${closest(type, [...catalogTypes])}"` : '';
   return `in the catalogue (${Array.isArray(type) ? 'a list' : shown(type)} is not${nearest})`;
 }
 
@@ -90,14 +91,14 @@ function unknownTypeRule(given: unknown, known: ReadonlySet<string>): string {
  *
  * @throws WebhookInputError
  */
-export function optionalName(given: unknown, field: 'key' | 'subject', path = ''): string | undefined {
+export function checkKeyOrSubject(given: unknown, field: 'key' | 'subject', path = ''): string | undefined {
   if (given === undefined || given === null) return undefined;
   const value = integerAsText(given);
   const refuse = (at: string, rule: string): never => {
     throw new WebhookInputError(at, rule, field);
   };
-  const fits = typeof value === 'string' && value.length >= 1 && value.length <= longestName;
+  const fits = typeof value === 'string' && value.length >= 1 && value.length <= maxKeyOrSubjectLength;
   return fits
     ? storableText(value, path + field, refuse)
-    : refuse(path + field, `text of 1 to ${longestName} characters`);
+    : refuse(path + field, `text of 1 to ${maxKeyOrSubjectLength} characters`);
 }

@@ -1,6 +1,6 @@
 import { MAX, NIL } from 'uuid';
 import type { CleanUpBatch } from '../../../queue/src';
-import { byIndexes, firstAttempt, lastOfAttemptsSql } from './batches';
+import { forceIndexScansSql, lowestAttemptKey, lastOfAttemptsSql } from './batches';
 
 /** Maximum number of rows that one transaction looks at. */
 const batchSize = 1_000;
@@ -10,7 +10,7 @@ const batchSize = 1_000;
  * needs no further index. Returns the last message of a full batch. $1 age in ms · $2 after this tenant · $3 and
  * message
  */
-const messagesSql = (schema: string): string => `
+const deleteOldMessagesSql = (schema: string): string => `
 WITH RECURSIVE t AS (
   (SELECT m.tenant FROM ${schema}.webhook_messages m WHERE (m.tenant, m.id) > ($2::text, $3::uuid) ORDER BY m.tenant, m.id LIMIT 1)
   UNION ALL
@@ -19,7 +19,7 @@ WITH RECURSIVE t AS (
 ), old AS MATERIALIZED (
   SELECT o.* FROM t CROSS JOIN LATERAL (
     SELECT m.ctid, m.tenant, m.id, m.deliveries FROM ${schema}.webhook_messages m
-     WHERE m.tenant = t.tenant AND m.id > CASE t.tenant WHEN $2 THEN $3::uuid ELSE '${NIL}' END AND m.id < ${idBefore('$1')}
+     WHERE m.tenant = t.tenant AND m.id > CASE t.tenant WHEN $2 THEN $3::uuid ELSE '${NIL}' END AND m.id < ${uuidAtAgeSql('$1')}
      ORDER BY m.id LIMIT ${batchSize}) o
    LIMIT ${batchSize}
 ), ended AS MATERIALIZED (
@@ -36,7 +36,7 @@ SELECT tenant, id FROM old ORDER BY tenant, id OFFSET ${batchSize - 1}`;
  * Deletes a batch of old attempts, and those of removed endpoints. Returns the last attempt of a full batch. $1 age in
  * ms · $2 after this endpoint · $3 message · $4 and time
  */
-const attemptsSql = (schema: string): string => `
+const deleteOldAttemptsSql = (schema: string): string => `
 WITH RECURSIVE e AS (
   (SELECT a.endpoint_id FROM ${schema}.webhook_attempts a
     WHERE (a.endpoint_id, a.message_id, a.started_at) > ($2::uuid, $3::uuid, $4::timestamptz) ORDER BY a.endpoint_id LIMIT 1)
@@ -45,7 +45,7 @@ WITH RECURSIVE e AS (
     FROM e WHERE e.endpoint_id IS NOT NULL
 ), owner AS MATERIALIZED (
   SELECT e.endpoint_id, CASE e.endpoint_id WHEN $2 THEN $3::uuid ELSE '${NIL}' END AS since,
-         coalesce((SELECT ${idBefore('$1')} FROM ${schema}.webhook_endpoints w WHERE w.id = e.endpoint_id), '${MAX}') AS until
+         coalesce((SELECT ${uuidAtAgeSql('$1')} FROM ${schema}.webhook_endpoints w WHERE w.id = e.endpoint_id), '${MAX}') AS until
     FROM e WHERE e.endpoint_id IS NOT NULL
 ), old AS MATERIALIZED (
   SELECT o.* FROM owner CROSS JOIN LATERAL (
@@ -59,7 +59,7 @@ WITH RECURSIVE e AS (
 ${lastOfAttemptsSql(batchSize)}`;
 
 /** Deletes a batch of rate limits that haven't been used for a day. They are full again, so they need no row. */
-const pacesSql = (schema: string): string => `
+const deleteIdleLimitsSql = (schema: string): string => `
 WITH old AS MATERIALIZED (
   SELECT p.id FROM ${schema}.webhook_paces p WHERE p.next_at < clock_timestamp() - interval '1 day' LIMIT ${batchSize} FOR UPDATE SKIP LOCKED
 ), deleted AS (
@@ -71,7 +71,7 @@ SELECT count(*)::integer AS count FROM deleted`;
  * SQL for the smallest UUID of version 7 of a time, which is given as an age in ms. As a subquery, it can bound an
  * index scan.
  */
-function idBefore(age: string): string {
+function uuidAtAgeSql(age: string): string {
   const ms = `(date_part('epoch', clock_timestamp()) * 1000 - ${age}::float8)::bigint`;
   return `(SELECT rpad(lpad(to_hex(${ms}), 12, '0') || '70008', 32, '0')::uuid)`;
 }
@@ -80,11 +80,11 @@ function idBefore(age: string): string {
  * Returns a clean-up step that runs a statement with a keyset cursor. Each batch continues after the row that the last
  * one returned, so that rows which stay, and deleted ones in the index, are read once per pass.
  */
-function walk(text: string, keep: number, start: object): CleanUpBatch {
+function keysetCleanUpStep(text: string, retentionMs: number, start: object): CleanUpBatch {
   let after = start;
   return async (run) => {
-    await run(byIndexes);
-    const [last] = await run(text, [keep, ...Object.values(after)]);
+    await run(forceIndexScansSql);
+    const [last] = await run(text, [retentionMs, ...Object.values(after)]);
     after = last ?? start;
     return last !== undefined;
   };
@@ -95,11 +95,11 @@ function walk(text: string, keep: number, start: object): CleanUpBatch {
  *
  * @param retentionMs how long messages and attempts are kept
  */
-export const cleanUpOf = (schema: string, keep: number): CleanUpBatch[] => [
-  walk(messagesSql(schema), keep, { tenant: '', id: NIL }),
-  walk(attemptsSql(schema), keep, firstAttempt),
+export const cleanUpOf = (schema: string, retentionMs: number): CleanUpBatch[] => [
+  keysetCleanUpStep(deleteOldMessagesSql(schema), retentionMs, { tenant: '', id: NIL }),
+  keysetCleanUpStep(deleteOldAttemptsSql(schema), retentionMs, lowestAttemptKey),
   async (run) => {
-    const [deleted] = await run<{ count: number }>(pacesSql(schema));
+    const [deleted] = await run<{ count: number }>(deleteIdleLimitsSql(schema));
     return deleted?.count === batchSize;
   },
 ];

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { strictJson } from '../../../queue/src';
 import { WebhookInputError } from '../errors';
 import { isJson } from '../sign/values';
-import { envelopeOf, startsLikeEnvelope } from './envelope';
+import { buildEnvelope, startsLikeEnvelope } from './envelope';
 
 /** What the application publishes: data for the usual envelope, or a whole body. */
 export interface Content {
@@ -60,17 +60,17 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
     };
   }
   if (data === undefined) refuse(`${path}data`, 'given; use null for no data');
-  const envelope = (time: number, json: string): string => envelopeOf(type, time, test, json);
-  const around = envelope(0, '').length;
-  const rules = { limit: limit - around, refuse, tooLarge, mayLeaveOut: true, isJsonb: false };
-  const json = wellFormed(strictJson(data, `${path}data`, rules));
+  const envelope = (time: number, json: string): string => buildEnvelope(type, time, test, json);
+  const envelopeBytes = envelope(0, '').length;
+  const rules = { limit: limit - envelopeBytes, refuse, tooLarge, mayLeaveOut: true, isJsonb: false };
+  const json = replaceLoneSurrogates(strictJson(data, `${path}data`, rules));
   return {
     type,
-    size: around + Buffer.byteLength(json),
+    size: envelopeBytes + Buffer.byteLength(json),
     mimicsEnvelope: false,
     bodyAt: (time) => Buffer.from(envelope(time, json)),
     isSameAs: (other) =>
-      isDeepStrictEqual(JSON.parse(json), Object(JSON.parse(wellFormed(other.toString('utf8')))).data),
+      isDeepStrictEqual(JSON.parse(json), Object(JSON.parse(replaceLoneSurrogates(other.toString('utf8')))).data),
   };
 }
 
@@ -78,5 +78,5 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
  * Replaces unpaired surrogates in JSON, which strict parsers refuse, by U+FFFD. `JSON.stringify` escapes only the
  * unpaired ones.
  */
-const wellFormed = (json: string): string =>
+const replaceLoneSurrogates = (json: string): string =>
   json.replaceAll(/\\(?:\\|ud[89a-f][0-9a-f]{2})/g, (escape) => (escape === '\\\\' ? escape : '\ufffd'));

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { v7 as uuidv7 } from 'uuid';
 
 /** The clock doesn't go back for corrections up to this size, so that ids stay in order. */
-const smallCorrection = 1_000;
+const maxAbsorbedCorrectionMs = 1_000;
 
 /**
  * Estimates the database's time from its answers. A message needs its time before it is stored, since the id and the
@@ -10,20 +10,20 @@ const smallCorrection = 1_000;
  */
 export class DatabaseClock {
   /** The difference between the database's time and `performance.now()`. */
-  private offset = Date.now() - performance.now();
+  private offsetMs = Date.now() - performance.now();
   /** The time that {@link now} returned last, in ms since 1970. */
-  private last = 0;
+  private lastTime = 0;
   /** The counter that orders UUIDs within one millisecond. */
   private sequence = 0;
 
   /** Returns the estimated time of the database, in whole ms since 1970. */
   now(): number {
-    const now = Math.floor(performance.now() + this.offset);
-    if (now > this.last || now < this.last - smallCorrection) {
+    const now = Math.floor(performance.now() + this.offsetMs);
+    if (now > this.lastTime || now < this.lastTime - maxAbsorbedCorrectionMs) {
       this.sequence = randomInt(2 ** 31);
-      this.last = now;
+      this.lastTime = now;
     }
-    return this.last;
+    return this.lastTime;
   }
 
   /**
@@ -32,7 +32,7 @@ export class DatabaseClock {
    */
   newId(): string {
     this.sequence += 1;
-    return uuidv7({ msecs: this.last, seq: this.sequence });
+    return uuidv7({ msecs: this.lastTime, seq: this.sequence });
   }
 
   /**
@@ -42,6 +42,6 @@ export class DatabaseClock {
    * @param askedAt when the query was sent, by `performance.now()`
    */
   correct(time: number, askedAt: number): void {
-    this.offset = Math.max(Math.min(this.offset, time - askedAt), time - performance.now());
+    this.offsetMs = Math.max(Math.min(this.offsetMs, time - askedAt), time - performance.now());
   }
 }

@@ -1,20 +1,20 @@
 import { NIL } from 'uuid';
 import type { WorkerStatement } from '../../../queue/src';
-import { type AttemptKey, byIndexes, firstAttempt, lastOfAttemptsSql } from './batches';
+import { type AttemptKey, forceIndexScansSql, lowestAttemptKey, lastOfAttemptsSql } from './batches';
 import type { TenantTables } from './tenant-tables';
 
 /** How many rows one transaction deletes when a tenant is erased. */
 const batchSize = 1_000;
 
 /** Deletes a tenant's endpoints. It runs first, so that nothing new is published. $1 tenant */
-const endpointsSql = (schema: string): string => `
+const deleteEndpointsSql = (schema: string): string => `
 DELETE FROM ${schema}.webhook_endpoints WHERE tenant = $1 RETURNING id::text AS lane`;
 
 /**
  * Deletes a batch of a tenant's deliveries from the deprecated `WebhookEndpoints`, which contain their message until
  * the first attempt. $1 tenant
  */
-const unattemptedSql = (schema: string): string => `
+const deleteUnattemptedSql = (schema: string): string => `
 DELETE FROM ${schema}.deliveries WHERE id = ANY (ARRAY (
   SELECT d.id FROM ${schema}.deliveries d
    WHERE d.recipient @> jsonb_build_object('tenant', $1::text) AND d.channel = 'webhooks' LIMIT ${batchSize}))
@@ -37,7 +37,7 @@ SELECT count(*) FROM (
  * Deletes messages with their deliveries, and returns the endpoints that they were sent to. The outcome of an attempt
  * in flight is dropped. $1 tenant · $2 after this message
  */
-const messagesSql = (schema: string): string => `
+const deleteMessagesSql = (schema: string): string => `
 WITH gone AS MATERIALIZED (${nextMessagesSql(schema)} FOR UPDATE
 ), deliveries AS (
   DELETE FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (SELECT unnest(gone.deliveries) FROM gone)) RETURNING d.lane
@@ -51,18 +51,18 @@ SELECT (SELECT id FROM gone ORDER BY id OFFSET ${batchSize - 1}) AS last,
  * Deletes what the queue knows about the tenant's endpoints as receivers, including removed ones. Only 1.0.0-rc.1 names
  * the tenant in a hold. $1 tenant
  */
-const receiversSql = (schema: string): string => `
+const deleteReceiversSql = (schema: string): string => `
 WITH lanes AS (DELETE FROM ${schema}.delivery_lanes WHERE channel = 'webhooks' AND tenant = $1 RETURNING lane),
      receivers AS (DELETE FROM ${schema}.delivery_receivers WHERE channel = 'webhooks' AND tenant = $1 RETURNING lane)
 SELECT lane FROM lanes UNION SELECT lane FROM receivers`;
 
 /** Selects the endpoint ids that no endpoint has now, since another tenant may have reused one. $1 lanes */
-const unusedSql = (schema: string): string => `
+const unusedEndpointIdsSql = (schema: string): string => `
 WITH ids AS MATERIALIZED (SELECT lane::uuid AS id FROM unnest($1::text[]) AS lane WHERE lane ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$')
 SELECT ids.id FROM ids WHERE (SELECT count(*) FROM ${schema}.webhook_endpoints e WHERE e.id = ids.id) = 0`;
 
 /** Deletes a batch of an erased endpoint's attempts. $1 endpoint · $2 after this message · $3 and time */
-const attemptsSql = (schema: string): string => `
+const deleteAttemptsSql = (schema: string): string => `
 WITH old AS MATERIALIZED (
   SELECT a.ctid, a.endpoint_id, a.message_id, a.started_at FROM ${schema}.webhook_attempts a
    WHERE a.endpoint_id = $1 AND (a.message_id, a.started_at) > ($2::uuid, $3::timestamptz)
@@ -73,17 +73,18 @@ WITH old AS MATERIALIZED (
 ${lastOfAttemptsSql(batchSize)}`;
 
 /** Deletes the queue's counts, holds, outages and receiver records of erased endpoints. $1 endpoints */
-const historySql = (schema: string): string => `
+const deleteLaneHistorySql = (schema: string): string => `
 WITH counts AS (DELETE FROM ${schema}.delivery_counts WHERE channel = 'webhooks' AND lane = ANY ($1::text[])),
      lanes AS (DELETE FROM ${schema}.delivery_lanes WHERE channel = 'webhooks' AND lane = ANY ($1::text[])),
      outages AS (DELETE FROM ${schema}.delivery_outages WHERE channel = 'webhooks' AND lane = ANY ($1::text[]))
 DELETE FROM ${schema}.delivery_receivers WHERE channel = 'webhooks' AND lane = ANY ($1::text[])`;
 
 /** Deletes the rate limits of an erased tenant and its endpoints. $1 the ids of the limits */
-const pacesSql = (schema: string): string => `DELETE FROM ${schema}.webhook_paces WHERE id = ANY ($1::text[])`;
+const deleteRateLimitsSql = (schema: string): string =>
+  `DELETE FROM ${schema}.webhook_paces WHERE id = ANY ($1::text[])`;
 
 /** Removes the tenant from the events about its endpoints. $1 tenant */
-const eventsSql = (schema: string): string => `
+const anonymizeEventsSql = (schema: string): string => `
 UPDATE ${schema}.events e SET payload = e.payload - 'tenant'
  WHERE starts_with(e.type, 'webhook_endpoint_') AND e.payload->>'tenant' = $1`;
 
@@ -95,7 +96,7 @@ UPDATE ${schema}.events e SET payload = e.payload - 'tenant'
 export async function forgetTenant({ database, schema }: TenantTables, tenant: string): Promise<void> {
   const transaction = <T>(work: (run: WorkerStatement) => Promise<T>): Promise<T> =>
     database.transaction(async (run) => {
-      await run(byIndexes);
+      await run(forceIndexScansSql);
       return work(run);
     });
   const rows = <Row extends object>(text: string, values: unknown[]): Promise<Row[]> =>
@@ -107,32 +108,32 @@ export async function forgetTenant({ database, schema }: TenantTables, tenant: s
     return deleted.length;
   };
 
-  await deleteByTenant(endpointsSql(schema));
+  await deleteByTenant(deleteEndpointsSql(schema));
   let deletedCount: number;
   do {
-    deletedCount = await deleteByTenant(unattemptedSql(schema));
+    deletedCount = await deleteByTenant(deleteUnattemptedSql(schema));
   } while (deletedCount === batchSize);
   for (let after: string | null = NIL; after !== null;) {
     const values: unknown[] = [tenant, after];
     const batches = await transaction(async (run) => {
       await run(lockDeliveriesSql(schema), values);
-      return run<{ last: string | null; lanes: string[] }>(messagesSql(schema), values);
+      return run<{ last: string | null; lanes: string[] }>(deleteMessagesSql(schema), values);
     });
     const batch = batches[0]!;
     for (const lane of batch.lanes) lanes.add(lane);
     after = batch.last;
   }
-  await deleteByTenant(receiversSql(schema));
+  await deleteByTenant(deleteReceiversSql(schema));
 
-  const unusedIds = await rows<{ id: string }>(unusedSql(schema), [[...lanes]]);
+  const unusedIds = await rows<{ id: string }>(unusedEndpointIdsSql(schema), [[...lanes]]);
   const endpoints = unusedIds.map(({ id }) => id);
   for (const endpoint of endpoints) {
-    for (let after: AttemptKey | undefined = firstAttempt; after;) {
-      [after] = await rows<AttemptKey>(attemptsSql(schema), [endpoint, after.message_id, after.started_at]);
+    for (let after: AttemptKey | undefined = lowestAttemptKey; after;) {
+      [after] = await rows<AttemptKey>(deleteAttemptsSql(schema), [endpoint, after.message_id, after.started_at]);
     }
   }
-  await rows(historySql(schema), [endpoints]);
+  await rows(deleteLaneHistorySql(schema), [endpoints]);
   const tenantLimitIds = ['tests', 'changes', 'resends'].map((action) => `${action} ${tenant}`);
-  await rows(pacesSql(schema), [[...endpoints, ...tenantLimitIds]]);
-  await rows(eventsSql(schema), [tenant]);
+  await rows(deleteRateLimitsSql(schema), [[...endpoints, ...tenantLimitIds]]);
+  await rows(anonymizeEventsSql(schema), [tenant]);
 }

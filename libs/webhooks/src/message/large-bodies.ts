@@ -3,10 +3,10 @@ import { KeyedMutex } from '../../../utils/src';
 import { bytesOf } from './body';
 
 /** Sealed bodies up to this size come with the batch that reads their endpoints. It covers a body of 64 KiB. */
-export const mostBytesInBatch = 66_000;
+export const maxBatchedBodyBytes = 66_000;
 
 /** How long an attempt may wait to read its large body. The rest of the attempt's time belongs to the receiver. */
-const patience = 2_000;
+const maxReadWaitMs = 2_000;
 
 /** Reads the sealed body of one message. $1 tenant · $2 message */
 export const bodySql = (schema: string): string =>
@@ -19,18 +19,21 @@ export const bodySql = (schema: string): string =>
 export class LargeBodies {
   /** Lets one large body be read at a time. All reads use the same key. */
   private readonly readMutex = new KeyedMutex();
-  private readonly text: string;
+  private readonly readBodySql: string;
 
   constructor(private readonly seam: QueueSeam) {
-    this.text = bodySql(seam.schema);
+    this.readBodySql = bodySql(seam.schema);
   }
 
   /** Reads a message's sealed body. Returns null if the message was deleted, and `busy` if the wait was too long. */
   read(tenant: string, message: string): Promise<Buffer | null | 'busy'> {
     const askedAt = performance.now();
     return this.readMutex.run('all', async () => {
-      if (performance.now() - askedAt > patience) return 'busy';
-      const [row] = await this.seam.queryForSend<{ body: string }>('webhooks_body', this.text, [tenant, message]);
+      if (performance.now() - askedAt > maxReadWaitMs) return 'busy';
+      const [row] = await this.seam.queryForSend<{ body: string }>('webhooks_body', this.readBodySql, [
+        tenant,
+        message,
+      ]);
       return row ? bytesOf(row.body) : null;
     });
   }

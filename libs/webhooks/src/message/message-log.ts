@@ -1,13 +1,13 @@
 import { uuidIn } from '../../../options/src';
-import { isBlocking } from './order.sql';
+import { isBlockingSql } from './order.sql';
 import { read } from '../read';
 import { WebhookInputError, WebhookNotFoundError } from '../errors';
 import type { WebhookKeyring } from '../seal/keyring';
 import { kindPattern, messageIdOf, messageIdPattern, timeOfUuid, uuidOf } from '../sign/values';
-import { type AttemptDetails, attemptJson, type AttemptJson } from './attempt-details';
-import { bytesOf, openedBody } from './body';
-import { optionalName } from './check-message';
-import { findMessages, type Matches } from './message-search';
+import { type AttemptDetails, attemptJsonSql, type AttemptJson } from './attempt-details';
+import { bytesOf, tryOpenBody } from './body';
+import { checkKeyOrSubject } from './check-message';
+import { findMessages, type SearchTerms } from './message-search';
 import type { TenantTables } from './tenant-tables';
 import type { MessageDetail, MessageFilter, MessageState, MessageSummary, WebhookPage } from './message-views';
 
@@ -15,14 +15,14 @@ import type { MessageDetail, MessageFilter, MessageState, MessageSummary, Webhoo
  * How many messages one page scans at most if a filter may not match them. A state that never occurs would otherwise
  * scan the whole table.
  */
-const mostLooked = 1_000;
+const maxScannedMessages = 1_000;
 
 /**
  * Selects the state of the message `m` at each endpoint, which is that of its newest delivery. When a delivery is
  * deleted, a trigger stores its outcome with the message. The log of attempts may have gaps, so it only decides for
  * deliveries that were deleted before the trigger existed.
  */
-const statesSql = (schema: string): string => `
+const endpointStatesSql = (schema: string): string => `
   SELECT coalesce(jsonb_agg(jsonb_build_object('endpointId', e.id, 'dueAt', d.due_at, 'state',
            CASE WHEN d.status = 'pending' THEN 'waiting'
                 WHEN d.status = 'succeeded' OR a.status BETWEEN 200 AND 299 THEN 'accepted'
@@ -44,7 +44,7 @@ const statesSql = (schema: string): string => `
    WHERE d.status IS NOT NULL OR a.started_at IS NOT NULL`;
 
 /** Defines the CTE `own`, with the ids of the tenant's endpoints. $1 tenant · $2 endpoint or null for all */
-const ownSql = (schema: string): string => `
+const tenantEndpointsCteSql = (schema: string): string => `
 own AS MATERIALIZED (SELECT e.id FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND ($2::uuid IS NULL OR e.id = $2))`;
 
 /**
@@ -54,39 +54,39 @@ own AS MATERIALIZED (SELECT e.id FROM ${schema}.webhook_endpoints e WHERE e.tena
  *
  * @param extraCondition a further condition on `m`
  */
-const listSql = (schema: string, and: string): string => `
-WITH ${ownSql(schema)}
+const listMessagesSql = (schema: string, extraCondition: string): string => `
+WITH ${tenantEndpointsCteSql(schema)}
 SELECT m.id, m.type, m.subject, m.key, states.endpoints
   FROM (SELECT * FROM ${schema}.webhook_messages m
          WHERE m.tenant = $1 AND m.id < $3::uuid AND m.id >= $4::uuid AND ($9::text IS NULL OR m.subject = $9)
-           AND ($10::uuid[] IS NULL OR m.id = ANY ($10)) AND ${and}
+           AND ($10::uuid[] IS NULL OR m.id = ANY ($10)) AND ${extraCondition}
          ORDER BY m.id DESC LIMIT $5) m
- CROSS JOIN LATERAL (${statesSql(schema)}) states
+ CROSS JOIN LATERAL (${endpointStatesSql(schema)}) states
  WHERE ($6::text IS NULL OR m.type = $6) AND ($7::jsonb IS NULL OR states.endpoints @> $7)
    AND ($2::uuid IS NULL OR states.endpoints <> '[]')
  ORDER BY m.id DESC
  LIMIT $8`;
 
 /**
- * Finds the last message that {@link listSql} scanned, if there may be more. $1 tenant · $2 before this id · $3 from
- * this id · $4 rows · $5 subject or null
+ * Finds the last message that {@link listMessagesSql} scanned, if there may be more. $1 tenant · $2 before this id · $3
+ * from this id · $4 rows · $5 subject or null
  */
-const lookedSql = (schema: string): string => `
+const lastScannedSql = (schema: string): string => `
 SELECT m.id FROM ${schema}.webhook_messages m
  WHERE m.tenant = $1 AND m.id < $2::uuid AND m.id >= $3::uuid AND ($5::text IS NULL OR m.subject = $5)
  ORDER BY m.id DESC OFFSET $4::integer - 1 LIMIT 1`;
 
 /** Reads one message with its body, states and attempts. $1 tenant · $2 endpoint or null for all · $3 id */
-const oneSql = (schema: string): string => `
-WITH ${ownSql(schema)}
+const messageDetailSql = (schema: string): string => `
+WITH ${tenantEndpointsCteSql(schema)}
 SELECT m.id, m.type, m.subject, m.key, m.body, states.endpoints,
        (SELECT coalesce(jsonb_object_agg(e.id, attempts.list), '{}') FROM own e CROSS JOIN LATERAL (
-          SELECT jsonb_agg(${attemptJson} ORDER BY a.started_at DESC) AS list
+          SELECT jsonb_agg(${attemptJsonSql} ORDER BY a.started_at DESC) AS list
             FROM (SELECT * FROM ${schema}.webhook_attempts a WHERE a.endpoint_id = e.id AND a.message_id = m.id
                    ORDER BY a.started_at DESC LIMIT 100) a) attempts
          WHERE attempts.list IS NOT NULL) AS attempts
   FROM ${schema}.webhook_messages m
- CROSS JOIN LATERAL (${statesSql(schema)}) states
+ CROSS JOIN LATERAL (${endpointStatesSql(schema)}) states
  WHERE m.tenant = $1 AND m.id = $3`;
 
 /** A listed message, with its state at each endpoint. */
@@ -108,7 +108,7 @@ interface MessageDetailRow extends MessageRow {
   readonly attempts: Readonly<Record<string, readonly AttemptJson[]>>;
 }
 
-const summaryOf = ({ id, type, subject, key, endpoints }: MessageRow): MessageSummary => ({
+const toMessageSummary = ({ id, type, subject, key, endpoints }: MessageRow): MessageSummary => ({
   id: messageIdOf(id),
   type,
   subject: subject ?? undefined,
@@ -122,14 +122,14 @@ const summaryOf = ({ id, type, subject, key, endpoints }: MessageRow): MessageSu
 });
 
 /** The values that the `state` filter of the message list accepts. */
-const states = ['waiting', 'accepted', 'failed', 'not_sent', 'blocking'] as const;
+const filterableStates = ['waiting', 'accepted', 'failed', 'not_sent', 'blocking'] as const;
 
 /** A UUID that is greater than every message id, for lists without an upper bound. */
-const lastId = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
+const maxUuid = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
 
 /** Returns the smallest UUID of version 7 of a time, as a bound for message ids. Without a time, returns `fallback`. */
-function idAt(time: Date | undefined, otherwise: string): string {
-  if (time === undefined) return otherwise;
+function smallestUuidAt(time: Date | undefined, fallback: string): string {
+  if (time === undefined) return fallback;
   const hex = Math.max(0, time.getTime()).toString(16).padStart(12, '0');
   return `${hex.slice(0, 8)}-${hex.slice(8)}-7000-8000-000000000000`;
 }
@@ -152,54 +152,60 @@ export class MessageLog {
     tenant: string,
     endpoint: string | undefined,
     filter: MessageFilter,
-    search: Matches | undefined,
+    search: SearchTerms | undefined,
     pageSize: number,
   ): Promise<WebhookPage<MessageSummary>> {
     const { type, before } = filter;
     const from = filter.from === undefined ? undefined : read.time(filter.from, 'from');
     const until = filter.until === undefined ? undefined : read.time(filter.until, 'until');
-    const state = filter.state === undefined ? undefined : read.choice(filter.state, 'state', states);
+    const state = filter.state === undefined ? undefined : read.choice(filter.state, 'state', filterableStates);
     if (type !== undefined && !kindPattern.test(type)) throw new WebhookInputError('type', 'an event type', 'type');
-    const subject = optionalName(filter.subject, 'subject') ?? null;
-    const end = idAt(until, lastId);
-    const cursor = before === undefined ? end : cursorOf(before);
+    const subject = checkKeyOrSubject(filter.subject, 'subject') ?? null;
+    const end = smallestUuidAt(until, maxUuid);
+    const cursor = before === undefined ? end : decodeCursor(before);
     const last = cursor < end ? cursor : end;
-    const first = idAt(from, '00000000-0000-0000-0000-000000000000');
+    const first = smallestUuidAt(from, '00000000-0000-0000-0000-000000000000');
     read.span(from, until);
     const usesTypeIndex = type !== undefined && subject === null;
     const matches = search ?? (usesTypeIndex ? [['type', type] as const] : undefined);
     // An index serves one text filter. Any other filter drops rows after they were read.
     const textFilterCount = [search, type, filter.subject].filter(Boolean).length;
     const dropsRows = state !== undefined || endpoint !== undefined || textFilterCount > 1;
-    const look = dropsRows ? mostLooked : pageSize + 1;
+    const scanLimit = dropsRows ? maxScannedMessages : pageSize + 1;
     // Blocking messages are the oldest ones, so they are found through their deliveries.
     const blocking = state === 'blocking';
-    const wanted = state === undefined || blocking ? null : JSON.stringify([{ state }]);
+    const stateJson = state === undefined || blocking ? null : JSON.stringify([{ state }]);
     const { schema, database } = this.tables;
     return database.read(async (run) => {
-      const ids = matches && (await findMessages(run, schema, { tenant, last, first, limit: look }, matches));
+      const ids = matches && (await findMessages(run, schema, { tenant, last, first, limit: scanLimit }, matches));
       const values = [
         tenant,
         endpoint ?? null,
         last,
         first,
-        blocking ? null : look,
+        blocking ? null : scanLimit,
         type ?? null,
-        wanted,
+        stateJson,
         pageSize + 1,
         subject,
         ids ?? null,
       ];
-      const rows = await run<MessageRow>(listSql(schema, blocking ? isBlocking(schema) : 'true'), values);
-      const items = rows.slice(0, pageSize).map(summaryOf);
+      const rows = await run<MessageRow>(listMessagesSql(schema, blocking ? isBlockingSql(schema) : 'true'), values);
+      const items = rows.slice(0, pageSize).map(toMessageSummary);
       if (rows.length > pageSize) return { items, next: items.at(-1)?.id };
       if (ids) {
-        const lastScannedId = ids.length === look ? ids.at(-1) : undefined;
+        const lastScannedId = ids.length === scanLimit ? ids.at(-1) : undefined;
         return { items, next: lastScannedId && messageIdOf(lastScannedId) };
       }
       if (blocking) return { items, next: undefined };
-      const [looked] = await run<{ id: string }>(lookedSql(schema), [tenant, last, first, look, subject]);
-      return { items, next: looked && messageIdOf(looked.id) };
+      const [lastScanned] = await run<{ id: string }>(lastScannedSql(schema), [
+        tenant,
+        last,
+        first,
+        scanLimit,
+        subject,
+      ]);
+      return { items, next: lastScanned && messageIdOf(lastScanned.id) };
     });
   }
 
@@ -208,20 +214,20 @@ export class MessageLog {
    *
    * @throws WebhookNotFoundError
    */
-  async one(tenant: string, messageId: string): Promise<MessageDetail> {
+  async readMessage(tenant: string, messageId: string): Promise<MessageDetail> {
     const id = uuidIn(messageId);
     const values = [tenant, null, id];
     const { database, schema } = this.tables;
-    const [row] = id ? await database.rows<MessageDetailRow>(oneSql(schema), values) : [];
+    const [row] = id ? await database.rows<MessageDetailRow>(messageDetailSql(schema), values) : [];
     if (!row) throw new WebhookNotFoundError(`message ${messageId}`);
-    const body = openedBody(this.keyring, tenant, row.id, bytesOf(row.body));
-    const summary = summaryOf(row);
+    const body = tryOpenBody(this.keyring, tenant, row.id, bytesOf(row.body));
+    const summary = toMessageSummary(row);
     return {
       ...summary,
       body: body?.toString('utf8'),
-      endpoints: summary.endpoints.map((at) => ({
-        ...at,
-        attempts: (row.attempts[at.endpointId] ?? []).map((each) => this.details.attemptOf(each)),
+      endpoints: summary.endpoints.map((atEndpoint) => ({
+        ...atEndpoint,
+        attempts: (row.attempts[atEndpoint.endpointId] ?? []).map((attempt) => this.details.toAttemptView(attempt)),
       })),
     };
   }
@@ -232,7 +238,7 @@ export class MessageLog {
  *
  * @throws WebhookInputError
  */
-function cursorOf(before: string): string {
+function decodeCursor(before: string): string {
   if (messageIdPattern.test(before)) return uuidOf(before);
   throw new WebhookInputError('cursor', 'the `next` of another page', 'before');
 }

@@ -3,10 +3,10 @@ import type { WorkerStatement } from '../../../queue/src';
 import { read } from '../read';
 
 /** The terms of a message search. A message matches if one of these columns has its value. Each column has an index. */
-export type Matches = readonly (readonly [column: 'id' | 'key' | 'subject' | 'type', value: string])[];
+export type SearchTerms = readonly (readonly [column: 'id' | 'key' | 'subject' | 'type', value: string])[];
 
 /** The maximum length of a search text. Longer ones could match nothing, apart from quotes and spaces around them. */
-const longestSearch = 1_000;
+const maxSearchLength = 1_000;
 
 /**
  * Turns a search text into the columns and values that it may mean. Keys and subjects are compared exactly, with and
@@ -15,17 +15,17 @@ const longestSearch = 1_000;
  * @returns undefined for an empty text
  * @throws WebhookInputError
  */
-export function matchesOf(given: unknown, eventTypes: readonly string[]): Matches | undefined {
+export function parseSearch(given: unknown, eventTypes: readonly string[]): SearchTerms | undefined {
   if (given === undefined) return undefined;
   const text = read.text(given, 'search');
-  if (text.length > longestSearch) read.refuse('search', `must be at most ${longestSearch} characters`);
+  if (text.length > maxSearchLength) read.refuse('search', `must be at most ${maxSearchLength} characters`);
   if (text.trim() === '') return undefined;
   const id = uuidIn(text);
   const type = choiceIn(text, eventTypes);
   return [
-    ...[...new Set([text, pasted(text)])].flatMap((each): Matches => [
-      ['subject', each],
-      ['key', each],
+    ...[...new Set([text, pasted(text)])].flatMap((spelling): SearchTerms => [
+      ['subject', spelling],
+      ['key', spelling],
     ]),
     ...(id === undefined ? [] : [['id', id] as const]),
     ...(type === undefined ? [] : [['type', type] as const]),
@@ -48,7 +48,7 @@ export async function findMessages(
   run: WorkerStatement,
   schema: string,
   { tenant, last, first, limit }: MessageRange,
-  matches: Matches,
+  matches: SearchTerms,
 ): Promise<string[]> {
   const branches = matches.map(
     ([column], index) => `(SELECT m.id FROM ${schema}.webhook_messages m

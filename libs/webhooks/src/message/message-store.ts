@@ -16,10 +16,10 @@ import { entriesFor } from '../catalog/entries';
 import { WebhookKeyError, WebhookStateError } from '../errors';
 import type { WebhookKeyring } from '../seal/keyring';
 import { messageIdOf } from '../sign/values';
-import { openedBody, sealBody } from './body';
+import { tryOpenBody, sealBody } from './body';
 import type { CheckedMessage } from './check-message';
 import type { DatabaseClock } from './database-clock';
-import { markAsOwnBody } from './envelope';
+import { markAsRawBody } from './envelope';
 
 /** What `publish` returns. */
 export interface Published {
@@ -30,7 +30,7 @@ export interface Published {
 }
 
 /** One call of `webhook_publish`, which its migration describes. */
-interface Call extends FunctionCall {
+interface PublishCall extends FunctionCall {
   /** The messages of the call, by their new ids. */
   readonly messages: ReadonlyMap<string, CheckedMessage>;
   /** The id of the event that lists the deliveries. */
@@ -40,7 +40,7 @@ interface Call extends FunctionCall {
 }
 
 /** The JSON that `webhook_publish` returns. */
-interface Answer {
+interface PublishAnswer {
   /** The database's time, in ms since 1970. */
   readonly now: number;
   /** The ids of the messages that were stored. It is missing if the call must be repeated. */
@@ -62,7 +62,7 @@ interface TakenKey {
 }
 
 /** The statements that publish a list of messages, and a single one at a lower cost. */
-interface Statements {
+interface PublishStatements {
   readonly list: GuardedFunction;
   readonly one: GuardedStatement;
 }
@@ -71,16 +71,16 @@ interface Statements {
  * How often one `publish` calls `webhook_publish` at most. A call is repeated if the clock was off, without its
  * duplicates, and if a key became free. Only races cause more than three calls.
  */
-const mostCalls = 20;
+const maxPublishCalls = 20;
 
 /** Stores messages with their deliveries. Only one statement writes, so a COMMIT can't fall between the two. */
 export class MessageStore {
   /** The statements for publishing outside a handler. */
-  private readonly plain: Statements;
+  private readonly plainStatements: PublishStatements;
   /** The statements for publishing from a handler. They also store its delivery as the cause. */
-  private readonly caused: Statements;
+  private readonly statementsWithCause: PublishStatements;
   /** A cache of the subscription entries that match each event type, as PostgreSQL array literals. */
-  private readonly entries = new Map<string, string>();
+  private readonly entriesByType = new Map<string, string>();
 
   constructor(
     private readonly seam: QueueSeam,
@@ -88,11 +88,11 @@ export class MessageStore {
     private readonly clock: DatabaseClock,
   ) {
     const { schema } = seam;
-    this.plain = {
+    this.plainStatements = {
       list: new GuardedFunction(schema, 'webhook_publish'),
       one: guardedCall(schema, 'webhook_publish_one', 12),
     };
-    this.caused = {
+    this.statementsWithCause = {
       list: new GuardedFunction(schema, 'webhook_publish_caused'),
       one: callWithStory(schema, 'webhook_publish_one', 12, 'record_story'),
     };
@@ -104,11 +104,11 @@ export class MessageStore {
    * @param toResult turns the results into the return value. A `then` would lose the handling of a forgotten `await`
    * @throws WebhookKeyError, TransactionRequiredError
    */
-  store<T>(tx: Transaction, messages: readonly CheckedMessage[], shape: (results: Published[]) => T): Promise<T> {
-    const first = this.callOf(messages.length === 1 ? messages : [...new Set(messages)], true);
+  store<T>(tx: Transaction, messages: readonly CheckedMessage[], toResult: (results: Published[]) => T): Promise<T> {
+    const first = this.preparePublishCall(messages.length === 1 ? messages : [...new Set(messages)], true);
     return this.seam.callInTransaction(tx, first, async (answer, joined) => {
-      const results = await this.finish(joined, first, answer);
-      return shape(
+      const results = await this.collectResults(joined, first, answer);
+      return toResult(
         messages.map((message) => {
           const result = results.get(message)!;
           // If the list repeats this message, the next occurrence is a duplicate.
@@ -120,10 +120,14 @@ export class MessageStore {
   }
 
   /** Reads the answer of `webhook_publish`, and repeats the call until every message has a result. */
-  private async finish(tx: CallerTransaction, call: Call, text: string): Promise<Map<CheckedMessage, Published>> {
+  private async collectResults(
+    tx: CallerTransaction,
+    call: PublishCall,
+    text: string,
+  ): Promise<Map<CheckedMessage, Published>> {
     const results = new Map<CheckedMessage, Published>();
     for (let calls = 1; ; calls += 1) {
-      const { now, stored, deliveries = 0, ordered = 0, taken } = JSON.parse(text) as Answer;
+      const { now, stored, deliveries = 0, ordered = 0, taken } = JSON.parse(text) as PublishAnswer;
       this.clock.correct(now, call.askedAt);
       if (deliveries > ordered) this.seam.wakeAfterCommit(tx, 'webhooks', deliveries - ordered, 'lane', call.event);
       if (ordered > 0) this.seam.wakeAfterCommit(tx, 'webhooks', ordered, 'ordered', call.event);
@@ -136,13 +140,13 @@ export class MessageStore {
         if (!this.isDuplicate(message, key)) throw new WebhookKeyError(messageIdOf(key.holder));
         results.set(message, { id: messageIdOf(key.holder), duplicate: true });
       }
-      const open = [...call.messages.values()].filter((message) => !results.has(message));
-      if (open.length === 0) return results;
-      if (calls === mostCalls) {
+      const unresolved = [...call.messages.values()].filter((message) => !results.has(message));
+      if (unresolved.length === 0) return results;
+      if (calls === maxPublishCalls) {
         throw new WebhookStateError('Other transactions keep changing the messages with these keys. Try again.');
       }
       // The clock has just been set. A slow statement of the caller in between must not look like a wrong one.
-      call = this.callOf(open, false);
+      call = this.preparePublishCall(unresolved, false);
       text = await callIn(tx, call);
     }
   }
@@ -152,13 +156,13 @@ export class MessageStore {
    *
    * @param checksClock whether the database refuses the call if the estimated time is off
    */
-  private callOf(given: readonly CheckedMessage[], checksClock: boolean): Call {
+  private preparePublishCall(given: readonly CheckedMessage[], checksClock: boolean): PublishCall {
     const askedAt = performance.now();
     const time = this.clock.now();
     const messages = new Map<string, CheckedMessage>();
     const rows = given.map((message) => {
       const { tenant, key, subject, content } = message;
-      const id = content.mimicsEnvelope ? markAsOwnBody(this.clock.newId()) : this.clock.newId();
+      const id = content.mimicsEnvelope ? markAsRawBody(this.clock.newId()) : this.clock.newId();
       messages.set(id, message);
       const body = sealBody(this.keyring, tenant, id, content.bodyAt(time)).toString('base64');
       return { id, tenant, type: content.type, key, subject, body };
@@ -167,24 +171,24 @@ export class MessageStore {
     const event = this.clock.newId();
     const traceparent = currentTraceparent();
     const cause = currentCause();
-    const { list, one } = cause ? this.caused : this.plain;
+    const { list, one } = cause ? this.statementsWithCause : this.plainStatements;
     const argument = (): string => JSON.stringify({ at, event, traceparent, cause, messages: rows });
     const onlyRow = rows.length === 1 ? rows[0] : undefined;
     if (!onlyRow) return { of: list, argument, messages, event, askedAt };
     const { id, tenant, type, key = null, subject = null, body } = onlyRow;
-    const entries = this.entriesOf(type);
+    const entries = this.subscriptionEntriesLiteral(type);
     const values = [at?.toString() ?? null, event, traceparent, id, tenant, type, entries, key, subject, body];
     if (cause) values.push(...storyCall([{ id: event }], [], cause)!.values);
     return { of: list, argument, shortcut: { statement: one, values }, messages, event, askedAt };
   }
 
   /** Returns the subscription entries that match an event type, as a PostgreSQL array literal. */
-  private entriesOf(type: string): string {
-    let literal = this.entries.get(type);
+  private subscriptionEntriesLiteral(type: string): string {
+    let literal = this.entriesByType.get(type);
     if (literal === undefined) {
       // The characters of types need no escaping.
       literal = `{"${entriesFor(type).join('","')}"}`;
-      this.entries.set(type, literal);
+      this.entriesByType.set(type, literal);
     }
     return literal;
   }
@@ -192,7 +196,7 @@ export class MessageStore {
   /** Whether a new message has the same type and content as the stored message that has its key. */
   private isDuplicate({ tenant, content }: CheckedMessage, { holder, type, body }: TakenKey): boolean {
     if (type !== content.type || body === null) return false;
-    const stored = openedBody(this.keyring, tenant, holder, Buffer.from(body, 'base64'));
+    const stored = tryOpenBody(this.keyring, tenant, holder, Buffer.from(body, 'base64'));
     // If its storage key is gone, the idempotency key alone decides.
     return stored === undefined || content.isSameAs(stored);
   }

@@ -26,11 +26,11 @@ interface StoredMessage {
 export function openStoredMessage(keyring: WebhookKeyring, { tenant, id, type, body }: StoredMessage): Message {
   const bytes = typeof body === 'string' ? bytesOf(body) : body;
   if (type !== '') return { kind: type, body: openBody(keyring, tenant, id, bytes) };
-  return openMessage(keyring, ['webhooks', id], oldSealIn(bytes));
+  return openMessage(keyring, ['webhooks', id], parseOldSeal(bytes));
 }
 
 /** Parses the seal of release 0.1.0, which follows the zero byte at the start of a migrated body. */
-function oldSealIn(body: Buffer): unknown {
+function parseOldSeal(body: Buffer): unknown {
   try {
     return JSON.parse(body.toString('utf8', 1));
   } catch {
@@ -55,11 +55,11 @@ SELECT bool_and(has_table_privilege($1::text || '.' || name, privilege)) AS allo
        AS needed (name, privilege)`;
 
 /** Reads the next batch of old messages that wait for conversion. $1 after this tenant · $2 and id */
-const listedSql = (schema: string): string => `
+const nextToConvertSql = (schema: string): string => `
 SELECT tenant, id FROM ${schema}.webhook_reseals WHERE (tenant, id) > ($1, $2::uuid) ORDER BY tenant, id LIMIT ${batchSize}`;
 
 /** Reads and locks unconverted messages, in the same order as `Webhooks.forget`. $1 tenants · $2 ids */
-const lockSql = (schema: string): string => `
+const lockOldMessagesSql = (schema: string): string => `
 SELECT m.tenant, m.id, m.type, m.body
   FROM unnest($1::text[], $2::uuid[]) AS listed (tenant, id)
   JOIN ${schema}.webhook_messages m ON m.tenant = listed.tenant AND m.id = listed.id
@@ -68,20 +68,20 @@ SELECT m.tenant, m.id, m.type, m.body
    FOR UPDATE OF m`;
 
 /** Writes the types and bodies of converted messages. $1 the messages as JSON, with bodies in base64 */
-const storeSql = (schema: string): string => `
+const storeConvertedSql = (schema: string): string => `
 UPDATE ${schema}.webhook_messages m SET type = converted.type, body = decode(converted.body, 'base64')
   FROM json_to_recordset($1::json) AS converted (tenant text, id uuid, type text, body text)
  WHERE m.tenant = converted.tenant AND m.id = converted.id`;
 
 /** Serializes the conversion batches of processes that start together. $1 schema */
-const takeTurnSql = `SELECT pg_advisory_xact_lock(hashtextextended('webhook reseals of ' || $1, 0))`;
+const lockConversionSql = `SELECT pg_advisory_xact_lock(hashtextextended('webhook reseals of ' || $1, 0))`;
 
 /** Removes messages from the list of those that wait for conversion. $1 tenants · $2 ids · $3 ids that stay */
-const unlistSql = (schema: string): string => `
+const markConvertedSql = (schema: string): string => `
 DELETE FROM ${schema}.webhook_reseals r USING unnest($1::text[], $2::uuid[]) AS listed (tenant, id)
  WHERE r.tenant = listed.tenant AND r.id = listed.id AND r.id <> ALL ($3::uuid[])`;
 
-type Listed = Pick<StoredMessage, 'tenant' | 'id'>;
+type MessageKey = Pick<StoredMessage, 'tenant' | 'id'>;
 
 /** Converts the messages of 0.1.0 at startup, so that tenants see their types and bodies. */
 export class OldMessages implements OnApplicationBootstrap {
@@ -94,19 +94,19 @@ export class OldMessages implements OnApplicationBootstrap {
 
   /** Schedules the conversion for after the start, because workers need not wait for it. */
   onApplicationBootstrap(): void {
-    this.seam.afterStart(() => this.convert());
+    this.seam.afterStart(() => this.convertAll());
   }
 
   /** Converts all messages of 0.1.0. Each batch commits, so an interrupted start loses no work. */
-  private async convert(): Promise<void> {
+  private async convertAll(): Promise<void> {
     const { database, schema, isCommandProcess } = this.seam;
     if (isCommandProcess) return;
     const [rights] = await database.rows<{ allowed: boolean }>(mayResealSql, [schema]);
     if (!rights?.allowed) return;
     let unopened = 0;
-    let after: Listed = { tenant: '', id: '00000000-0000-0000-0000-000000000000' };
+    let after: MessageKey = { tenant: '', id: '00000000-0000-0000-0000-000000000000' };
     for (;;) {
-      const batch = await this.convertAfter(after);
+      const batch = await this.convertBatchAfter(after);
       if (!batch.last) break;
       unopened += batch.unopened;
       after = batch.last;
@@ -121,24 +121,24 @@ export class OldMessages implements OnApplicationBootstrap {
    * Converts the next batch of old messages. Those that can't be decrypted stay in the list for the next start, until
    * clean-up has deleted them.
    */
-  private convertAfter(after: Listed): Promise<{ last: Listed | undefined; unopened: number }> {
+  private convertBatchAfter(after: MessageKey): Promise<{ last: MessageKey | undefined; unopened: number }> {
     const { database, schema } = this.seam;
     return database.transaction(async (run) => {
-      await run(takeTurnSql, [schema]);
-      const listed = await run<Listed>(listedSql(schema), [after.tenant, after.id]);
+      await run(lockConversionSql, [schema]);
+      const listed = await run<MessageKey>(nextToConvertSql(schema), [after.tenant, after.id]);
       if (listed.length === 0) return { last: undefined, unopened: 0 };
       const keys = [listed.map(({ tenant }) => tenant), listed.map(({ id }) => id)];
-      const rows = await run<StoredMessage>(lockSql(schema), keys);
-      const converted = rows.map((row) => this.converted(row));
+      const rows = await run<StoredMessage>(lockOldMessagesSql(schema), keys);
+      const converted = rows.map((row) => this.tryConvert(row));
       const unopened = rows.filter((_, index) => !converted[index]).map(({ id }) => id);
-      await run(storeSql(schema), [JSON.stringify(converted.filter(Boolean))]);
-      await run(unlistSql(schema), [...keys, unopened]);
+      await run(storeConvertedSql(schema), [JSON.stringify(converted.filter(Boolean))]);
+      await run(markConvertedSql(schema), [...keys, unopened]);
       return { last: listed.at(-1), unopened: unopened.length };
     });
   }
 
   /** Returns an old message in the current format, or undefined if it can't be decrypted. */
-  private converted(row: StoredMessage): StoredMessage | undefined {
+  private tryConvert(row: StoredMessage): StoredMessage | undefined {
     try {
       const { kind, body } = openStoredMessage(this.keyring, row);
       return { ...row, type: kind, body: sealBody(this.keyring, row.tenant, row.id, body).toString('base64') };

@@ -6,7 +6,7 @@ import type { TenantTables } from './tenant-tables';
  * Takes a permit from a rate limit that all processes share. Returns no row if none is free. `next_at` is when the
  * permits that were taken have been earned, minus the burst. $1 the limit's id · $2 interval in ms · $3 burst in ms
  */
-const takeSql = (schema: string): string => `
+const takePermitSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_paces AS p (id, next_at)
 VALUES ($1::text, clock_timestamp() - ($3::float8 - $2::float8) * interval '1 ms')
 ON CONFLICT (id) DO UPDATE
@@ -15,13 +15,13 @@ ON CONFLICT (id) DO UPDATE
 RETURNING 1 AS taken`;
 
 /** How many calls of each kind a tenant may make per minute. */
-const limits = { tests: 10, changes: 30, resends: 60 } as const;
+const callsPerMinute = { tests: 10, changes: 30, resends: 60 } as const;
 
 /** A kind of call that is rate-limited per tenant. */
-export type Limit = keyof typeof limits;
+export type LimitedAction = keyof typeof callsPerMinute;
 
 /** Calls that wait for the same limit of a tenant. */
-interface Waiting {
+interface PermitWaiters {
   count: number;
   isRefused: boolean;
 }
@@ -29,11 +29,11 @@ interface Waiting {
 /** Rate-limits the tests, changes and resends of each tenant, across all processes. */
 export class TenantPaces {
   /** The calls that wait for a permit, by the id of their limit. */
-  private readonly waiting = new Map<string, Waiting>();
+  private readonly waitersByLimit = new Map<string, PermitWaiters>();
 
   constructor(
     private readonly tables: TenantTables,
-    private readonly turns: KeyedMutex,
+    private readonly tenantMutex: KeyedMutex,
   ) {}
 
   /**
@@ -43,33 +43,33 @@ export class TenantPaces {
    * @param check runs first; if it throws, no permit is used
    * @throws WebhookLimitError
    */
-  async take<T>(tenant: string, what: Limit, check: () => Promise<T>): Promise<T> {
-    const key = `${what} ${tenant}`;
-    const waiting = this.waiting.get(key) ?? { count: 0, isRefused: false };
-    this.waiting.set(key, waiting);
-    waiting.count += 1;
+  async take<T>(tenant: string, action: LimitedAction, check: () => Promise<T>): Promise<T> {
+    const key = `${action} ${tenant}`;
+    const waiters = this.waitersByLimit.get(key) ?? { count: 0, isRefused: false };
+    this.waitersByLimit.set(key, waiters);
+    waiters.count += 1;
     try {
-      return await this.turns.run(tenant, async () => {
-        if (!waiting.isRefused) {
+      return await this.tenantMutex.run(tenant, async () => {
+        if (!waiters.isRefused) {
           const checked = await check();
-          if (await this.isFree(key, limits[what])) return checked;
-          waiting.isRefused = true;
-          this.waiting.delete(key);
+          if (await this.tryTakePermit(key, callsPerMinute[action])) return checked;
+          waiters.isRefused = true;
+          this.waitersByLimit.delete(key);
         }
-        throw new WebhookLimitError(what, limits[what]);
+        throw new WebhookLimitError(action, callsPerMinute[action]);
       });
     } finally {
-      waiting.count -= 1;
-      if (waiting.count === 0 && !waiting.isRefused) this.waiting.delete(key);
+      waiters.count -= 1;
+      if (waiters.count === 0 && !waiters.isRefused) this.waitersByLimit.delete(key);
     }
   }
 
   /** Takes a permit from a rate limit in the database. Returns false if none is free. */
-  private async isFree(key: string, perMinute: number): Promise<boolean> {
+  private async tryTakePermit(key: string, perMinute: number): Promise<boolean> {
     const { schema, database } = this.tables;
     const intervalMs = minuteMs / perMinute;
     const burstMs = minuteMs - intervalMs;
-    const taken = await database.transaction((run) => run(takeSql(schema), [key, intervalMs, burstMs]), 10_000);
+    const taken = await database.transaction((run) => run(takePermitSql(schema), [key, intervalMs, burstMs]), 10_000);
     return taken.length > 0;
   }
 }

@@ -21,7 +21,7 @@ export interface MessageReference {
 }
 
 /** Reads the database's time in ms since 1970, in the caller's transaction. */
-const time = new GuardedStatement(
+const readClockStatement = new GuardedStatement(
   `clock AS (SELECT date_part('epoch', clock_timestamp()) * 1000 AS now WHERE ${isOpen()})`,
   {
     rows: 'SELECT now::text FROM clock',
@@ -29,7 +29,7 @@ const time = new GuardedStatement(
 );
 
 /** Stores a message for one endpoint. $2 tenant · $3 type · $4 id · $5 id of the delivery · $6 sealed body in base64 */
-const storeOne = (schema: string): GuardedStatement =>
+const storeMessageStatement = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `message AS (
   INSERT INTO ${schema}.webhook_messages (tenant, id, type, deliveries, body)
@@ -42,7 +42,7 @@ const storeOne = (schema: string): GuardedStatement =>
  * Adds a delivery to a stored message. Returns no row if the message doesn't exist. $2 tenant · $3 id · $4 id of the
  * delivery
  */
-const sendAgain = (schema: string): GuardedStatement =>
+const addDeliveryStatement = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `message AS (
   UPDATE ${schema}.webhook_messages m SET deliveries = m.deliveries || $4::text::uuid
@@ -56,8 +56,8 @@ const sendAgain = (schema: string): GuardedStatement =>
 export class Publisher {
   private readonly clock = new DatabaseClock();
   private readonly messages: MessageStore;
-  private readonly storeText: GuardedStatement;
-  private readonly againText: GuardedStatement;
+  private readonly storeMessage: GuardedStatement;
+  private readonly addDelivery: GuardedStatement;
 
   constructor(
     private readonly seam: QueueSeam,
@@ -68,8 +68,8 @@ export class Publisher {
     private readonly rules: MessageRules,
   ) {
     this.messages = new MessageStore(seam, keyring, this.clock);
-    this.storeText = storeOne(seam.schema);
-    this.againText = sendAgain(seam.schema);
+    this.storeMessage = storeMessageStatement(seam.schema);
+    this.addDelivery = addDeliveryStatement(seam.schema);
   }
 
   /**
@@ -101,8 +101,12 @@ export class Publisher {
       const { id: generatedId, now } = await this.newId(joined);
       const id = uuid ?? generatedId;
       const sealed = sealBody(this.keyring, tenant, id, checked.bodyAt(now)).toString('base64');
-      await joined.query(this.storeText, [joined.token, tenant, content.type, id, id, sealed]);
-      const draft = draftOf(id, tenant, endpoint, { message: id, manual: true, ...(content.test && { test: true }) });
+      await joined.query(this.storeMessage, [joined.token, tenant, content.type, id, id, sealed]);
+      const draft = deliveryDraft(id, tenant, endpoint, {
+        message: id,
+        manual: true,
+        ...(content.test && { test: true }),
+      });
       await this.recorder.enqueue(joined, this.channelClass, draft);
       return messageIdOf(id);
     });
@@ -116,9 +120,13 @@ export class Publisher {
   sendAgain(endpoint: string, tenant: string, id: string, isTest: boolean): Promise<string | undefined> {
     return this.transaction(async (joined) => {
       const { id: delivery } = await this.newId(joined);
-      const found = await joined.query(this.againText, [joined.token, tenant, id, delivery]);
+      const found = await joined.query(this.addDelivery, [joined.token, tenant, id, delivery]);
       if (found.length === 0) return undefined;
-      const draft = draftOf(delivery, tenant, endpoint, { message: id, manual: true, ...(isTest && { test: true }) });
+      const draft = deliveryDraft(delivery, tenant, endpoint, {
+        message: id,
+        manual: true,
+        ...(isTest && { test: true }),
+      });
       await this.recorder.enqueue(joined, this.channelClass, draft);
       return delivery;
     });
@@ -127,7 +135,7 @@ export class Publisher {
   /** Asks the database for its time, and returns that with a new UUID that contains it. */
   private async newId(joined: CallerTransaction): Promise<{ id: string; now: number }> {
     const askedAt = performance.now();
-    const [row] = await joined.query<{ now: string }>(time, [joined.token]);
+    const [row] = await joined.query<{ now: string }>(readClockStatement, [joined.token]);
     this.clock.correct(Number(row!.now), askedAt);
     return { now: this.clock.now(), id: this.clock.newId() };
   }
@@ -138,7 +146,7 @@ export class Publisher {
 }
 
 /** Builds the delivery of a message to one endpoint, in that endpoint's lane. */
-const draftOf = (
+const deliveryDraft = (
   id: string,
   tenant: string,
   endpoint: string,

@@ -12,7 +12,14 @@ import type {
 import { openStoredMessage } from '../message/old-messages';
 import { type Message, SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import { messageIdOf } from '../sign/values';
-import { endpointsSql, sealedEndpointsSql, findSql, messagesSql, namesSql, removedSql } from './search.sql';
+import {
+  findEndpointsSql,
+  sealedEndpointsSql,
+  findMessagesSql,
+  messagesByIdSql,
+  endpointNamesSql,
+  removedEndpointsSql,
+} from './search.sql';
 
 /** An endpoint's row with its content still encrypted. */
 interface SealedEndpoint {
@@ -73,42 +80,46 @@ export class EndpointDescriber implements ChannelDescriber {
       return validate(id) ? (id as string) : null;
     });
     const values = [deliveries.map(({ tenant }): unknown => tenant), ids];
-    const rows = await this.tables.database.rows<MessageRow>(messagesSql(this.tables.schema, inDetail), values);
+    const rows = await this.tables.database.rows<MessageRow>(messagesByIdSql(this.tables.schema, inDetail), values);
     const byId = new Map(rows.map((row) => [row.id, row]));
     const endpoints = inDetail ? await this.sealedEndpoints(deliveries) : [];
-    return deliveries.map(({ tenant, lane }, at) => {
-      const id = ids[at];
+    return deliveries.map(({ tenant, lane }, index) => {
+      const id = ids[index];
       if (!id) return undefined;
       const row = byId.get(id);
-      const endpoint = endpoints.find((each) => each.id === lane && each.tenant === tenant);
-      return row ? { ...messageOf(row), body: this.bodyOf(row, endpoint) } : { id: messageIdOf(id), customer: tenant };
+      const endpoint = endpoints.find((candidate) => candidate.id === lane && candidate.tenant === tenant);
+      return row
+        ? { ...toFoundMessage(row), body: this.decryptBody(row, endpoint) }
+        : { id: messageIdOf(id), customer: tenant };
     });
   }
 
   /** Finds the newest messages whose id, subject, key, type or tenant is the search text. */
   async find({ text, customer, before, limit }: MessageQuery): Promise<FoundMessage[]> {
     const values = [text, uuidIn(text) ?? null, customer ?? null, before ?? MAX, limit];
-    const rows = await this.tables.database.rows<MessageRow>(findSql(this.tables.schema), values);
-    return rows.map(messageOf);
+    const rows = await this.tables.database.rows<MessageRow>(findMessagesSql(this.tables.schema), values);
+    return rows.map(toFoundMessage);
   }
 
   /** Finds endpoints by their name, their tenant, or the start of their tenant. */
   findReceivers(text: string, limit: number): Promise<{ lane: string; isExact: boolean }[]> {
     // A name is "tenant: description (id)", so the tenant may end before any of these separators.
     const tenants = [text, ...Array.from(text.matchAll(/: | \(/g), ({ index }) => text.slice(0, index))];
-    return this.tables.database.rows(endpointsSql(this.tables.schema), [text, tenants, limit]);
+    return this.tables.database.rows(findEndpointsSql(this.tables.schema), [text, tenants, limit]);
   }
 
   async receiverNames(lanes: readonly string[]): Promise<Map<string, string>> {
     const ids = lanes.filter((lane) => validate(lane));
-    const rows = await this.tables.database.rows<{ id: string; name: string }>(namesSql(this.tables.schema), [ids]);
+    const rows = await this.tables.database.rows<{ id: string; name: string }>(endpointNamesSql(this.tables.schema), [
+      ids,
+    ]);
     return new Map(rows.map(({ id, name }) => [id, name]));
   }
 
   /** Returns the lanes whose endpoints no longer exist. */
   async removedReceivers(lanes: readonly string[]): Promise<string[]> {
     const ids = lanes.filter((lane) => validate(lane));
-    const rows = await this.tables.database.rows<{ id: string }>(removedSql(this.tables.schema), [ids]);
+    const rows = await this.tables.database.rows<{ id: string }>(removedEndpointsSql(this.tables.schema), [ids]);
     return rows.map(({ id }) => id);
   }
 
@@ -120,7 +131,7 @@ export class EndpointDescriber implements ChannelDescriber {
   }
 
   /** Returns the body that the endpoint gets, or the stored one if its format fails. Null if it can't be decrypted. */
-  private bodyOf({ body, ...row }: MessageRow, endpoint: SealedEndpoint | undefined): Buffer | null | undefined {
+  private decryptBody({ body, ...row }: MessageRow, endpoint: SealedEndpoint | undefined): Buffer | null | undefined {
     if (body === undefined) return undefined;
     if (!this.keyring) return null;
     try {
@@ -134,7 +145,7 @@ export class EndpointDescriber implements ChannelDescriber {
   }
 }
 
-const messageOf = ({ tenant, id, type, subject, key, deliveries = [], outcomes }: MessageRow): FoundMessage => ({
+const toFoundMessage = ({ tenant, id, type, subject, key, deliveries = [], outcomes }: MessageRow): FoundMessage => ({
   id: messageIdOf(id),
   title: type || null,
   subject,

@@ -1,16 +1,16 @@
 /** The columns of a message `m` that operators see in lists. */
-const columns = 'm.tenant, m.id, m.type, m.subject, m.key';
+const messageColumnsSql = 'm.tenant, m.id, m.type, m.subject, m.key';
 /** The columns of a message `m`, with the ids of its deliveries and the outcomes of deleted ones. */
-const withDeliveries = `${columns}, to_jsonb(m.deliveries) AS deliveries, m.outcomes`;
+const columnsWithDeliveriesSql = `${messageColumnsSql}, to_jsonb(m.deliveries) AS deliveries, m.outcomes`;
 
 /** Reads messages by id, with their deliveries and bodies if `inDetail` is set. $1 tenants · $2 ids */
-export const messagesSql = (schema: string, inDetail: boolean): string => `
-SELECT ${inDetail ? `${withDeliveries}, m.body` : columns}
+export const messagesByIdSql = (schema: string, inDetail: boolean): string => `
+SELECT ${inDetail ? `${columnsWithDeliveriesSql}, m.body` : messageColumnsSql}
   FROM unnest($1::text[], $2::uuid[]) AS wanted (tenant, id)
  CROSS JOIN LATERAL (SELECT * FROM ${schema}.webhook_messages m WHERE m.tenant = wanted.tenant AND m.id = wanted.id LIMIT 1) m`;
 
 /** Defines the recursive CTE `name`: the distinct values of an indexed column, at one probe each. The last row is null. */
-const distinct = (schema: string, name: string, column: string, where: string): string => `${name} AS (
+const distinctValuesCteSql = (schema: string, name: string, column: string, where: string): string => `${name} AS (
   (SELECT m.${column} FROM ${schema}.webhook_messages m WHERE ${where} ORDER BY m.${column} LIMIT 1)
    UNION ALL
   SELECT (SELECT m.${column} FROM ${schema}.webhook_messages m WHERE ${where} AND m.${column} > ${name}.${column} ORDER BY m.${column} LIMIT 1)
@@ -24,13 +24,13 @@ const distinct = (schema: string, name: string, column: string, where: string): 
  *
  * $1 text · $2 the text as an id, or null · $3 tenant, null for all · $4 before this id · $5 limit
  */
-export const findSql = (schema: string): string => {
+export const findMessagesSql = (schema: string): string => {
   const newest = (where: string): string =>
     `(SELECT m.tenant, m.id FROM ${schema}.webhook_messages m
        WHERE ${where} AND m.id < $4::uuid AND ($3::text IS NULL OR m.tenant BETWEEN $3 AND $3) ORDER BY m.id DESC LIMIT $5)`;
   return `
-WITH RECURSIVE ${distinct(schema, 'types', 'type', `m.type <> ''`)},
-${distinct(schema, 'tenants', 'tenant', 'm.subject = $1 AND ($3::text IS NULL OR m.tenant = $3)')}, found AS MATERIALIZED (
+WITH RECURSIVE ${distinctValuesCteSql(schema, 'types', 'type', `m.type <> ''`)},
+${distinctValuesCteSql(schema, 'tenants', 'tenant', 'm.subject = $1 AND ($3::text IS NULL OR m.tenant = $3)')}, found AS MATERIALIZED (
   SELECT m.* FROM types CROSS JOIN LATERAL ${newest(`m.type <> '' AND m.type = types.type AND m.id = $2::uuid`)} m
    UNION
   SELECT m.* FROM types CROSS JOIN LATERAL ${newest(`m.type <> '' AND m.type = types.type`)} m WHERE lower(types.type) = lower($1 COLLATE "C")
@@ -43,7 +43,7 @@ ${distinct(schema, 'tenants', 'tenant', 'm.subject = $1 AND ($3::text IS NULL OR
    ORDER BY id DESC
    LIMIT $5
 )
-SELECT ${withDeliveries}
+SELECT ${columnsWithDeliveriesSql}
   FROM found CROSS JOIN LATERAL (SELECT * FROM ${schema}.webhook_messages m WHERE m.tenant = found.tenant AND m.id = found.id LIMIT 1) m
  ORDER BY m.id DESC`;
 };
@@ -52,30 +52,30 @@ SELECT ${withDeliveries}
  * SQL for the name that operators see for the endpoint `e`: the customer and the description, but not the URL.
  * Endpoints that would have the same name also get the end of their id.
  */
-const nameSql = (schema: string): string => `concat_ws(': ', e.tenant, e.description) || CASE WHEN EXISTS (
+const endpointNameSql = (schema: string): string => `concat_ws(': ', e.tenant, e.description) || CASE WHEN EXISTS (
          SELECT FROM ${schema}.webhook_endpoints o
           WHERE o.tenant = e.tenant AND o.id <> e.id AND o.description IS NOT DISTINCT FROM e.description OFFSET 0)
        THEN ' (' || right(e.id::text, 6) || ')' ELSE '' END`;
 
 /** Reads the names that operators see for endpoints, including removed ones. $1 ids */
-export const namesSql = (schema: string): string => `
-SELECT e.id, ${nameSql(schema)} AS name FROM ${schema}.webhook_endpoints e WHERE e.id = ANY ($1::uuid[])
+export const endpointNamesSql = (schema: string): string => `
+SELECT e.id, ${endpointNameSql(schema)} AS name FROM ${schema}.webhook_endpoints e WHERE e.id = ANY ($1::uuid[])
  UNION ALL
 SELECT gone.id, r.tenant || ' (removed endpoint)'
-  FROM (${removedSql(schema)}) gone JOIN ${schema}.delivery_receivers r ON r.channel = 'webhooks' AND r.lane = gone.id::text
+  FROM (${removedEndpointsSql(schema)}) gone JOIN ${schema}.delivery_receivers r ON r.channel = 'webhooks' AND r.lane = gone.id::text
  WHERE r.tenant NOT IN ('', r.lane)`;
 
 /** Selects those of the ids whose endpoints no longer exist. $1 ids */
-export const removedSql = (schema: string): string => `
+export const removedEndpointsSql = (schema: string): string => `
 SELECT asked.id FROM unnest($1::uuid[]) AS asked (id) WHERE NOT EXISTS (SELECT FROM ${schema}.webhook_endpoints e WHERE e.id = asked.id)`;
 
 /**
  * Finds endpoints by their exact name or tenant, and by the start of their tenant. $1 text · $2 the tenants whose
  * endpoints could have it as their name · $3 limit
  */
-export const endpointsSql = (schema: string): string => `
+export const findEndpointsSql = (schema: string): string => `
 (SELECT e.id AS lane, true AS "isExact" FROM ${schema}.webhook_endpoints e
-  WHERE e.tenant = ANY ($2::text[]) AND $1 IN (e.tenant, concat_ws(': ', e.tenant, e.description), ${nameSql(schema)})
+  WHERE e.tenant = ANY ($2::text[]) AND $1 IN (e.tenant, concat_ws(': ', e.tenant, e.description), ${endpointNameSql(schema)})
   ORDER BY e.tenant, e.id LIMIT $3)
  UNION ALL
 (SELECT e.id, false FROM ${schema}.webhook_endpoints e

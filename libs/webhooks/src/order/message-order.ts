@@ -4,11 +4,11 @@ import { uuidIn } from '../../../options/src';
 import type { CleanUpBatch } from '../../../queue/src';
 import type { EndpointName } from '../endpoint/endpoint-store';
 import { WebhookNotFoundError, WebhookStateError } from '../errors';
-import { byIndexes } from '../message/batches';
+import { forceIndexScansSql } from '../message/batches';
 import type { MessageAtEndpoint, MessageSummary } from '../message/message-views';
 import type { TenantTables } from '../message/tenant-tables';
 import { messageIdOf, uuidOf } from '../sign/values';
-import { endOldFailuresSql, existsSql, placesSql } from '../message/order.sql';
+import { endOldFailuresSql, messageExistsSql, messagePositionsSql } from '../message/order.sql';
 
 /** Where a message stands in the order of an endpoint. */
 interface MessagePosition {
@@ -34,19 +34,24 @@ export class MessageOrder {
    *
    * @param messages must belong to the tenant
    */
-  async describe<M extends MessageSummary>(tenant: string, messages: readonly M[]): Promise<readonly M[]> {
-    const open = messages.filter(
+  async addPositions<M extends MessageSummary>(tenant: string, messages: readonly M[]): Promise<readonly M[]> {
+    const unaccepted = messages.filter(
       ({ subject, endpoints }) => subject !== undefined && endpoints.some(({ state }) => state !== 'accepted'),
     );
-    const places = await this.placesOf(
+    const positions = await this.readPositions(
       tenant,
-      open.map(({ id }) => uuidOf(id)),
+      unaccepted.map(({ id }) => uuidOf(id)),
     );
-    if (places.length === 0) return messages;
-    const byCopy = new Map(places.map((place) => [`${messageIdOf(place.message)} ${place.endpoint}`, place]));
+    if (positions.length === 0) return messages;
+    const byMessageAndEndpoint = new Map(
+      positions.map((position) => [`${messageIdOf(position.message)} ${position.endpoint}`, position]),
+    );
     return messages.map((message) => ({
       ...message,
-      endpoints: message.endpoints.map((at) => ({ ...at, ...shownOf(byCopy.get(`${message.id} ${at.endpointId}`)) })),
+      endpoints: message.endpoints.map((atEndpoint) => ({
+        ...atEndpoint,
+        ...positionFields(byMessageAndEndpoint.get(`${message.id} ${atEndpoint.endpointId}`)),
+      })),
     }));
   }
 
@@ -56,7 +61,7 @@ export class MessageOrder {
    * @throws WebhookStateError
    */
   async requireFirst(endpoint: EndpointName, messageId: string): Promise<void> {
-    const first = (await this.placeOf(endpoint, messageId))?.waits_for;
+    const first = (await this.findPosition(endpoint, messageId))?.waits_for;
     if (!first) return;
     throw new WebhookStateError(
       `The message waits for ${messageIdOf(first)}, which has the same subject. Resend or skip that one.`,
@@ -70,43 +75,43 @@ export class MessageOrder {
    */
   async skip(endpoint: EndpointName, messageId: string): Promise<void> {
     const { database, schema } = this.tables;
-    const place = await this.placeOf(endpoint, messageId);
-    if (place?.is_skipped) return;
-    if (!place) {
-      const found = await database.rows(existsSql(schema), [endpoint.tenant, uuidIn(messageId) ?? null]);
-      throw found.length > 0 ? cannotSkip() : new WebhookNotFoundError(`message ${messageId}`);
+    const position = await this.findPosition(endpoint, messageId);
+    if (position?.is_skipped) return;
+    if (!position) {
+      const found = await database.rows(messageExistsSql(schema), [endpoint.tenant, uuidIn(messageId) ?? null]);
+      throw found.length > 0 ? cannotSkipError() : new WebhookNotFoundError(`message ${messageId}`);
     }
     try {
       // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
-      await this.operations.cancel(place.delivery, { actor: 'tenant', ...asSkipped });
+      await this.operations.cancel(position.delivery, { actor: 'tenant', ...asSkipped });
     } catch (error) {
       if (!(error instanceof DeliveryStateError || error instanceof DeliveryNotFoundError)) throw error;
       const isCancelled = error instanceof DeliveryStateError && error.status === 'cancelled';
-      if (!isCancelled) throw cannotSkip();
+      if (!isCancelled) throw cannotSkipError();
     }
   }
 
-  private async placeOf({ id, tenant }: EndpointName, messageId: string): Promise<MessagePosition | undefined> {
+  private async findPosition({ id, tenant }: EndpointName, messageId: string): Promise<MessagePosition | undefined> {
     const message = uuidIn(messageId);
-    const positions = await this.placesOf(tenant, message ? [message] : []);
+    const positions = await this.readPositions(tenant, message ? [message] : []);
     return positions.find(({ endpoint }) => endpoint === id);
   }
 
-  private async placesOf(tenant: string, messages: readonly string[]): Promise<MessagePosition[]> {
+  private async readPositions(tenant: string, messages: readonly string[]): Promise<MessagePosition[]> {
     if (messages.length === 0) return [];
     const { database, schema } = this.tables;
-    return database.rows<MessagePosition>(placesSql(schema), [tenant, messages]);
+    return database.rows<MessagePosition>(messagePositionsSql(schema), [tenant, messages]);
   }
 }
 
-const cannotSkip = (): WebhookStateError =>
+const cannotSkipError = (): WebhookStateError =>
   new WebhookStateError('Only a message that is sent in order, and that waits or has failed, can be skipped.');
 
 /** Returns the fields that show tenants a message's position at an ordered endpoint. */
-function shownOf(place: MessagePosition | undefined): Partial<MessageAtEndpoint> {
-  if (place?.is_skipped) return { skipped: true };
-  if (place?.waits_for) return { waitsFor: messageIdOf(place.waits_for), nextAttemptAt: undefined };
-  return place?.blocks ? { blocks: place.blocks } : {};
+function positionFields(position: MessagePosition | undefined): Partial<MessageAtEndpoint> {
+  if (position?.is_skipped) return { skipped: true };
+  if (position?.waits_for) return { waitsFor: messageIdOf(position.waits_for), nextAttemptAt: undefined };
+  return position?.blocks ? { blocks: position.blocks } : {};
 }
 
 /** How many old failures one clean-up transaction deletes. Each may have many deliveries behind it. */
@@ -120,9 +125,9 @@ const batchSize = 200;
 export const cleanUpOfOrder =
   (schema: string, retention: () => number | 'manual'): CleanUpBatch =>
   async (run) => {
-    const after = retention();
-    if (after === 'manual') return false;
-    await run(byIndexes);
-    const [row] = await run<{ count: number }>(endOldFailuresSql(schema), [after, batchSize]);
+    const retentionMs = retention();
+    if (retentionMs === 'manual') return false;
+    await run(forceIndexScansSql);
+    const [row] = await run<{ count: number }>(endOldFailuresSql(schema), [retentionMs, batchSize]);
     return row?.count === batchSize;
   };

@@ -2,7 +2,7 @@ import type { Duration } from 'nest-deliveries';
 import { v7 as uuidv7 } from 'uuid';
 import { dayMs } from '../../../utils/src';
 import { checkNewId, checkSchemes, readSettings } from '../endpoint/check-endpoint';
-import { endpointOf, type EndpointStore, type StoredEndpoint } from '../endpoint/endpoint-store';
+import { toEndpointView, type EndpointStore, type StoredEndpoint } from '../endpoint/endpoint-store';
 import type {
   CreatedEndpoint,
   EndpointChanges,
@@ -10,26 +10,26 @@ import type {
   Repeatable,
   WebhookEndpoint,
 } from '../endpoint/endpoint-views';
-import { headersAfter } from '../endpoint/kept-headers';
+import { headersAfterUpdate } from '../endpoint/kept-headers';
 import { readHeaders } from '../endpoint/read-headers';
 import {
   type EndpointScheme,
   newSecret,
-  type Origin,
-  rotated,
-  rotatedBefore,
-  shownAgainFor,
+  type SecretOrigin,
+  rotateSecrets,
+  findRepeatedRotation,
+  secretRepeatWindowMs,
   type ShownSecrets,
-  shownOf,
+  revealSecret,
 } from '../endpoint/secrets';
 import { storedSubscription } from '../endpoint/subscription';
 import { WebhookInputError, WebhookStateError } from '../errors';
 import { read } from '../read';
-import { callOf, digestOf } from './repeats';
+import { idempotentCallDigest, hashValues } from './repeats';
 import type { TenantScope } from './tenant-scope';
 
 /** The longest time for which old secrets may keep signing after a rotation. */
-const longestOverlap = 30 * dayMs;
+const maxOverlapMs = 30 * dayMs;
 
 /**
  * Validates and stores a tenant's new endpoint. If an earlier call with the same id or idempotency key created it,
@@ -40,18 +40,18 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   const settings = readSettings({ ...given, url: given?.url ?? '' }, parts.rules);
   const { url, eventTypes = '*', metadata = {}, description = null, perSecond = null, ordered = false } = settings;
   const format = parts.formats.choose(given.format);
-  const schemes = schemesOf(given, parts.formats.has(format, 'headers'));
+  const schemes = chooseSchemes(given, parts.formats.has(format, 'headers'));
   // A new endpoint has no stored header values that `true` could keep.
   const headers = readHeaders(settings.headers ?? {}, false);
-  const call = callOf(given, tenant, 'create');
-  const origin = call === undefined ? undefined : { call, settings: digestOf(settings, schemes, given.secret) };
+  const call = idempotentCallDigest(given, tenant, 'create');
+  const origin = call === undefined ? undefined : { call, settings: hashValues(settings, schemes, given.secret) };
   const secret = { ...newSecret(schemes, given.secret, scope.limited), ...(origin && { origin }) };
   if (schemes.length > 0 && !scope.limited) parts.warnings.checkImportedSecret(given.secret);
   parts.warnings.checkNewEndpoint(given);
-  const existing = given.id === undefined ? undefined : await findCreated(scope, given.id, origin);
+  const existing = given.id === undefined ? undefined : await findExistingEndpoint(scope, given.id, origin);
   if (existing) return existing;
-  await scope.limit('changes');
-  const written = {
+  await scope.takePermit('changes');
+  const values = {
     event_types: storedSubscription(eventTypes, parts.rules.eventTypes),
     description,
     metadata,
@@ -62,19 +62,19 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   const claimed = given.id === undefined && call !== undefined ? await parts.repeats.claim(tenant, call) : undefined;
   const id = given.id === undefined ? (claimed?.id ?? uuidv7()) : checkNewId(given.id);
   const insert = (endpointId: string): ReturnType<EndpointStore['insert']> =>
-    scope.inTurn(() => parts.store.insert({ id: endpointId, tenant }, schemes, written, parts.maxPerTenant));
+    scope.runExclusive(() => parts.store.insert({ id: endpointId, tenant }, schemes, values, parts.maxPerTenant));
   let row = await insert(id);
   if (typeof row === 'string' && (given.id !== undefined || claimed)) {
     // A concurrent call may have created it.
-    const created = await findCreated(scope, id, origin);
+    const created = await findExistingEndpoint(scope, id, origin);
     if (created) return created;
     // The id belongs to another tenant, which this one must not learn.
     if (row === 'taken') row = await insert(uuidv7());
   }
   if (typeof row !== 'string') {
     return {
-      endpoint: endpointOf(row, written.content, parts.disableAfterMs),
-      secrets: shownOf(secret, schemes),
+      endpoint: toEndpointView(row, values.content, parts.disableAfterMs),
+      secrets: revealSecret(secret, schemes),
       existed: false,
     };
   }
@@ -87,7 +87,7 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
  * @param hasOwnSignature whether the endpoint's format has `headers`
  * @throws WebhookInputError
  */
-function schemesOf({ schemes }: NewEndpoint, hasOwnSignature: boolean): readonly EndpointScheme[] {
+function chooseSchemes({ schemes }: NewEndpoint, hasOwnSignature: boolean): readonly EndpointScheme[] {
   if (!hasOwnSignature) return checkSchemes(schemes ?? ['standard']);
   // An empty list is what such an endpoint shows, so a copy of one has it.
   if (schemes === undefined || schemes === null || (Array.isArray(schemes) && schemes.length === 0)) return [];
@@ -104,12 +104,12 @@ function schemesOf({ schemes }: NewEndpoint, hasOwnSignature: boolean): readonly
  *
  * @throws WebhookStateError if the idempotency key was used with other settings
  */
-async function findCreated(
+async function findExistingEndpoint(
   scope: TenantScope,
   id: string,
-  origin: Origin | undefined,
+  origin: SecretOrigin | undefined,
 ): Promise<CreatedEndpoint | undefined> {
-  const found = await scope.inTurn(() => scope.parts.store.find(scope.tenant, checkNewId(id)));
+  const found = await scope.runExclusive(() => scope.parts.store.find(scope.tenant, checkNewId(id)));
   if (!found) return undefined;
   const { row, content } = found;
   const newestSecret = content?.secrets[0];
@@ -120,10 +120,10 @@ async function findCreated(
       'An endpoint with other settings was created with this idempotency key. Use a new key.',
     );
   }
-  const isRepeat = secret && row.now - row.created_at.getTime() < shownAgainFor;
+  const isRepeat = secret && row.now - row.created_at.getTime() < secretRepeatWindowMs;
   return {
-    endpoint: endpointOf(row, content, scope.parts.disableAfterMs),
-    secrets: isRepeat ? shownOf(secret, row.schemes) : {},
+    endpoint: toEndpointView(row, content, scope.parts.disableAfterMs),
+    secrets: isRepeat ? revealSecret(secret, row.schemes) : {},
     existed: true,
   };
 }
@@ -134,15 +134,15 @@ export async function updateEndpoint(
   changes: EndpointChanges,
 ): Promise<WebhookEndpoint> {
   const settings = readSettings(changes, scope.parts.rules);
-  await scope.limit('changes');
+  await scope.takePermit('changes');
   const { url, eventTypes, metadata, description, perSecond, ordered } = settings;
-  let opened: StoredEndpoint['content'];
-  const row = await scope.change(id, (old, content) => {
+  let newContent: StoredEndpoint['content'];
+  const row = await scope.updateEndpoint(id, (old, content) => {
     const format = content.format && { ...content.format, metadata: metadata ?? content.format.metadata };
-    opened = {
+    newContent = {
       ...content,
       url: url ?? content.url,
-      headers: headersAfter(settings, content),
+      headers: headersAfterUpdate(settings, content),
       ...(format && { format }),
     };
     return {
@@ -152,10 +152,10 @@ export async function updateEndpoint(
       metadata: metadata ?? old.metadata,
       per_second: perSecond === undefined ? old.per_second : perSecond,
       ordered: ordered ?? old.ordered,
-      content: opened,
+      content: newContent,
     };
   });
-  const endpoint = endpointOf(row, opened, scope.parts.disableAfterMs);
+  const endpoint = toEndpointView(row, newContent, scope.parts.disableAfterMs);
   scope.parts.warnings.checkUpdate(settings as Partial<NewEndpoint>, endpoint);
   return endpoint;
 }
@@ -172,26 +172,38 @@ export async function rotateSecret(
   replaces: string | undefined,
   options: Repeatable & Pick<NewEndpoint, 'secret'>,
 ): Promise<ShownSecrets> {
-  const ms = read.duration(overlap, 'overlap');
-  if (ms > longestOverlap) {
+  const overlapMs = read.duration(overlap, 'overlap');
+  if (overlapMs > maxOverlapMs) {
     throw new WebhookInputError('overlap', "a duration of at most 30 days, such as '1d'", 'overlap');
   }
   const { secret } = options;
-  const call = callOf(options, scope.tenant, 'rotate', ms, ...(secret === undefined ? [] : [secret]));
-  await scope.limit('changes');
-  let shown: ShownSecrets = {};
-  await scope.change(id, (row, content) => {
-    const before = rotatedBefore(content.secrets, call, row.now);
-    if (before) {
-      shown = shownOf(before, row.schemes);
+  const call = idempotentCallDigest(
+    options,
+    scope.tenant,
+    'rotate',
+    overlapMs,
+    ...(secret === undefined ? [] : [secret]),
+  );
+  await scope.takePermit('changes');
+  let revealedSecrets: ShownSecrets = {};
+  await scope.updateEndpoint(id, (row, content) => {
+    const repeatedSecret = findRepeatedRotation(content.secrets, call, row.now);
+    if (repeatedSecret) {
+      revealedSecrets = revealSecret(repeatedSecret, row.schemes);
       return { ...row, content };
     }
     if (replaces !== undefined && replaces !== content.secrets[0]?.id) {
       throw new WebhookStateError('The secret has been rotated in the meantime. Rotate again to get a new one.');
     }
-    const secrets = rotated(content.secrets, newSecret(row.schemes, secret, scope.limited), row.now, ms, call);
-    shown = shownOf(secrets[0], row.schemes);
+    const secrets = rotateSecrets(
+      content.secrets,
+      newSecret(row.schemes, secret, scope.limited),
+      row.now,
+      overlapMs,
+      call,
+    );
+    revealedSecrets = revealSecret(secrets[0], row.schemes);
     return { ...row, content: { ...content, secrets } };
   });
-  return shown;
+  return revealedSecrets;
 }

@@ -24,7 +24,9 @@ export class FailedMessages {
    * @throws WebhookInputError
    */
   async count(endpoint: EndpointName, span: TimeSpan): Promise<FailedCount> {
-    const { count, capped, asOf } = await asInput(() => this.operations.preview('retry', conditionsOf(endpoint, span)));
+    const { count, capped, asOf } = await withInputErrors(() =>
+      this.operations.preview('retry', failedDeliveryConditions(endpoint, span)),
+    );
     return { count, capped, asOf };
   }
 
@@ -37,8 +39,10 @@ export class FailedMessages {
   async resend(endpoint: EndpointName, span: TimeSpan, asOf: Date, over: Duration | undefined): Promise<number> {
     // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
     const options: BeginOptions = { actor: 'tenant', asOf, ...(over !== undefined && { over }) };
-    const { id, expected } = await asInput(() => this.operations.begin('retry', conditionsOf(endpoint, span), options));
-    await this.store.noteResend(endpoint, id);
+    const { id, expected } = await withInputErrors(() =>
+      this.operations.begin('retry', failedDeliveryConditions(endpoint, span), options),
+    );
+    await this.store.saveLastResend(endpoint, id);
     return expected;
   }
 
@@ -46,7 +50,7 @@ export class FailedMessages {
   async progress({ last_resend: id }: EndpointRow): Promise<ResendProgress | undefined> {
     if (id === null) return undefined;
     try {
-      return progressOf(await this.operations.operation(id));
+      return toResendProgress(await this.operations.operation(id));
     } catch (error) {
       // Clean-up has deleted it.
       if (error instanceof InvalidRequestError) return undefined;
@@ -55,14 +59,14 @@ export class FailedMessages {
   }
 }
 
-function progressOf({ status, expected, done, skipped, gaveUp, startedAt, endedAt }: Operation): ResendProgress {
+function toResendProgress({ status, expected, done, skipped, gaveUp, startedAt, endedAt }: Operation): ResendProgress {
   // Only an HTTP status is shown. Other errors would reveal why there was no connection.
-  const answer = Number(gaveUp[0]?.error ?? NaN);
+  const httpStatus = Number(gaveUp[0]?.error ?? NaN);
   return {
     state: status === 'done' || status === 'stopped' ? status : 'sending',
     count: expected,
     left: expected - done - skipped,
-    lastStatus: Number.isInteger(answer) ? answer : undefined,
+    lastStatus: Number.isInteger(httpStatus) ? httpStatus : undefined,
     startedAt,
     endedAt: endedAt ?? undefined,
   };
@@ -72,7 +76,10 @@ function progressOf({ status, expected, done, skipped, gaveUp, startedAt, endedA
  * Returns the conditions that select an endpoint's failed deliveries. They include the tenant, because another one may
  * have had an endpoint with this id.
  */
-export const conditionsOf = ({ id, tenant }: EndpointName, { from, until }: TimeSpan): DeliveryConditions => ({
+export const failedDeliveryConditions = (
+  { id, tenant }: EndpointName,
+  { from, until }: TimeSpan,
+): DeliveryConditions => ({
   channel: endpointChannel,
   lane: id,
   status: 'failed',
@@ -86,7 +93,7 @@ export const conditionsOf = ({ id, tenant }: EndpointName, { from, until }: Time
  *
  * @throws WebhookInputError for an invalid time span
  */
-export async function asInput<T>(work: () => Promise<T>): Promise<T> {
+export async function withInputErrors<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {

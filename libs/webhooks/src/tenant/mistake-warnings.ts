@@ -3,13 +3,13 @@ import { Logger } from '@nestjs/common';
 import type { NewEndpoint, WebhookEndpoint } from '../endpoint/endpoint-views';
 
 /** Fields with which a row of another system says that an endpoint is switched off. */
-const switchNames = ['disabled', 'enabled', 'active', 'status'];
+const statusFieldNames = ['disabled', 'enabled', 'active', 'status'];
 
 /** Warns of calls that succeed, but probably don't do what the application meant. Each warning appears once. */
 export class MistakeWarnings {
   private readonly logger = new Logger('Webhooks');
   /** The warnings that have been logged already. */
-  private readonly logged = new Set<string>();
+  private readonly loggedWarnings = new Set<string>();
 
   /** Warns if a secret that is imported for Standard Webhooks looks hexadecimal instead of base64. */
   checkImportedSecret(secret: string | undefined): void {
@@ -25,7 +25,7 @@ export class MistakeWarnings {
    * send to endpoints that were switched off.
    */
   checkNewEndpoint(given: NewEndpoint): void {
-    const name = switchNames.find((each) => Object(given)[each] !== undefined);
+    const name = statusFieldNames.find((field) => Object(given)[field] !== undefined);
     if (name === undefined) return;
     this.warnOnce(`create() ignores ${name}, so the new endpoint is enabled. Call disable(id) to switch it off.`);
   }
@@ -48,8 +48,8 @@ export class MistakeWarnings {
   }
 
   private warnOnce(text: string): void {
-    if (this.logged.has(text)) return;
-    this.logged.add(text);
+    if (this.loggedWarnings.has(text)) return;
+    this.loggedWarnings.add(text);
     this.logger.warn(text);
   }
 }

@@ -3,10 +3,10 @@ import { causeOf, ofTenant } from '../../../operations/src';
 import { isBehind } from '../../../queue/src';
 import { hourMs } from '../../../utils/src';
 import { endpointChannel, type EndpointName } from '../endpoint/endpoint-store';
-import { reasonOf, tlsProblemOf } from '../message/attempt-reason';
+import { toAttemptReason, toTlsProblem } from '../message/attempt-reason';
 import type { TimeSpan, WebhookAttempt } from '../message/message-views';
 import type { TenantTables } from '../message/tenant-tables';
-import { asInput, conditionsOf } from './failed-messages';
+import { withInputErrors, failedDeliveryConditions } from './failed-messages';
 import type { Repeatable } from '../endpoint/endpoint-views';
 
 /** How far `recover` has come. `count` is the sum of the four other numbers. */
@@ -44,10 +44,10 @@ export interface RecoveryOptions extends TimeSpan, Repeatable {
 /** The default pace of a recovery: 25 messages per second. */
 const msPerMessage = 40;
 /** The longest time over which a recovery is spread, unless the caller sets `spreadOver`. */
-const longestByDefault = hourMs;
+const maxDefaultSpreadMs = hourMs;
 
 /** Stores the ids of the operations of an endpoint's newest recovery. $1 tenant · $2 endpoint · $3 operations */
-const noteSql = (schema: string): string =>
+const saveLastRecoverySql = (schema: string): string =>
   `UPDATE ${schema}.webhook_endpoints SET last_recovery = $3::uuid[] WHERE tenant = $1 AND id = $2`;
 
 /**
@@ -55,7 +55,7 @@ const noteSql = (schema: string): string =>
  * their deliveries. It returns no row from a day after the operations ended, so that pages don't pay for that forever.
  * $1 tenant · $2 endpoint
  */
-const progressSql = (schema: string): string => `
+const recoveryProgressSql = (schema: string): string => `
 WITH whole AS MATERIALIZED (
   SELECT array_agg(o.id) AS ids, min(o.started_at) AS started_at, bool_or(o.ended_at IS NULL) AS is_queuing, max(o.ended_at) AS queued_at,
          bool_or(o.status = 'stopped') AS was_stopped
@@ -89,7 +89,7 @@ SELECT whole.started_at, whole.is_queuing, whole.was_stopped, counts.*, greatest
       FROM message) counts`;
 
 /** The counts and flags from which the progress of a recovery is derived. */
-interface Row extends Pick<Recovery, 'accepted' | 'failed' | 'left' | 'skipped'> {
+interface RecoveryRow extends Pick<Recovery, 'accepted' | 'failed' | 'left' | 'skipped'> {
   readonly deleted: number;
   readonly started_at: Date;
   readonly ended_at: Date;
@@ -125,12 +125,12 @@ export class Recoveries {
       status: 'pending',
       ...{ [ofTenant]: endpoint.tenant },
     };
-    const failed = conditionsOf(endpoint, { ...(from && { from }), ...(until && { until }) });
-    const ids = await asInput(() => this.beginOperations(waiting, failed, spreadOver));
-    if (ids.length === 0) return nothingToSend();
+    const failed = failedDeliveryConditions(endpoint, { ...(from && { from }), ...(until && { until }) });
+    const ids = await withInputErrors(() => this.beginOperations(waiting, failed, spreadOver));
+    if (ids.length === 0) return emptyRecovery();
     const { schema, database } = this.tables;
-    await database.transaction((run) => run(noteSql(schema), [endpoint.tenant, endpoint.id, ids]), 10_000);
-    return (await this.progress(endpoint)) ?? nothingToSend();
+    await database.transaction((run) => run(saveLastRecoverySql(schema), [endpoint.tenant, endpoint.id, ids]), 10_000);
+    return (await this.progress(endpoint)) ?? emptyRecovery();
   }
 
   /** Starts one operation for the waiting deliveries and one for the failed ones, if any match. Returns their ids. */
@@ -147,7 +147,7 @@ export class Recoveries {
     if (over === undefined || over === null) {
       const waitingCount = await count(sendWaiting);
       const failedCount = await count(retryFailed);
-      over = Math.min(longestByDefault, (waitingCount + failedCount) * msPerMessage);
+      over = Math.min(maxDefaultSpreadMs, (waitingCount + failedCount) * msPerMessage);
     }
     const ids: string[] = [];
     // Waiting ones come first, because those that the second operation queues must not get an extra attempt as well.
@@ -164,10 +164,10 @@ export class Recoveries {
 
   /** Returns the progress of an endpoint's last recovery, or undefined if there was none in the last day. */
   async progress({ id, tenant }: EndpointName): Promise<Recovery | undefined> {
-    const [row] = await this.tables.database.rows<Row>(progressSql(this.tables.schema), [tenant, id]);
+    const [row] = await this.tables.database.rows<RecoveryRow>(recoveryProgressSql(this.tables.schema), [tenant, id]);
     if (!row) return undefined;
     const { accepted, failed, left, skipped, deleted } = row;
-    const state = stateOf(row);
+    const state = recoveryState(row);
     // Clean-up has begun to delete the deliveries, and with them the result.
     if (deleted > 0 && state !== 'sending') return undefined;
     return {
@@ -177,28 +177,28 @@ export class Recoveries {
       failed,
       left,
       skipped: skipped + deleted,
-      lastFailure: row.error === null ? undefined : failureOf(row.error),
+      lastFailure: row.error === null ? undefined : toLastFailure(row.error),
       startedAt: row.started_at,
       endedAt: state === 'sending' ? undefined : row.ended_at,
     };
   }
 }
 
-function stateOf(row: Row): Recovery['state'] {
+function recoveryState(row: RecoveryRow): Recovery['state'] {
   if (row.is_queuing || row.is_in_flight) return 'sending';
   if (row.left === 0) return 'done';
   return row.was_stopped || row.is_held || row.is_idle || !row.can_move ? 'stopped' : 'sending';
 }
 
 /** Converts a delivery's kind of error into the failure that tenants see. */
-function failureOf(error: string): Recovery['lastFailure'] {
+function toLastFailure(error: string): Recovery['lastFailure'] {
   if (causeOf(error) === 'answer') return { reason: 'answered', status: Number(error) };
-  const tls = tlsProblemOf(error);
-  return { reason: reasonOf(error), status: undefined, ...(tls && { tls }) };
+  const tls = toTlsProblem(error);
+  return { reason: toAttemptReason(error), status: undefined, ...(tls && { tls }) };
 }
 
 /** Returns the result of a recovery that found no messages. */
-export function nothingToSend(): Recovery {
+export function emptyRecovery(): Recovery {
   const now = new Date();
   const counts = { count: 0, accepted: 0, failed: 0, left: 0, skipped: 0 };
   return { state: 'done', ...counts, lastFailure: undefined, startedAt: now, endedAt: now };

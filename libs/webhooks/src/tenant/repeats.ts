@@ -6,7 +6,7 @@ import type { TenantTables } from '../message/tenant-tables';
 import { read } from '../read';
 
 /** Returns the SHA-256 of the values' JSON, in base64url. */
-export const digestOf = (...values: readonly unknown[]): string =>
+export const hashValues = (...values: readonly unknown[]): string =>
   createHash('sha256').update(JSON.stringify(values)).digest('base64url');
 
 /**
@@ -16,34 +16,39 @@ export const digestOf = (...values: readonly unknown[]): string =>
  * @returns undefined without an idempotency key
  * @throws WebhookInputError
  */
-export function callOf(given: Repeatable | undefined, tenant: string, ...what: readonly unknown[]): string | undefined {
+export function idempotentCallDigest(
+  given: Repeatable | undefined,
+  tenant: string,
+  ...action: readonly unknown[]
+): string | undefined {
   if (given?.idempotencyKey === undefined) return undefined;
   const key = read.text(given.idempotencyKey, 'idempotencyKey');
   if (key.length < 1 || key.length > 255) read.refuse('idempotencyKey', 'must be 1 to 255 characters');
-  return digestOf(tenant, key, ...what);
+  return hashValues(tenant, key, ...action);
 }
 
 /**
  * Claims an idempotent call. Returns no row if it was claimed before. The table of rate limits has what this needs: a
  * time by a name, which clean-up deletes after a day. $1 call
  */
-const claimSql = (schema: string): string => `
+const claimCallSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_paces (id, next_at) VALUES ('call ' || $1, clock_timestamp()) ON CONFLICT (id) DO NOTHING RETURNING next_at`;
 
 /** Reads when an idempotent call was first claimed. $1 call */
-const claimedSql = (schema: string): string => `SELECT next_at FROM ${schema}.webhook_paces WHERE id = 'call ' || $1`;
+const readClaimTimeSql = (schema: string): string =>
+  `SELECT next_at FROM ${schema}.webhook_paces WHERE id = 'call ' || $1`;
 
 /** Deletes the claim of an idempotent call, so that a repeat runs again. $1 call */
-const releaseSql = (schema: string): string => `DELETE FROM ${schema}.webhook_paces WHERE id = 'call ' || $1`;
+const releaseClaimSql = (schema: string): string => `DELETE FROM ${schema}.webhook_paces WHERE id = 'call ' || $1`;
 
 /** Recognizes calls that are repeated, by a double click or by a client that missed the answer. */
 export class Repeats {
   /** The idempotent calls that are in progress in this process, by digest. Repeats share their promise. */
-  private readonly running = new Map<string, Promise<string>>();
+  private readonly callsInProgress = new Map<string, Promise<string>>();
 
   constructor(
     private readonly tables: TenantTables,
-    private readonly turns: KeyedMutex,
+    private readonly tenantMutex: KeyedMutex,
   ) {}
 
   /**
@@ -52,12 +57,12 @@ export class Repeats {
    */
   async claim(tenant: string, call: string): Promise<{ readonly id: string; readonly isFirst: boolean }> {
     const { schema, database } = this.tables;
-    const { at, isFirst } = await this.turns.run(tenant, () =>
+    const { at, isFirst } = await this.tenantMutex.run(tenant, () =>
       database.transaction(async (run) => {
         for (;;) {
-          const [made] = await run<{ next_at: Date }>(claimSql(schema), [call]);
-          const [row] = made ? [made] : await run<{ next_at: Date }>(claimedSql(schema), [call]);
-          if (row) return { at: row.next_at, isFirst: made !== undefined };
+          const [inserted] = await run<{ next_at: Date }>(claimCallSql(schema), [call]);
+          const [row] = inserted ? [inserted] : await run<{ next_at: Date }>(readClaimTimeSql(schema), [call]);
+          if (row) return { at: row.next_at, isFirst: inserted !== undefined };
         }
       }, 10_000),
     );
@@ -70,19 +75,21 @@ export class Repeats {
    * @param work gets the id of the {@link claim}, or undefined without a call
    * @returns that id
    */
-  async once(
+  async runOnce(
     tenant: string,
     call: string | undefined,
     work: (id: string | undefined) => Promise<unknown>,
   ): Promise<string | undefined> {
     if (call === undefined) return work(undefined).then(() => undefined);
-    const running = this.running.get(call) ?? this.first(tenant, call, work).finally(() => this.running.delete(call));
-    this.running.set(call, running);
+    const running =
+      this.callsInProgress.get(call) ??
+      this.runIfFirst(tenant, call, work).finally(() => this.callsInProgress.delete(call));
+    this.callsInProgress.set(call, running);
     return running;
   }
 
   /** Runs `work` if this call wins the claim, and releases the claim if it fails. Returns the claim's id. */
-  private async first(tenant: string, call: string, work: (id: string) => Promise<unknown>): Promise<string> {
+  private async runIfFirst(tenant: string, call: string, work: (id: string) => Promise<unknown>): Promise<string> {
     const { id, isFirst } = await this.claim(tenant, call);
     if (!isFirst) return id;
     try {
@@ -90,7 +97,9 @@ export class Repeats {
       return id;
     } catch (error) {
       const { schema, database } = this.tables;
-      await this.turns.run(tenant, () => database.transaction((run) => run(releaseSql(schema), [call]), 10_000));
+      await this.tenantMutex.run(tenant, () =>
+        database.transaction((run) => run(releaseClaimSql(schema), [call]), 10_000),
+      );
       throw error;
     }
   }

@@ -9,7 +9,7 @@ import type { FormatExamples } from '../format/format-examples';
 import type { Formats } from '../format/formats';
 import type { AttemptList } from '../message/attempt-list';
 import type { MessageLog } from '../message/message-log';
-import type { Limit, TenantPaces } from '../message/paces';
+import type { LimitedAction, TenantPaces } from '../message/paces';
 import type { Publisher } from '../message/publisher';
 import type { TenantTables } from '../message/tenant-tables';
 import type { Resender } from '../message/resender';
@@ -58,13 +58,13 @@ export class TenantScope {
    *
    * @throws WebhookNotFoundError
    */
-  atEndpoint<T>(id: string, work: (endpoint: StoredEndpoint) => Promise<T>): Promise<T> {
-    return this.inTurn(async () => work(await this.parts.store.require(this.tenant, id)));
+  withEndpoint<T>(id: string, work: (endpoint: StoredEndpoint) => Promise<T>): Promise<T> {
+    return this.runExclusive(async () => work(await this.parts.store.require(this.tenant, id)));
   }
 
   /** Updates one of the tenant's endpoints under the tenant's mutex. */
-  change(id: string, change: Parameters<EndpointStore['update']>[2]): ReturnType<EndpointStore['update']> {
-    return this.inTurn(() => this.parts.store.update(this.tenant, id, change));
+  updateEndpoint(id: string, change: Parameters<EndpointStore['update']>[2]): ReturnType<EndpointStore['update']> {
+    return this.runExclusive(() => this.parts.store.update(this.tenant, id, change));
   }
 
   /**
@@ -79,7 +79,7 @@ export class TenantScope {
   }
 
   /** Runs `work` after the tenant's earlier calls have ended, or at once if this scope isn't `limited`. */
-  inTurn<T>(work: () => Promise<T>): Promise<T> {
+  runExclusive<T>(work: () => Promise<T>): Promise<T> {
     return this.limited ? this.parts.turns.run(this.tenant, work) : work();
   }
 
@@ -88,8 +88,8 @@ export class TenantScope {
    *
    * @throws WebhookLimitError
    */
-  admit<T>(what: Limit, check: () => Promise<T>): Promise<T> {
-    return this.limited ? this.parts.paces.take(this.tenant, what, check) : check();
+  checkAndTakePermit<T>(action: LimitedAction, check: () => Promise<T>): Promise<T> {
+    return this.limited ? this.parts.paces.take(this.tenant, action, check) : check();
   }
 
   /**
@@ -97,7 +97,7 @@ export class TenantScope {
    *
    * @throws WebhookLimitError
    */
-  limit(what: Limit): Promise<void> {
-    return this.admit(what, () => Promise.resolve());
+  takePermit(action: LimitedAction): Promise<void> {
+    return this.checkAndTakePermit(action, () => Promise.resolve());
   }
 }

@@ -16,7 +16,7 @@ import type { ShownSecrets } from '../endpoint/secrets';
 import { WebhookInputError, WebhookStateError } from '../errors';
 import { attemptStatistics, type EndpointStatistics, type StatisticsPeriod } from '../message/attempt-statistics';
 import { messagesAsCsv } from '../message/message-csv';
-import { matchesOf } from '../message/message-search';
+import { parseSearch } from '../message/message-search';
 import type {
   EndpointAttempt,
   FailedCount,
@@ -30,11 +30,11 @@ import type {
 import { read } from '../read';
 import { messageIdOf, uuidOf } from '../sign/values';
 import { createEndpoint, rotateSecret, updateEndpoint } from './endpoint-changes';
-import { nothingToSend, type Recovery, type RecoveryOptions } from './recoveries';
-import { callOf } from './repeats';
+import { emptyRecovery, type Recovery, type RecoveryOptions } from './recoveries';
+import { idempotentCallDigest } from './repeats';
 import { type TenantParts, TenantScope } from './tenant-scope';
 
-const pageSize = 100;
+const endpointsPerPage = 100;
 const messagesPerPage = 50;
 /** How many messages the CSV export reads at a time. */
 const messagesPerChunk = 500;
@@ -60,11 +60,11 @@ export class TenantWebhooks {
    * @param after the `next` of the previous page
    */
   async endpoints(after: string = NIL): Promise<WebhookPage<EndpointSummary>> {
-    return this.scope.inTurn(async () => {
+    return this.scope.runExclusive(async () => {
       const start = after === NIL ? NIL : checkNewId(after);
-      const rows = await this.parts.store.list(this.tenant, start, pageSize + 1);
-      const items = await this.parts.summaries.of(this.tenant, rows.slice(0, pageSize));
-      return { items, next: rows.length > pageSize ? items.at(-1)?.id : undefined };
+      const rows = await this.parts.store.list(this.tenant, start, endpointsPerPage + 1);
+      const items = await this.parts.summaries.summarize(this.tenant, rows.slice(0, endpointsPerPage));
+      return { items, next: rows.length > endpointsPerPage ? items.at(-1)?.id : undefined };
     });
   }
 
@@ -74,8 +74,8 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError
    */
   async endpoint(id: string): Promise<EndpointSummary> {
-    return this.scope.atEndpoint(id, async (found) => {
-      const [summary] = await this.parts.summaries.of(this.tenant, [found]);
+    return this.scope.withEndpoint(id, async (found) => {
+      const [summary] = await this.parts.summaries.summarize(this.tenant, [found]);
       return summary!;
     });
   }
@@ -89,7 +89,7 @@ export class TenantWebhooks {
     id: string,
     { period }: { readonly period?: StatisticsPeriod | undefined } = {},
   ): Promise<EndpointStatistics> {
-    return this.scope.atEndpoint(id, ({ row }) => attemptStatistics(this.parts.tables, row.id, period));
+    return this.scope.withEndpoint(id, ({ row }) => attemptStatistics(this.parts.tables, row.id, period));
   }
 
   /**
@@ -117,8 +117,8 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError
    */
   async enable(id: string): Promise<void> {
-    await this.scope.limit('changes');
-    await this.scope.inTurn(() => this.parts.store.switch(this.tenant, id, 'enabled'));
+    await this.scope.takePermit('changes');
+    await this.scope.runExclusive(() => this.parts.store.setStatus(this.tenant, id, 'enabled'));
   }
 
   /**
@@ -127,8 +127,8 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError
    */
   async disable(id: string): Promise<void> {
-    await this.scope.limit('changes');
-    await this.scope.inTurn(() => this.parts.store.switch(this.tenant, id, 'disabled'));
+    await this.scope.takePermit('changes');
+    await this.scope.runExclusive(() => this.parts.store.setStatus(this.tenant, id, 'disabled'));
   }
 
   /**
@@ -137,8 +137,8 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError
    */
   async remove(id: string): Promise<void> {
-    await this.scope.limit('changes');
-    await this.scope.inTurn(() => this.parts.store.remove(this.tenant, id));
+    await this.scope.takePermit('changes');
+    await this.scope.runExclusive(() => this.parts.store.remove(this.tenant, id));
   }
 
   /**
@@ -172,8 +172,8 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError
    */
   async revokeOldSecrets(id: string): Promise<void> {
-    await this.scope.limit('changes');
-    await this.scope.change(id, (row, content) => ({
+    await this.scope.takePermit('changes');
+    await this.scope.updateEndpoint(id, (row, content) => ({
       ...row,
       content: { ...content, secrets: content.secrets.slice(0, 1) },
     }));
@@ -188,15 +188,15 @@ export class TenantWebhooks {
    */
   async sendTest(id: string, type: string = testType, options?: Repeatable): Promise<{ readonly messageId: string }> {
     type = read.choice(type, 'type', [...this.parts.rules.eventTypes, testType]);
-    const entry = this.parts.catalog.find((each) => each.type === type);
-    const { row } = await this.scope.admit('tests', () => this.scope.requireEnabled(id));
+    const entry = this.parts.catalog.find((candidate) => candidate.type === type);
+    const { row } = await this.scope.checkAndTakePermit('tests', () => this.scope.requireEnabled(id));
     const data = entry ? entry.example : { test: true };
     let messageId: string | undefined;
-    const call = callOf(options, this.tenant, 'test', row.id, type);
-    const claimedUuid = await this.parts.repeats.once(this.tenant, call, async (uuid) => {
+    const call = idempotentCallDigest(options, this.tenant, 'test', row.id, type);
+    const claimedUuid = await this.parts.repeats.runOnce(this.tenant, call, async (uuid) => {
       const sentId = await this.parts.publisher.sendTo(row.id, this.tenant, { type, data, test: true }, uuid);
       messageId = sentId;
-      await this.scope.inTurn(() => this.parts.resender.sendFirst(sentId));
+      await this.scope.runExclusive(() => this.parts.resender.sendFirst(sentId));
     });
     return { messageId: messageId ?? messageIdOf(claimedUuid!) };
   }
@@ -211,7 +211,7 @@ export class TenantWebhooks {
     endpointId: string,
     filter: { readonly failed?: boolean; readonly before?: string } = {},
   ): Promise<WebhookPage<EndpointAttempt>> {
-    return this.scope.atEndpoint(endpointId, ({ row }) => this.parts.attempts.page(this.tenant, row.id, filter));
+    return this.scope.withEndpoint(endpointId, ({ row }) => this.parts.attempts.page(this.tenant, row.id, filter));
   }
 
   /**
@@ -221,7 +221,7 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError for an unknown endpoint; WebhookInputError
    */
   async messages(filter: MessageFilter = {}): Promise<WebhookPage<MessageSummary>> {
-    return this.page(filter, messagesPerPage);
+    return this.readMessagePage(filter, messagesPerPage);
   }
 
   /**
@@ -232,17 +232,21 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError for an unknown endpoint; WebhookInputError
    */
   async exportMessages(filter: MessageFilter = {}): Promise<AsyncIterable<string>> {
-    const first = await this.page(filter, messagesPerChunk);
-    const endpoints = await this.scope.inTurn(() => this.parts.store.list(this.tenant, NIL, 1_000));
+    const first = await this.readMessagePage(filter, messagesPerChunk);
+    const endpoints = await this.scope.runExclusive(() => this.parts.store.list(this.tenant, NIL, 1_000));
     const descriptions = new Map(endpoints.map(({ row }) => [row.id, row.description ?? '']));
-    return messagesAsCsv(first, (before) => this.page({ ...filter, before }, messagesPerChunk), descriptions);
+    return messagesAsCsv(
+      first,
+      (before) => this.readMessagePage({ ...filter, before }, messagesPerChunk),
+      descriptions,
+    );
   }
 
   /** Reads a page of messages that match the filter, with their positions at ordered endpoints. */
-  private async page(filter: MessageFilter, size: number): Promise<WebhookPage<MessageSummary>> {
-    const search = matchesOf(filter.search, [...this.parts.rules.eventTypes, testType]);
+  private async readMessagePage(filter: MessageFilter, size: number): Promise<WebhookPage<MessageSummary>> {
+    const search = parseSearch(filter.search, [...this.parts.rules.eventTypes, testType]);
     const { endpoint } = filter;
-    return this.scope.inTurn(async () => {
+    return this.scope.runExclusive(async () => {
       const found = endpoint === undefined ? undefined : await this.parts.store.require(this.tenant, endpoint);
       const type = choiceIn(filter.type, [...this.parts.rules.eventTypes, testType]) ?? filter.type;
       const page = await this.parts.log.list(
@@ -252,7 +256,7 @@ export class TenantWebhooks {
         search,
         size,
       );
-      return { ...page, items: await this.parts.order.describe(this.tenant, page.items) };
+      return { ...page, items: await this.parts.order.addPositions(this.tenant, page.items) };
     });
   }
 
@@ -264,11 +268,11 @@ export class TenantWebhooks {
    */
   message(id: string, options?: { readonly endpoint?: string | undefined }): Promise<MessageDetail> {
     const { log, order } = this.parts;
-    return this.scope.inTurn(async () => {
-      const stored = await log.one(this.tenant, id);
-      const described = await order.describe(this.tenant, [stored]);
+    return this.scope.runExclusive(async () => {
+      const stored = await log.readMessage(this.tenant, id);
+      const described = await order.addPositions(this.tenant, [stored]);
       const message = described[0]!;
-      return { ...message, body: await this.bodyAt(message, options?.endpoint) };
+      return { ...message, body: await this.bodyForEndpoint(message, options?.endpoint) };
     });
   }
 
@@ -277,7 +281,7 @@ export class TenantWebhooks {
    *
    * @throws WebhookNotFoundError for a chosen endpoint that doesn't exist
    */
-  private async bodyAt(message: MessageDetail, chosenId: string | undefined): Promise<string | undefined> {
+  private async bodyForEndpoint(message: MessageDetail, chosenId: string | undefined): Promise<string | undefined> {
     const { store, formats } = this.parts;
     const firstId = formats.isEmpty ? undefined : message.endpoints[0]?.endpointId;
     let endpoint: StoredEndpoint | undefined;
@@ -296,10 +300,12 @@ export class TenantWebhooks {
    *   one
    */
   async resend(messageId: string, endpointId: string, options?: Repeatable): Promise<void> {
-    const { row } = await this.scope.admit('resends', () => this.scope.requireEnabled(endpointId));
-    const call = callOf(options, this.tenant, 'resend', row.id, uuidIn(messageId));
-    if (row.ordered) await this.scope.inTurn(() => this.parts.order.requireFirst(row, messageId));
-    await this.parts.repeats.once(this.tenant, call, () => this.parts.resender.resend(this.tenant, row.id, messageId));
+    const { row } = await this.scope.checkAndTakePermit('resends', () => this.scope.requireEnabled(endpointId));
+    const call = idempotentCallDigest(options, this.tenant, 'resend', row.id, uuidIn(messageId));
+    if (row.ordered) await this.scope.runExclusive(() => this.parts.order.requireFirst(row, messageId));
+    await this.parts.repeats.runOnce(this.tenant, call, () =>
+      this.parts.resender.resend(this.tenant, row.id, messageId),
+    );
   }
 
   /**
@@ -309,8 +315,10 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError; WebhookStateError if it was accepted, or is not sent in order
    */
   async skip(messageId: string, endpointId: string): Promise<void> {
-    const { row } = await this.scope.admit('resends', () => this.parts.store.require(this.tenant, endpointId));
-    await this.scope.inTurn(() => this.parts.order.skip(row, messageId));
+    const { row } = await this.scope.checkAndTakePermit('resends', () =>
+      this.parts.store.require(this.tenant, endpointId),
+    );
+    await this.scope.runExclusive(() => this.parts.order.skip(row, messageId));
   }
 
   /**
@@ -322,15 +330,17 @@ export class TenantWebhooks {
    */
   async recover(endpointId: string, options: RecoveryOptions = {}): Promise<Recovery> {
     const { filteredBacklog, recoveries, repeats, turns } = this.parts;
-    const { row, content } = await this.scope.admit('resends', () => this.scope.requireEnabled(endpointId));
+    const { row, content } = await this.scope.checkAndTakePermit('resends', () =>
+      this.scope.requireEnabled(endpointId),
+    );
     let begun: Recovery | undefined;
-    await repeats.once(this.tenant, callOf(options, this.tenant, 'recover', row.id), async () => {
+    await repeats.runOnce(this.tenant, idempotentCallDigest(options, this.tenant, 'recover', row.id), async () => {
       begun = await turns.run(this.tenant, async () => {
         if (content) await filteredBacklog.discard({ ...row, ...content });
         return recoveries.begin(row, options);
       });
     });
-    return begun ?? (await this.recovery(row.id)) ?? nothingToSend();
+    return begun ?? (await this.recovery(row.id)) ?? emptyRecovery();
   }
 
   /**
@@ -340,7 +350,7 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError
    */
   async recovery(endpointId: string): Promise<Recovery | undefined> {
-    return this.scope.atEndpoint(endpointId, ({ row }) => this.parts.recoveries.progress(row));
+    return this.scope.withEndpoint(endpointId, ({ row }) => this.parts.recoveries.progress(row));
   }
 
   /**
@@ -350,8 +360,10 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError, WebhookInputError
    */
   async countFailed(endpointId: string, span: TimeSpan = {}): Promise<FailedCount> {
-    const { row } = await this.scope.admit('resends', () => this.parts.store.require(this.tenant, endpointId));
-    return this.scope.inTurn(() => this.parts.failed.count(row, span));
+    const { row } = await this.scope.checkAndTakePermit('resends', () =>
+      this.parts.store.require(this.tenant, endpointId),
+    );
+    return this.scope.runExclusive(() => this.parts.failed.count(row, span));
   }
 
   /**
@@ -370,12 +382,12 @@ export class TenantWebhooks {
     { asOf, spreadOver, ...span }: TimeSpan & { readonly asOf: Date; readonly spreadOver?: Duration },
   ): Promise<{ readonly count: number }> {
     const { failed } = this.parts;
-    await this.scope.admit('resends', async () => {
+    await this.scope.checkAndTakePermit('resends', async () => {
       await this.scope.requireEnabled(endpointId);
       if (asOf instanceof Date && !Number.isNaN(asOf.getTime())) return;
       throw new WebhookInputError('asOf', 'that of countFailed: count first, and show how many it would be', 'asOf');
     });
-    return this.scope.atEndpoint(endpointId, async ({ row }) => {
+    return this.scope.withEndpoint(endpointId, async ({ row }) => {
       // Operations share one runner in turn, so thousands from one customer would delay those of operators by hours.
       if (this.scope.limited && (await failed.progress(row))?.state === 'sending') {
         throw new WebhookStateError(
@@ -393,6 +405,6 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError
    */
   async resendProgress(endpointId: string): Promise<ResendProgress | undefined> {
-    return this.scope.atEndpoint(endpointId, ({ row }) => this.parts.failed.progress(row));
+    return this.scope.withEndpoint(endpointId, ({ row }) => this.parts.failed.progress(row));
   }
 }
