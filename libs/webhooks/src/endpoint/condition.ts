@@ -54,7 +54,7 @@ export interface EndpointCondition {
   readonly capped: boolean;
 }
 
-/** A past request to an endpoint, as SQL returns it. `status` is null without a response, and `at` is in ms since 1970. */
+/** A past request to an endpoint. `status` is null without a response, and `at` is in ms since 1970. */
 export type PastRequest = readonly [type: string, message: string, status: number | null, at: number];
 
 /** The facts about an endpoint's attempts and deliveries from which its condition is derived. */

@@ -312,7 +312,7 @@ export class EndpointStore {
     return next;
   }
 
-  /** Sends a repaired endpoint's waiting messages at once. Call it after the commit, so that they use the new settings. */
+  /** Sends a repaired endpoint's waiting messages at once. Call it after the commit, so they use the new settings. */
   private async restartIfRepaired({ id, tenant, health }: EndpointRow, after: Health): Promise<void> {
     if (isRepair(health, after)) await this.lanes.restart({ channel: endpointChannel, tenant, lane: id });
   }

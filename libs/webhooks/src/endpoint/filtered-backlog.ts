@@ -23,7 +23,11 @@ const maxPasses = 3;
 /** A probe stops cancelling after this long, well within the time limit of its attempt. The next probe continues. */
 const maxProbeDurationMs = 5_000;
 
-/** Reads the messages to filter. Large bodies are left to the workers, which read them one at a time. $1 tenant · $2 ids */
+/**
+ * Reads the messages to filter. Large bodies are left to the workers, which read them one at a time.
+ *
+ * $1 tenant · $2 ids
+ */
 const smallMessagesSql = (schema: string): string => `
 SELECT m.*
   FROM unnest($2::uuid[]) AS wanted (id)

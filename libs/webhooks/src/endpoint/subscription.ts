@@ -21,7 +21,7 @@ export const subscribesSql = (type: string): string =>
 export const patternsMatchingAny = (types: Iterable<string>): Set<string> =>
   new Set([...types].flatMap(patternsMatchingType));
 
-/** Returns the column `event_types` for a validated subscription: its entries, and the types that its patterns match. */
+/** Returns the column `event_types` for a subscription: its entries, and the types that its patterns match. */
 export function storedSubscription(given: '*' | readonly string[], catalog: Iterable<string>): string[] {
   if (given === '*') return ['*'];
   const entries = new Set(given);

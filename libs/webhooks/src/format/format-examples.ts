@@ -34,7 +34,7 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
     private readonly eventTypes: Catalog,
   ) {}
 
-  /** Returns the request that the default format makes for an event type's example. Undefined without a default format. */
+  /** Returns the request that the default format, if there is one, makes for an event type's example. */
   requestOf(type: string): ExampleRequest | undefined {
     const name = this.formats.defaultName;
     if (name === undefined) return undefined;

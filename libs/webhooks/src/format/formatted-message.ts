@@ -68,7 +68,7 @@ export class FormattedMessage {
     });
   }
 
-  /** Builds the argument of a format's function. Each call gets a new copy, so that changing it affects no other call. */
+  /** Builds the argument of a format's function. Each call gets a new copy, so changing it affects no other. */
   private newArgument(): MessageContext & { readonly type: string; readonly data: unknown } {
     const { uuid, tenant, type, endpoint } = this.message;
     return {

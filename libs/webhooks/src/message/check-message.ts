@@ -78,7 +78,7 @@ export function checkMessage(given: unknown, { eventTypes, maxSize }: MessageRul
   };
 }
 
-/** Words the error for an event type that isn't in the catalogue. Only the application sees it, so it may name types. */
+/** Returns the error text for an unknown event type. Only the application sees it, so it may name types. */
 function unknownTypeRule(given: unknown, catalogTypes: ReadonlySet<string>): string {
   const type = typeof given === 'string' ? given.slice(0, maxKeyOrSubjectLength) : given;
   const nearest =

@@ -33,7 +33,7 @@ export async function responseText(response: Response, secrets: readonly string[
   return { text, truncated: response.truncated || bytes.length >= maxReadResponseBytes || text.length < whole.length };
 }
 
-/** Replaces the values of custom headers in a text by `[hidden]`, and also the credentials in values such as `Bearer …`. */
+/** Replaces custom headers' values in a text by `[hidden]`, and the credentials in values such as `Bearer …`. */
 export function maskSecrets(text: string, secrets: readonly string[]): string {
   return secrets
     .flatMap((value) => [value, value.slice(value.indexOf(' ') + 1)])

@@ -9,7 +9,7 @@ SELECT ${inDetail ? `${columnsWithDeliveriesSql}, m.body` : messageColumnsSql}
   FROM unnest($1::text[], $2::uuid[]) AS wanted (tenant, id)
  CROSS JOIN LATERAL (SELECT * FROM ${schema}.webhook_messages m WHERE m.tenant = wanted.tenant AND m.id = wanted.id LIMIT 1) m`;
 
-/** Defines the recursive CTE `name`: the distinct values of an indexed column, at one probe each. The last row is null. */
+/** Defines the CTE `name`: the distinct values of an indexed column, at one probe each. The last row is null. */
 const distinctValuesCteSql = (schema: string, name: string, column: string, where: string): string => `${name} AS (
   (SELECT m.${column} FROM ${schema}.webhook_messages m WHERE ${where} ORDER BY m.${column} LIMIT 1)
    UNION ALL
