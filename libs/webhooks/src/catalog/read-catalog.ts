@@ -45,8 +45,9 @@ async function readEventType(type: string, given: EventType<unknown>): Promise<C
     const { issues } = (await (schema as StandardSchema)['~standard'].validate(example)) as {
       readonly issues?: readonly { readonly message: string; readonly path?: readonly unknown[] }[];
     };
-    if (issues?.[0])
+    if (issues?.[0]) {
       refuse(`has an example that its schema refuses: ${issuePathPrefix(issues[0].path)}${issues[0].message}`);
+    }
   }
   return { type, description, example, schema: toJsonSchema(schema), deprecated };
 }

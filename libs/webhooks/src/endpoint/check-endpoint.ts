@@ -89,8 +89,9 @@ function refuseEventType(given: unknown, choices: readonly string[]): never {
   const entry = typeof given === 'string' ? given.slice(0, 200) : '';
   const name = kindPattern.test(entry.replaceAll('*', '_')) ? `"${entry}"` : 'one of these';
   if (isPattern(entry)) refuseSetting('event types', `in the catalogue (${name} matches none)`, 'eventTypes');
-  if (entry.includes('*'))
+  if (entry.includes('*')) {
     refuseSetting('event types', `exact, or patterns that end with .* (${name} is not)`, 'eventTypes');
+  }
   return refuseSetting('event types', `in the catalogue (${name} is not)${didYouMean(entry, choices)}`, 'eventTypes');
 }
 

@@ -91,8 +91,9 @@ export class AttemptList {
         subject: row.subject ?? undefined,
       }));
       const lastListed = rows[pageSize - 1];
-      if (lastListed && rows.length > pageSize)
+      if (lastListed && rows.length > pageSize) {
         return { items, next: encodeCursor([start, end, attemptPosition(lastListed)]) };
+      }
       const isLastWindow = end[0] === NIL;
       return { items, next: isLastWindow ? undefined : encodeCursor([end]) };
     });
