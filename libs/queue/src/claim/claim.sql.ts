@@ -1,60 +1,36 @@
-import {
-  byId,
-  claimable,
-  claimedColumns,
-  laneConditions,
-  plainColumns,
-  stillPending,
-  unfinished,
-  unleased,
-} from '../delivery/row';
 import { isUncheckedCopy } from '../database/copies.sql';
-import { isAgeless, startAge } from '../order/subject-keys';
+import { byId, claimable, laneConditions, plainColumns, stillPending, unleased } from '../delivery/row';
 import { channelPaused, everyChannel, inForce } from '../pause/channel-pauses';
-import { laneHeld, takeTurnsSql } from '../pause/lane-holds.sql';
-import { canRun, knowsLane, mayTake } from './known-work.sql';
-import { lateTimes } from './last-chance.sql';
-import {
-  anyBecameDue,
-  closedSql,
-  inRound,
-  readyInKey,
-  readyInLane,
-  reportSql,
-  scanIndex,
-  scanSql,
-  takenIds,
-} from './scan.sql';
-import { isBlocking } from './sleep.sql';
-import { isLatestOnly } from '../delivery/handler-rows';
-import { replaceOlderSql, replacesAllOlder } from '../order/latest-only.sql';
-import { handlersFirst, inPlace, type ScanLayout } from './scan-layout.sql';
+import { anyBecameDue, readyInKey, readyInLane } from './scan.sql';
 
 /*
- * Claims lease due deliveries to this process. There are five statements, because deliveries without an ordering key and a
- * lane, deliveries in lanes (`lanes.sql.ts`) and in held lanes (`held.sql.ts`), the heads of ordering keys, and deliveries that were just
- * recorded (`recorded.sql.ts`) are found through different indexes. Each selects and locks its deliveries as `due`, and then leases them in the same way, in one commit.
+ * Claims lease due deliveries to this process. There are five statements, because five kinds of deliveries are found
+ * through different indexes: those without an ordering key and a lane (this file), those in lanes (`lanes.sql.ts`) and
+ * in held lanes (`held.sql.ts`), the heads of ordering keys (`heads.sql.ts`), and those that were just recorded
+ * (`recorded.sql.ts`). Each statement selects and locks its deliveries as `due`, and then leases them in the same way,
+ * in one commit.
  *
  * `statements.ts` lists their parameters, and turns the names into numbers.
  *
- * - SKIP LOCKED never waits. If a row changed between the snapshot and the lock, PostgreSQL checks the conditions again on
- *   its newest version, so no row is claimed twice.
- * - Conditions use `now()`, not `clock_timestamp()`: a volatile function can't bound an index scan, and an empty poll over
- *   500,000 future rows would take 620 ms instead of 0.5 ms.
+ * - SKIP LOCKED never waits. If a row changed between the snapshot and the lock, PostgreSQL checks the conditions again
+ *   on its newest version, so no row is claimed twice.
+ * - Conditions use `now()`, not `clock_timestamp()`: a volatile function can't bound an index scan, and an empty poll
+ *   over 500,000 future rows would take 620 ms instead of 0.5 ms.
  */
 
-/** The columns of `due`, from a delivery `d`. */
+/** The columns that a claim selects from each delivery `d` that it locks, including the end of the new lease. */
 export const dueColumns = `d.id, d.due_at, d.claim_token, d.attempts, d.lease_expires_at,
          clock_timestamp() + $lease::float8 * interval '1 ms' AS lease_end`;
 
 /**
- * Leases the rows of `due`.
+ * Returns the UPDATE that leases the rows of `due` to this process, with a new token and one more attempt.
  *
  * A due row with a token is an attempt whose lease has expired: its worker crashed or is too slow. The new token
  * invalidates the outcome of that attempt, and {@link crashed} records it.
  *
+ * @param columns the columns to return
  * @param others further assignments
- * @param found how it finds the row of `due` again
+ * @param found the condition by which the UPDATE finds the row of `due` again
  */
 export const lease = (
   schema: string,
@@ -69,6 +45,7 @@ UPDATE ${schema}.deliveries d
  WHERE ${found}
 RETURNING ${columns}`;
 
+/** Returns the common table expression that stores a crashed attempt for each row of `due` whose lease had expired. */
 export const crashed = (schema: string): string => `crashed AS (
   INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
   SELECT id, attempts, lease_expires_at - $lease::float8 * interval '1 ms', lease_expires_at, 'crashed', 'crashed'
@@ -77,7 +54,7 @@ export const crashed = (schema: string): string => `crashed AS (
 )`;
 
 /**
- * Always true. As a side effect, the transaction commits without waiting for its WAL to reach the disk.
+ * An SQL condition that is always true, and makes the transaction commit without waiting for its WAL to reach the disk.
  *
  * If a server crash loses such a claim, its token no longer exists: the outcome of the attempt is dropped and the
  * delivery is sent again, as after any crash. Outcomes are committed with a wait, which also flushes the claim before
@@ -110,148 +87,6 @@ WITH due AS MATERIALIZED (
 ), ${crashed(schema)}
 ${lease(schema, plainColumns)}`;
 
-const { since: lateSince, deadline: lateDeadline } = lateTimes('d.lane');
-
-/** SQL: the delivery `d` would expire while its lane is held. */
-const isLate = `(d.waiting_since <= ${lateSince} AND NOT ${isAgeless('d')}
-    OR coalesce(d.deadline, 'infinity') <= ${lateDeadline})`;
-
-/** The next key of a lane that has a ready delivery, with its head. A head in another lane is claimed there. */
-function nextKey(schema: string, layout: ScanLayout, known: string | undefined, where: string): string {
-  const isDue = `d.status = 'pending' AND ${claimable('d')} AND ${inPlace(layout)}
-                         AND (${mayProbe} OR ${isLate}) AND ${mayTake(known)}`;
-  const unknown = known ? `CASE WHEN d.status = 'pending' AND NOT ${canRun(known)} THEN d.destination END` : 'NULL';
-  const inKey = `${schema}.deliveries d
-                 WHERE d.channel = $channel AND ${unfinished('d')} AND d.ordering_key = k.ordering_key`;
-  const head = (and: string): string => `
-                SELECT d.id, d.status, ${isBlocking} AND ${inPlace(layout)} AS is_blocking, ${isDue} AS is_due, ${unknown} AS unknown, false AS replaces
-                  FROM ${inKey} AND ${and}
-                 ORDER BY d.ordinal LIMIT 1`;
-  // The newest delivery stands in for the head, unless that is a cancelled one which has to be released.
-  const newest = `
-                SELECT CASE WHEN first.blocks_key THEN first.id ELSE last.id END, first.status, false,
-                       last.is_due AND first.is_free AND NOT first.blocks_key, last.unknown, first.id <> last.id
-                  FROM (SELECT d.id, d.status, d.blocks_key, ${unleased('d')} AS is_free FROM ${inKey} ORDER BY d.ordinal LIMIT 1) first,
-                       (SELECT d.id, ${isDue} AS is_due, ${unknown} AS unknown FROM ${inKey} ORDER BY d.ordinal DESC LIMIT 1) last
-                 WHERE ${isLatestOnly('k')}`;
-  return `(
-             SELECT k.ordering_key, head.*
-               FROM (SELECT d.channel, d.ordering_key FROM ${schema}.deliveries d
-                      WHERE d.channel = $channel AND ${readyInKey} AND ${inPlace(layout)} AND ${where}
-                      ORDER BY d.ordering_key LIMIT 1) k
-              CROSS JOIN LATERAL (${layout === handlersFirst ? `(${head(`NOT ${isLatestOnly('k')}`)}) UNION ALL (${newest} LIMIT 1) LIMIT 1` : head('true')}) head)`;
-}
-
-/** The lane is not held, or its next probe is due. */
-const mayProbe = 'coalesce(state.turn_at <= now(), true)';
-
-/** A rate limit holds a lane briefly again and again. Reading all of its keys then would lose the position among them. */
-const readsKeys = `(NOT state.paused AND (${mayProbe} OR $readsHeld::boolean AND state.is_long_hold))`;
-
-/** Maximum number of deliveries that one claim replaces. The next scan continues. */
-const replaceAtOnce = 1_000;
-
-/** The parts of {@link claimHeadsSql} for `latestOnly` keys, which only handlers have. */
-function replacing(schema: string, layout: ScanLayout): Record<'tables' | 'allows' | 'didAny', string> {
-  if (layout !== handlersFirst) return { tables: '', allows: 'true', didAny: 'false' };
-  const newest = `
-    SELECT d.* FROM (SELECT DISTINCT unnest(replacing) AS id FROM scan) found CROSS JOIN LATERAL (
-      SELECT d.id, d.channel, d.ordering_key, d.ordinal FROM ${schema}.deliveries d WHERE d.id = found.id LIMIT 1) d`;
-  return {
-    tables: `, ${replaceOlderSql(schema, newest, replaceAtOnce)}`,
-    allows: replacesAllOlder(schema),
-    didAny: 'EXISTS (SELECT FROM outdated)',
-  };
-}
-
-/**
- * SQL: the scan has seen enough of a lane that only other processes run. It looks there only for what has expired, so
- * it skips a few keys each time, however many wait. @param skipped the number of keys without a head for it
- */
-const hasGlanced = (layout: ScanLayout, known: string | undefined, skipped: string): string =>
-  known ? `(${skipped} >= 5 AND NOT ${knowsLane(known, `place.${layout.member}`)})` : 'false';
-
-/**
- * The due heads of a lane, and where its scan continues: with the head that it left, or after the last key that it
- * read.
- */
-const headsInLane = (schema: string, layout: ScanLayout, known: string | undefined): string => `
-         WITH RECURSIVE keys AS (
-           SELECT n.*, 1 AS lookups, n.is_due::integer AS heads
-             FROM ${nextKey(schema, layout, known, `d.ordering_key >= coalesce($firstKeys::jsonb->>place.lane, '')`)} n WHERE ${readsKeys}
-           UNION ALL
-           SELECT n.*, keys.lookups + 1, keys.heads + n.is_due::integer
-             FROM keys CROSS JOIN LATERAL ${nextKey(schema, layout, known, `d.ordering_key > keys.ordering_key AND ${inRound(`'keys'->>place.lane`)}`)} n
-            WHERE keys.lookups < $maxLookups::integer AND keys.heads <= state.allowed
-              AND NOT ${hasGlanced(layout, known, 'keys.lookups - keys.heads')}
-         )
-         SELECT coalesce(max(lookups), 1) AS lookups, coalesce(array_agg(id ORDER BY lookups) FILTER (WHERE is_due), '{}') AS found,
-                array_agg(id) FILTER (WHERE status = 'cancelled') AS cancelled, array_agg(id) FILTER (WHERE is_blocking) AS blocking,
-                ${known ? 'min(unknown)' : 'NULL'} AS unknown, array_agg(id) FILTER (WHERE replaces) AS replacing,
-                ${hasGlanced(layout, known, 'max(lookups - heads)')} AND max(heads) = 0 AS is_glance,
-                CASE WHEN max(heads) > state.allowed THEN max(ordering_key)
-                     WHEN max(lookups) >= $maxLookups::integer OR ${hasGlanced(layout, known, 'max(lookups - heads)')} THEN max(ordering_key) || chr(1)
-                     WHEN ${readsKeys} THEN '' END AS next_key
-           FROM keys`;
-
-/** SQL: the delivery after the head `d` is not being sent. Only a row that was inserted by hand can precede one that is. */
-export const isNotOvertaken = (schema: string): string =>
-  `coalesce((SELECT o.lease_expires_at FROM ${schema}.deliveries o
-                    WHERE o.channel = $channel AND ${unfinished('o')} AND o.ordering_key = d.ordering_key AND o.ordinal > d.ordinal
-                    ORDER BY o.ordinal LIMIT 1) <= now(), true)`;
-
-/**
- * Claims due heads of ordering keys. The head of a key is its first unfinished delivery.
- *
- * Within each lane, `keys` steps from key to key among those with a ready delivery, and reads the head of each from
- * `deliveries_unfinished_idx`: two lookups per key, however many deliveries wait behind its head. So no stored pointer
- * can become stale. Keys without a lane form the lane `''`.
- *
- * A head in the snapshot is still the head when its row is locked, because no unfinished delivery can appear before it.
- * Ordinals of a key are committed in rising order. An ordered delivery that succeeded or was cancelled never becomes
- * pending again. A failed one that is retried was unfinished all along, so it was the head itself. The head may have
- * been claimed, settled or cancelled in the meantime: FOR UPDATE reads its newest version and checks the conditions
- * again.
- *
- * A cancelled head blocks its key until the lease of its last attempt expires. `released` then removes it from the
- * index, and the next scan finds its successor.
- *
- * Of a `latestOnly` key it claims the newest delivery, if it can replace all older ones. With two statements, a key
- * that is edited between them every time would never run.
- *
- * Heads in paused lanes are skipped, and a paused channel is not scanned at all. In a held lane, one head is claimed
- * when the next probe is due, and so is every head that would expire during the hold.
- *
- * Besides those of {@link scanSql}: $firstKeys the first key of some lanes · $late and $waits from `Probing` ·
- * $readsHeld whether to look for heads that would expire
- */
-export function claimHeadsSql(
-  schema: string,
-  known: string | undefined,
-  layout: ScanLayout,
-  floors?: 'ordering_key',
-): string {
-  const index = scanIndex(schema, layout, readyInKey, floors);
-  const replace = replacing(schema, layout);
-  const closed = closedSql(layout, known, `NOT ${readsKeys}`);
-  return `
-WITH RECURSIVE ${scanSql(schema, layout, index, headsInLane(schema, layout, known), closed)}${replace.tables}, head AS MATERIALIZED (
-  SELECT d.lane, ${laneHeld(schema, '$channel', 'd.lane')} AS held, ${isLate} AS late, ${dueColumns}
-    FROM (${takenIds}) found JOIN ${schema}.deliveries d ON ${byId('d', 'found.id')}
-   WHERE ${stillPending('d')} AND ${claimable('d')}
-     AND ${isNotOvertaken(schema)} AND ${replace.allows}
-     FOR UPDATE OF d SKIP LOCKED
-), spent AS MATERIALIZED (
-  SELECT d.id
-    FROM (SELECT DISTINCT unnest(cancelled) AS id FROM scan) found JOIN ${schema}.deliveries d ON ${byId('d', 'found.id')}
-   WHERE d.status || '' = 'cancelled' AND d.lease_expires_at <= now()
-     FOR UPDATE OF d SKIP LOCKED
-), released AS (
-  UPDATE ${schema}.deliveries d SET lease_expires_at = NULL, blocks_key = false FROM spent WHERE ${byId('d', 'spent.id')} RETURNING d.id
-), ${takeTurnsSql(schema, 'head', '$waits')}, ${crashed(schema)}, claimed AS (${lease(schema, `${claimedColumns}, due.held`, [startAge])}
-)${reportSql(index, 'next_key AS "nextKey", is_glance AS "isGlance", blocking, unknown', `EXISTS (SELECT FROM released) OR ${replace.didAny} AS released`)}`;
-}
-
 /**
  * Checks which claims might find something. An idle worker polls with this statement instead of three claims. It leaves
  * pauses, holds and the order of keys to the claims. Without `OFFSET 0`, PostgreSQL may answer an EXISTS for all
@@ -282,7 +117,7 @@ SELECT json_agg(c.n) AS valid
   JOIN ${schema}.deliveries d ON ${byId('d', 'c.id')} AND d.claim_token = c.token
  WHERE d.lease_expires_at > clock_timestamp() AND (d.deadline IS NULL OR d.deadline > clock_timestamp())`;
 
-/** Begins the lease of a claim anew. $1 id · $2 token · $3 lease in ms */
+/** Renews the lease of a claim from now on, if its token still matches. $1 id · $2 token · $3 lease in ms */
 export const renewSql = (schema: string): string => `
 UPDATE ${schema}.deliveries d SET lease_expires_at = clock_timestamp() + $3::float8 * interval '1 ms'
  WHERE ${byId('d', '$1::uuid')} AND d.claim_token = $2::uuid AND ${stillPending('d')}
@@ -314,8 +149,8 @@ UPDATE ${schema}.deliveries d
 RETURNING d.id, locked.token`;
 
 /**
- * {@link giveBackSql} for a delivery that has asked to wait. It is no longer failing, so no alert may count it by an
- * earlier error.
+ * Returns the claim of a delivery that has asked to wait, as {@link giveBackSql} does, and clears its last error. The
+ * delivery is no longer failing, so no alert may count it by an earlier error.
  */
 export const postponeSql = (schema: string): string => giveBackSql(schema, ', last_error = NULL');
 

@@ -18,10 +18,11 @@ import {
 } from '../delivery/row';
 import type { Probing } from '../pause/lane-holds';
 import { areValidSql, giveBackSql, postponeSql, renewSql, uncountCrashSql, waitingSql } from './claim.sql';
-import { CopyCheck, RefusedClaims } from './copy-check';
+import { CopyCheck } from './copy-check';
 import type { Place } from './floor-ranges';
 import type { Measured, ScanFloors } from './floors';
 import { type Limits, noLimits, type QuickLimits } from './limits';
+import { RefusedClaims } from './refused-claims';
 import type { ScanCursor, ScanReport, ScanStart, Turn, Visit } from './scan-cursor';
 import {
   type ClaimParameter,
@@ -36,71 +37,90 @@ import {
 } from './statements';
 import type { Position } from './round-robin-positions';
 
-/** Result of a scan of the lanes or the ordering keys. */
+/** The result of a scan of the lanes or the ordering keys: its claims, its visits, and the follow-up work that it found. */
 export interface Scanned extends ScanReport, Turn {
   readonly claims: Claim[];
-  /** {@link Claimer.makeReady} has something to do. */
+  /** Whether scheduled deliveries have become due, so that {@link Claimer.makeReady} has something to do. */
   readonly becameDue: boolean;
-  /** Lanes only: the probe of a held lane may be due. */
+  /** Whether the probe of a held lane may be due. Only scans of lanes report this. */
   readonly probesDue?: boolean;
-  /** Lanes only: {@link Claimer.claimHeld} may find a delivery that is about to expire. */
+  /** Whether {@link Claimer.claimHeld} may find a delivery that is about to expire. Only scans of lanes report this. */
   readonly anyHeld?: boolean;
-  /** Lanes only: {@link Claimer.wakeParked} has something to do. */
+  /** Whether a hold has ended, so that {@link Claimer.wakeParked} has something to do. Only scans of lanes report this. */
   readonly holdsOver?: boolean;
-  /** Keys only: it released a cancelled head, or replaced deliveries. */
+  /** Whether a scan of ordering keys has released a cancelled head, or replaced deliveries. */
   readonly released?: boolean;
 }
 
-/** Result of a claim of deliveries that were just recorded. */
+/** The result of a claim by id, which takes deliveries that were just recorded. */
 export interface RecordedClaims {
   readonly claims: Claim[];
-  /** Due deliveries remain, because the slots were full. */
+  /** Whether due deliveries remain for a scan, for example because the slots were full. */
   readonly hasMore: boolean;
-  /** The statement claimed none, because other claims were first. */
+  /** Whether the statement claimed nothing because other claims were first. */
   readonly wasLate: boolean;
 }
 
-/** The first row of a scan, whose SQL names a group `tenant` and a member `lane`. */
+/** The first row of a scan's result, with its report. The SQL names a group `tenant` and a member `lane`. */
 type ScanRow = {
   readonly report: Omit<Scanned, 'claims' | 'start' | 'visits'> & {
     readonly visits: readonly (Omit<Visit, 'group' | 'member'> & { readonly tenant: string; readonly lane: string })[];
   };
 };
 
+/** Reads the report from a scan's first row, and gives each visit its `group` and `member`. */
 const reportOf = ({ report }: ScanRow): Omit<Scanned, 'claims' | 'start'> => ({
   ...report,
   visits: report.visits.map((visit) => Object.assign(visit, { group: visit.tenant, member: visit.lane })),
 });
 
-type Polled = Record<ClaimPath | 'copied' | 'paused', boolean>;
+/** What a poll found for one channel: which claim paths may have work, and whether the database is a copy or paused. */
+type PollRow = Record<ClaimPath | 'copied' | 'paused', boolean>;
 
-/** Maximum number of keys or lanes per scan. The next claim continues where the scan stopped. */
+/** A row of a claim by id: a claimed delivery if there is one, and the totals that `claimRecordedSql` describes. */
+type RecordedRow = (ClaimRow | { id: null }) & { extra?: unknown; found: number; has_left: boolean | null };
+
+/** How many keys or lanes one scan looks up at most. The next scan continues where it stopped. */
 const maxLookups = 1_000;
-/** Maximum number of deliveries to park, wake or make ready per statement, which takes 25 µs each. */
-const moveAtOnce = 1_000;
-/** How many deliveries of a lane to have unparked after a hold, so that the next hold moves no more than these. */
-const unparkedAtOnce = 200;
+/** How many deliveries one statement parks, wakes, puts to sleep or makes ready at most. Each takes 25 µs. */
+const moveBatchSize = 1_000;
+/** How many deliveries of a lane are unparked at a time after a hold, so that the next hold moves no more than these. */
+const maxUnparkedPerLane = 200;
+/** How often a write that returns claims or undoes a crash is tried in all, if PostgreSQL doesn't answer. */
+const maxWriteTries = 20;
+/** How long to wait before a failed write that returns claims or undoes a crash is tried again. */
+const writeRetryDelayMs = 3_000;
 
-/** What a lost reply has claimed waits for its lease, whether or not the statement runs again. */
-const twice = { mayRepeat: true };
+/**
+ * The query option that lets a statement run again if its reply was lost. That is safe for claims: what the first run
+ * has claimed waits for its lease to expire either way.
+ */
+const repeatable = { mayRepeat: true };
 
-type Values<Parameter extends string> = Readonly<Record<NoInfer<Parameter>, unknown>> & { readonly channel: string };
-/** What the caller of a claim gives, besides the parameters that only its statement has. */
-type Asked = Exclude<ClaimParameter, 'token'>;
+/** The values of a statement's named parameters. Every statement is about one channel. */
+type ParameterValues<Parameter extends string> = Readonly<Record<NoInfer<Parameter>, unknown>> & {
+  readonly channel: string;
+};
+/** The parameters that callers supply for every claim statement. The claimer adds the token itself. */
+type CallerParameter = Exclude<ClaimParameter, 'token'>;
 
 /** Claims deliveries for this process, and returns claims that it won't send. */
 export class Claimer {
+  /** Returns the cached text of a statement for this claimer's schema. */
   private readonly text: ReturnType<typeof textsFor>;
+  /** Combines the validity checks of several claims into one statement. */
   private readonly valid = new BatchLoader((claims: readonly Claim[]) => this.areValid(claims));
+  /** Combines the polls of several channels into one statement. */
   private readonly polls = new BatchLoader((channels: readonly string[]) =>
-    this.database.query<Polled>('deliveries_waiting', this.text(waitingSql), [channels], twice),
+    this.database.query<PollRow>('deliveries_waiting', this.text(waitingSql), [channels], repeatable),
   );
-  /** The texts that depend on the channel, by their names. */
+  /** The texts of the statements that have a variant for each kind of channel, by the name of the variant's statement. */
   private readonly variants = new Map<string, string>();
+  /** Reports the statements that PostgreSQL refuses as obstacles. */
   private readonly refused: RefusedClaims;
   /** When the last poll of each channel found no pause of a whole channel, by `performance.now()`. */
   readonly unpausedAt = new Map<string, number>();
-  /** Must run before the first claim. */
+  /** The check that pauses sending in a copied database. It must run before the first claim. */
   readonly copyCheck: CopyCheck;
 
   constructor(
@@ -116,8 +136,8 @@ export class Claimer {
   }
 
   /**
-   * The paths on which a claim might find something. A listed path may turn out to have nothing due, but no path with
-   * due deliveries is missing. Channels that ask at the same time share a statement.
+   * Polls for the claim paths on which a channel might have work. A listed path may turn out to have nothing due, but
+   * no path with due deliveries is missing. Channels that poll at the same time share a statement.
    */
   async waiting(channel: string): Promise<ClaimPath[]> {
     const askedAt = performance.now();
@@ -134,34 +154,34 @@ export class Claimer {
    * @param dueFrom lower bound of the due time, in microseconds since 1970; 0 for none
    */
   async claim(channel: string, slots: number, lease: number, dueFrom: number): Promise<Claim[]> {
-    const place = { channel, ordering_key: null, lane: '', tenant: '' };
-    const { claims } = await this.take(statements.plain, { channel, slots, lease, dueFrom }, place);
-    return claims.toSorted((a, b) => a.wasDueAt - b.wasDueAt);
+    const position = { channel, ordering_key: null, lane: '', tenant: '' };
+    const { claims } = await this.runClaim(statements.plain, { channel, slots, lease, dueFrom }, position);
+    return claims.toSorted(longestDueFirst);
   }
 
   /**
    * Claims the deliveries of events that have just been committed, longest due first. It reports no refusal, since a
    * scan follows an error.
    *
-   * @param closed lanes that get nothing
+   * @param closedLanes lanes that get nothing
    */
   async claimRecorded(
     { name: channel, lease, instance }: Channel,
     path: ClaimPath,
     events: readonly string[],
     { slots, groups, anyGroup }: QuickLimits,
-    closed: readonly string[],
+    closedLanes: readonly string[],
   ): Promise<RecordedClaims> {
-    const [askedAt, token] = [performance.now(), newClaimToken()];
-    type Row = (ClaimRow | { id: null }) & { extra?: unknown; found: number; has_left: boolean | null };
-    const rows: Row[] = await this.run(recordedStatement(path, instance[tuning]?.reads), {
+    const askedAt = performance.now();
+    const token = newClaimToken();
+    const rows: RecordedRow[] = await this.run(recordedStatement(path, instance[tuning]?.reads), {
       channel,
       slots,
       lease,
       token,
       events: arrayOf(events),
-      closedLanes: closed,
-      groupLimits: jsonOf(groups),
+      closedLanes,
+      groupLimits: toJsonObject(groups),
       anyGroup,
     });
     const claims: Claim[] = [];
@@ -173,7 +193,7 @@ export class Claimer {
     }
     const { found, has_left } = rows[0]!;
     return {
-      claims: claims.toSorted((a, b) => a.wasDueAt - b.wasDueAt),
+      claims: claims.toSorted(longestDueFirst),
       hasMore: has_left === true || (claims.length === slots && found > slots),
       wasLate: claims.length === 0 && found > 0,
     };
@@ -196,8 +216,10 @@ export class Claimer {
     return this.scan<never>(statement, cursor, limits, floors, () => ({ channel, slots, lease }));
   }
 
-  async measureFloors(channel: string, busy: readonly Place[]): Promise<Measured> {
-    const [tenants, lanes] = [busy.map(({ tenant }) => tenant), busy.map(({ lane }) => lane)];
+  /** Finds the due time at which the waiting deliveries of each busy lane begin; see `Floors`. */
+  async measureFloors(channel: string, busyLanes: readonly Place[]): Promise<Measured> {
+    const tenants = busyLanes.map(({ tenant }) => tenant);
+    const lanes = busyLanes.map(({ lane }) => lane);
     const [row]: Measured[] = await this.run(statements.floors, { channel, tenants, lanes });
     return row!;
   }
@@ -213,22 +235,24 @@ export class Claimer {
     probing: Probing,
     { groups, anyGroup } = noLimits,
   ): Promise<Claim[]> {
-    const values = { channel, slots, lease, groupLimits: jsonOf(groups), anyGroup, ...probing };
-    const { claims } = await this.take(statements.held, values);
+    const values = { channel, slots, lease, groupLimits: toJsonObject(groups), anyGroup, ...probing };
+    const { claims } = await this.runClaim(statements.held, values);
     return claims;
   }
 
   /**
    * Parks what waits in the held lanes that a scan came across, so that claims don't find it again.
    *
-   * @returns the number of deliveries
+   * @returns how many deliveries were parked
    */
   async park(channel: string, visits: readonly Visit[]): Promise<number> {
-    const held = visits.filter(({ toPark }) => toPark);
-    if (held.length === 0) return 0;
+    const heldLanes = visits.filter(({ toPark }) => toPark);
+    if (heldLanes.length === 0) return 0;
     // Handlers don't park, so each group is a tenant.
-    const [tenants, lanes] = [held.map(({ group }) => group), held.map(({ member }) => member)];
-    const [row]: { parked: number }[] = await this.ask(statements.park, { channel, tenants, lanes, most: moveAtOnce });
+    const tenants = heldLanes.map(({ group }) => group);
+    const lanes = heldLanes.map(({ member }) => member);
+    const values = { channel, tenants, lanes, most: moveBatchSize };
+    const [row]: { parked: number }[] = await this.runWatched(statements.park, values);
     return row!.parked;
   }
 
@@ -237,8 +261,9 @@ export class Claimer {
    * again.
    */
   async putToSleep(channel: string, visits: readonly Visit[]): Promise<void> {
-    const heads = visits.flatMap(({ blocking }) => blocking ?? []).slice(0, moveAtOnce);
-    if (heads.length > 0) await this.ask(statements.sleep, { channel, heads: arrayOf(heads), most: moveAtOnce });
+    const heads = visits.flatMap(({ blocking }) => blocking ?? []).slice(0, moveBatchSize);
+    if (heads.length === 0) return;
+    await this.runWatched(statements.sleep, { channel, heads: arrayOf(heads), most: moveBatchSize });
   }
 
   /**
@@ -247,19 +272,22 @@ export class Claimer {
    * @returns the paths of these deliveries
    */
   async makeReady(channel: string): Promise<ScanPath[]> {
-    const [row]: Record<ScanPath, boolean>[] = await this.ask(statements.makeReady, { channel, most: moveAtOnce });
+    const [row]: Record<ScanPath, boolean>[] = await this.runWatched(statements.makeReady, {
+      channel,
+      most: moveBatchSize,
+    });
     return scanPaths.filter((path) => row![path]);
   }
 
   /**
    * Wakes parked deliveries of lanes that are no longer held.
    *
-   * @returns their number
+   * @returns how many deliveries were woken
    */
   async wakeParked(channel: string): Promise<number> {
-    const values = { channel, perLane: unparkedAtOnce, most: moveAtOnce };
+    const values = { channel, perLane: maxUnparkedPerLane, most: moveBatchSize };
     const statement = this.variantOf(channel) === 'own' ? statements.wake : statements.wakeAll;
-    const [row]: { woken: number }[] = await this.ask(statement, values);
+    const [row]: { woken: number }[] = await this.runWatched(statement, values);
     return row!.woken;
   }
 
@@ -279,42 +307,40 @@ export class Claimer {
     readsHeld = true,
     floors?: ScanFloors,
   ): Promise<Scanned> {
-    return this.scan(floors ? statements.headsFromFloors : statements.heads, cursor, limits, floors, ({ keys }) => ({
+    const statement = floors ? statements.headsFromFloors : statements.heads;
+    return this.scan(statement, cursor, limits, floors, ({ keys }) => ({
       channel,
       slots,
       lease,
-      firstKeys: JSON.stringify(eachOf(keys, 'next')),
+      firstKeys: JSON.stringify(pickFromPositions(keys, 'next')),
       readsHeld,
       ...probing,
     }));
   }
 
-  /** Runs a statement with `scanSql`. */
-  private async scan<Own extends string>(
-    statement: Statement<ClaimParameter | ScanParameter | keyof ScanFloors | Own>,
+  /**
+   * Runs a scan from the cursor's position, and advances the cursor.
+   *
+   * @param statementValues returns the values of the parameters that not all scans have
+   */
+  private async scan<Extra extends string>(
+    statement: Statement<ClaimParameter | ScanParameter | keyof ScanFloors | Extra>,
     cursor: ScanCursor,
-    { members, groups, free, spare, anyGroup, anyMember, ownMember }: Limits,
+    limits: Limits,
     floors: ScanFloors | undefined,
-    values: (start: ScanStart) => Values<Asked | Own>,
+    statementValues: (start: ScanStart) => ParameterValues<CallerParameter | Extra>,
   ): Promise<Scanned> {
     const start = cursor.start();
-    const ofScan: Record<ScanParameter, unknown> = {
-      firstGroup: start.group?.next ?? '',
-      maxLookups,
-      memberLimits: jsonOf(members),
-      groupLimits: jsonOf(groups),
-      firstMembers: JSON.stringify(eachOf(start.members, 'next')),
-      limits: arrayOf([free, spare, anyGroup, anyMember, ownMember]),
-      rounds: JSON.stringify({
-        groups: { '': start.group?.round },
-        members: eachOf(start.members, 'round'),
-        keys: eachOf(start.keys, 'round'),
-      }),
-    };
-    const own = values(start);
-    const ranges = floors?.ranges(layoutOf(this.variantOf(own.channel)), start.keys);
-    const { claims, scan } = await this.take<string>(statement, { ...own, ...ofScan, ...floors, ranges });
-    const report = reportOf(scan as ScanRow);
+    const commonValues = scanValues(start, limits);
+    const values = statementValues(start);
+    const ranges = floors?.ranges(layoutOf(this.variantOf(values.channel)), start.keys);
+    const { claims, firstRow } = await this.runClaim<string>(statement, {
+      ...values,
+      ...commonValues,
+      ...floors,
+      ranges,
+    });
+    const report = reportOf(firstRow as ScanRow);
     cursor.advance(start, report, claims.length);
     // The successor of a released head is behind the cursor.
     if (report.released) cursor.changed();
@@ -322,71 +348,85 @@ export class Claimer {
   }
 
   /**
-   * Runs a statement that claims deliveries.
+   * Runs a statement that claims deliveries, with a new token.
    *
-   * @param place of all deliveries, if the statement doesn't return it
-   * @returns `scan`: the first row, in which some statements also say how far they scanned
+   * @param position the queue position of all claimed deliveries, if the statement doesn't return it
+   * @returns the claims, and the first row, in which a scan says how far it came
    */
-  private async take<Own extends string>(
-    statement: Statement<ClaimParameter | Own>,
-    values: Values<Asked | Own>,
-    place?: QueuePosition,
-  ): Promise<{ claims: Claim[]; scan: object | undefined }> {
+  private async runClaim<Extra extends string>(
+    statement: Statement<ClaimParameter | Extra>,
+    values: ParameterValues<CallerParameter | Extra>,
+    position?: QueuePosition,
+  ): Promise<{ claims: Claim[]; firstRow: object | undefined }> {
     // Measured before the statement is sent, so that a slow reply can't make the lease look longer than it is.
     const askedAt = performance.now();
     const token = newClaimToken();
-    const rows = await this.ask<ClaimRow | { id: null }, string>(statement, { ...values, token });
+    const rows = await this.runWatched<ClaimRow | { id: null }, string>(statement, { ...values, token });
     const claims: Claim[] = [];
-    for (const row of rows) if (row.id !== null) claims.push(claimOf(row, place ?? row, token, askedAt));
-    return { claims, scan: rows[0] };
+    for (const row of rows) {
+      if (row.id !== null) claims.push(claimOf(row, position ?? row, token, askedAt));
+    }
+    return { claims, firstRow: rows[0] };
   }
 
-  /** Runs a statement without which a channel can't send, and reports it if PostgreSQL refuses it. */
-  private ask<Row extends object, Name extends string>(
+  /** Runs a statement without which a channel can't send, and reports an obstacle if PostgreSQL refuses it. */
+  private runWatched<Row extends object, Name extends string>(
     statement: Statement<Name>,
-    values: Values<Name>,
+    values: ParameterValues<Name>,
   ): Promise<Row[]> {
     return this.refused.watch(statement.standsFor ?? statement.name, values.channel, () =>
       this.run<Row, Name>(statement, values),
     );
   }
 
+  /** Runs the variant of a statement that fits the channel, with the named values in the order of its parameters. */
   private run<Row extends object, Name extends string>(
     statement: Statement<Name>,
-    values: Values<Name>,
+    values: ParameterValues<Name>,
   ): Promise<Row[]> {
     const variant = statement.isUniform ? 'own' : this.variantOf(values.channel);
     const name = nameOf(statement, variant);
-    if (!this.variants.has(name)) this.variants.set(name, textOf(statement, this.schema, variant));
-    const list = statement.parameters.map((parameter): unknown => values[parameter]);
-    if (variant === 'known') list.push(this.knownWorkOf(values.channel));
-    return this.database.query<Row>(name, this.variants.get(name)!, list, twice);
+    let text = this.variants.get(name);
+    if (text === undefined) {
+      text = textOf(statement, this.schema, variant);
+      this.variants.set(name, text);
+    }
+    const orderedValues = statement.parameters.map((parameter): unknown => values[parameter]);
+    if (variant === 'known') orderedValues.push(this.knownWorkOf(values.channel));
+    return this.database.query<Row>(name, text, orderedValues, repeatable);
   }
 
+  /** Returns which variant of the claim statements a channel needs. */
   private variantOf(channel: string): Variant {
     if (this.knownWorkOf(channel)) return 'known';
     return this.isOfHandlers(channel) ? 'handlers' : 'own';
   }
 
-  /** Whether the claim is still valid, so that this process may send the delivery. */
+  /** Asks PostgreSQL whether the claim is still valid, so that this process may send the delivery. */
   isValid(claim: Claim): Promise<boolean> {
     return this.valid.load(claim);
   }
 
-  /** @returns false if the claim is no longer valid */
-  async renew({ delivery, token }: Claim, lease: number): Promise<boolean> {
-    return (await this.database.query('deliveries_renew', this.text(renewSql), [delivery.id, token, lease])).length > 0;
+  /**
+   * Renews the lease of a claim, so that it lasts `leaseMs` from now.
+   *
+   * @returns false if the claim is no longer valid
+   */
+  async renew({ delivery, token }: Claim, leaseMs: number): Promise<boolean> {
+    const renewed = await this.database.query('deliveries_renew', this.text(renewSql), [delivery.id, token, leaseMs]);
+    return renewed.length > 0;
   }
 
+  /** Checks several claims in one statement, and returns for each whether it is still valid. */
   private async areValid(claims: readonly Claim[]): Promise<boolean[]> {
-    const values = [claims.map(({ delivery }) => delivery.id), claims.map(({ token }) => token)].map(arrayOf);
-    const [row] = await this.database.query<{ valid: number[] | null }>(
-      'deliveries_is_valid',
-      this.text(areValidSql),
-      values,
-    );
-    const valid = new Set(row!.valid);
-    return claims.map((_, index) => valid.has(index + 1));
+    const ids = arrayOf(claims.map(({ delivery }) => delivery.id));
+    const tokens = arrayOf(claims.map(({ token }) => token));
+    const [row] = await this.database.query<{ valid: number[] | null }>('deliveries_is_valid', this.text(areValidSql), [
+      ids,
+      tokens,
+    ]);
+    const validPositions = new Set(row!.valid);
+    return claims.map((_, index) => validPositions.has(index + 1));
   }
 
   /**
@@ -398,11 +438,12 @@ export class Claimer {
     return this.release('deliveries_give_back', this.text(giveBackSql), claims, dueAt);
   }
 
-  /** Like {@link giveBack}, and clears the last error. */
+  /** Returns a claim whose delivery has asked to wait until `dueAt`, as {@link giveBack} does, and clears its last error. */
   postpone(claim: Claim, dueAt: number): Promise<void> {
     return this.release('deliveries_postpone', this.text(postponeSql), [claim], () => dueAt);
   }
 
+  /** Runs a statement that returns claims. For those that another claim has taken over, it undoes the counted crash. */
   private async release(
     name: string,
     text: string,
@@ -411,18 +452,18 @@ export class Claimer {
   ): Promise<void> {
     const values = [claims.map(({ delivery }) => delivery.id), claims.map(({ token }) => token), claims.map(dueAt)];
     await this.persist(async () => {
-      const given = await this.database.query<{ id: string; token: string }>(name, text, values);
-      // By id and token, because this process may have claimed a delivery again after its first lease expired.
-      const valid = new Set(given.map(({ id, token }) => `${id} ${token}`));
+      const returnedRows = await this.database.query<{ id: string; token: string }>(name, text, values);
+      // The token is compared too, because this process may have claimed a delivery again after its lease expired.
+      const returned = new Set(returnedRows.map(({ id, token }) => `${id} ${token}`));
       for (const { delivery, token, attempt } of claims) {
-        if (!valid.has(`${delivery.id} ${token}`)) await this.uncountCrash(delivery.id, attempt);
+        if (!returned.has(`${delivery.id} ${token}`)) await this.uncountCrash(delivery.id, attempt);
       }
     });
   }
 
   /**
-   * Another claim took over the delivery, and counted a crash if the lease had expired. This process has not crashed,
-   * so undo that.
+   * Undoes the crash that another claim counted when it took over the delivery after its lease had expired. This
+   * process has not crashed, but was only slow.
    */
   uncountCrash(id: string, attempt: number): Promise<void> {
     return this.persist(() =>
@@ -430,44 +471,70 @@ export class Claimer {
     );
   }
 
-  /** Resolves after the first try. Further tries follow in the background for a minute. */
-  private async persist(work: () => Promise<unknown>, tries = 20): Promise<void> {
+  /** Runs a write, and resolves after its first try. If that fails, further tries follow in the background for a minute. */
+  private async persist(write: () => Promise<unknown>, triesLeft = maxWriteTries): Promise<void> {
     try {
-      await work();
+      await write();
     } catch {
       /* istanbul ignore else -- the last try comes a minute after the first */
-      if (tries > 1) void sleep(3_000, undefined, { ref: false }).then(() => this.persist(work, tries - 1));
+      if (triesLeft > 1) {
+        void sleep(writeRetryDelayMs, undefined, { ref: false }).then(() => this.persist(write, triesLeft - 1));
+      }
     }
   }
 }
 
-const jsonOf = (map: ReadonlyMap<string, unknown>): string => JSON.stringify(Object.fromEntries(map));
+/** Sorts claims by the time at which their deliveries became due, earliest first. */
+const longestDueFirst = (a: Claim, b: Claim): number => a.wasDueAt - b.wasDueAt;
 
-const eachOf = (positions: ReadonlyMap<string, Position>, field: keyof Position): object =>
+/** Serialises a map as a JSON object, for a `jsonb` parameter. */
+const toJsonObject = (map: ReadonlyMap<string, unknown>): string => JSON.stringify(Object.fromEntries(map));
+
+/** Returns an object with one field of each cursor position, by the name of the position's list. */
+const pickFromPositions = (positions: ReadonlyMap<string, Position>, field: keyof Position): object =>
   Object.fromEntries(Array.from(positions, ([name, position]) => [name, position[field]]));
 
-/** How long a bound is used before a claim scans everything again, in ms. */
-const lifetime = 1_000;
+/** Converts the start and the limits of a scan to the values of the parameters that `scanSql` lists. */
+function scanValues(start: ScanStart, limits: Limits): Record<ScanParameter, unknown> {
+  return {
+    firstGroup: start.group?.next ?? '',
+    maxLookups,
+    memberLimits: toJsonObject(limits.members),
+    groupLimits: toJsonObject(limits.groups),
+    firstMembers: JSON.stringify(pickFromPositions(start.members, 'next')),
+    limits: arrayOf([limits.free, limits.spare, limits.anyGroup, limits.anyMember, limits.sameNameMember]),
+    rounds: JSON.stringify({
+      groups: { '': start.group?.round },
+      members: pickFromPositions(start.members, 'round'),
+      keys: pickFromPositions(start.keys, 'round'),
+    }),
+  };
+}
+
+/** How long a {@link DueBound} is used before a claim reads all due deliveries again. */
+const dueBoundTtlMs = 1_000;
 
 /**
- * Lower bound for the due time in a worker's claims: the due time of the last row of its last full claim. Without it, a
- * backlog of 40,000 is sent 14 % more slowly during a backup.
+ * The lower bound for the due time in a worker's claims: the due time of the last row of its last full claim. Without
+ * it, a backlog of 40,000 is sent 14 % more slowly during a backup.
  *
- * It is reset every second, and after a claim that didn't fill its slots. Rows below it are therefore found within a
- * second: those that were committed late or returned, and those whose lease expired.
+ * The bound is reset every second, and after a claim that didn't fill its slots. Rows below it are therefore found
+ * within a second: those that were committed late or returned, and those whose lease expired.
  */
 export class DueBound {
+  /** The lowest due time that the next claim reads, in microseconds since 1970; 0 for no bound. */
   private bound = 0;
-  private since = 0;
+  /** When the bound last expired, by `performance.now()`. */
+  private expiredAt = 0;
 
   /**
-   * The bound for the next claim, in microseconds since 1970; 0 for none.
+   * Returns the bound for the next claim, in microseconds since 1970; 0 for none.
    *
    * @param now `performance.now()`
    */
   next(now: number): number {
-    if (now - this.since >= lifetime) {
-      this.since = now;
+    if (now - this.expiredAt >= dueBoundTtlMs) {
+      this.expiredAt = now;
       this.bound = 0;
     }
     return this.bound;
@@ -475,15 +542,15 @@ export class DueBound {
 
   /** Lets the next claim find a delivery that was returned with its due time. */
   reset(): void {
-    this.since = -Infinity;
+    this.expiredAt = -Infinity;
   }
 
   /**
    * Updates the bound after a claim for `slots` deliveries.
    *
-   * @param last latest due time of the claimed ones
+   * @param lastDueAt the latest due time of the claimed deliveries
    */
-  observe(slots: number, claimed: number, last: number): void {
-    this.bound = claimed < slots ? 0 : last;
+  observe(slots: number, claimedCount: number, lastDueAt: number): void {
+    this.bound = claimedCount < slots ? 0 : lastDueAt;
   }
 }

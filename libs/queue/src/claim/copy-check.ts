@@ -1,6 +1,4 @@
 import { singleFlight } from '../../../utils/src';
-import { codeOf, isOutage } from '../database/connection-errors';
-import { channelInWords } from '../delivery/in-words';
 import {
   databaseOid,
   isBeingRestored,
@@ -9,17 +7,16 @@ import {
   isSubscribed,
   readSystemIdentifier,
 } from '../database/copies.sql';
-import { readOnlyObstacle } from '../database/server-check';
 import type { WorkerDatabase } from '../database/worker-database';
 import { everyChannel, pausedAsCopy, pausedByOption } from '../pause/channel-pauses';
-import { type Obstacle, obstacleInWords, type Obstacles } from '../database/obstacles';
+import { type Obstacle, obstacleInWords } from '../database/obstacles';
 import { SchemaBehindError } from '../errors';
-import { propertyOf } from '../process/thrown';
+import type { RefusedClaims } from './refused-claims';
 
-/** How long a check is valid for callers that send without workers, in ms. */
+/** How long the result of a copy check is trusted by callers that send without workers. */
 const goodFor = 1_000;
 
-/** Why a copy can't be resumed yet. */
+/** The reasons why sending from a copied database can't be resumed yet, each with what an operator should do. */
 export const copyObstacles = {
   subscribed: {
     problem: 'Nothing is sent: logical replication writes the deliveries of another database into this one.',
@@ -37,19 +34,22 @@ export const copyObstacles = {
  * can end.
  */
 export class CopyCheck {
-  /** By `performance.now()`. */
+  /** When the copy check last succeeded, by `performance.now()`. */
   private checkedAt = -Infinity;
+  /** Runs the copy check, or joins the one that is already running. */
   private readonly checked = singleFlight(() => this.check());
+  /** Whether a database that turns out to be a copy is paused. */
   private pauses = true;
 
   constructor(
     private readonly database: WorkerDatabase,
     private readonly refused: RefusedClaims,
     private readonly schema: string,
-    /** The option `paused`. */
+    /** Whether the option `paused` is set, which pauses all channels at the start. */
     private readonly startPaused: boolean,
   ) {}
 
+  /** Whether the copy check has succeeded at least once in this process. */
   get isDone(): boolean {
     return this.checkedAt > -Infinity;
   }
@@ -60,7 +60,7 @@ export class CopyCheck {
   }
 
   /**
-   * Runs the check, unless it has just succeeded.
+   * Runs the copy check, unless it has just succeeded.
    *
    * @throws the driver's error; SchemaBehindError during a restore
    */
@@ -69,14 +69,16 @@ export class CopyCheck {
   }
 
   /**
-   * @param isUnchecked what a poll found
-   * @throws the same as {@link run}
+   * Runs the copy check if a poll has found an unchecked copy, and otherwise clears the obstacle of an earlier check.
+   *
+   * @throws the driver's error; SchemaBehindError during a restore
    */
   async observe(isUnchecked: boolean): Promise<void> {
     if (isUnchecked) await this.checked();
     else this.database.obstacles.clear('copy');
   }
 
+  /** Compares the database's identity with the stored one, pauses a copy, and reports what keeps it from being resumed. */
   private async check(): Promise<void> {
     const isStart = !this.isDone;
     const identifier = await readSystemIdentifier((text) =>
@@ -136,92 +138,3 @@ WITH here AS MATERIALIZED (
   ON CONFLICT DO NOTHING
 )
 SELECT subscribed FROM here`;
-
-/** In ms: if no claim is refused for this long after an empty one, the refused rows are gone. */
-const lockedFor = 3_000;
-
-/**
- * Reports claims that PostgreSQL refuses, as opposed to outages: one obstacle for each reason, however many channels
- * and workers are affected.
- */
-export class RefusedClaims {
-  /** The current obstacle of each statement, and when it last occurred, by `performance.now()`. */
-  private readonly refused = new Map<string, { readonly key: string; readonly at: number }>();
-
-  constructor(private readonly obstacles: Obstacles) {}
-
-  /** Runs a statement of a channel's workers, and reports or clears its obstacle. */
-  async watch<T extends readonly unknown[]>(statement: string, channel: string, run: () => Promise<T>): Promise<T> {
-    const askedAt = performance.now();
-    try {
-      const rows = await run();
-      if (this.refused.size > 0) {
-        this.passed(statement, askedAt);
-        const source = `${statement} ${channel}`;
-        if (rows.length > 0) this.passed(source, askedAt);
-        else this.passedUnlessRefused(source);
-      }
-      return rows;
-    } catch (error) {
-      if (!isOutage(error)) this.refuse(statement, channel, error);
-      throw error;
-    }
-  }
-
-  private refuse(statement: string, channel: string, error: unknown): void {
-    const code = codeOf(error);
-    const general = obstacles[code]?.(error);
-    const key = general ? `claims:${code}` : `claims:${code}:${channel}`;
-    const source = general ? statement : `${statement} ${channel}`;
-    const before = this.refused.get(source)?.key;
-    this.refused.set(source, { key, at: performance.now() });
-    this.obstacles.report(key, general ?? ofChannel(channel, code));
-    if (before !== undefined) this.clearUnlessRefused(before);
-  }
-
-  private passed(source: string, askedAt: number): void {
-    const refused = this.refused.get(source);
-    // A statement that was sent before the refusal says nothing about the current state.
-    if (!refused || askedAt <= refused.at) return;
-    this.refused.delete(source);
-    this.clearUnlessRefused(refused.key);
-  }
-
-  /** A claim also finds nothing while another one, which will be refused, has locked the rows. */
-  private passedUnlessRefused(source: string): void {
-    const refused = this.refused.get(source);
-    const pass = (): void => {
-      if (this.refused.get(source) === refused) this.passed(source, Infinity);
-    };
-    if (refused) setTimeout(pass, lockedFor).unref();
-  }
-
-  private clearUnlessRefused(key: string): void {
-    if (![...this.refused.values()].some((each) => each.key === key)) this.obstacles.clear(key);
-  }
-}
-
-const ofChannel = (channel: string, code: string): Obstacle => ({
-  problem: `Deliveries of ${channelInWords(channel)} are not sent: PostgreSQL refuses to claim them (${code}).`,
-  action: 'The log of PostgreSQL has the statement and the reason.',
-});
-
-const tablesMissing = (): Obstacle => ({
-  problem: 'Deliveries are not sent: their tables are missing or outdated.',
-  action: 'Run the migrations, and check the option schema.',
-});
-
-/** Errors that affect every channel, by SQLSTATE. */
-const obstacles: Record<string, ((error: unknown) => Obstacle) | undefined> = {
-  // read_only_sql_transaction
-  '25006': () => readOnlyObstacle,
-  // insufficient_privilege: the message names a table, a schema or a function, never values.
-  '42501': (error) => ({
-    problem: `Deliveries are not sent: ${String(propertyOf(error, 'message'))}.`,
-    action: 'Grant the privileges listed in docs/rights.md to the role of the workers.',
-  }),
-  // undefined_table, invalid_schema_name, undefined_column
-  '42P01': tablesMissing,
-  '3F000': tablesMissing,
-  '42703': tablesMissing,
-};

@@ -2,40 +2,47 @@ import { afterTenantsOf } from '../delivery/handler-rows';
 import { handlersFirst, type Lookups, type ScanLayout } from './scan-layout.sql';
 
 /*
- * Reads an index range by range, to leave out the entries below the floors of busy lanes. `floor-ranges.ts` makes the ranges.
+ * SQL that reads an index range by range, to leave out the entries below the floors of busy lanes. `floor-ranges.ts`
+ * makes the ranges.
  */
 
-/** The last column of an index that scans read. */
+/** The last column of an index that scans read, to which the floor of a lane applies. */
 export type FloorColumn = 'due_at' | 'ordering_key';
 
-/** SQL for a time that is given in microseconds since 1970. */
+/** Returns SQL that converts microseconds since 1970 to a timestamp. */
 export const timeOf = (microseconds: string): string =>
   `timestamptz 'epoch' + ${microseconds}::float8 * interval '1 us'`;
 
-/** The reverse of {@link timeOf}. */
+/** Returns SQL that converts a timestamp to microseconds since 1970. */
 export const microsecondsOf = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::float8`;
 
-/** A common table expression `ranges`, from the parameter $ranges. */
+/** Returns the common table expression `ranges`, which lists the parts of the index that a scan reads, from $ranges. */
 export const rangesSql = (column: FloorColumn): string => `ranges AS MATERIALIZED (
   SELECT tenant, tenant_end, lane, lane_end, ${column === 'due_at' ? `coalesce(${timeOf('floor')}, '-infinity')` : `coalesce(floor, '')`} AS floor
     FROM json_to_recordset($ranges::json)
       AS r (tenant text COLLATE "C", tenant_end text COLLATE "C", lane text COLLATE "C", lane_end text COLLATE "C", floor text)
 )`;
 
-/** SQL for the due time from which the visited lane is read. */
+/** Returns SQL for the floor of the lane that a scan visits: the due time from which it is read. */
 export const floorOfPlace = ({ group, member }: ScanLayout): string =>
   `coalesce((SELECT max(r.floor) FROM ranges r WHERE r.tenant = place.${group} AND r.lane = place.${member}), '-infinity')`;
 
-/** An open end is a text that sorts after every name in UTF-8, because `IS NULL OR` can't bound an index scan. */
+/**
+ * Returns SQL for the exclusive end of the range `r` in a column. An open end is a text that sorts after every name in
+ * UTF-8, because `IS NULL OR` can't bound an index scan.
+ */
 const endOf = (column: string): string => `coalesce(r.${column}_end, repeat(chr(1114111), 256))`;
-const [tenantEnd, laneEnd] = [endOf('tenant'), endOf('lane')];
+/** SQL for the tenant before which the index range `r` ends. */
+const tenantEnd = endOf('tenant');
+/** SQL for the lane before which the index range `r` ends. */
+const laneEnd = endOf('lane');
 
-/** A query for the first member whose deliveries `d` fulfil a condition. */
+/** Builds a query for the first member whose deliveries `d` fulfil a condition. */
 type First = (where: string) => string;
 
 /**
- * The lookups of a scan as queries that try one range `r` after the other, until one has a member. They leave out the
- * ranges that can't match, because each costs a descent of the index.
+ * Builds the lookups of a scan as queries that try one range `r` after the other, until one has a member. They leave
+ * out the ranges that can't match, because each costs a descent of the index.
  */
 export function lookupsInRanges(layout: ScanLayout, column: FloorColumn, first: First): Lookups {
   const fromFloor = `d.lane >= r.lane AND d.${column} >= r.floor`;

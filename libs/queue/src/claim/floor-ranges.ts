@@ -7,17 +7,18 @@ export interface Place {
   readonly lane: string;
 }
 
-/** A part of such an index. Its ends are exclusive, and missing if it is open. */
-interface Range extends Place {
+/** A part of an index on `(channel, tenant, lane, …)` that a scan reads. Its ends are exclusive, and missing if open. */
+interface IndexRange extends Place {
   readonly tenant_end?: string;
   readonly lane_end?: string;
-  /** The lowest value of the index's last column. */
+  /** The lowest value of the index's last column that is read: a due time or an ordering key. */
   readonly floor?: number | string;
 }
 
-/** The first text that sorts after a name. PostgreSQL's text can't contain a zero byte. */
-const after = (name: string): string => `${name}\u0001`;
+/** Returns the first text that sorts after a name. PostgreSQL's text can't contain a zero byte. */
+const successor = (name: string): string => `${name}\u0001`;
 
+/** Compares two lanes as the index sorts them: by tenant, and then by lane. */
 export const inIndexOrder = (a: Place, b: Place): number => byBytes(a.tenant, b.tenant) || byBytes(a.lane, b.lane);
 
 /**
@@ -25,28 +26,32 @@ export const inIndexOrder = (a: Place, b: Place): number => byBytes(a.tenant, b.
  * separate ranges, because an index scan can stop at a lane only if the tenant is fixed. The tenant of a handler has
  * one lane, so it needs none.
  *
- * @param busy sorted with {@link inIndexOrder}
- * @param floorsOf the floors to try for a lane, one after the other
+ * @param busyLanes sorted with {@link inIndexOrder}
+ * @param floorsToTry returns the floors to try for a lane, one after the other
  */
-export function rangesOf<Busy extends Place>(
+export function splitIntoRanges<Lane extends Place>(
   layout: ScanLayout,
-  busy: readonly Busy[],
-  floorsOf: (lane: Busy) => readonly Range['floor'][],
-): Range[] {
-  const hasLanes = layout !== handlersFirst;
-  const ranges: Range[] = [];
-  let [nextTenant, nextLane] = ['', ''];
-  for (const [index, each] of busy.entries()) {
-    const { tenant, lane } = each;
-    const inTenant = { tenant, tenant_end: after(tenant) };
-    if (busy[index - 1]?.tenant !== tenant) {
+  busyLanes: readonly Lane[],
+  floorsToTry: (lane: Lane) => readonly IndexRange['floor'][],
+): IndexRange[] {
+  const tenantsHaveLanes = layout !== handlersFirst;
+  const ranges: IndexRange[] = [];
+  let nextTenant = '';
+  let nextLane = '';
+  for (const [index, busyLane] of busyLanes.entries()) {
+    const { tenant, lane } = busyLane;
+    const inTenant = { tenant, tenant_end: successor(tenant) };
+    const isFirstInTenant = busyLanes[index - 1]?.tenant !== tenant;
+    const isLastInTenant = busyLanes[index + 1]?.tenant !== tenant;
+    if (isFirstInTenant) {
       ranges.push({ tenant: nextTenant, tenant_end: tenant, lane: '' });
-      [nextTenant, nextLane] = [after(tenant), ''];
+      nextTenant = successor(tenant);
+      nextLane = '';
     }
-    if (hasLanes) ranges.push({ ...inTenant, lane: nextLane, lane_end: lane });
-    nextLane = after(lane);
-    for (const floor of floorsOf(each)) ranges.push({ ...inTenant, lane, lane_end: nextLane, floor });
-    if (hasLanes && busy[index + 1]?.tenant !== tenant) ranges.push({ ...inTenant, lane: nextLane });
+    if (tenantsHaveLanes) ranges.push({ ...inTenant, lane: nextLane, lane_end: lane });
+    nextLane = successor(lane);
+    for (const floor of floorsToTry(busyLane)) ranges.push({ ...inTenant, lane, lane_end: nextLane, floor });
+    if (tenantsHaveLanes && isLastInTenant) ranges.push({ ...inTenant, lane: nextLane });
   }
   return [...ranges, { tenant: nextTenant, lane: '' }];
 }

@@ -1,52 +1,59 @@
+import { minuteMs } from '../../../utils/src';
 import type { Claim, ScanPath } from '../delivery/row';
-import { inIndexOrder, type Place, rangesOf } from './floor-ranges';
+import { inIndexOrder, type Place, splitIntoRanges } from './floor-ranges';
 import type { ScanStart } from './scan-cursor';
 import type { ScanLayout } from './scan-layout.sql';
 
 /**
- * A lane is busy from this many sends in a period. Stepping over fewer entries costs less than the lookups that avoid
- * them.
+ * How many sends in one period make a lane busy, so that it gets a floor. Stepping over fewer index entries costs less
+ * than the lookups that avoid them.
  */
-const busyFrom = 1_000;
-/** In ms. */
-const period = 600_000;
-/** Each busy lane adds lookups to every scan, so further ones get no floor. */
-const mostBusy = 32;
-/** A period also ends when this many lanes have been counted. */
-const mostCounted = 10_000;
-/** How long a measurement is used if no poll comes first, in ms. */
-const lifetime = 2_000;
-/**
- * By how much the clock of a recording process may be ahead of this one's, in ms. Beyond that, its deliveries can wait
- * for a poll.
- */
-const clockSkew = 100;
+const minSendsForFloor = 1_000;
+/** How long the sends of each lane are counted before the counts start again. */
+const countingPeriodMs = 10 * minuteMs;
+/** How many lanes of a channel get a floor at most, because each adds lookups to every scan. */
+const maxBusyLanes = 32;
+/** How many lanes may have their sends counted before the counting period ends early. */
+const maxCountedLanes = 10_000;
+/** How long measured floors are used if no poll comes first. */
+const measurementTtlMs = 2_000;
+/** How far the clock of a recording process may be ahead of this one's. Beyond that, its deliveries can wait for a poll. */
+const maxClockSkewMs = 100;
 
-/** The row of `measureFloorsSql`. Times are in microseconds since 1970. */
+/** Where a channel's waiting deliveries begin, as `measureFloorsSql` finds it. Times are in microseconds since 1970. */
 export interface Measured {
+  /** The time of the measurement, by the database's clock. */
   readonly now: number;
-  /** In the order of the given lanes. */
+  /** The earliest due time that waits in each busy lane, in the order in which the lanes were given. */
   readonly floors: readonly number[];
+  /** The earliest due time of the scheduled deliveries that have become due, or `now` if there are none. */
   readonly scheduledFrom: number;
+  /** Whether the channel has parked deliveries. */
   readonly anyParked: boolean;
+  /** Whether the database's encoding is UTF-8, without which floors aren't used. */
   readonly isUtf8: boolean;
 }
 
-/** What a scan from floors needs. */
+/** The further parameters of a scan that enters busy lanes at their floors. */
 export interface ScanFloors extends Pick<Measured, 'scheduledFrom' | 'anyParked'> {
   /**
-   * The parameter $ranges.
+   * Returns the parts of the index that the scan reads, as JSON for the parameter $ranges.
    *
    * @param keys the scan's position among the ordering keys of each member
    */
   ranges(layout: ScanLayout, keys: ScanStart['keys']): string;
 }
 
-interface Lane extends Place {
+/** A lane in the index of one claim path. Its deliveries with and without an ordering key are counted separately. */
+interface LaneOnPath extends Place {
   readonly path: ScanPath;
-  /** In this period. */
+}
+
+/** A lane whose sends are counted, so that it gets a floor once it is busy. */
+interface CountedLane extends LaneOnPath {
+  /** How many deliveries of the lane this process has sent in the current period. */
   sends: number;
-  /** In microseconds since 1970. */
+  /** The due time from which scans read the lane if it is busy, in microseconds since 1970. */
   floor: number;
 }
 
@@ -64,112 +71,131 @@ interface Lane extends Place {
  * then at the whole lane.
  */
 export class Floors {
-  private readonly counted = new Map<string, Lane>();
-  /** In the order of the index. */
-  private busy: readonly Lane[] = [];
-  /** These two are by `performance.now()`. */
-  private periodEnd = 0;
+  /** The lanes that are busy or have sent in this period, by {@link laneKey}. */
+  private readonly countedLanes = new Map<string, CountedLane>();
+  /** The lanes that have a floor, in the order of the index. */
+  private busyLanes: readonly CountedLane[] = [];
+  /** When the current period of counting sends ends, by `performance.now()`. */
+  private periodEndsAt = 0;
+  /** When the floors must be measured again, by `performance.now()`. */
   private validUntil = 0;
-  private measured: Measured | undefined;
-  /** The database's clock minus `Date.now()`, in ms. */
-  private clockOffset = 0;
-  /** The next scan applies it, so that a scan in flight can't raise the floors again. */
+  /** The last measurement of the floors. It is undefined before the first one, and after one that failed. */
+  private measurement: Measured | undefined;
+  /** How far the database's clock is ahead of `Date.now()`. */
+  private clockOffsetMs = 0;
+  /**
+   * The due time to which all floors must be lowered, in microseconds since 1970. Only the next scan applies it, so
+   * that a scan in flight can't raise the floors again.
+   */
   private lowerTo = Infinity;
 
   constructor(private readonly measure: (lanes: readonly Place[]) => Promise<Measured>) {}
 
-  /** Call after each send. */
+  /** Counts a send for its lane, and gives the lane a floor when that makes it busy. Call it after each send. */
   sent(claim: Claim): void {
     if (claim.delivery.lane === null && claim.delivery.orderingKey === null) return;
-    this.endPeriod();
-    const place = placeOf(claim);
-    const key = keyOf(place);
-    const lane = this.counted.get(key) ?? { ...place, sends: 0, floor: 0 };
-    this.counted.set(key, lane);
+    this.endPeriodIfOver();
+    const location = locateLane(claim);
+    const key = laneKey(location);
+    const lane = this.countedLanes.get(key) ?? { ...location, sends: 0, floor: 0 };
+    this.countedLanes.set(key, lane);
     lane.sends += 1;
-    if (lane.sends !== busyFrom || this.busy.length === mostBusy || this.busy.includes(lane)) return;
-    this.busy = [...this.busy, lane].toSorted(inIndexOrder);
+    if (lane.sends !== minSendsForFloor) return;
+    if (this.busyLanes.length === maxBusyLanes || this.busyLanes.includes(lane)) return;
+    this.busyLanes = [...this.busyLanes, lane].toSorted(inIndexOrder);
     this.expire();
   }
 
-  /** Deliveries with any due time may be waiting. */
+  /** Makes the next scan measure the floors again, because deliveries with any due time may be waiting. */
   expire(): void {
     this.validUntil = 0;
   }
 
   /**
-   * The deliveries of these events have been committed. An id begins with the time of its event, before which none of
-   * them is due.
+   * Lowers the floors for the deliveries of events that have just been committed. An event's id begins with its time,
+   * before which none of its deliveries is due.
    */
-  committed(events: readonly string[]): void {
-    if (!this.measured) return this.expire();
-    const earliest = Math.min(...events.map((id) => Number.parseInt(id.slice(0, 8) + id.slice(9, 13), 16)));
-    this.lowerTo = Math.min(this.lowerTo, (earliest + this.clockOffset - clockSkew) * 1_000);
+  committed(eventIds: readonly string[]): void {
+    if (!this.measurement) return this.expire();
+    const earliestEventMs = Math.min(...eventIds.map(eventTimeMs));
+    const earliestDueMs = earliestEventMs + this.clockOffsetMs - maxClockSkewMs;
+    this.lowerTo = Math.min(this.lowerTo, earliestDueMs * 1_000);
   }
 
-  /** Retries or scheduled deliveries have been made ready. */
+  /** Lowers the floors for retries and scheduled deliveries that have just been made ready. */
   readied(): void {
-    this.lowerTo = Math.min(this.lowerTo, this.measured?.scheduledFrom ?? 0);
+    this.lowerTo = Math.min(this.lowerTo, this.measurement?.scheduledFrom ?? 0);
   }
 
-  /** Call with the claims of a scan of lanes, which takes the longest due of each. */
+  /** Raises the floors to the due times of a scan's claims. Only scans of lanes qualify: they take the longest due. */
   raise(claims: readonly Claim[]): void {
     for (const claim of claims) {
-      const lane = this.counted.get(keyOf(placeOf(claim)));
+      const lane = this.countedLanes.get(laneKey(locateLane(claim)));
       if (lane) lane.floor = Math.max(lane.floor, claim.wasDueAt);
     }
   }
 
   /**
-   * Scans must not overlap.
+   * Returns the floors for the next scan of a path, and measures them first if they have expired. Scans must not
+   * overlap.
    *
-   * @returns undefined if this one should read everything
+   * @returns undefined if the scan should read the whole index
    */
   async forScan(path: ScanPath): Promise<ScanFloors | undefined> {
-    this.endPeriod();
-    const busy = this.busy.filter((lane) => lane.path === path);
-    if (busy.length === 0 || this.measured?.isUtf8 === false) return undefined;
+    this.endPeriodIfOver();
+    const busyOnPath = this.busyLanes.filter((lane) => lane.path === path);
+    if (busyOnPath.length === 0 || this.measurement?.isUtf8 === false) return undefined;
     if (performance.now() >= this.validUntil) await this.measureAgain();
-    if (!this.measured?.isUtf8) return undefined;
-    for (const lane of this.busy) lane.floor = Math.min(lane.floor, this.lowerTo);
+    if (!this.measurement?.isUtf8) return undefined;
+    for (const lane of this.busyLanes) lane.floor = Math.min(lane.floor, this.lowerTo);
     this.lowerTo = Infinity;
-    const { scheduledFrom, anyParked } = this.measured;
-    const ranges: ScanFloors['ranges'] = (layout, keys) =>
-      JSON.stringify(
-        rangesOf(layout, busy, ({ floor, [layout.member]: member }) => {
-          if (path === 'lane') return [floor];
-          const position = keys.get(member);
-          return position ? [position.next, ''] : [''];
-        }),
-      );
+    const { scheduledFrom, anyParked } = this.measurement;
+    const ranges: ScanFloors['ranges'] = (layout, keys) => {
+      const floorsToTry = (lane: CountedLane): (number | string)[] => {
+        if (path === 'lane') return [lane.floor];
+        const position = keys.get(lane[layout.member]);
+        return position ? [position.next, ''] : [''];
+      };
+      return JSON.stringify(splitIntoRanges(layout, busyOnPath, floorsToTry));
+    };
     return { scheduledFrom, anyParked, ranges };
   }
 
+  /** Asks PostgreSQL where the waiting deliveries of the busy lanes begin, and sets their floors to that. */
   private async measureAgain(): Promise<void> {
-    // Before the statement, which may miss what is announced while it runs.
-    this.validUntil = performance.now() + lifetime;
+    // Both are reset before the statement, because it may miss what is announced while it runs.
+    this.validUntil = performance.now() + measurementTtlMs;
     this.lowerTo = Infinity;
-    const lanes = this.busy.filter(({ path }) => path === 'lane');
+    const lanes = this.busyLanes.filter(({ path }) => path === 'lane');
     // The scan reports an error that persists.
-    this.measured = await this.measure(lanes).catch(() => undefined);
-    if (!this.measured) return;
-    this.clockOffset = this.measured.now / 1_000 - Date.now();
-    for (const [index, lane] of lanes.entries()) lane.floor = this.measured.floors[index]!;
+    this.measurement = await this.measure(lanes).catch(() => undefined);
+    if (!this.measurement) return;
+    this.clockOffsetMs = this.measurement.now / 1_000 - Date.now();
+    for (const [index, lane] of lanes.entries()) lane.floor = this.measurement.floors[index]!;
   }
 
-  private endPeriod(): void {
-    if (performance.now() < this.periodEnd && this.counted.size < mostCounted) return;
-    this.periodEnd = performance.now() + period;
-    this.busy = this.busy.filter(({ sends }) => sends >= busyFrom);
-    this.counted.clear();
-    for (const lane of this.busy) this.counted.set(keyOf(lane), Object.assign(lane, { sends: 0 }));
+  /** Starts a new counting period if the current one is over. Lanes that sent too little in it lose their floors. */
+  private endPeriodIfOver(): void {
+    if (performance.now() < this.periodEndsAt && this.countedLanes.size < maxCountedLanes) return;
+    this.periodEndsAt = performance.now() + countingPeriodMs;
+    this.busyLanes = this.busyLanes.filter(({ sends }) => sends >= minSendsForFloor);
+    this.countedLanes.clear();
+    for (const lane of this.busyLanes) {
+      lane.sends = 0;
+      this.countedLanes.set(laneKey(lane), lane);
+    }
   }
 }
 
-const placeOf = ({ sharesAs, delivery }: Claim): Place & Pick<Lane, 'path'> => ({
+/** Returns the claim path, and the stored tenant and lane, under which scans find a claim's delivery. */
+const locateLane = ({ sharesAs, delivery }: Claim): LaneOnPath => ({
   path: delivery.orderingKey === null ? 'lane' : 'ordered',
   tenant: sharesAs?.member ?? delivery.tenant ?? '',
   lane: delivery.lane ?? '',
 });
 
-const keyOf = ({ path, tenant, lane }: ReturnType<typeof placeOf>): string => `${path}\0${tenant}\0${lane}`;
+/** Returns the map key that identifies a lane on a claim path. */
+const laneKey = ({ path, tenant, lane }: LaneOnPath): string => `${path}\0${tenant}\0${lane}`;
+
+/** Reads the time of an event, in ms since 1970, from the first 48 bits of its id. */
+const eventTimeMs = (id: string): number => Number.parseInt(id.slice(0, 8) + id.slice(9, 13), 16);

@@ -8,15 +8,15 @@ import { lateTimes } from './last-chance.sql';
 import { readyInLane } from './scan.sql';
 import { handlersFirst, type ScanLayout } from './scan-layout.sql';
 
-/** Maximum number of deliveries that each search for late ones reads from the table. */
+/** How many deliveries each search for those that would expire during a hold reads from the table at most. */
 const mostLate = 1_000;
 /**
- * Up to this many tenants of a handler are looked up one by one. For the others, reading their index entries is
+ * How many tenants of a held handler are looked up one by one. For further ones, reading their index entries is
  * cheaper.
  */
 const mostLookups = 100;
 
-/** Queries for the parked deliveries that are late, by `id` and group. */
+/** Returns queries for the id and group of the parked deliveries that would expire during their lane's hold. */
 function lateParked(schema: string, { group }: ScanLayout): string[] {
   const { since, deadline } = lateTimes();
   const first = (where: string, order: string): string => `
@@ -29,20 +29,23 @@ function lateParked(schema: string, { group }: ScanLayout): string[] {
   ];
 }
 
-/** What {@link claimHeldSql} finds among the deliveries that are not parked. */
+/** The parts of {@link claimHeldSql} that find deliveries of held lanes which are not parked, as those of handlers are. */
 interface Unparked {
-  /** Common table expressions, each followed by a comma. */
+  /** The common table expressions that the queries need, each followed by a comma. */
   readonly tables: string;
-  /** Queries for `id` and group. */
+  /** Queries for the id and group of the deliveries that would expire during the hold. */
   readonly late: readonly string[];
+  /** Queries for the id and group of the deliveries that serve as probes. */
   readonly probes: readonly string[];
 }
 
+/** The empty parts for a channel that parks all deliveries of its held lanes. */
 const noneUnparked: Unparked = { tables: '', late: [], probes: [] };
 
 /**
- * The deliveries of held handlers. The index of ready deliveries has no age, so it finds the late ones by their due
- * time. That misses retries, which have their own index.
+ * Returns the queries that find probes and last attempts among the deliveries of held handlers. The index of ready
+ * deliveries has no age, so they find the late ones by their due time. That misses retries, which have their own
+ * index.
  */
 function ofHeldHandlers(schema: string, known: string | undefined): Unparked {
   const { since, deadline } = lateTimes('h.lane');
@@ -72,7 +75,7 @@ function ofHeldHandlers(schema: string, known: string | undefined): Unparked {
       SELECT d.id, d.lane, d.destination, d.ordering_key, d.due_at, d.waiting_since, d.lease_expires_at FROM ${schema}.deliveries d
        WHERE d.channel = $channel AND d.status = 'pending' AND ${index} LIMIT ${mostLate}) d
    WHERE d.lane = held.lane AND d.ordering_key IS NULL AND ${isLate} AND ${mayClaim}`;
-  // The oldest of the tenants that were looked up, unless "send now" has parked one.
+  // The probe is the oldest delivery of the tenants that were looked up, unless "send now" has parked one.
   const probe = `(
             SELECT DISTINCT ON (lane) id, lane FROM tenants
              WHERE may_probe AND lane NOT IN (SELECT lane FROM first WHERE due_at <= now()) ORDER BY lane, due_at)`;

@@ -1,19 +1,23 @@
 /*
- * A channel that declares its lanes claims only what this process can run, and leaves the rest to other processes. It also claims what
- * is too old, to let it fail. That must have been due for a lease, because another process may allow it a greater age.
+ * A channel that declares its lanes claims only what this process can run, and leaves the rest to other processes. It
+ * also claims what is too old, to let it fail. Such a delivery must have been due for a lease, because another process
+ * may allow it a greater age.
  *
  * `known` is the parameter with `Channel.knownWork`.
  */
 
-/** SQL: this process runs some deliveries of the lane. Always true without `known`. */
+/** Returns an SQL condition: this process runs some deliveries of the lane. It is always true without `known`. */
 export const knowsLane = (known: string | undefined, lane: string): string =>
   known === undefined ? 'true' : `${known}::jsonb->'lanes' ? ${lane}`;
 
-/** SQL: this process can run the delivery `d`. */
+/** Returns an SQL condition: this process has the code to run the delivery `d`. */
 export const canRun = (known: string): string =>
   `coalesce(${known}::jsonb->'lanes'->d.lane->'runs' ? d.destination, false)`;
 
-/** SQL: this process may claim the delivery `d`. Always true without `known`. */
+/**
+ * Returns an SQL condition: this process may claim the delivery `d`, because it can run it or must let it expire. It is
+ * always true without `known`.
+ */
 export function mayTake(known: string | undefined): string {
   if (known === undefined) return 'true';
   const maxAge = `coalesce(${known}::jsonb->'lanes'->d.lane->>'maxAge', ${known}::jsonb->'others'->>d.lane, ${known}::jsonb->>'maxAge')::float8`;

@@ -6,27 +6,34 @@ import { canRun, knowsLane, mayTake } from './known-work.sql';
 import { closedSql, firstBecameDue, readyInLane, reportSql, scanIndex, scanSql, takenIds } from './scan.sql';
 import { handlersFirst, inPlace, type ScanLayout } from './scan-layout.sql';
 
-/** A visit costs as much as stepping over dozens of rows, so scans skip the lanes in which everything is being sent. */
+/**
+ * An SQL condition: the delivery `d` is ready in its lane and not being sent. A visit costs as much as stepping over
+ * dozens of rows, so scans skip the lanes in which everything is being sent.
+ */
 const waitsInLane = `${readyInLane} AND ${unleased('d')}`;
 
+/** Returns an SQL condition: the channel has parked deliveries. */
 const anyParked = (schema: string): string =>
   `EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = $channel AND ${laneConditions('d').parked})`;
 
-/** The deliveries of a lane that have been due longest. */
+/** Returns a query for the deliveries of a lane that have been due longest: one more than the scan may take. */
 const longestDue = (schema: string, inLane: string, columns: string, and = 'true'): string => `
                   SELECT ${columns} FROM ${schema}.deliveries d
                    WHERE d.channel = $channel AND ${readyInLane} AND ${inLane} AND ${claimable('d')} AND ${and}
                    ORDER BY d.due_at LIMIT state.allowed + 1`;
 
 /**
- * SQL: after a hold, the delivery `d` is not newer than those of its lane that are still parked. Only then is anything
- * read.
+ * Returns an SQL condition: after a hold, the delivery `d` is not newer than those of its lane that are still parked.
+ * It reads parked deliveries only if a hold has ended.
  */
 const passesNoParked = (schema: string): string => `d.due_at <= coalesce((
                      SELECT parked.due_at FROM ${schema}.delivery_lanes h CROSS JOIN LATERAL (${firstParkedSql(schema, 'h.lane', 'd.due_at')}) parked
                       WHERE (SELECT are_over FROM holds) AND h.channel = $channel AND h.lane = place.lane), 'infinity')`;
 
-/** Their positions. Of an unknown lane it reads only the first ones, since a backlog for other processes can be long. */
+/**
+ * Returns a query for the row positions (`ctid`) of the due deliveries in the lane that a scan visits. In a lane that
+ * this process doesn't run, it reads only the first ones, since a backlog for other processes can be long.
+ */
 function dueInLane(schema: string, layout: ScanLayout, known: string | undefined, floors?: 'due_at'): string {
   const inLane = `${inPlace(layout)}${floors ? ` AND d.due_at >= ${floorOfPlace(layout)}` : ''}`;
   const found = (query: string): string =>
@@ -88,11 +95,12 @@ WITH RECURSIVE holds AS MATERIALIZED (
   )}`;
 }
 
+/** Returns SQL for a time in microseconds since 1970, or for the current time if the given one is later or null. */
 const atLatestNow = (time: string): string => microsecondsOf(`least(now(), ${time})`);
 
 /**
- * Finds where the waiting deliveries of busy lanes begin, and returns a `Measured`. $tenants and $lanes have an entry
- * for each
+ * Finds the due times at which the waiting deliveries of busy lanes begin, for `Floors`. $tenants and $lanes have one
+ * entry for each of those lanes.
  */
 export const measureFloorsSql = (schema: string): string => `
 SELECT (SELECT coalesce(json_agg(${atLatestNow('first.due_at')} ORDER BY busy.nth), '[]')

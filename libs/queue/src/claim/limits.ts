@@ -1,27 +1,57 @@
-/**
- * How many deliveries one scan may take. Two rules keep slots free for receivers that answer quickly. Beyond the
- * `spare` slots, a member gets no more than it is `sure` of, and a group a quarter of the `free` slots that exceed what
- * it `keepsFree`. That grows with its slow members, so that a group can't fill the slots by trying one unknown member
- * after the other.
- */
-export interface Limits {
-  /** Slots of this process that no member uses. */
-  readonly free: number;
-  /** How many more slots may go to receivers that are slow or unknown. */
-  readonly spare: number;
-  readonly groups: ReadonlyMap<string, readonly [room: number, keepsFree: number]>;
-  /** The room of every other group. */
-  readonly anyGroup: number;
-  readonly members: ReadonlyMap<string, readonly [room: number, sure: number]>;
-  /** The room of every other member. It is sure of one slot. */
-  readonly anyMember: number;
-  /** The same for a member that is its own group. */
-  readonly ownMember: number;
+/** What one scan may take from a group. */
+export interface GroupLimit {
+  /** How many more deliveries the group may get. Zero or less means none. */
+  readonly capacity: number;
+  /**
+   * How many free slots the group must leave once the `spare` slots are used up. The number grows with the group's slow
+   * members, so that a group can't fill the slots by trying one unknown member after the other.
+   */
+  readonly keepFree: number;
 }
 
-/** More slots than any process has. PostgreSQL's integers have no infinity. */
+/** What one scan may take from a member. */
+export interface MemberLimit {
+  /** How many more deliveries the member may get. Zero or less means none. */
+  readonly capacity: number;
+  /** How many of those deliveries the member may get even if no `spare` slot is left. */
+  readonly guaranteed: number;
+}
+
+/** The limits of a scan that belong to no particular group or member. */
+export interface GeneralLimits {
+  /** How many of the channel's slots in this process no member uses. */
+  readonly free: number;
+  /** How many more slots may go to receivers that are slow or of unknown speed. */
+  readonly spare: number;
+  /** The capacity of each group that has no limit listed. */
+  readonly anyGroup: number;
+  /** The capacity of each member that has no limit listed. Such a member is guaranteed one slot. */
+  readonly anyMember: number;
+  /** Replaces `anyMember` for a member that has the name of its group, as a handler without tenants does. */
+  readonly sameNameMember: number;
+}
+
+/** The limits of a scan while they are being calculated. {@link toSqlLimits} finishes them. */
+export interface DraftLimits extends GeneralLimits {
+  readonly groups: Map<string, GroupLimit>;
+  readonly members: Map<string, MemberLimit>;
+}
+
+/**
+ * How many deliveries one scan may take, with the pairs that its SQL reads. `../fairness/README.md` has the formulas.
+ *
+ * Two rules keep slots free for receivers that answer fast. Beyond the `spare` slots, a member gets no more than it is
+ * `guaranteed`, and a group gets a quarter of the `free` slots that exceed its `keepFree`.
+ */
+export interface Limits extends GeneralLimits {
+  readonly groups: ReadonlyMap<string, readonly [capacity: number, keepFree: number]>;
+  readonly members: ReadonlyMap<string, readonly [capacity: number, guaranteed: number]>;
+}
+
+/** More slots than any process has. It stands for infinity, which PostgreSQL's integers don't have. */
 export const unlimited = 1_000_000_000;
 
+/** Limits with which a scan takes all due deliveries, up to its number of slots. */
 export const noLimits: Limits = {
   free: unlimited,
   spare: unlimited,
@@ -29,13 +59,46 @@ export const noLimits: Limits = {
   anyGroup: unlimited,
   members: new Map(),
   anyMember: unlimited,
-  ownMember: unlimited,
+  sameNameMember: unlimited,
 };
 
-/** How many deliveries a claim without a scan may take. They are so low that no rule of {@link Limits} could forbid them. */
+/** Converts the limit of each group and member to the pair that the SQL of a scan reads. */
+export function toSqlLimits(draft: DraftLimits): Limits {
+  const groups = new Map<string, readonly [number, number]>();
+  const members = new Map<string, readonly [number, number]>();
+  for (const [name, { capacity, keepFree }] of draft.groups) groups.set(name, [capacity, keepFree]);
+  for (const [name, { capacity, guaranteed }] of draft.members) members.set(name, [capacity, guaranteed]);
+  return { ...draft, groups, members };
+}
+
+/** Returns the limit of a group, or the default if the group isn't listed. */
+export function groupLimit(limits: Limits, group: string): GroupLimit {
+  const [capacity, keepFree] = limits.groups.get(group) ?? [limits.anyGroup, 0];
+  return { capacity, keepFree };
+}
+
+/** Returns the limit of a member. One that isn't listed has `defaultCapacity`, and is guaranteed one slot. */
+export function memberLimit(limits: Limits, member: string, defaultCapacity: number): MemberLimit {
+  const [capacity, guaranteed] = limits.members.get(member) ?? [defaultCapacity, 1];
+  return { capacity, guaranteed };
+}
+
+/** Returns a copy of the limits in which the given members get nothing. */
+export function withClosedMembers(limits: Limits, closed: readonly string[]): Limits {
+  const members = new Map(limits.members);
+  for (const member of closed) members.set(member, [0, 0]);
+  return { ...limits, members };
+}
+
+/**
+ * How many deliveries a claim by id may take. That claim doesn't see who else waits, so these limits are low enough
+ * that no rule of {@link Limits} could forbid them.
+ */
 export interface QuickLimits {
+  /** How many deliveries the claim may take in all. */
   readonly slots: number;
+  /** How many deliveries each listed group may get. */
   readonly groups: ReadonlyMap<string, number>;
-  /** The room of every other group. */
+  /** The capacity of each group that isn't listed. */
   readonly anyGroup: number;
 }

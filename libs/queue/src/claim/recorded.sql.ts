@@ -1,20 +1,27 @@
 import { type ClaimPath, claimedColumns, stillPending, unfinished } from '../delivery/row';
 import { startAge } from '../order/subject-keys';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
-import { dueColumns, isNotOvertaken, lease, unsynced } from './claim.sql';
+import { dueColumns, lease, unsynced } from './claim.sql';
+import { isNotOvertaken } from './heads.sql';
 import { canRun } from './known-work.sql';
 import { isLatestOnly } from '../delivery/handler-rows';
 import { isOutdated } from '../order/latest-only.sql';
 import { handlersFirst, type ScanLayout } from './scan-layout.sql';
 
-/** Written so that only the primary key matches; see `stillPending`. */
+/**
+ * An SQL condition for each claim path: the delivery `d` belongs to it. They are written so that only the primary key
+ * matches; see `stillPending`.
+ */
 const onPath: Record<ClaimPath, string> = {
   plain: `coalesce(d.ordering_key, d.lane) = ''`,
   lane: `coalesce(d.ordering_key, '') = '' AND d.lane || '' <> ''`,
   ordered: `coalesce(d.ordering_key, '') <> ''`,
 };
 
-/** `claimHeadsSql` explains why a head stays the head until it is locked. */
+/**
+ * Returns an SQL condition: the delivery `d` is the head of its ordering key. `claimHeadsSql` explains why a head stays
+ * the head until it is locked.
+ */
 const isHead = (schema: string): string => `d.id = (
                SELECT o.id FROM ${schema}.deliveries o
                 WHERE o.channel = $channel AND ${unfinished('o')} AND o.ordering_key = d.ordering_key
@@ -25,10 +32,11 @@ const isHead = (schema: string): string => `d.id = (
  * and reads none of the dead index entries that pile up while a backup holds its snapshot.
  *
  * It takes only deliveries that were never claimed, and leaves pauses, holds and crashes to the scans that a poll
- * starts. Each row, and one without a delivery if it claims none, has `found`, the number of deliveries that this
- * process can run and that were claimable or already taken, and `has_left`, whether a tenant had no room for one, a
- * scan has to replace deliveries of a `latestOnly` key, or a hold has just ended, after which older deliveries may be
- * waiting.
+ * starts. If it claims nothing, it returns one row without a delivery. Each row has two totals:
+ *
+ * - `found` is the number of deliveries that this process can run, and that were claimable or already taken.
+ * - `has_left` says whether a scan must follow: a tenant had no capacity for a delivery, deliveries of a `latestOnly` key
+ *   have to be replaced, or a hold has just ended, after which older deliveries may be waiting.
  *
  * $events their ids · $closedLanes lanes that get nothing · $groupLimits and $anyGroup from `QuickLimits`
  *

@@ -1,224 +1,301 @@
-import { type Position, RoundRobinPositions } from './round-robin-positions';
+import { type Position, RoundRobinPositions, type ScannedPart } from './round-robin-positions';
 
 /** What a scan did in one member of a group; see `ScanLayout`. */
 export interface Visit {
   readonly group: string;
   readonly member: string;
-  /** Index lookups of the scan so far. */
+  /** How many index lookups the scan has made, up to and including this visit. */
   readonly lookups: number;
-  /** The scan began this group at its position. */
+  /** Whether the scan began this group at the cursor's position instead of its first member. */
   readonly resumed: boolean;
-  /** Number of deliveries that it tried to lock. */
+  /** How many deliveries of the member the scan tried to lock. */
   readonly taken: number;
-  /** The scan left due deliveries in the member. */
+  /** Whether the scan left due deliveries in the member. */
   readonly hasMore: boolean;
-  /** The scan left them because the group had no room. Also set if it skipped a whole handler. */
+  /** Whether the scan left deliveries because the group had no capacity, or skipped the rest of a handler. */
   readonly isFull: boolean;
   /** The next member of the round, if the scan left the group here. */
   readonly nextMember: string | null;
-  /** Unordered deliveries only: the lane is held. */
+  /** Whether the lane is on hold. Scans of ordering keys don't report this. */
   readonly isHeld?: boolean;
-  /** Unordered deliveries only: the lane is held, and its deliveries should be parked. */
+  /** Whether the lane is on hold and its deliveries should be parked. Scans of ordering keys don't report this. */
   readonly toPark?: boolean;
   /** A destination in the member that this process can't run. */
   readonly unknown?: string | null;
-  /** Ordered deliveries only: the key to continue with, or empty after the last one. Null if the member was skipped. */
+  /** The ordering key to continue with, or `''` after the last one. Null if a scan of keys skipped the member. */
   readonly nextKey?: string | null;
   /**
-   * Ordered deliveries only: other processes run the handler and nothing had expired, so its further keys can wait for
-   * the next change.
+   * Whether a scan of keys read only a few of them, because other processes run the handler and nothing had expired.
+   * The further keys can wait for the next change.
    */
   readonly isGlance?: boolean | null;
-  /** Ordered deliveries only: heads behind which deliveries should be put to sleep. */
+  /** The ids of the heads of ordering keys behind which deliveries should be put to sleep. */
   readonly blocking?: readonly string[] | null;
 }
 
-/** What a scan did. */
+/** Which members a scan visited, and where it stopped. */
 export interface ScanReport {
-  /** In the order of the scan. */
+  /** The scan's visits to members, in the order in which it made them. */
   readonly visits: readonly Visit[];
   /** The next group of the round, if the scan stopped before it. */
   readonly nextGroup: string | null;
-  /** By the database's clock, in microseconds since 1970. */
+  /** The time of the scan, by the database's clock, in microseconds since 1970. */
   readonly now: number;
 }
 
 /** Where a scan starts. Groups and members that are not listed start with their first member or key. */
 export interface ScanStart {
+  /** The position among the groups, or undefined for the first group. */
   readonly group: Position | undefined;
+  /** The position among the members of each group. */
   readonly members: ReadonlyMap<string, Position>;
+  /** The position among the ordering keys of each member. */
   readonly keys: ReadonlyMap<string, Position>;
-  /** Number of changes so far. */
+  /** How often {@link ScanCursor.changed} was called before this scan. */
   readonly change: number;
-  /** Number of scans so far. */
+  /** The number of this scan among those of its cursor, from 1. */
   readonly scan: number;
 }
 
-/** Where an extra scan starts. */
+/** Where an extra scan starts, which serves a slow member outside the order of the round. */
 export interface Detour {
   readonly group: string;
-  /** Default: the group's position */
+  /** The member to start at. Default: the cursor's position in the group */
   readonly member?: string | undefined;
 }
 
-/** A scan in which a delivery had its turn. */
+/** The scan that claimed a delivery. The cursor goes back into that scan's round if the delivery is returned. */
 export interface Turn extends Pick<ScanReport, 'now'> {
   readonly start: ScanStart;
 }
 
+/** All visits of one scan to the members of one group. */
+interface GroupVisits {
+  readonly visits: Visit[];
+  lastVisit: Visit;
+}
+
+/** What a scan did in one group as a whole. */
+interface GroupResult extends Pick<Visit, 'group' | 'taken' | 'hasMore'> {
+  /** Whether the group needs no further scan. */
+  readonly isFinished: boolean;
+}
+
+/** The name under which the cursor keeps its position in the list of groups, of which there is only one. */
+const groupList = '';
+
 /**
- * The position of the scans of one claim path: among the groups, among each group's members, and among each member's
- * keys. A scan continues where the last one stopped, so that all get their turn. Scans end when they have seen
+ * The round-robin position of the scans of one claim path: among the groups, among each group's members, and among each
+ * member's keys. A scan continues where the last one stopped, so that all get their turn. Scans end when they have seen
  * everything since the last change.
  *
- * A walk through one of these lists is a round. It only steps to names that had a due delivery when it began.
+ * One pass through one of these lists is a round. It only steps to names that had a due delivery when it began.
  * Otherwise, names that keep rising, such as order numbers, would keep it from ever returning to the first ones. For
  * the same reason, a position is a name that such a step has found.
  */
 export class ScanCursor {
+  /** The position among the groups. */
   private readonly groups = new RoundRobinPositions();
+  /** The position among the members of each group. */
   private readonly members = new RoundRobinPositions();
+  /** The position among the ordering keys of each member. */
   private readonly keys = new RoundRobinPositions();
-  private change = 0;
-  private scans = 0;
-  /** The change after which all groups were seen. */
-  private seen: number | undefined;
-  private detour: Detour | undefined;
+  /** How often {@link changed} has been called to announce that deliveries may be due. */
+  private changeCount = 0;
+  /** How many scans have started from this cursor. */
+  private scanCount = 0;
+  /** The value of `changeCount` after which scans have seen all groups, if they have. */
+  private completeForChange: number | undefined;
+  /** Where the next scan starts instead of the round's position, if it is an extra scan. */
+  private pendingDetour: Detour | undefined;
 
-  /** Deliveries may have become due anywhere. */
+  /** Announces that deliveries may have become due anywhere, so that scans must see everything again. */
   changed(): void {
-    this.change += 1;
+    this.changeCount += 1;
   }
 
   /** Whether another scan would find nothing new. */
   get isDone(): boolean {
-    return this.seen === this.change;
+    return this.completeForChange === this.changeCount;
   }
 
+  /** Whether the round continues at the first group. */
   get isAtStart(): boolean {
     return this.groups.positions().size === 0;
   }
 
-  /** The group at which the round goes on; empty at its start. */
+  /** The group at which the round continues, or `''` at its start. */
   get nextGroup(): string {
-    return this.groups.positions().get('')?.next ?? '';
+    return this.groups.positions().get(groupList)?.next ?? '';
   }
 
-  /** The next scan starts there, and leaves the position among the groups as it is. */
-  detourTo(place: Detour): void {
-    this.detour = place;
+  /** Makes the next scan start at the detour. That scan leaves the position among the groups as it is. */
+  detourTo(detour: Detour): void {
+    this.pendingDetour = detour;
   }
 
-  /** The next scan begins at the first group. */
+  /** Makes the next scan begin at the first group. */
   restart(): void {
-    this.groups.restart('');
+    this.groups.restart(groupList);
   }
 
-  /** The next scan begins this group at its first member. */
+  /** Makes the next scan begin this group at its first member. */
   restartGroup(group: string): void {
     this.members.restart(group);
   }
 
-  /** The next scan begins this member at its first key. */
+  /** Makes the next scan begin this member at its first ordering key. */
   restartMember(member: string): void {
     this.keys.restart(member);
   }
 
-  /** Whether the next scan begins this member after its first key. */
+  /** Whether the next scan begins this member after its first ordering key. */
   isAmongKeys(member: string): boolean {
     return this.keys.isMidway(member);
   }
 
-  /** Call once for each scan. */
+  /** Returns where the next scan starts, and uses up a pending detour. Call it once for each scan. */
   start(): ScanStart {
-    const { detour, change } = this;
-    const [members, keys] = [this.members.positions(), this.keys.positions()];
-    this.detour = undefined;
-    this.scans += 1;
-    if (!detour) return { group: this.groups.positions().get(''), members, keys, change, scan: this.scans };
-    // The position among the members does move on, because a scan of a full group sees only the member there.
-    if (detour.member !== undefined) {
+    const detour = this.pendingDetour;
+    this.pendingDetour = undefined;
+    this.scanCount += 1;
+    const members = this.members.positions();
+    const keys = this.keys.positions();
+    // A detour does move the position among the members, because a scan of a full group sees only the member there.
+    if (detour?.member !== undefined) {
       members.set(detour.group, { next: detour.member, round: members.get(detour.group)?.round, isJump: true });
     }
-    return { group: { next: detour.group, round: undefined, isJump: true }, members, keys, change, scan: this.scans };
+    const group: Position | undefined = detour
+      ? { next: detour.group, round: undefined, isJump: true }
+      : this.groups.positions().get(groupList);
+    return { group, members, keys, change: this.changeCount, scan: this.scanCount };
   }
 
-  /** A delivery was returned without an attempt, so its member has not had its turn. */
+  /** Gives a member its turn again, because its delivery was returned without an attempt. */
   returnToMember({ start, now }: Turn, group: string, member: string): void {
-    this.members.returnTo(group, { next: member, round: start.members.get(group)?.round ?? now }, start.scan);
+    const round = start.members.get(group)?.round ?? now;
+    this.members.rewindTo(group, { next: member, round }, start.scan);
   }
 
-  /** The same for its key. */
+  /** Gives an ordering key its turn again, because its delivery was returned without an attempt. */
   returnToKey({ start, now }: Turn, member: string, key: string): void {
-    this.keys.returnTo(member, { next: key, round: start.keys.get(member)?.round ?? now }, start.scan);
+    const round = start.keys.get(member)?.round ?? now;
+    this.keys.rewindTo(member, { next: key, round }, start.scan);
   }
 
-  /** @param claimed number of deliveries that the scan could lock */
-  advance(start: ScanStart, { visits, nextGroup, now }: ScanReport, claimed: number): void {
-    const byGroup = new Map<string, Visit[]>();
-    for (const visit of visits) {
-      const earlier = byGroup.get(visit.group);
-      if (earlier) earlier.push(visit);
-      else byGroup.set(visit.group, [visit]);
-    }
-    const gotAll = claimed === visits.reduce((sum, { taken }) => sum + taken, 0);
-    const groups = [...byGroup].map(([name, members]) => ({
-      name,
-      taken: Math.max(...members.map(({ taken }) => taken)),
-      hasMore: members.some(({ hasMore }) => hasMore),
-      isSeen: this.advanceMembers(members, { start, now }, gotAll),
+  /**
+   * Moves the positions among keys, members and groups to where a scan stopped.
+   *
+   * @param claimedCount how many deliveries the scan could lock
+   */
+  advance(start: ScanStart, report: ScanReport, claimedCount: number): void {
+    const takenCount = report.visits.reduce((sum, { taken }) => sum + taken, 0);
+    const lockedAll = claimedCount === takenCount;
+    const turn = { start, now: report.now };
+    const results = groupVisits(report.visits).map((group): GroupResult => ({
+      group: group.lastVisit.group,
+      taken: Math.max(...group.visits.map(({ taken }) => taken)),
+      hasMore: group.visits.some(({ hasMore }) => hasMore),
+      isFinished: this.advanceMembers(group, turn, lockedAll),
     }));
-    this.seen = undefined;
-    if (start.group?.isJump) return;
-    const isCut = nextGroup !== null;
-    const next = passedOver(groups)?.name ?? nextGroup ?? '';
-    const step = { asked: start.group, isCut, next, hasGaps: groups.some(({ isSeen }) => !isSeen) };
-    if (this.groups.advance('', step, start.change, now)) this.seen = start.change;
-
-    if (start.group || isCut || visits.some((visit) => visit.resumed || visit.nextMember !== null)) return;
-    this.members.keepOnly(new Set(byGroup.keys()));
-    this.keys.keepOnly(new Set(visits.map(({ member }) => member)));
+    this.completeForChange = undefined;
+    const isDetour = start.group?.isJump === true;
+    if (isDetour) return;
+    this.advanceGroups(results, report.nextGroup, turn);
+    if (hasVisitedEverything(start, report)) {
+      // The other groups and members have nothing due, so they need no positions.
+      this.members.keepOnly(new Set(results.map(({ group }) => group)));
+      this.keys.keepOnly(new Set(report.visits.map(({ member }) => member)));
+    }
   }
 
-  /** @returns whether the group needs no further scan. One without room gets it when a send ends */
-  private advanceMembers(members: readonly Visit[], turn: Turn, gotAll: boolean): boolean {
-    const hasGaps = members.filter((visit) => !this.advanceKeys(visit, turn, gotAll)).length > 0;
-    const { group, resumed, isFull, nextMember } = members.at(-1)!;
-    // It has had no turn, so it keeps its position.
-    if (isFull && members.every(({ taken }) => taken === 0)) return true;
-    const step = {
-      asked: turn.start.members.get(group),
+  /** Moves the position among the groups after a scan, and records whether all groups have now been seen. */
+  private advanceGroups(results: readonly GroupResult[], nextGroup: string | null, { start, now }: Turn): void {
+    const part: ScannedPart = {
+      requestedStart: start.group,
+      stoppedEarly: nextGroup !== null,
+      next: firstPassedOver(results)?.group ?? nextGroup ?? '',
+      hasGaps: results.some(({ isFinished }) => !isFinished),
+    };
+    const sawAllGroups = this.groups.advance(groupList, part, start.change, now);
+    if (sawAllGroups) this.completeForChange = start.change;
+  }
+
+  /**
+   * Moves the position among the members of one group after a scan.
+   *
+   * @returns whether the group needs no further scan. A group without capacity gets one when a send ends
+   */
+  private advanceMembers({ visits, lastVisit }: GroupVisits, turn: Turn, lockedAll: boolean): boolean {
+    let hasGaps = false;
+    for (const visit of visits) {
+      const isFinished = this.advanceKeys(visit, turn, lockedAll);
+      if (!isFinished) hasGaps = true;
+    }
+    const { group, resumed, isFull, nextMember } = lastVisit;
+    // A full group that got nothing has had no turn, so it keeps its position.
+    if (isFull && visits.every(({ taken }) => taken === 0)) return true;
+    const part: ScannedPart = {
+      requestedStart: turn.start.members.get(group),
       hasWrapped: !resumed,
-      isCut: nextMember !== null,
-      next: passedOver(members)?.member ?? nextMember ?? '',
+      stoppedEarly: nextMember !== null,
+      next: firstPassedOver(visits)?.member ?? nextMember ?? '',
       hasGaps,
     };
-    return this.members.advance(group, step, turn.start.change, turn.now) || isFull;
+    const sawAllMembers = this.members.advance(group, part, turn.start.change, turn.now);
+    return sawAllMembers || isFull;
   }
 
-  /** @returns the same for a member */
-  private advanceKeys(
-    { member, nextKey, taken, hasMore, isGlance }: Visit,
-    { start, now }: Turn,
-    gotAll: boolean,
-  ): boolean {
+  /**
+   * Moves the position among the ordering keys of one member after a scan.
+   *
+   * @returns whether the member needs no further scan. A member without capacity gets one when a send ends
+   */
+  private advanceKeys(visit: Visit, { start, now }: Turn, lockedAll: boolean): boolean {
+    const { member, nextKey, taken, hasMore, isGlance } = visit;
     if (typeof nextKey !== 'string') return true;
-    const step = {
-      asked: start.keys.get(member),
-      isCut: nextKey !== '',
+    const part: ScannedPart = {
+      requestedStart: start.keys.get(member),
+      stoppedEarly: nextKey !== '',
       next: nextKey,
       hasGaps: false,
-      hadNoRoom: hasMore && taken === 0,
+      hadNoCapacity: hasMore && taken === 0,
     };
-    return this.keys.advance(member, step, start.change, now) || (hasMore && gotAll) || isGlance === true;
+    const sawAllKeys = this.keys.advance(member, part, start.change, now);
+    const waitsForCapacity = hasMore && lockedAll;
+    return sawAllKeys || waitsForCapacity || isGlance === true;
   }
 }
 
+/** Collects a scan's visits by group, in the order in which the scan entered the groups. */
+function groupVisits(visits: readonly Visit[]): GroupVisits[] {
+  const byGroup = new Map<string, GroupVisits>();
+  for (const visit of visits) {
+    const group = byGroup.get(visit.group);
+    if (group) {
+      group.visits.push(visit);
+      group.lastVisit = visit;
+    } else {
+      byGroup.set(visit.group, { visits: [visit], lastVisit: visit });
+    }
+  }
+  return [...byGroup.values()];
+}
+
+/** Whether a single scan has visited all members of all groups, from the first to the last. */
+function hasVisitedEverything(start: ScanStart, { visits, nextGroup }: ScanReport): boolean {
+  const visitedAllGroups = !start.group && nextGroup === null;
+  return visitedAllGroups && visits.every(({ resumed, nextMember }) => !resumed && nextMember === null);
+}
+
 /**
- * The first one that got nothing after others had taken slots. It is next, or those before it would take each slot that
- * frees up.
+ * Returns the first group or member that was left waiting after the last one that got slots. It must be next, or those
+ * before it would take each slot that frees up.
  */
-function passedOver<T extends Pick<Visit, 'taken' | 'hasMore'>>(all: readonly T[]): T | undefined {
-  const last = all.findLastIndex(({ taken }) => taken > 0);
-  return last < 0 ? undefined : all.slice(last + 1).find(({ hasMore }) => hasMore);
+function firstPassedOver<Result extends Pick<Visit, 'taken' | 'hasMore'>>(
+  results: readonly Result[],
+): Result | undefined {
+  const lastServedIndex = results.findLastIndex(({ taken }) => taken > 0);
+  if (lastServedIndex < 0) return undefined;
+  return results.slice(lastServedIndex + 1).find(({ hasMore }) => hasMore);
 }

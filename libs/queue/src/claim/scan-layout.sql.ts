@@ -2,8 +2,11 @@ import { afterTenantsOf } from '../delivery/handler-rows';
 
 /** SQL for the three ways in which a scan looks for its next member. */
 export interface Lookups {
+  /** Returns SQL for the members of this group and of all later groups. */
   fromGroup(group: string): string;
+  /** Returns SQL for the members of the groups after this one. */
   afterGroup(group: string): string;
+  /** Returns SQL for the members of a group that come after `member`, or with `>=` from `member` on. */
   membersOf(group: string, side: '>' | '>=', member: string): string;
 }
 
@@ -18,11 +21,16 @@ export interface Lookups {
  * lane)`.
  */
 export interface ScanLayout extends Lookups {
-  /** The column with the group. A swap is its own inverse, so this is also the column of `place` with the stored tenant. */
+  /**
+   * The column that holds the group. A swap is its own inverse, so this is also the column of `place` with the stored
+   * tenant.
+   */
   readonly group: 'tenant' | 'lane';
+  /** The column that holds the member. */
   readonly member: 'tenant' | 'lane';
 }
 
+/** The scan layout of most channels: each tenant is a group, and its lanes are the members. */
 export const tenantsFirst: ScanLayout = {
   group: 'tenant',
   member: 'lane',
@@ -31,6 +39,7 @@ export const tenantsFirst: ScanLayout = {
   membersOf: (tenant, side, lane) => `d.tenant = ${tenant} AND d.lane ${side} ${lane}`,
 };
 
+/** The scan layout of handlers: each handler's lane is a group, and its tenants are the members. */
 export const handlersFirst: ScanLayout = {
   group: 'lane',
   member: 'tenant',
@@ -39,6 +48,6 @@ export const handlersFirst: ScanLayout = {
   membersOf: (handler, side, tenant) => `d.tenant ${side} ${tenant} AND d.tenant < ${afterTenantsOf(handler)}`,
 };
 
-/** SQL: the delivery `d` belongs to the member that the scan visits. */
+/** Returns an SQL condition: the delivery `d` belongs to the member that the scan visits. */
 export const inPlace = ({ group, member }: ScanLayout): string =>
   `d.tenant = place.${group} AND d.lane = place.${member}`;

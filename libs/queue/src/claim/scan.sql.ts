@@ -7,47 +7,59 @@ import { knowsLane } from './known-work.sql';
 import { handlersFirst, type Lookups, type ScanLayout } from './scan-layout.sql';
 
 /*
- * Scans only read deliveries that are ready: they were due when they were recorded, or a worker has since found them due. Any
- * write that moves `due_at` further makes a delivery scheduled again, whichever release or person makes it. The conditions repeat
- * the predicates of `deliveries_ready_lanes_idx`, `deliveries_ready_keys_idx` and `deliveries_scheduled_idx`.
+ * Scans only read deliveries that are ready: they were due when they were recorded, or a worker has since found them
+ * due. Any write that moves `due_at` further makes a delivery scheduled again, whichever release or person makes it.
+ * The conditions repeat the predicates of `deliveries_ready_lanes_idx`, `deliveries_ready_keys_idx` and
+ * `deliveries_scheduled_idx`.
  */
 
+/** SQL for the time at which the delivery `d` was recorded or last found due. */
 const readyAt = 'coalesce(d.ready_at, d.created_at)';
+/** An SQL condition: the delivery `d` is pending, and was due when it was recorded or last made ready. */
 const isReady = `${stillPending('d')} AND d.due_at <= ${readyAt}`;
 
-/** SQL for an unordered delivery `d` in a lane that is ready. */
+/** An SQL condition: the delivery `d` has a lane but no ordering key, and is ready and not parked. */
 export const readyInLane = `d.ordering_key IS NULL AND d.lane <> '' AND NOT d.parked AND ${isReady}`;
 
 /**
- * SQL for an ordered delivery `d` that is ready and awake, or cancelled and still blocking its key. It need not be the
- * head.
+ * An SQL condition: the delivery `d` has an ordering key, and is ready and awake, or cancelled and still blocking its
+ * key. It need not be the head.
  */
 export const readyInKey = `d.ordering_key IS NOT NULL AND (${isReady} AND d.asleep IS NOT TRUE OR d.blocks_key)`;
 
-/** SQL for a delivery `d` with a lane or an ordering key that is neither ready nor parked. */
+/**
+ * An SQL condition: the pending delivery `d` has a lane or an ordering key, and is neither ready nor parked, such as a
+ * retry that no worker has found due yet.
+ */
 export const awaitsItsTime = `d.due_at > ${readyAt} AND ${stillPending('d')} AND NOT d.parked
      AND (d.lane <> '' OR d.ordering_key IS NOT NULL)`;
 
-/** A query for the scheduled deliveries of a channel that have become due. */
+/** Returns a query for the scheduled deliveries of a channel that have become due. */
 const becameDue = (schema: string, channel = '$channel', and = '', column = 'd.id'): string => `
   SELECT ${column} FROM ${schema}.deliveries d
    WHERE d.channel = ${channel} AND ${awaitsItsTime} AND d.due_at <= now()${and}
    ORDER BY d.due_at`;
 
-/** SQL condition: {@link makeReadySql} has work. With EXISTS, a bitmap scan might collect all of it first. */
+/**
+ * Returns an SQL condition: scheduled deliveries have become due, so that {@link makeReadySql} has work. It avoids
+ * EXISTS, for which a bitmap scan might collect all of them first.
+ */
 export const anyBecameDue = (schema: string, channel?: string, and?: string): string =>
   `(${becameDue(schema, channel, and)} LIMIT 1) IS NOT NULL`;
 
-/** SQL for the earliest due time of that work; null for none. */
+/** Returns SQL for the earliest due time of the scheduled deliveries that have become due, or null if there are none. */
 export const firstBecameDue = (schema: string): string => `(${becameDue(schema, '$channel', '', 'd.due_at')} LIMIT 1)`;
 
-/** A query for the due deliveries of a channel that have a `latestOnly` key. It reads none that are scheduled for later. */
+/**
+ * Returns a query for the due deliveries of a channel that have a `latestOnly` key. It reads none that are scheduled
+ * for later.
+ */
 export const dueLatestOnlySql = (schema: string, channel: string): string => `
   SELECT d.id FROM ${schema}.deliveries d
    WHERE d.channel = ${channel} AND ${readyInKey} AND ${stillPending('d')} AND ${isLatestOnly('d')}
    UNION ALL (${becameDue(schema, channel, ` AND ${isLatestOnly('d')}`)})`;
 
-/** Makes scheduled deliveries ready that have become due. $most maximum number of deliveries */
+/** Marks scheduled deliveries that have become due as ready, so that scans find them. $most limits their number. */
 export const makeReadySql = (schema: string): string => `
 WITH found AS MATERIALIZED (${becameDue(schema)} LIMIT $most FOR UPDATE SKIP LOCKED
 ), ready AS (
@@ -56,7 +68,7 @@ WITH found AS MATERIALIZED (${becameDue(schema)} LIMIT $most FOR UPDATE SKIP LOC
 SELECT count(*) FILTER (WHERE ordering_key IS NULL) > 0 AS lane, count(ordering_key) > 0 AS ordered FROM ready`;
 
 /**
- * SQL: the delivery `d` was due when a round began; see `ScanCursor`.
+ * Returns an SQL condition: the delivery `d` was due when a round began; see `ScanCursor`.
  *
  * @param round a path into the parameter $rounds. If that has no value, the round begins with this scan
  */
@@ -67,21 +79,26 @@ export const inRound = (round: string, applies = 'true'): string =>
 export interface ScanIndex {
   /** The common table expressions that the lookups need, each followed by a comma. */
   readonly tables: string;
+  /** An SQL condition: scheduled deliveries of the channel have become due. */
   readonly anyBecameDue: string;
   /**
-   * These two look at positions, whatever their round: a `latestOnly` key there may just have lost its older
-   * deliveries.
+   * The lookup of the group at the cursor's position. It ignores the round, because a `latestOnly` key there may just
+   * have lost its older deliveries.
    */
   readonly firstGroup: string;
+  /** The lookup of the member at the cursor's position in a group. It ignores the round, as `firstGroup` does. */
   readonly firstMember: string;
-  /** These two continue the rounds after a row of `scan`. */
+  /** The lookup of the round's next group after a row of `scan`. */
   readonly nextGroup: string;
+  /** The lookup of the round's next member in the same group, after a row of `scan`. */
   readonly nextMember: string;
 }
 
 /**
+ * Builds the index lookups with which a scan steps from member to member.
+ *
  * @param ready {@link readyInLane} or {@link readyInKey}
- * @param floors for a scan from `Floors`, with the parameters $ranges and $scheduledFrom
+ * @param floors set for a scan from `Floors`, which has the parameters $ranges and $scheduledFrom
  */
 export function scanIndex(schema: string, layout: ScanLayout, ready: string, floors?: FloorColumn): ScanIndex {
   const lookups = (and = ''): Lookups => {
@@ -96,7 +113,7 @@ export function scanIndex(schema: string, layout: ScanLayout, ready: string, flo
       membersOf: (...position) => first(layout.membersOf(...position)),
     };
   };
-  // A group without room keeps its position, and must not step over the same new rows in every scan.
+  // A group without capacity keeps its position, and must not step over the same new rows in every scan.
   const movesOn = 'scan.resumed AND NOT (scan.is_closed OR scan.has_more AND scan.room = 0)';
   return {
     tables: floors ? `${rangesSql(floors)}, ` : '',
@@ -109,13 +126,24 @@ export function scanIndex(schema: string, layout: ScanLayout, ready: string, flo
   };
 }
 
-/** The values of `Limits` that apply to the whole scan. */
-const [free, spare, anyGroup, anyMember, ownMember] = [1, 2, 3, 4, 5].map((index) => `($limits::integer[])[${index}]`);
+/** Returns SQL for one entry of the parameter $limits, counted from 1. `Claimer` fills that array from `Limits`. */
+const limitAt = (position: number): string => `($limits::integer[])[${position}]`;
+/** SQL for `Limits.free`: the slots that no member uses. */
+const free = limitAt(1);
+/** SQL for `Limits.spare`: the slots that slow and unknown members may still get. */
+const spare = limitAt(2);
+/** SQL for `Limits.anyGroup`: the capacity of a group that has no limit listed. */
+const anyGroup = limitAt(3);
+/** SQL for `Limits.anyMember`: the capacity of a member that has no limit listed. */
+const anyMember = limitAt(4);
+/** SQL for `Limits.sameNameMember`: the capacity of an unlisted member that has the name of its group. */
+const ownMember = limitAt(5);
 
 /**
- * A common table expression `scan`, with a row for each member that it visits. It steps through an index from member to
- * member (a loose index scan), takes from each what `Limits` allow, and stops when all slots are taken. It leaves a
- * group when that has no room for a due delivery. `found` has one id more than was `taken` if the member has more.
+ * Returns the common table expression `scan`, with a row for each member that it visits. It steps through an index from
+ * member to member (a loose index scan), takes from each what `Limits` allow, and stops when all slots are taken. It
+ * leaves a group when that has no capacity for a due delivery. `found` has one id more than was `taken` if the member
+ * has more. `../fairness/README.md` explains the formulas for a group's `room` and a member's `allowed`.
  *
  * $firstGroup the first group · $maxLookups maximum number of lookups · $memberLimits `Limits.members` and $groupLimits
  * `Limits.groups`, as objects of pairs · $firstMembers the first member of some groups · $limits the other values of
@@ -172,7 +200,8 @@ export function scanSql(
 }
 
 /**
- * SQL for a visit after which the scan skips the other tenants of a handler, and keeps its position among them.
+ * Returns an SQL condition: after this visit, the scan skips the other tenants of a handler, and keeps its position
+ * among them.
  *
  * @param waits a condition on `state`: nothing of the handler can be claimed now
  */
@@ -182,14 +211,16 @@ export function closedSql(layout: ScanLayout, known: string | undefined, waits: 
   return `(place.lane <> place.tenant AND (${waits} OR ${isUnknown})) IS TRUE`;
 }
 
+/** An SQL condition: the scan leaves the group after this visit, because it has used its capacity or is skipped. */
 const isFull = '(scan.has_more AND scan.taken = scan.room OR scan.is_closed)';
+/** An SQL condition: the scan has lookups and slots left after this visit, and so goes on to another member. */
 const goesOn = '(scan.looked_up < $maxLookups::integer AND scan.total < $slots::integer)';
 
-/** A query for the ids that {@link scanSql} has taken. */
+/** A query for the ids or row positions of the deliveries that {@link scanSql} has taken. */
 export const takenIds = 'SELECT unnest(found[:taken]) AS id FROM scan';
 
 /**
- * The last query of a scan: a row with only `report`, a `ScanReport`, and then the rows of `claimed`.
+ * Returns the last query of a scan. Its first row has only `report`, a `ScanReport`, and the rows of `claimed` follow.
  *
  * @param perLane further columns of a `Visit`
  * @param others further columns of the report

@@ -2,8 +2,8 @@ import { byId, unfinished } from '../delivery/row';
 import { readyInKey } from './scan.sql';
 
 /**
- * SQL for a head `d` that nothing behind it can pass for a long time. "Blocked keys" in `../order/README.md` has the
- * design.
+ * An SQL condition: the head `d` of an ordering key will block the deliveries behind it for a long time. "Blocked keys"
+ * in `../order/README.md` has the design.
  */
 export const isBlocking = `(d.status || '' = 'failed' OR d.status || '' = 'pending' AND d.due_at > now() + interval '1 minute')`;
 

@@ -1,7 +1,8 @@
 import type { Tuning } from '../channel/tuning';
 import type { ClaimPath } from '../delivery/row';
 import { parkSql, wakeSql } from '../pause/lane-holds.sql';
-import { claimHeadsSql, claimSql } from './claim.sql';
+import { claimSql } from './claim.sql';
+import { claimHeadsSql } from './heads.sql';
 import { claimHeldSql } from './held.sql';
 import { claimLanesSql, measureFloorsSql } from './lanes.sql';
 import { claimRecordedSql } from './recorded.sql';
@@ -9,38 +10,53 @@ import { handlersFirst, type ScanLayout, tenantsFirst } from './scan-layout.sql'
 import { makeReadySql } from './scan.sql';
 import { sleepSql } from './sleep.sql';
 
-/** What a channel sends: its own deliveries, those of any handler, or only those of the handlers in `Channel.knownWork`. */
+/**
+ * The variant of the claim statements that a channel needs. It sends its own deliveries, those of any handler, or only
+ * those of the handlers in `Channel.knownWork`.
+ */
 export type Variant = 'own' | 'handlers' | 'known';
 
+/** Returns the scan layout that a variant of the claim statements uses. */
 export const layoutOf = (variant: Variant): ScanLayout => (variant === 'own' ? tenantsFirst : handlersFirst);
 
 /** A statement about one channel. Its text writes parameters by name, such as `$channel`. */
 export interface Statement<Parameter extends string = string> {
   readonly name: string;
-  /** The statement whose work it does, so that the success of one ends a reported refusal of the other. */
+  /**
+   * The name of the statement whose work this one does, so that the success of one ends a reported refusal of the
+   * other.
+   */
   readonly standsFor?: string;
-  /** In the order of their numbers. `$known`, which is `Channel.knownWork`, follows them in the variant that uses it. */
+  /**
+   * The names of the parameters, in the order of their numbers. `$known`, which is `Channel.knownWork`, follows them in
+   * the variant that uses it.
+   */
   readonly parameters: readonly Parameter[];
   readonly sql: (schema: string, known: string | undefined, layout: ScanLayout) => string;
-  /** Its text is the same for all variants. */
+  /** Set if the statement has the same text for all variants. */
   readonly isUniform?: true;
 }
 
-/** The channel, its free slots, the lease in ms, and the token of the new claims. */
+/** The parameters of every claim: the channel, its free slots, the lease in ms, and the token of the new claims. */
 const ofClaim = ['channel', 'slots', 'lease', 'token'] as const;
-/** See `scanSql`. */
+/** The parameters with the position and the limits of a scan, which `scanSql` describes. */
 const ofScan = ['firstGroup', 'maxLookups', 'memberLimits', 'groupLimits', 'firstMembers', 'limits', 'rounds'] as const;
+/** The parameters of the scan that claims the heads of ordering keys. */
 const ofHeads = [...ofClaim, ...ofScan, 'firstKeys', 'late', 'waits', 'readsHeld'] as const;
+/** The parameters of the claim by id, which takes deliveries that were just recorded. */
 const ofRecorded = [...ofClaim, 'events', 'closedLanes', 'groupLimits', 'anyGroup'] as const;
 
+/** The name of a parameter that every claim statement has. */
 export type ClaimParameter = (typeof ofClaim)[number];
+/** The name of a parameter that every scan has, besides those of a claim. */
 export type ScanParameter = (typeof ofScan)[number];
 
+/** The statements with which a worker claims, parks and wakes a channel's deliveries, each with its name and parameters. */
 export const statements = {
   plain: { name: 'deliveries_claim', parameters: [...ofClaim, 'dueFrom'], sql: claimSql, isUniform: true },
   lanes: { name: 'deliveries_claim_lanes', parameters: [...ofClaim, ...ofScan], sql: claimLanesSql },
   heads: { name: 'deliveries_heads', parameters: ofHeads, sql: claimHeadsSql },
-  // Separate statements, so that a channel without busy lanes doesn't pay for floors.
+  // Floors have separate statements, so that a channel without busy lanes doesn't pay for them.
   lanesFromFloors: {
     name: 'deliveries_claim_lanes_floors',
     standsFor: 'deliveries_claim_lanes',
@@ -82,6 +98,10 @@ export const statements = {
   makeReady: { name: 'deliveries_make_ready', parameters: ['channel', 'most'], sql: makeReadySql, isUniform: true },
 } as const satisfies Record<string, Statement>;
 
+/**
+ * Returns the statement that claims just recorded deliveries on a path by id, and reads the channel's `reads` with
+ * them.
+ */
 export const recordedStatement = (
   path: ClaimPath,
   reads?: Tuning['reads'],
@@ -91,10 +111,14 @@ export const recordedStatement = (
   sql: (schema, known, layout) => claimRecordedSql(schema, path, reads?.sql(schema), known, layout),
 });
 
+/** Returns the name under which a variant of a statement is prepared. */
 export const nameOf = ({ name }: Statement, variant: Variant): string =>
   variant === 'own' ? name : `${name}_${variant}`;
 
-/** The text with numbered parameters. A name that the statement doesn't list becomes `$0`, which PostgreSQL refuses. */
+/**
+ * Returns the SQL of a statement's variant with numbered parameters. A name that the statement doesn't list becomes
+ * `$0`, which PostgreSQL refuses.
+ */
 export function textOf({ sql, parameters }: Statement, schema: string, variant: Variant): string {
   const names = [...parameters, 'known'];
   const text = sql(schema, variant === 'known' ? '$known' : undefined, layoutOf(variant));

@@ -1,32 +1,37 @@
 import type { Channel } from '../channel/channel-registry';
 import { tuning } from '../channel/tuning';
-import { type Limits, unlimited } from '../claim/limits';
+import { type DraftLimits, type Limits, unlimited, withClosedMembers } from '../claim/limits';
 import type { ScanCursor, Visit } from '../claim/scan-cursor';
 import { byBytes } from '../claim/round-robin-positions';
 import { levelsOf } from '../delivery/handler-rows';
 import type { Claim } from '../delivery/row';
-import { memberOf, type Place, FairShareAllocator } from './fair-share-allocator';
+import { FairShareAllocator, type MemberKey, memberOf, type Rooms, type VisitResult } from './fair-share-allocator';
 
 /*
- * How workers serve the handlers that have a `priority`. Its levels are stored as tenants, so the indexes sort them, and scans find them as
- * the members of the handler's group. Unlike tenants, they neither share the handler's slots nor take turns.
+ * How workers serve the handlers that have a `priority`. Priority levels are stored as tenants, so the indexes sort
+ * them, and scans find them as the members of the handler's group. Unlike tenants, levels neither share the handler's
+ * slots nor take turns.
  */
 
-export const hasPriority = ({ instance }: Channel, { delivery }: Claim): boolean =>
-  instance[tuning]?.handlers?.prioritized?.has(delivery.lane!) ?? false;
+/** Whether the handler of a claim's delivery has the option `priority`. */
+export function hasPriority({ instance }: Channel, { delivery: { lane } }: Claim): boolean {
+  return lane !== null && (instance[tuning]?.handlers?.prioritized?.has(lane) ?? false);
+}
 
-/** Shares in which all levels of a handler are one member, which has the handler's name. */
+/** An allocator that counts all priority levels of a handler as one member, which has the handler's name. */
 export class PriorityShares extends FairShareAllocator {
   constructor(
-    private readonly handlers: ReadonlySet<string>,
+    private readonly prioritizedHandlers: ReadonlySet<string>,
     ...settings: ConstructorParameters<typeof FairShareAllocator>
   ) {
     super(...settings);
   }
 
-  override counted<Seen extends Place & Pick<Visit, 'taken' | 'hasMore'>>(visits: readonly Seen[]): readonly Seen[] {
-    const merged = new Map<string, Seen>();
-    for (const visit of visits.filter(({ group }) => this.handlers.has(group))) {
+  /** Merges a scan's visits to the priority levels of each handler into one visit. */
+  override counted<Result extends VisitResult>(visits: readonly Result[]): readonly Result[] {
+    const merged = new Map<string, Result>();
+    for (const visit of visits) {
+      if (!this.prioritizedHandlers.has(visit.group)) continue;
       const { taken = 0, hasMore = false } = merged.get(visit.group) ?? {};
       merged.set(visit.group, {
         ...visit,
@@ -35,99 +40,118 @@ export class PriorityShares extends FairShareAllocator {
         hasMore: hasMore || visit.hasMore,
       });
     }
-    return [...visits.filter(({ group }) => !merged.has(group)), ...merged.values()];
+    const otherVisits = visits.filter(({ group }) => !merged.has(group));
+    return [...otherVisits, ...merged.values()];
   }
 
   /**
-   * Moves the member's limit to its group. A scan that met a limit in one level would go on to the next, but it leaves
-   * a full group.
+   * Calculates the limits of a scan, and moves each prioritized handler's limit from its member to its group. A scan
+   * that met a limit in one level would go on to the next level, but it leaves a group that is full.
    */
-  override limits(...given: Parameters<FairShareAllocator['limits']>): Limits {
-    const limits = super.limits(...given);
-    const [groups, members] = [new Map(limits.groups), new Map(limits.members)];
-    for (const handler of this.handlers) {
-      const [ofGroup, keepsFree] = groups.get(handler) ?? [limits.anyGroup, 0];
-      const [ofMember, sure] = members.get(handler) ?? [limits.ownMember, 1];
-      groups.set(handler, [Math.min(ofGroup, ofMember, Math.max(limits.spare, sure)), keepsFree]);
+  protected override draftLimits(memberCeilings: Rooms, groupCeilings: Rooms): DraftLimits {
+    const limits = super.draftLimits(memberCeilings, groupCeilings);
+    for (const handler of this.prioritizedHandlers) {
+      const group = limits.groups.get(handler) ?? { capacity: limits.anyGroup, keepFree: 0 };
+      const member = limits.members.get(handler) ?? { capacity: limits.sameNameMember, guaranteed: 1 };
+      const capacity = Math.min(group.capacity, member.capacity, Math.max(limits.spare, member.guaranteed));
+      limits.groups.set(handler, { capacity, keepFree: group.keepFree });
       // Several slow handlers must not each take the same spare slots. Once those are used up, later levels get nothing
       // either.
-      for (const level of levelsOf(handler)) members.set(level, [unlimited, sure > 0 ? unlimited : 0]);
+      const guaranteed = member.guaranteed > 0 ? unlimited : 0;
+      for (const level of levelsOf(handler)) limits.members.set(level, { capacity: unlimited, guaranteed });
     }
-    return { ...limits, groups, members };
+    return limits;
   }
 
-  protected override placeOf(claim: Claim): Place {
-    const place = memberOf(claim);
-    return this.handlers.has(place.group) ? { group: place.group, member: place.group } : place;
+  /** Counts a claim of any priority level to the member that has the name of its handler. */
+  protected override shareHolder(claim: Claim): MemberKey {
+    const key = memberOf(claim);
+    return this.prioritizedHandlers.has(key.group) ? { group: key.group, member: key.group } : key;
   }
 }
 
-/** Makes the scans of one path take from the first level that has due deliveries. */
+/** Makes the scans of one claim path take from a handler's most urgent priority level that has due deliveries. */
 export class LevelOrder {
   /**
-   * The handlers in which the last scan ran out of lookups among blocked keys. The next one goes on, or it might never
-   * reach a later level.
+   * The handlers in which the last scan ran out of lookups among blocked keys. The next scan continues there instead of
+   * at the first level, or it might never reach a later level.
    */
-  private readonly unfinished = new Set<string>();
-  /** The levels in which that happened. Nothing is known to be due before their positions. */
-  private readonly cut = new Set<string>();
-  /** By handler: the first level that the current scan begins in the middle of its keys. */
-  private readonly midway = new Map<string, string>();
+  private readonly unfinishedHandlers = new Set<string>();
+  /** The priority levels in which a scan ran out of lookups. Nothing is known to be due before their positions. */
+  private readonly unfinishedLevels = new Set<string>();
+  /** The first priority level of each handler that the current scan begins in the middle of its ordering keys. */
+  private readonly resumedLevels = new Map<string, string>();
 
   constructor(
-    private readonly handlers: ReadonlySet<string>,
+    private readonly prioritizedHandlers: ReadonlySet<string>,
     private readonly cursor: ScanCursor,
   ) {}
 
   /**
-   * Call before each scan. One that begins among the keys of a level can't see the due keys before that position.
+   * Moves the cursor to each handler's first priority level. Call it before each scan.
    *
-   * @returns the limits, in which the levels after such a level get nothing
+   * A scan that begins among the keys of a level can't see the due keys before that position. So the levels after such
+   * a level get nothing in the limits that this method returns.
    */
   beforeScan(limits: Limits): Limits {
-    if (this.handlers.size === 0) return limits;
-    const members = new Map(limits.members);
-    this.midway.clear();
-    for (const handler of this.handlers) {
-      if (!this.unfinished.has(handler)) this.cursor.restartGroup(handler);
+    if (this.prioritizedHandlers.size === 0) return limits;
+    const closedLevels: string[] = [];
+    this.resumedLevels.clear();
+    for (const handler of this.prioritizedHandlers) {
+      if (!this.unfinishedHandlers.has(handler)) this.cursor.restartGroup(handler);
       for (const level of levelsOf(handler)) {
-        if (this.midway.has(handler)) members.set(level, [0, 0]);
-        else if (this.cursor.isAmongKeys(level) && !this.cut.has(level)) this.midway.set(handler, level);
+        if (this.resumedLevels.has(handler)) {
+          closedLevels.push(level);
+        } else if (this.cursor.isAmongKeys(level) && !this.unfinishedLevels.has(level)) {
+          this.resumedLevels.set(handler, level);
+        }
       }
     }
-    return { ...limits, members };
+    return withClosedMembers(limits, closedLevels);
   }
 
-  /** @returns whether another scan has to decide about the levels that got nothing */
+  /**
+   * Remembers how far a scan came in the priority levels of each handler.
+   *
+   * @returns whether another scan has to decide about the levels that got nothing
+   */
   afterScan(visits: readonly Visit[]): boolean {
-    let isUndecided = false;
-    for (const handler of this.handlers) {
-      const own = visits.filter(({ group }) => group === handler);
-      if (own.length === 0) continue;
-      this.noteCuts(handler, own);
-      const level = this.midway.get(handler);
-      if (level === undefined || !own.some(({ member }) => byBytes(member, level) > 0)) continue;
-      if (own.some(({ member, hasMore }) => member === level && hasMore)) continue;
-      // The scan doesn't visit a level that has become empty, so its position would stay.
-      this.cursor.restartMember(level);
-      isUndecided = true;
+    let needsAnotherScan = false;
+    for (const handler of this.prioritizedHandlers) {
+      const handlerVisits = visits.filter(({ group }) => group === handler);
+      this.trackUnfinished(handler, handlerVisits);
+      const level = this.resumedLevels.get(handler);
+      if (level === undefined) continue;
+      const sawLaterLevel = handlerVisits.some(({ member }) => byBytes(member, level) > 0);
+      const levelHasMore = handlerVisits.some(({ member, hasMore }) => member === level && hasMore);
+      if (sawLaterLevel && !levelHasMore) {
+        // The scan doesn't visit a level that has become empty, so its position would stay.
+        this.cursor.restartMember(level);
+        needsAnotherScan = true;
+      }
     }
-    return isUndecided;
+    return needsAnotherScan;
   }
 
-  /** A claim by id knows no levels, so it may only take a delivery that was recorded alone. */
-  roomsWithoutScan(recorded: number): (readonly [handler: string, room: number])[] {
-    return recorded > 1 ? Array.from(this.handlers, (handler) => [handler, 0]) : [];
+  /**
+   * Returns the prioritized handlers' ceilings for a claim by id. That claim ignores priority levels, so it may only
+   * take a delivery that was recorded alone.
+   */
+  roomsWithoutScan(recordedCount: number): (readonly [handler: string, capacity: number])[] {
+    return recordedCount > 1 ? Array.from(this.prioritizedHandlers, (handler) => [handler, 0]) : [];
   }
 
-  private noteCuts(handler: string, visits: readonly Visit[]): void {
+  /** Remembers whether a scan ran out of lookups in a handler, and in which of its priority levels. */
+  private trackUnfinished(handler: string, visits: readonly Visit[]): void {
+    const lastVisit = visits.at(-1);
+    if (!lastVisit) return;
     for (const { member, nextKey, hasMore } of visits) {
-      if (nextKey && !hasMore) this.cut.add(member);
-      else this.cut.delete(member);
+      if (nextKey && !hasMore) this.unfinishedLevels.add(member);
+      else this.unfinishedLevels.delete(member);
     }
-    const { isFull, nextMember } = visits.at(-1)!;
     const foundNothing = visits.every(({ taken, hasMore }) => taken === 0 && !hasMore);
-    if (foundNothing && !isFull && nextMember !== null) this.unfinished.add(handler);
-    else this.unfinished.delete(handler);
+    const ranOutOfLookups = !lastVisit.isFull && lastVisit.nextMember !== null;
+    if (foundNothing && ranOutOfLookups) this.unfinishedHandlers.add(handler);
+    else this.unfinishedHandlers.delete(handler);
   }
 }

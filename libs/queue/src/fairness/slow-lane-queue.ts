@@ -1,143 +1,166 @@
+import { BoundedMap } from '../../../utils/src';
 import type { Limits } from '../claim/limits';
 import type { Detour, ScanStart, Visit } from '../claim/scan-cursor';
 import { hasRoom } from './fair-share-allocator';
 
-/** Further members wait for their turn in the round. */
-const mostInLine = 1_000;
+/** How many slow members the queue holds. Further ones wait for their turn in the round. */
+const maxQueuedLanes = 1_000;
 
-/** In the line, it stands for the member of a group that is next in the group's own round. */
-const nextMember = '';
+/** A queue entry with this name stands for the member that is next in its group's own round. */
+const nextMemberInRound = '';
+
+/** An extra scan for a member of the slow lane queue: where it starts, and how many slots it may fill. */
+export interface QueuedScan extends Detour {
+  readonly slots: number;
+}
 
 /**
- * The slow members for which a scan had no room, in the order in which they get it. While the slots for slow sends are
- * full, scans take nothing and end at the start of their round, so the first names would get every slot that frees up.
+ * The slow members for which a scan had no capacity, in the order in which they get it. While the slots for slow sends
+ * are full, scans take nothing and end at the start of their round. So without this queue, the first names would get
+ * every slot that frees up.
  *
- * The round sees only the groups from its position on, and knows nothing of the turns that the line gave. So when it
- * comes to a group, those whose last turn was earlier join first. Otherwise, later names would get a turn in the line
- * for each step of the round.
+ * The round sees only the groups from its position on, and doesn't know about the turns that the queue gave. So when
+ * the round comes to a group, the groups whose last turn was earlier join the queue first. Otherwise, later names would
+ * get a turn in the queue for each step of the round.
  *
- * The line reserves nothing, because another process may take the work.
+ * The queue reserves no slots, because another process may take the work.
  *
  * Limits that reserve each slot for the member whose last turn is longest ago would be as fair, but scans would have to
  * step through all other members to reach it. In a simulation of 600 slow tenants and two processes with 200 slots
- * each, that took 22 % more scans and four times as many visits to members as the line's detours.
+ * each, that took 22 % more scans and four times as many visits to members as the queue's detours.
  */
 export class SlowLaneQueue {
-  /** By group and member. A group that is served moves to the end. */
-  private readonly groups = new Map<string, Map<string, Visit>>();
-  /** The last turns of the groups that have more and are not in the line, oldest first. */
-  private readonly served = new Map<string, Visit>();
+  /** The visits that left each queued member waiting, by group and member. A group that is served moves to the end. */
+  private readonly queued = new Map<string, Map<string, Visit>>();
+  /** The last turn of each group that still has slow deliveries waiting but isn't queued, oldest first. */
+  private readonly lastTurns = new BoundedMap<string, Visit>(maxQueuedLanes);
+  /** How many members are queued, over all groups. */
   private size = 0;
-  /** A member that waits alone needs no extra scan, unless the round would serve others before it. */
-  private isOpen = false;
-  /** The line is refilled only once between two scans of the round, so that the round goes on. */
+  /**
+   * Whether the queue starts extra scans. A member that waits alone needs none, unless the round would serve others
+   * before it.
+   */
+  private isActive = false;
+  /** Whether the queue has refilled itself since the last scan of the round. It does so once, so that the round goes on. */
   private isRefilled = false;
 
   /**
-   * Takes the first member that has room out of the line.
+   * Takes the first member that has capacity out of the queue, and returns the extra scan that serves it.
    *
-   * @param nextInRound the group at which a scan would start otherwise
-   * @returns where to start an extra scan, and how many slots that may fill
+   * @param nextGroupInRound the group at which a scan would start otherwise
    */
-  next(limits: Limits, nextInRound: string): (Detour & { readonly slots: number }) | undefined {
-    // The last free slot is for the round, so that it finds those who are not in the line.
+  next(limits: Limits, nextGroupInRound: string): QueuedScan | undefined {
+    // The last free slot is for the round, so that it finds the members that aren't queued.
     const slots = Math.min(limits.spare, limits.free - 1);
     if (slots <= 0) return undefined;
-    let detour = this.takeFirst(limits);
-    if (!detour && !this.isRefilled && this.served.size > 1) {
+    let detour = this.dequeue(limits);
+    if (!detour && !this.isRefilled && this.lastTurns.size > 1) {
       this.isRefilled = true;
-      this.admitServedBefore(this.firstServedFrom(nextInRound));
-      detour = this.takeFirst(limits);
+      this.enqueueGroupsServedBefore(this.firstServedGroupFrom(nextGroupInRound));
+      detour = this.dequeue(limits);
     }
     return detour && { ...detour, slots };
   }
 
   /**
-   * Call after each scan. A member that was served joins again only when a later scan has no room for it.
+   * Queues the slow members for which a scan had no capacity, and removes those that it served or found empty. A member
+   * that was served joins again only when a later scan has no capacity for it. Call it after each scan.
    *
-   * @param limits those after the scan
+   * @param limits returns the limits after the scan
    */
   update(start: ScanStart, visits: readonly Visit[], limits: () => Limits, isSlow: (visit: Visit) => boolean): void {
     const isDetour = start.group?.isJump === true;
     if (!isDetour) this.isRefilled = false;
     for (const visit of visits) {
-      const waits = visit.hasMore && isSlow(visit);
-      // Extra scans must not refill the line, or the round might never go on.
-      if (waits && !isDetour) this.admitServedBefore(visit.group);
-      if (visit.taken > 0) this.hadTurn(visit, waits);
-      else if (!visit.hasMore) this.leave(visit.group, visit.member);
-      else if (waits && !hasRoom(limits(), visit)) this.join(visit.member, visit);
+      const hasSlowBacklog = visit.hasMore && isSlow(visit);
+      // Extra scans must not refill the queue, or the round might never go on.
+      if (hasSlowBacklog && !isDetour) this.enqueueGroupsServedBefore(visit.group);
+      if (visit.taken > 0) {
+        this.recordTurn(visit, hasSlowBacklog);
+      } else if (!visit.hasMore) {
+        this.remove(visit.group, visit.member);
+      } else if (hasSlowBacklog && !hasRoom(limits(), visit)) {
+        this.enqueue(visit.member, visit);
+      }
     }
   }
 
-  /** Whether the line gives a turn to every group that a scan has passed over after its last claim. */
+  /** Whether the queue will give a turn to every group that a scan passed over after the last delivery that it took. */
   coversRestOf(visits: readonly Visit[]): boolean {
-    const rest = visits.slice(visits.findLastIndex(({ taken }) => taken > 0) + 1);
-    return this.isOpen && rest.every(({ group, hasMore }) => !hasMore || this.groups.has(group));
+    const lastServedIndex = visits.findLastIndex(({ taken }) => taken > 0);
+    const laterVisits = visits.slice(lastServedIndex + 1);
+    return this.isActive && laterVisits.every(({ group, hasMore }) => !hasMore || this.queued.has(group));
   }
 
-  private takeFirst(limits: Limits): Detour | undefined {
-    if (!this.isOpen) return undefined;
-    for (const [group, members] of this.groups) {
+  /** Removes the first queued member that has capacity, and returns where a scan for it starts. */
+  private dequeue(limits: Limits): Detour | undefined {
+    if (!this.isActive) return undefined;
+    for (const [group, members] of this.queued) {
       for (const [member, visit] of members) {
         if (!hasRoom(limits, visit)) continue;
-        this.leave(group, member);
-        return { group, member: member === nextMember ? undefined : member };
+        this.remove(group, member);
+        return { group, member: member === nextMemberInRound ? undefined : member };
       }
     }
     return undefined;
   }
 
-  private hadTurn(visit: Visit, waits: boolean): void {
+  /** Removes a member that a scan has served from the queue, and puts its group behind the other groups. */
+  private recordTurn(visit: Visit, hasSlowBacklog: boolean): void {
     const { group } = visit;
-    this.leave(group, visit.member);
-    this.leave(group, nextMember);
-    this.served.delete(group);
-    const members = this.groups.get(group);
-    if (members) {
-      this.groups.delete(group);
-      this.groups.set(group, members);
-    } else if (waits) {
-      this.served.set(group, visit);
-      if (this.served.size > mostInLine) this.served.delete(this.served.keys().next().value!);
+    this.remove(group, visit.member);
+    this.remove(group, nextMemberInRound);
+    this.lastTurns.delete(group);
+    const queuedSiblings = this.queued.get(group);
+    if (queuedSiblings) {
+      this.queued.delete(group);
+      this.queued.set(group, queuedSiblings);
+    } else if (hasSlowBacklog) {
+      this.lastTurns.set(group, visit);
     }
   }
 
   /**
-   * The one that the round comes to first, or empty. The rare names that PostgreSQL sorts differently cost a turn at
-   * most.
+   * Returns the group of {@link lastTurns} that the round reaches first from `position`, or `''` if there is no such
+   * group. The rare names that PostgreSQL sorts differently cost a turn at most.
    */
-  private firstServedFrom(position: string): string {
+  private firstServedGroupFrom(position: string): string {
     let first = '';
-    for (const name of this.served.keys()) if (name >= position && (first === '' || name < first)) first = name;
+    for (const group of this.lastTurns.keys()) {
+      if (group >= position && (first === '' || group < first)) first = group;
+    }
     return first;
   }
 
-  private admitServedBefore(group: string): void {
-    if (!this.served.has(group)) return;
-    for (const [name, visit] of this.served) {
-      if (name === group) return;
-      this.join(nextMember, visit);
-      this.isOpen = true;
+  /** Queues each group whose last turn was earlier than the last turn of `group`. */
+  private enqueueGroupsServedBefore(group: string): void {
+    if (!this.lastTurns.has(group)) return;
+    for (const [earlierGroup, visit] of this.lastTurns) {
+      if (earlierGroup === group) return;
+      this.enqueue(nextMemberInRound, visit);
+      this.isActive = true;
     }
   }
 
-  private join(member: string, visit: Visit): void {
-    if (this.size >= mostInLine) return;
-    const members = this.groups.get(visit.group) ?? new Map<string, Visit>();
-    const before = members.size;
-    members.delete(nextMember);
-    this.groups.set(visit.group, members.set(member, visit));
-    this.served.delete(visit.group);
-    this.size += members.size - before;
-    this.isOpen ||= this.size > 1;
+  /** Adds a member of the visit's group to the queue, unless the queue is full. */
+  private enqueue(member: string, visit: Visit): void {
+    if (this.size >= maxQueuedLanes) return;
+    const members = this.queued.get(visit.group) ?? new Map<string, Visit>();
+    const sizeBefore = members.size;
+    members.delete(nextMemberInRound);
+    members.set(member, visit);
+    this.queued.set(visit.group, members);
+    this.lastTurns.delete(visit.group);
+    this.size += members.size - sizeBefore;
+    if (this.size > 1) this.isActive = true;
   }
 
-  private leave(group: string, member: string): void {
-    const members = this.groups.get(group);
+  /** Removes a member from the queue, if it is queued. */
+  private remove(group: string, member: string): void {
+    const members = this.queued.get(group);
     if (!members?.delete(member)) return;
     this.size -= 1;
-    if (members.size === 0) this.groups.delete(group);
-    this.isOpen &&= this.size > 0;
+    if (members.size === 0) this.queued.delete(group);
+    if (this.size === 0) this.isActive = false;
   }
 }

@@ -2,19 +2,22 @@ import { ScanCursor } from '../claim/scan-cursor';
 import { type ClaimPath, claimPaths } from '../delivery/row';
 import { SlowLaneQueue } from './slow-lane-queue';
 
-/** Whose turn it is on a path that is scanned. */
+/** Whose turn it is on one claim path that is scanned: the round-robin cursor, and the queue of slow lanes. */
 export class ScanTurns {
   readonly cursor = new ScanCursor();
   readonly line = new SlowLaneQueue();
 }
 
-/** Whose turn it is in a channel. It outlives its workers if a drain ends before it has caught up. */
+/** Whose turn it is in a channel. This state outlives the channel's workers if a drain ends before it has caught up. */
 export class Turns {
+  /** The turns among deliveries that have a lane, but no ordering key. */
   readonly lane = new ScanTurns();
+  /** The turns among deliveries that have an ordering key. */
   readonly ordered = new ScanTurns();
+  /** The index in `claimPaths` of the path that went first last time. */
   private firstPath = 0;
 
-  /** The order of the next claims. The first path can take every slot, so it rotates. */
+  /** Returns the order in which to claim on the paths next. The first path can take every slot, so the order rotates. */
   nextPaths(): ClaimPath[] {
     this.firstPath = (this.firstPath + 1) % claimPaths.length;
     return [...claimPaths.slice(this.firstPath), ...claimPaths.slice(0, this.firstPath)];

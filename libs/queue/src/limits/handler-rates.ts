@@ -7,14 +7,18 @@ import { Pacer } from '../pause/pacer';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { codeOf } from '../database/connection-errors';
 
-/** The `perSecond` of a delivery's handler. */
-export const rateOf = ({ instance }: Channel, { delivery }: Claim): number | undefined =>
-  instance[tuning]?.handlers?.rates.get(delivery.lane!);
+/** Returns the `perSecond` of a delivery's handler, if it has one. */
+export const rateOf = ({ instance }: Channel, { delivery: { lane } }: Claim): number | undefined =>
+  lane === null ? undefined : instance[tuning]?.handlers?.rates.get(lane);
 
-/** Keeps handlers to their `perSecond`, over all processes. */
+/** How long a delivery is postponed if its handler's rate can't be checked. */
+const retryAfterErrorMs = 1_000;
+
+/** The rate limiter that keeps handlers to their `perSecond`, over all processes. */
 export class HandlerRates {
   private readonly logger = new DeliveriesLogger();
   private readonly pacer: Pacer;
+  /** The handlers whose last rate check failed, as channel and lane, so that each failure is logged only once. */
   private readonly failing = new Set<string>();
 
   constructor(database: WorkerDatabase, schema: string) {
@@ -22,7 +26,7 @@ export class HandlerRates {
   }
 
   /**
-   * Never rejects.
+   * Waits until the handler's rate allows the claim's attempt to start. Never rejects.
    *
    * @returns undefined when the turn has come; otherwise the outcome that postpones the delivery
    */
@@ -30,9 +34,9 @@ export class HandlerRates {
     const { channel, lane } = claim.delivery;
     const key = `${channel} ${lane}`;
     try {
-      const later = await this.pacer.wait(key, perSecond);
+      const postponement = await this.pacer.wait(key, perSecond);
       this.failing.delete(key);
-      return later;
+      return postponement;
     } catch (error) {
       if (!this.failing.has(key)) {
         this.logger.error(
@@ -41,7 +45,7 @@ export class HandlerRates {
         );
       }
       this.failing.add(key);
-      return postponed(1_000, { keepPlace: true });
+      return postponed(retryAfterErrorMs, { keepPlace: true });
     }
   }
 }

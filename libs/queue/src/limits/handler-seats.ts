@@ -7,135 +7,160 @@ import type { Claim } from '../delivery/row';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { takeSeatSql } from './seats.sql';
 
-/** The longest time for which an answer of PostgreSQL counts, in ms. */
-const longestRest = 500;
+/** The longest time for which PostgreSQL's count of free seats is trusted. */
+const maxAnswerTtlMs = 500;
 
-/** The `globalConcurrency` of a delivery's handler. */
-export const seatsOf = ({ instance }: Channel, { delivery }: Claim): number | undefined =>
-  instance[tuning]?.handlers?.seats?.get(delivery.lane!);
+/** Returns the `globalConcurrency` of a delivery's handler, if it has one. */
+export const seatsOf = ({ instance }: Channel, { delivery: { lane } }: Claim): number | undefined =>
+  lane === null ? undefined : instance[tuning]?.handlers?.seats?.get(lane);
 
 /** What a set of workers knows about the seats of one handler. */
-class Seats {
-  readonly held = new Set<Claim>();
+class SeatState {
+  /** The claims of these workers that have a seat. */
+  readonly holders = new Set<Claim>();
   /**
-   * Successes are written in batches, so the next request names the attempts that have ended. Their tokens, by
-   * delivery.
+   * The claim tokens of attempts that have ended, by the id of their delivery. Successes are written in batches, so the
+   * next request for a seat tells PostgreSQL about them.
    */
-  readonly ended = new Map<string, string>();
-  /** An estimate: the last answer, and the seats that were left since. */
-  free = Infinity;
-  timesLeft = 0;
-  /** This and the next by `performance.now()`. */
+  readonly endedTokens = new Map<string, string>();
+  /** An estimate of the free seats: PostgreSQL's last answer, plus the seats that these workers have left since. */
+  estimatedFree = Infinity;
+  /** How many seats these workers have left so far. */
+  releaseCount = 0;
+  /** When PostgreSQL last answered a request for a seat, by `performance.now()`. */
   answeredAt = -Infinity;
+  /** When a claim was last refused a seat, by `performance.now()`. */
   refusedAt = -Infinity;
+  /** Whether a failing request for a seat has been logged, and none has succeeded since. */
   isFailing = false;
 }
 
 /**
- * Keeps handlers to their `globalConcurrency`, over all processes. Each attempt takes a seat after its claim.
- * PostgreSQL counts a seat while its holder's lease lasts, so nothing releases or renews it. What this class remembers
- * only avoids claims that would get no seat.
+ * A distributed semaphore that keeps handlers to their `globalConcurrency`, over all processes. Each attempt takes a
+ * seat (a permit) after its claim. PostgreSQL counts a seat while its holder's lease lasts, so nothing releases or
+ * renews it. What this class remembers only avoids claims that would get no seat.
  */
 export class HandlerSeats {
   private readonly logger = new DeliveriesLogger();
-  private readonly byHandler = new Map<string, Seats>();
-  private readonly answered = new WeakSet<Claim>();
-  /** How long an answer counts, in ms. Polls have jitter, so it must be well below their interval. */
-  private readonly rest: number;
+  private readonly stateByHandler = new Map<string | null, SeatState>();
+  /** The claims whose request for a seat has been answered, with a seat or with a refusal. */
+  private readonly answeredClaims = new WeakSet<Claim>();
+  /** How long a count of free seats is trusted. Polls have jitter, so it must be well below their interval. */
+  private readonly answerTtlMs: number;
 
-  /** @param pollInterval in ms */
   constructor(
     private readonly database: WorkerDatabase,
     private readonly schema: string,
-    pollInterval = Infinity,
+    pollIntervalMs = Infinity,
   ) {
-    this.rest = Math.min(longestRest, pollInterval / 2);
+    this.answerTtlMs = Math.min(maxAnswerTtlMs, pollIntervalMs / 2);
   }
 
-  /** A drain asks for seats as another process would. So it notices when the permanent workers have them all. */
+  /**
+   * Creates a separate instance for a drain, which then asks for seats as another process would. So the drain notices
+   * when the permanent workers have them all.
+   */
   forDrain(): HandlerSeats {
     return new HandlerSeats(this.database, this.schema);
   }
 
-  /** Whether a claim has just been refused. */
+  /** Whether a claim has just been refused a seat, so that its delivery still waits for one. */
   get isWaiting(): boolean {
-    return [...this.byHandler.values()].some(({ refusedAt }) => performance.now() - refusedAt < this.rest);
+    return [...this.stateByHandler.values()].some(({ refusedAt }) => performance.now() - refusedAt < this.answerTtlMs);
   }
 
   /**
-   * How many more deliveries of a handler may be claimed now.
+   * Estimates how many more deliveries of a handler would get a seat if they were claimed now.
    *
-   * @param claims those that the workers have already
+   * @param claims the handler's claims that the workers already have
    */
-  roomOf(handler: string, most: number, claims: Iterable<Claim> = []): number {
-    const { held, free, answeredAt } = this.of(handler);
+  capacity(handler: string | null, maxSeats: number, claims: Iterable<Claim> = []): number {
+    const { holders, estimatedFree, answeredAt } = this.state(handler);
     // Other processes don't announce a free seat, so one claim asks again after a while.
-    const mayAsk = Number(performance.now() - answeredAt >= this.rest);
-    const asking = [...claims].filter((claim) => !this.answered.has(claim)).length;
-    return Math.max(0, Math.min(most - held.size, Math.max(free, mayAsk)) - asking);
+    const isAnswerStale = performance.now() - answeredAt >= this.answerTtlMs;
+    const worthRequesting = Math.max(estimatedFree, isAnswerStale ? 1 : 0);
+    const openRequests = [...claims].filter((claim) => !this.answeredClaims.has(claim)).length;
+    return Math.max(0, Math.min(maxSeats - holders.size, worthRequesting) - openRequests);
   }
 
   /**
-   * Never rejects.
+   * Requests a seat for a claim, without waiting for one to become free. Never rejects.
    *
-   * @returns `more` if it got a seat, and more are free than the workers expected
+   * @returns `more` if the claim got a seat, and more seats are free than the workers expected
    */
-  async take(claim: Claim, most: number): Promise<'refused' | 'taken' | 'more'> {
-    const handler = claim.delivery.lane!;
-    const seats = this.of(handler);
-    const { timesLeft } = seats;
-    const free = await this.ask(seats, claim, most);
-    const expected = this.roomOf(handler, most);
-    this.answered.add(claim);
+  async take(claim: Claim, maxSeats: number): Promise<'refused' | 'taken' | 'more'> {
+    const handler = claim.delivery.lane;
+    const seats = this.state(handler);
+    const releasesBefore = seats.releaseCount;
+    const freeSeats = await this.requestSeat(seats, claim, maxSeats);
+    const expectedCapacity = this.capacity(handler, maxSeats);
+    const releasedMeanwhile = seats.releaseCount - releasesBefore;
+    this.answeredClaims.add(claim);
     seats.answeredAt = performance.now();
-    seats.free = Math.max(0, free) + seats.timesLeft - timesLeft;
-    if (free < 0) {
+    seats.estimatedFree = Math.max(0, freeSeats) + releasedMeanwhile;
+    if (freeSeats < 0) {
       seats.refusedAt = seats.answeredAt;
       return 'refused';
     }
-    seats.held.add(claim);
-    return this.roomOf(handler, most) >= Math.max(1, expected) ? 'more' : 'taken';
+    seats.holders.add(claim);
+    return this.capacity(handler, maxSeats) >= Math.max(1, expectedCapacity) ? 'more' : 'taken';
   }
 
   /**
-   * Call when the worker no longer waits for an attempt. Does nothing for a claim without a seat.
+   * Gives up a claim's seat, if it has one. Call it when the worker no longer waits for the attempt.
    *
    * @param returning set if the handler is still running. Its seat then lasts as long as its lease
    */
   leave(claim: Claim, returning?: Promise<void>): void {
-    const seats = this.byHandler.get(claim.delivery.lane!);
-    if (!seats?.held.delete(claim)) return;
-    seats.free += 1;
-    seats.timesLeft += 1;
-    if (!returning) seats.ended.set(claim.delivery.id, claim.token);
+    const seats = this.stateByHandler.get(claim.delivery.lane);
+    if (!seats?.holders.delete(claim)) return;
+    seats.estimatedFree += 1;
+    seats.releaseCount += 1;
+    if (!returning) seats.endedTokens.set(claim.delivery.id, claim.token);
   }
 
   /**
-   * While a lease was expired, another attempt may have taken its seat.
+   * Requests a claim's seat again, because another attempt may have taken it while the lease was expired.
    *
    * @returns whether the attempt may go on
    */
   async regain(channel: Channel, claim: Claim): Promise<boolean> {
-    const most = seatsOf(channel, claim);
-    if (most === undefined || !this.of(claim.delivery.lane!).held.has(claim)) return true;
-    return (await this.ask(this.of(claim.delivery.lane!), claim, most)) >= 0;
+    const maxSeats = seatsOf(channel, claim);
+    if (maxSeats === undefined) return true;
+    const seats = this.state(claim.delivery.lane);
+    if (!seats.holders.has(claim)) return true;
+    const freeSeats = await this.requestSeat(seats, claim, maxSeats);
+    return freeSeats >= 0;
   }
 
-  /** For callers that claim without workers, and would claim a refused delivery again at once. */
+  /**
+   * Waits a moment if the claim's handler has just been refused a seat. Callers that claim without workers would
+   * otherwise claim the refused delivery again at once.
+   */
   async restAfter({ delivery }: Claim): Promise<void> {
-    const left = (this.byHandler.get(delivery.lane!)?.refusedAt ?? -Infinity) + this.rest - performance.now();
-    if (left > 0) await sleep(left);
+    const refusedAt = this.stateByHandler.get(delivery.lane)?.refusedAt ?? -Infinity;
+    const remainingMs = refusedAt + this.answerTtlMs - performance.now();
+    if (remainingMs > 0) await sleep(remainingMs);
   }
 
-  private of(handler: string): Seats {
-    if (!this.byHandler.has(handler)) this.byHandler.set(handler, new Seats());
-    return this.byHandler.get(handler)!;
+  /** Returns what is known about a handler's seats, and creates that state on first use. */
+  private state(handler: string | null): SeatState {
+    let seats = this.stateByHandler.get(handler);
+    if (!seats) {
+      seats = new SeatState();
+      this.stateByHandler.set(handler, seats);
+    }
+    return seats;
   }
 
-  /** @returns the seats that are free after this one, or -1 */
-  private async ask(seats: Seats, { delivery, token }: Claim, most: number): Promise<number> {
-    const ended = [...seats.ended];
-    const values = [delivery.lane, most, delivery.id, token, JSON.stringify(Object.fromEntries(ended))];
+  /**
+   * Asks PostgreSQL for a seat for the claim.
+   *
+   * @returns how many seats are free after this one, or -1 if the claim got none or the request failed
+   */
+  private async requestSeat(seats: SeatState, { delivery, token }: Claim, maxSeats: number): Promise<number> {
+    const endedTokens = [...seats.endedTokens];
+    const values = [delivery.lane, maxSeats, delivery.id, token, JSON.stringify(Object.fromEntries(endedTokens))];
     try {
       const [row] = await this.database.query<{ free: number }>('deliveries_seat', takeSeatSql(this.schema), values);
       seats.isFailing = false;
@@ -151,8 +176,10 @@ export class HandlerSeats {
       }
       return -1;
     } finally {
-      // Not earlier, because a request that is sent meanwhile may arrive first.
-      for (const [id, each] of ended) if (seats.ended.get(id) === each) seats.ended.delete(id);
+      // The tokens are kept until now, because a request that is sent meanwhile may arrive first.
+      for (const [id, endedToken] of endedTokens) {
+        if (seats.endedTokens.get(id) === endedToken) seats.endedTokens.delete(id);
+      }
     }
   }
 }

@@ -1,34 +1,43 @@
+import { minuteMs } from '../../../utils/src';
 import type { Channel } from '../channel/channel-registry';
 import type { LastChance, Probing } from '../pause/lane-holds';
 import { backoff } from '../settle/decide-settlement';
 
 /**
- * In ms. Deliveries that expire within this time, or within a fifth of `maxAge` if that is shorter, are sent despite a
- * hold.
+ * Deliveries that expire within this time, or within a fifth of `maxAge` if that is shorter, are sent although their
+ * lane is on hold.
  */
-const lastChance = 300_000;
-/** In ms. A receiver that is back is noticed after this time at the latest, unless the channel's first delay is longer. */
-const longestWait = 300_000;
-/** Number of delays to compute. The backoff doubles each time, so it reaches its maximum before the last one. */
-const steps = 20;
+const lastChanceMs = 5 * minuteMs;
+/**
+ * The longest backoff between two probes of a held lane, unless the channel's first retry delay is longer. It bounds
+ * how late a receiver that is back is noticed.
+ */
+const maxProbeBackoffMs = 5 * minuteMs;
+/** How many delays between probes are calculated. The backoff doubles, so it reaches its maximum before the last one. */
+const probeDelayCount = 20;
 
-function lastChanceOf(maxAge: number): LastChance {
-  const before = Math.min(lastChance, maxAge / 5);
-  return { after: maxAge - before, before };
+/** Returns when a delivery in a held lane gets its last attempt: after which age, or how long before its deadline. */
+function lastChanceTimes(maxAgeMs: number): LastChance {
+  const before = Math.min(lastChanceMs, maxAgeMs / 5);
+  return { after: maxAgeMs - before, before };
 }
 
 /**
- * How to probe the held lanes of a channel: with the channel's backoff, and never while the previous probe may still be
- * running.
+ * Returns the schedule for probing the held lanes of a channel. Probes follow the channel's backoff, and never start
+ * while the previous probe may still be running.
  */
 export function probingOf(channel: Pick<Channel, 'maxAge' | 'sendTimeout' | 'retry' | 'lanes'>): Probing {
   const { maxAge, sendTimeout, retry, lanes } = channel;
-  const longest = Math.max(longestWait, backoff(1, retry, 1));
-  const waits = Array.from(
-    { length: steps },
-    (_, n) => Math.min(longest, backoff(n + 1, retry, Math.random())) + (n === 0 ? 0 : sendTimeout),
-  );
-  const late = new Map([['', lastChanceOf(maxAge)]]);
-  for (const [name, lane] of lanes ?? []) if (lane.maxAge !== maxAge) late.set(name, lastChanceOf(lane.maxAge));
-  return { waits, late: JSON.stringify(Object.fromEntries(late)) };
+  const maxBackoffMs = Math.max(maxProbeBackoffMs, backoff(1, retry, 1));
+  const waits = Array.from({ length: probeDelayCount }, (_, index) => {
+    const backoffMs = Math.min(maxBackoffMs, backoff(index + 1, retry, Math.random()));
+    const previousProbeMs = index === 0 ? 0 : sendTimeout;
+    return backoffMs + previousProbeMs;
+  });
+  // The entry `''` applies to all lanes that aren't listed.
+  const lastChanceByLane = new Map([['', lastChanceTimes(maxAge)]]);
+  for (const [name, lane] of lanes ?? []) {
+    if (lane.maxAge !== maxAge) lastChanceByLane.set(name, lastChanceTimes(lane.maxAge));
+  }
+  return { waits, late: JSON.stringify(Object.fromEntries(lastChanceByLane)) };
 }

@@ -1,5 +1,6 @@
 /**
- * Takes a seat for a claim. `free`: how many seats are left after that, or -1 if the claim got none.
+ * Takes one of a handler's `globalConcurrency` seats for a claim. The column `free` says how many seats are left after
+ * that, or is -1 if the claim got none.
  *
  * $1 handler · $2 its `globalConcurrency` · $3 delivery · $4 token · $5 the tokens of attempts that have ended, by
  * delivery

@@ -1,14 +1,22 @@
 import type { Claim } from '../delivery/row';
 import type { Rooms } from '../fairness/fair-share-allocator';
 
-/** How many more attempts may start in each step. After the last step, the handler has its usual room. */
-const stepSizes = [5, 15, 35, 75];
-/** The steps follow the clock instead of the attempts' ends, so that long jobs get their slots as soon as quick ones. */
+/**
+ * How many more attempts may start in each step of a slow start. After the last one, the handler has its usual
+ * capacity.
+ */
+const stepSizes = [5, 15, 35, 75] as const;
+/**
+ * How long each step of a slow start lasts. The steps follow the clock instead of the attempts' ends, so that long jobs
+ * get their slots as soon as short ones.
+ */
 const stepMs = 50;
 
+/** The progress of one handler's slow start. */
 interface Ramp {
-  room: number;
-  /** Set from its first attempt on. */
+  /** How many more attempts may start before the next step. */
+  capacity: number;
+  /** The timer of the next step. It is set from the handler's first attempt on. */
   timer?: NodeJS.Timeout;
 }
 
@@ -17,43 +25,51 @@ interface Ramp {
  * up an attempt. The lanes of other channels get the same from parking; see `wakeSql`.
  */
 export class SlowStart {
+  /** The slow starts that are under way or will follow a hold, by handler. */
   private readonly ramps = new Map<string, Ramp>();
 
-  /** @param onRoom called after each step */
-  constructor(private readonly onRoom: () => void) {}
+  /** @param onCapacity called when a step gives more capacity to a handler that had used up its last step */
+  constructor(private readonly onCapacity: () => void) {}
 
-  /** Call when a scan finds the handler held. A brief hold only restarts a slow start that is under way. */
+  /**
+   * Prepares a slow start for a handler that a scan has found on hold. A brief hold only restarts a slow start that is
+   * under way.
+   */
   held(handler: string, isLongHold: boolean): void {
     const ramp = this.ramps.get(handler);
     clearTimeout(ramp?.timer);
-    if (ramp || isLongHold) this.ramps.set(handler, { room: stepSizes[0]! });
+    if (ramp || isLongHold) this.ramps.set(handler, { capacity: stepSizes[0] });
   }
 
+  /** Counts new claims against their handlers' slow starts, except those that are sent during a hold. */
   started(claims: readonly Claim[]): void {
     if (this.ramps.size === 0) return;
     for (const { delivery, inHeldLane } of claims) {
-      const ramp = this.ramps.get(delivery.lane!);
-      if (!ramp || inHeldLane) continue;
-      ramp.room -= 1;
-      ramp.timer ??= this.scheduleStep(delivery.lane!, ramp, 1);
+      if (delivery.lane === null || inHeldLane) continue;
+      const ramp = this.ramps.get(delivery.lane);
+      if (!ramp) continue;
+      ramp.capacity -= 1;
+      ramp.timer ??= this.scheduleStep(delivery.lane, ramp, 1);
     }
   }
 
+  /** Returns how many more deliveries may be claimed for each handler that is in a slow start. */
   rooms(): Rooms {
-    return [...this.ramps].map(([handler, { room }]) => [handler, Math.max(0, room)]);
+    return [...this.ramps].map(([handler, { capacity }]) => [handler, Math.max(0, capacity)]);
   }
 
-  private scheduleStep(handler: string, ramp: Ramp, step: number): NodeJS.Timeout {
+  /** Sets the timer that raises a handler's capacity by the given step, or ends its slow start after the last one. */
+  private scheduleStep(handler: string, ramp: Ramp, stepIndex: number): NodeJS.Timeout {
     return setTimeout(() => {
-      const size = stepSizes[step];
-      const wasUsedUp = ramp.room <= 0;
-      if (size === undefined) {
+      const stepSize = stepSizes[stepIndex];
+      const wasUsedUp = ramp.capacity <= 0;
+      if (stepSize === undefined) {
         this.ramps.delete(handler);
       } else {
-        ramp.room += size;
-        ramp.timer = this.scheduleStep(handler, ramp, step + 1);
+        ramp.capacity += stepSize;
+        ramp.timer = this.scheduleStep(handler, ramp, stepIndex + 1);
       }
-      if (wasUsedUp) this.onRoom();
+      if (wasUsedUp) this.onCapacity();
     }, stepMs).unref();
   }
 }

@@ -1,42 +1,49 @@
-/** How long the gate closes at first for attempts that may outlast the wait, in ms. It doubles after each wait in vain. */
+/**
+ * How long the solo gate closes at first for attempts that may outlast a suspect's wait. The time doubles after each
+ * wait that times out.
+ */
 const firstTrialMs = 1_000;
 
-/** A claim being requested or returned, or a send. */
+/** Work that a suspect delivery must wait for: a claim that is being requested or returned, or a send. */
 export interface GateHolder {
-  /** When it has ended at the latest, by `performance.now()`. */
+  /** When the work has ended at the latest, by `performance.now()`. */
   readonly endsBy: number;
 }
 
 /**
- * Sends a suspect delivery, whose workers crashed before, while this process holds no other claim. If it crashes the
- * process again, no other delivery is affected. Claims that are being requested or returned count as well, since a
- * crash would also be counted for their deliveries.
+ * An exclusive lock that sends a suspect delivery, whose workers crashed before, while this process holds no other
+ * claim. If the suspect crashes the process again, no other delivery is affected. Claims that are being requested or
+ * returned count as well, since a crash would also be counted for their deliveries.
  *
  * All channels stop while a suspect waits. So it waits only briefly for a long job, and only once.
  */
 export class SoloGate {
+  /** The work that has entered the gate and hasn't left it yet. */
   private readonly holders = new Set<GateHolder>();
-  /** The holders that have outlasted a wait. */
+  /** The holders that have outlasted a suspect's wait. No suspect waits again until they have left. */
   private readonly blockers = new Set<GateHolder>();
+  /** How long the next suspect waits if some holder may outlast its whole wait. */
   private trialMs = firstTrialMs;
+  /** Whether a suspect delivery has the process to itself. */
   private alone = false;
-  /** Set while a suspect waits. */
+  /** Ends the wait of a suspect, with whether all holders have left. It is set only while a suspect waits. */
   private endWait: ((isIdle: boolean) => void) | undefined;
+  /** Whether {@link close} has been called, after which no suspect is sent. */
   private closed = false;
 
   /** @param onOpen called whenever ordinary deliveries may be claimed again */
   constructor(private readonly onOpen: () => void) {}
 
-  /** False while a suspect is being sent or waiting to be sent. No new deliveries should be claimed then. */
+  /** Whether ordinary deliveries may be claimed. That isn't the case while a suspect is being sent or waits to be sent. */
   get open(): boolean {
     return !this.alone && this.endWait === undefined;
   }
 
   /**
-   * Call before requesting, sending or returning claims, and {@link leave} afterwards. A suspect waits until all have
-   * left.
+   * Registers work that suspects must wait for. Call it before requesting, sending or returning claims, and
+   * {@link leave} afterwards.
    *
-   * @param timeoutMs of a send
+   * @param timeoutMs the longest time that the work can take, if it is a send
    */
   enter(timeoutMs = 0): GateHolder {
     const holder = { endsBy: performance.now() + timeoutMs };
@@ -44,6 +51,7 @@ export class SoloGate {
     return holder;
   }
 
+  /** Marks a holder's work as ended. After the last holder, a suspect that waits is sent. */
   leave(holder: GateHolder): void {
     this.holders.delete(holder);
     this.blockers.delete(holder);
@@ -76,17 +84,19 @@ export class SoloGate {
     return true;
   }
 
+  /** Keeps new claims out until all holders have left or the wait times out, and returns whether they have left. */
   private async becomesIdle(maxWaitMs: number): Promise<boolean> {
     const waitEndsAt = performance.now() + maxWaitMs;
     const mayOutlast = [...this.holders].some(({ endsBy }) => endsBy > waitEndsAt);
+    const waitMs = mayOutlast ? Math.min(this.trialMs, maxWaitMs) : maxWaitMs;
     const isIdle = await new Promise<boolean>((resolve) => {
-      const timer = setTimeout(() => this.endWait?.(false), mayOutlast ? Math.min(this.trialMs, maxWaitMs) : maxWaitMs);
-      this.endWait = (result) => {
-        // Set here, not after the await: a worker could request a claim in between.
-        this.alone = result;
+      const timer = setTimeout(() => this.endWait?.(false), waitMs);
+      this.endWait = (allHaveLeft) => {
+        // This can't wait until after the await, because a worker could request a claim in between.
+        this.alone = allHaveLeft;
         this.endWait = undefined;
         clearTimeout(timer);
-        resolve(result);
+        resolve(allHaveLeft);
       };
     });
     if (!isIdle) {

@@ -3,149 +3,177 @@ import type { Visit } from '../claim/scan-cursor';
 import type { Claim } from '../delivery/row';
 import type { HandlerSeats } from './handler-seats';
 
-/** How far ahead of their turns deliveries are claimed, in seconds. It covers the time that the next claim takes. */
-const ahead = 0.1;
-/** Of the rates that a channel has reported, only the latest are remembered. */
+/** How far ahead of their turns under a rate limit deliveries are claimed. It covers the time that the next claim takes. */
+const claimAheadSeconds = 0.1;
+/** How many of the lanes' rates that a channel has reported are remembered. The oldest are forgotten first. */
 const maxLearnedRates = 200;
 
 /**
- * The claims that occupy a slot while they wait for their lane's rate limit, for a seat, or for a {@link StartLimit}.
- * Few may, so that other lanes keep the slots. Handlers declare their rates. A channel reports the rate of a lane, such
- * as an endpoint, in each send.
+ * Tracks the claims that occupy a slot while they wait for their lane's rate limit, for a seat, or for a
+ * {@link StartLimit}. It allows only a few of them, so that other lanes keep the slots. Handlers declare their rates. A
+ * channel reports the rate of a lane, such as an endpoint, in each send.
  */
 export class TurnWaiters {
+  /** The attempts per second that each rate-limited lane may start, whether declared or reported. */
   private readonly rates: Map<string, number>;
   /** The lanes whose rate the channel has reported, with the latest last. */
-  private readonly learned = new Set<string>();
-  /** By lane: the timer that ends the time in which its next turn is too far ahead. */
-  private readonly rests = new Map<string, NodeJS.Timeout>();
-  private readonly reported = new WeakSet<Claim>();
-  private readonly mostSeats: ReadonlyMap<string, number>;
-  private readonly limit: StartLimit | undefined;
-  /** Has an entry for each handler that may have to wait. */
-  private readonly claims = new Map<string, Set<Claim>>();
+  private readonly learnedLanes = new Set<string>();
+  /** The lanes that get no claims because their next turn is too far ahead, each with the timer that ends this. */
+  private readonly restTimers = new Map<string, NodeJS.Timeout>();
+  /** The claims in whose send the channel has reported a rate. */
+  private readonly claimsWithRate = new WeakSet<Claim>();
+  /** The `globalConcurrency` of each handler that has one. */
+  private readonly maxSeats: ReadonlyMap<string, number>;
+  /** The limit that several handlers share on starting attempts, if there is one. */
+  private readonly startLimit: StartLimit | undefined;
+  /** The claims that may still wait for their turn, with an entry for each lane whose claims may have to wait. */
+  private readonly claimsByLane = new Map<string, Set<Claim>>();
   /**
-   * The handlers whose deliveries wait in the table for the start limit. Its free places are shared among them before
-   * they are claimed.
+   * The handlers whose deliveries wait in the table for the start limit. The limit's free places are shared among these
+   * handlers before their deliveries are claimed.
    */
-  private readonly queued = new Set<string>();
+  private readonly backloggedHandlers = new Set<string>();
 
   constructor(
     handlers: Tuning['handlers'],
     private readonly seats: HandlerSeats,
   ) {
     this.rates = new Map(handlers?.rates);
-    this.mostSeats = handlers?.seats ?? new Map();
-    this.limit = handlers?.limit;
-    for (const handler of [...this.rates.keys(), ...this.mostSeats.keys(), ...(this.limit?.handlers ?? [])]) {
-      this.claims.set(handler, new Set());
+    this.maxSeats = handlers?.seats ?? new Map();
+    this.startLimit = handlers?.limit;
+    const limitedHandlers = [...this.rates.keys(), ...this.maxSeats.keys(), ...(this.startLimit?.handlers ?? [])];
+    for (const handler of limitedHandlers) this.claimsByLane.set(handler, new Set());
+  }
+
+  /** Starts tracking those of the new claims whose lanes may make them wait for a turn. */
+  add(claims: readonly Claim[]): void {
+    for (const claim of claims) {
+      const { lane } = claim.delivery;
+      if (lane !== null) this.claimsByLane.get(lane)?.add(claim);
     }
   }
 
-  add(claims: readonly Claim[]): void {
-    for (const claim of claims) this.claims.get(claim.delivery.lane!)?.add(claim);
-  }
-
+  /** Stops tracking a claim that has got its turn or has ended. */
   delete(claim: Claim): void {
-    this.claims.get(claim.delivery.lane!)?.delete(claim);
+    const { lane } = claim.delivery;
+    if (lane !== null) this.claimsByLane.get(lane)?.delete(claim);
   }
 
+  /** Remembers the rate that a channel has reported for a claim's lane, and counts the claim as waiting for its turn. */
   learnRate(claim: Claim, perSecond: number): void {
     const lane = claim.delivery.lane!;
-    this.reported.add(claim);
+    this.claimsWithRate.add(claim);
     this.rates.set(lane, perSecond);
-    this.claims.set(lane, (this.claims.get(lane) ?? new Set<Claim>()).add(claim));
-    this.learned.delete(lane);
-    this.learned.add(lane);
-    if (this.learned.size > maxLearnedRates) this.forget(this.learned.values().next().value!);
+    const laneClaims = this.claimsByLane.get(lane) ?? new Set<Claim>();
+    laneClaims.add(claim);
+    this.claimsByLane.set(lane, laneClaims);
+    this.learnedLanes.delete(lane);
+    this.learnedLanes.add(lane);
+    if (this.learnedLanes.size > maxLearnedRates) {
+      const [oldestLane] = this.learnedLanes;
+      if (oldestLane !== undefined) this.forgetLearnedRate(oldestLane);
+    }
   }
 
-  /** Gives a lane no room for a while. */
-  rest(lane: string, ms: number, onEnd: () => void): void {
-    const end = (): void => {
-      this.rests.delete(lane);
+  /** Gives a lane no capacity for `durationMs`, because its next turn is that far ahead, and then calls `onEnd`. */
+  rest(lane: string, durationMs: number, onEnd: () => void): void {
+    const endRest = (): void => {
+      this.restTimers.delete(lane);
       onEnd();
     };
-    clearTimeout(this.rests.get(lane));
-    this.rests.set(lane, setTimeout(end, ms).unref());
+    clearTimeout(this.restTimers.get(lane));
+    this.restTimers.set(lane, setTimeout(endRest, durationMs).unref());
   }
 
+  /** Whether any lane gets no claims at the moment, because its next turn under its rate is too far ahead. */
   get hasRests(): boolean {
-    return this.rests.size > 0;
+    return this.restTimers.size > 0;
   }
 
-  /** Call when a claim has ended. If its send has reported no rate, the limit was removed. */
+  /** Forgets a lane's reported rate if a claim has ended without reporting one, because the limit was then removed. */
   forgetUnusedRate(claim: Claim): void {
-    if (this.learned.size > 0 && !this.reported.has(claim)) this.forget(claim.delivery.lane!);
+    if (this.learnedLanes.size === 0 || this.claimsWithRate.has(claim)) return;
+    const { lane } = claim.delivery;
+    if (lane !== null) this.forgetLearnedRate(lane);
   }
 
   /**
-   * Call after a scan, once its claims are added. A handler that hasn't used its room loses it, because something else
-   * holds it back, or another process has taken its deliveries.
+   * Updates which handlers have a backlog for the start limit. Call it after a scan, once its claims are added. A
+   * handler that hasn't used its capacity loses it, because something else holds it back, or another process has taken
+   * its deliveries.
    *
-   * @returns whether the others may have more room now
+   * @returns whether the other handlers may have more capacity now
    */
   scanned(visits: readonly Visit[]): boolean {
-    const unused = [...this.queued].filter((handler) => this.roomInLimit(handler) > 0);
-    for (const handler of unused) this.queued.delete(handler);
-    const left = new Set(visits.filter(({ hasMore }) => hasMore).map(({ group }) => group));
-    for (const { group } of visits) if (!left.has(group)) this.queued.delete(group);
-    for (const handler of [...left].filter((each) => this.roomInLimit(each) <= 0)) this.queued.add(handler);
-    return unused.length > 0;
+    const backlogged = this.backloggedHandlers;
+    const withUnusedCapacity = [...backlogged].filter((handler) => this.startLimitCapacity(handler) > 0);
+    for (const handler of withUnusedCapacity) backlogged.delete(handler);
+
+    const withMore = new Set(visits.filter(({ hasMore }) => hasMore).map(({ group }) => group));
+    for (const { group } of visits) {
+      if (!withMore.has(group)) backlogged.delete(group);
+    }
+    const atLimit = [...withMore].filter((handler) => this.startLimitCapacity(handler) <= 0);
+    for (const handler of atLimit) backlogged.add(handler);
+    return withUnusedCapacity.length > 0;
   }
 
-  /** How many more deliveries of a handler may be claimed now. */
-  roomOf(handler: string): number {
-    if (this.rests.has(handler)) return 0;
-    const perSecond = this.rates.get(handler) ?? Infinity;
-    return Math.min(
-      Math.ceil(perSecond * ahead) - this.waitingOf(handler),
-      this.roomInSeats(handler),
-      this.roomInLimit(handler),
-    );
+  /** Returns how many more deliveries of a lane may be claimed now under its rate, its seats and the start limit. */
+  roomOf(lane: string): number {
+    if (this.restTimers.has(lane)) return 0;
+    const perSecond = this.rates.get(lane) ?? Infinity;
+    const rateCapacity = Math.ceil(perSecond * claimAheadSeconds) - this.countWaiting(lane);
+    return Math.min(rateCapacity, this.seatCapacity(lane), this.startLimitCapacity(lane));
   }
 
   /**
-   * The same for deliveries that no scan has found. Only scans share a rate or seats, and new deliveries must not pass
-   * waiting ones.
+   * Returns how many more deliveries of a handler may start without a scan. Only scans share a rate or seats, and new
+   * deliveries must not pass waiting ones.
    */
   roomWithoutScan(handler: string): number {
-    return this.rates.has(handler) || this.mostSeats.has(handler) || this.queued.has(handler)
-      ? 0
-      : this.roomInLimit(handler);
+    const needsScan = this.rates.has(handler) || this.maxSeats.has(handler) || this.backloggedHandlers.has(handler);
+    return needsScan ? 0 : this.startLimitCapacity(handler);
   }
 
-  rooms(): (readonly [handler: string, room: number])[] {
-    return [...this.claims.keys()].map((handler) => [handler, Math.max(0, this.roomOf(handler))]);
+  /** Returns how many more deliveries may be claimed now for each lane whose claims may have to wait for a turn. */
+  rooms(): (readonly [lane: string, capacity: number])[] {
+    return [...this.claimsByLane.keys()].map((lane) => [lane, Math.max(0, this.roomOf(lane))]);
   }
 
-  private forget(lane: string): void {
-    if (!this.learned.delete(lane)) return;
+  /** Forgets the rate that a channel has reported for a lane. Rates that handlers have declared stay. */
+  private forgetLearnedRate(lane: string): void {
+    if (!this.learnedLanes.delete(lane)) return;
     this.rates.delete(lane);
-    this.claims.delete(lane);
+    this.claimsByLane.delete(lane);
   }
 
-  private roomInSeats(handler: string): number {
-    const most = this.mostSeats.get(handler);
-    return most === undefined ? Infinity : this.seats.roomOf(handler, most, this.claims.get(handler));
+  /** Returns how many more deliveries of a handler its `globalConcurrency` allows to be claimed now. */
+  private seatCapacity(handler: string): number {
+    const maxSeats = this.maxSeats.get(handler);
+    return maxSeats === undefined ? Infinity : this.seats.capacity(handler, maxSeats, this.claimsByLane.get(handler));
   }
 
-  private roomInLimit(handler: string): number {
-    if (!this.limit?.handlers.has(handler)) return Infinity;
+  /** Returns how many more deliveries of a handler the start limit allows to be claimed now. */
+  private startLimitCapacity(handler: string): number {
+    if (!this.startLimit?.handlers.has(handler)) return Infinity;
     const demands = new Map<string, number>();
-    for (const other of this.limit.handlers) {
-      const demand = this.queued.has(other) ? Infinity : this.waitingOf(other);
+    for (const other of this.startLimit.handlers) {
+      const demand = this.backloggedHandlers.has(other) ? Infinity : this.countWaiting(other);
       if (demand > 0) demands.set(other, demand);
     }
-    return Math.max(0, this.limit.roomOf(handler, demands) - this.waitingOf(handler));
+    return Math.max(0, this.startLimit.roomOf(handler, demands) - this.countWaiting(handler));
   }
 
-  private waitingOf(lane: string): number {
-    const claims = this.claims.get(lane);
-    // A channel waits for the turn after it was called.
-    if (this.learned.has(lane)) return claims!.size;
+  /** Counts the claims of a lane that still wait for their turn. */
+  private countWaiting(lane: string): number {
+    const claims = this.claimsByLane.get(lane);
+    if (!claims) return 0;
+    // A channel that reports rates waits for the turn after it was called.
+    if (this.learnedLanes.has(lane)) return claims.size;
     let count = 0;
-    for (const { calledAt } of claims ?? []) if (calledAt === undefined) count += 1;
+    for (const { calledAt } of claims) {
+      if (calledAt === undefined) count += 1;
+    }
     return count;
   }
 }
