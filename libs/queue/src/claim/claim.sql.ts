@@ -26,13 +26,13 @@ export const dueColumns = `d.id, d.due_at, d.claim_token, d.attempts, d.lease_ex
  * Returns the UPDATE that leases the rows of `due` to this process, with a new token and one more attempt.
  *
  * A due row with a token is an attempt whose lease has expired: its worker crashed or is too slow. The new token
- * invalidates the outcome of that attempt, and {@link crashed} records it.
+ * invalidates the outcome of that attempt, and {@link recordCrashesSql} records it.
  *
  * @param columns the columns to return
  * @param others further assignments
  * @param found the condition by which the UPDATE finds the row of `due` again
  */
-export const lease = (
+export const leaseDueRowsSql = (
   schema: string,
   columns: string,
   others: readonly string[] = [],
@@ -40,13 +40,13 @@ export const lease = (
 ): string => `
 UPDATE ${schema}.deliveries d
    SET claim_token = $token::uuid, lease_expires_at = due.lease_end, parked = false, attempts = d.attempts + 1,
-       crashes = d.crashes + CASE WHEN due.claim_token IS NULL THEN 0 ELSE 1 END${others.map((each) => `, ${each}`).join('')}
+       crashes = d.crashes + CASE WHEN due.claim_token IS NULL THEN 0 ELSE 1 END${others.map((assignment) => `, ${assignment}`).join('')}
   FROM due
  WHERE ${found}
 RETURNING ${columns}`;
 
 /** Returns the common table expression that stores a crashed attempt for each row of `due` whose lease had expired. */
-export const crashed = (schema: string): string => `crashed AS (
+export const recordCrashesSql = (schema: string): string => `crashed AS (
   INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
   SELECT id, attempts, lease_expires_at - $lease::float8 * interval '1 ms', lease_expires_at, 'crashed', 'crashed'
     FROM due
@@ -63,7 +63,7 @@ export const crashed = (schema: string): string => `crashed AS (
  *
  * An uncorrelated subquery runs once per statement.
  */
-export const unsynced = `(SELECT set_config('synchronous_commit', 'off', true)) = 'off'`;
+export const asyncCommit = `(SELECT set_config('synchronous_commit', 'off', true)) = 'off'`;
 
 /**
  * Claims deliveries that have neither an ordering key nor a lane, longest due first.
@@ -79,13 +79,13 @@ WITH due AS MATERIALIZED (
   SELECT ${dueColumns}
     FROM ${schema}.deliveries d
    WHERE channel = $channel AND status = 'pending' AND ordering_key IS NULL AND lane = '' AND NOT ${channelPaused(schema, '$channel')}
-     AND ${unsynced}
+     AND ${asyncCommit}
      AND ${claimable('d')} AND due_at >= timestamptz 'epoch' + $dueFrom::float8 * interval '1 us'
    ORDER BY due_at
    LIMIT $slots
      FOR UPDATE SKIP LOCKED
-), ${crashed(schema)}
-${lease(schema, plainColumns)}`;
+), ${recordCrashesSql(schema)}
+${leaseDueRowsSql(schema, plainColumns)}`;
 
 /**
  * Checks which claims might find something. An idle worker polls with this statement instead of three claims. It leaves

@@ -19,14 +19,14 @@ import {
 import type { Probing } from '../pause/lane-holds';
 import { areValidSql, giveBackSql, postponeSql, renewSql, uncountCrashSql, waitingSql } from './claim.sql';
 import { CopyCheck } from './copy-check';
-import type { Place } from './floor-ranges';
+import type { StoredLane } from './floor-ranges';
 import type { Measured, ScanFloors } from './floors';
 import { type Limits, noLimits, type QuickLimits } from './limits';
 import { RefusedClaims } from './refused-claims';
 import type { ScanCursor, ScanReport, ScanStart, Turn, Visit } from './scan-cursor';
 import {
   type ClaimParameter,
-  layoutOf,
+  scanLayout,
   nameOf,
   recordedStatement,
   type ScanParameter,
@@ -69,7 +69,7 @@ type ScanRow = {
 };
 
 /** Reads the report from a scan's first row, and gives each visit its `group` and `member`. */
-const reportOf = ({ report }: ScanRow): Omit<Scanned, 'claims' | 'start'> => ({
+const readScanReport = ({ report }: ScanRow): Omit<Scanned, 'claims' | 'start'> => ({
   ...report,
   visits: report.visits.map((visit) => Object.assign(visit, { group: visit.tenant, member: visit.lane })),
 });
@@ -107,17 +107,17 @@ type CallerParameter = Exclude<ClaimParameter, 'token'>;
 /** Claims deliveries for this process, and returns claims that it won't send. */
 export class Claimer {
   /** Returns the cached text of a statement for this claimer's schema. */
-  private readonly text: ReturnType<typeof textsFor>;
+  private readonly cachedText: ReturnType<typeof textsFor>;
   /** Combines the validity checks of several claims into one statement. */
-  private readonly valid = new BatchLoader((claims: readonly Claim[]) => this.areValid(claims));
+  private readonly validityChecks = new BatchLoader((claims: readonly Claim[]) => this.areValid(claims));
   /** Combines the polls of several channels into one statement. */
   private readonly polls = new BatchLoader((channels: readonly string[]) =>
-    this.database.query<PollRow>('deliveries_waiting', this.text(waitingSql), [channels], repeatable),
+    this.database.query<PollRow>('deliveries_waiting', this.cachedText(waitingSql), [channels], repeatable),
   );
   /** The texts of the statements that have a variant for each kind of channel, by the name of the variant's statement. */
-  private readonly variants = new Map<string, string>();
+  private readonly variantTexts = new Map<string, string>();
   /** Reports the statements that PostgreSQL refuses as obstacles. */
-  private readonly refused: RefusedClaims;
+  private readonly refusedClaims: RefusedClaims;
   /** When the last poll of each channel found no pause of a whole channel, by `performance.now()`. */
   readonly unpausedAt = new Map<string, number>();
   /** The check that pauses sending in a copied database. It must run before the first claim. */
@@ -127,12 +127,12 @@ export class Claimer {
     private readonly database: WorkerDatabase,
     private readonly schema: string,
     startPaused = false,
-    private readonly knownWorkOf: (channel: string) => string | undefined = () => undefined,
-    private readonly isOfHandlers: (channel: string) => boolean = () => false,
+    private readonly getKnownWork: (channel: string) => string | undefined = () => undefined,
+    private readonly isHandlerChannel: (channel: string) => boolean = () => false,
   ) {
-    this.text = textsFor(schema);
-    this.refused = new RefusedClaims(database.obstacles);
-    this.copyCheck = new CopyCheck(database, this.refused, schema, startPaused);
+    this.cachedText = textsFor(schema);
+    this.refusedClaims = new RefusedClaims(database.obstacles);
+    this.copyCheck = new CopyCheck(database, this.refusedClaims, schema, startPaused);
   }
 
   /**
@@ -141,7 +141,9 @@ export class Claimer {
    */
   async waiting(channel: string): Promise<ClaimPath[]> {
     const askedAt = performance.now();
-    const [row] = await this.refused.watch('deliveries_waiting', channel, async () => [await this.polls.load(channel)]);
+    const [row] = await this.refusedClaims.watch('deliveries_waiting', channel, async () => [
+      await this.polls.load(channel),
+    ]);
     this.unpausedAt.set(channel, row.paused ? -Infinity : askedAt);
     await this.copyCheck.observe(row.copied);
     return claimPaths.filter((path) => row[path]);
@@ -217,7 +219,7 @@ export class Claimer {
   }
 
   /** Finds the due time at which the waiting deliveries of each busy lane begin; see `Floors`. */
-  async measureFloors(channel: string, busyLanes: readonly Place[]): Promise<Measured> {
+  async measureFloors(channel: string, busyLanes: readonly StoredLane[]): Promise<Measured> {
     const tenants = busyLanes.map(({ tenant }) => tenant);
     const lanes = busyLanes.map(({ lane }) => lane);
     const [row]: Measured[] = await this.run(statements.floors, { channel, tenants, lanes });
@@ -286,7 +288,7 @@ export class Claimer {
    */
   async wakeParked(channel: string): Promise<number> {
     const values = { channel, perLane: maxUnparkedPerLane, most: moveBatchSize };
-    const statement = this.variantOf(channel) === 'own' ? statements.wake : statements.wakeAll;
+    const statement = this.statementVariant(channel) === 'own' ? statements.wake : statements.wakeAll;
     const [row]: { woken: number }[] = await this.runWatched(statement, values);
     return row!.woken;
   }
@@ -333,14 +335,14 @@ export class Claimer {
     const start = cursor.start();
     const commonValues = scanValues(start, limits);
     const values = statementValues(start);
-    const ranges = floors?.ranges(layoutOf(this.variantOf(values.channel)), start.keys);
+    const ranges = floors?.ranges(scanLayout(this.statementVariant(values.channel)), start.keys);
     const { claims, firstRow } = await this.runClaim<string>(statement, {
       ...values,
       ...commonValues,
       ...floors,
       ranges,
     });
-    const report = reportOf(firstRow as ScanRow);
+    const report = readScanReport(firstRow as ScanRow);
     cursor.advance(start, report, claims.length);
     // The successor of a released head is behind the cursor.
     if (report.released) cursor.changed();
@@ -374,7 +376,7 @@ export class Claimer {
     statement: Statement<Name>,
     values: ParameterValues<Name>,
   ): Promise<Row[]> {
-    return this.refused.watch(statement.standsFor ?? statement.name, values.channel, () =>
+    return this.refusedClaims.watch(statement.standsFor ?? statement.name, values.channel, () =>
       this.run<Row, Name>(statement, values),
     );
   }
@@ -384,27 +386,27 @@ export class Claimer {
     statement: Statement<Name>,
     values: ParameterValues<Name>,
   ): Promise<Row[]> {
-    const variant = statement.isUniform ? 'own' : this.variantOf(values.channel);
+    const variant = statement.isUniform ? 'own' : this.statementVariant(values.channel);
     const name = nameOf(statement, variant);
-    let text = this.variants.get(name);
+    let text = this.variantTexts.get(name);
     if (text === undefined) {
       text = textOf(statement, this.schema, variant);
-      this.variants.set(name, text);
+      this.variantTexts.set(name, text);
     }
     const orderedValues = statement.parameters.map((parameter): unknown => values[parameter]);
-    if (variant === 'known') orderedValues.push(this.knownWorkOf(values.channel));
+    if (variant === 'known') orderedValues.push(this.getKnownWork(values.channel));
     return this.database.query<Row>(name, text, orderedValues, repeatable);
   }
 
   /** Returns which variant of the claim statements a channel needs. */
-  private variantOf(channel: string): Variant {
-    if (this.knownWorkOf(channel)) return 'known';
-    return this.isOfHandlers(channel) ? 'handlers' : 'own';
+  private statementVariant(channel: string): Variant {
+    if (this.getKnownWork(channel)) return 'known';
+    return this.isHandlerChannel(channel) ? 'handlers' : 'own';
   }
 
   /** Asks PostgreSQL whether the claim is still valid, so that this process may send the delivery. */
   isValid(claim: Claim): Promise<boolean> {
-    return this.valid.load(claim);
+    return this.validityChecks.load(claim);
   }
 
   /**
@@ -413,7 +415,11 @@ export class Claimer {
    * @returns false if the claim is no longer valid
    */
   async renew({ delivery, token }: Claim, leaseMs: number): Promise<boolean> {
-    const renewed = await this.database.query('deliveries_renew', this.text(renewSql), [delivery.id, token, leaseMs]);
+    const renewed = await this.database.query('deliveries_renew', this.cachedText(renewSql), [
+      delivery.id,
+      token,
+      leaseMs,
+    ]);
     return renewed.length > 0;
   }
 
@@ -421,10 +427,11 @@ export class Claimer {
   private async areValid(claims: readonly Claim[]): Promise<boolean[]> {
     const ids = arrayOf(claims.map(({ delivery }) => delivery.id));
     const tokens = arrayOf(claims.map(({ token }) => token));
-    const [row] = await this.database.query<{ valid: number[] | null }>('deliveries_is_valid', this.text(areValidSql), [
-      ids,
-      tokens,
-    ]);
+    const [row] = await this.database.query<{ valid: number[] | null }>(
+      'deliveries_is_valid',
+      this.cachedText(areValidSql),
+      [ids, tokens],
+    );
     const validPositions = new Set(row!.valid);
     return claims.map((_, index) => validPositions.has(index + 1));
   }
@@ -435,23 +442,23 @@ export class Claimer {
    * @param dueAt when each delivery is due again, in microseconds since 1970
    */
   giveBack(claims: readonly Claim[], dueAt: (claim: Claim) => number): Promise<void> {
-    return this.release('deliveries_give_back', this.text(giveBackSql), claims, dueAt);
+    return this.returnClaims('deliveries_give_back', this.cachedText(giveBackSql), claims, dueAt);
   }
 
   /** Returns a claim whose delivery has asked to wait until `dueAt`, as {@link giveBack} does, and clears its last error. */
   postpone(claim: Claim, dueAt: number): Promise<void> {
-    return this.release('deliveries_postpone', this.text(postponeSql), [claim], () => dueAt);
+    return this.returnClaims('deliveries_postpone', this.cachedText(postponeSql), [claim], () => dueAt);
   }
 
   /** Runs a statement that returns claims. For those that another claim has taken over, it undoes the counted crash. */
-  private async release(
+  private async returnClaims(
     name: string,
     text: string,
     claims: readonly Claim[],
     dueAt: (claim: Claim) => number,
   ): Promise<void> {
     const values = [claims.map(({ delivery }) => delivery.id), claims.map(({ token }) => token), claims.map(dueAt)];
-    await this.persist(async () => {
+    await this.writeWithRetries(async () => {
       const returnedRows = await this.database.query<{ id: string; token: string }>(name, text, values);
       // The token is compared too, because this process may have claimed a delivery again after its lease expired.
       const returned = new Set(returnedRows.map(({ id, token }) => `${id} ${token}`));
@@ -466,19 +473,21 @@ export class Claimer {
    * process has not crashed, but was only slow.
    */
   uncountCrash(id: string, attempt: number): Promise<void> {
-    return this.persist(() =>
-      this.database.query('deliveries_uncount_crash', this.text(uncountCrashSql), [id, attempt]),
+    return this.writeWithRetries(() =>
+      this.database.query('deliveries_uncount_crash', this.cachedText(uncountCrashSql), [id, attempt]),
     );
   }
 
   /** Runs a write, and resolves after its first try. If that fails, further tries follow in the background for a minute. */
-  private async persist(write: () => Promise<unknown>, triesLeft = maxWriteTries): Promise<void> {
+  private async writeWithRetries(write: () => Promise<unknown>, triesLeft = maxWriteTries): Promise<void> {
     try {
       await write();
     } catch {
       /* istanbul ignore else -- the last try comes a minute after the first */
       if (triesLeft > 1) {
-        void sleep(writeRetryDelayMs, undefined, { ref: false }).then(() => this.persist(write, triesLeft - 1));
+        void sleep(writeRetryDelayMs, undefined, { ref: false }).then(() =>
+          this.writeWithRetries(write, triesLeft - 1),
+        );
       }
     }
   }

@@ -14,7 +14,7 @@ import { SchemaBehindError } from '../errors';
 import type { RefusedClaims } from './refused-claims';
 
 /** How long the result of a copy check is trusted by callers that send without workers. */
-const goodFor = 1_000;
+const copyCheckTtlMs = 1_000;
 
 /** The reasons why sending from a copied database can't be resumed yet, each with what an operator should do. */
 export const copyObstacles = {
@@ -37,13 +37,13 @@ export class CopyCheck {
   /** When the copy check last succeeded, by `performance.now()`. */
   private checkedAt = -Infinity;
   /** Runs the copy check, or joins the one that is already running. */
-  private readonly checked = singleFlight(() => this.check());
+  private readonly checkOnce = singleFlight(() => this.check());
   /** Whether a database that turns out to be a copy is paused. */
-  private pauses = true;
+  private pausesCopies = true;
 
   constructor(
     private readonly database: WorkerDatabase,
-    private readonly refused: RefusedClaims,
+    private readonly refusedClaims: RefusedClaims,
     private readonly schema: string,
     /** Whether the option `paused` is set, which pauses all channels at the start. */
     private readonly startPaused: boolean,
@@ -56,7 +56,7 @@ export class CopyCheck {
 
   /** Lets a copy send without a pause. */
   skip(): void {
-    this.pauses = false;
+    this.pausesCopies = false;
   }
 
   /**
@@ -65,7 +65,7 @@ export class CopyCheck {
    * @throws the driver's error; SchemaBehindError during a restore
    */
   async run(): Promise<void> {
-    if (performance.now() - this.checkedAt > goodFor) await this.observe(true);
+    if (performance.now() - this.checkedAt > copyCheckTtlMs) await this.observe(true);
   }
 
   /**
@@ -74,7 +74,7 @@ export class CopyCheck {
    * @throws the driver's error; SchemaBehindError during a restore
    */
   async observe(isUnchecked: boolean): Promise<void> {
-    if (isUnchecked) await this.checked();
+    if (isUnchecked) await this.checkOnce();
     else this.database.obstacles.clear('copy');
   }
 
@@ -84,9 +84,9 @@ export class CopyCheck {
     const identifier = await readSystemIdentifier((text) =>
       this.database.query('deliveries_system_identifier', text, [], { mayRepeat: true }),
     );
-    const values = [identifier, isStart, this.pauses, isStart && this.startPaused];
-    const [row] = await this.refused.watch('deliveries_copy_check', everyChannel, () =>
-      this.database.query<{ subscribed: boolean }>('deliveries_copy_check', moveInSql(this.schema), values),
+    const values = [identifier, isStart, this.pausesCopies, isStart && this.startPaused];
+    const [row] = await this.refusedClaims.watch('deliveries_copy_check', everyChannel, () =>
+      this.database.query<{ subscribed: boolean }>('deliveries_copy_check', storeIdentitySql(this.schema), values),
     );
     if (!row) {
       this.database.obstacles.report('copy', copyObstacles.restoring);
@@ -110,7 +110,7 @@ export class CopyCheck {
  * $1 system identifier, null if unknown · $2 whether the process is starting · $3 whether to pause at all · $4 the
  * option `paused`
  */
-const moveInSql = (schema: string): string => `
+const storeIdentitySql = (schema: string): string => `
 WITH here AS MATERIALIZED (
   SELECT $1::text AS system_identifier, '${schema}.database_identity'::regclass::oid AS table_oid, ${databaseOid} AS database_oid,
          ${isSubscribed(schema)} AS subscribed,

@@ -10,71 +10,71 @@ import { handlersFirst, type Lookups, type ScanLayout } from './scan-layout.sql'
 export type FloorColumn = 'due_at' | 'ordering_key';
 
 /** Returns SQL that converts microseconds since 1970 to a timestamp. */
-export const timeOf = (microseconds: string): string =>
+export const toTimestamp = (microseconds: string): string =>
   `timestamptz 'epoch' + ${microseconds}::float8 * interval '1 us'`;
 
 /** Returns SQL that converts a timestamp to microseconds since 1970. */
-export const microsecondsOf = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::float8`;
+export const toMicroseconds = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::float8`;
 
 /** Returns the common table expression `ranges`, which lists the parts of the index that a scan reads, from $ranges. */
 export const rangesSql = (column: FloorColumn): string => `ranges AS MATERIALIZED (
-  SELECT tenant, tenant_end, lane, lane_end, ${column === 'due_at' ? `coalesce(${timeOf('floor')}, '-infinity')` : `coalesce(floor, '')`} AS floor
+  SELECT tenant, tenant_end, lane, lane_end, ${column === 'due_at' ? `coalesce(${toTimestamp('floor')}, '-infinity')` : `coalesce(floor, '')`} AS floor
     FROM json_to_recordset($ranges::json)
       AS r (tenant text COLLATE "C", tenant_end text COLLATE "C", lane text COLLATE "C", lane_end text COLLATE "C", floor text)
 )`;
 
 /** Returns SQL for the floor of the lane that a scan visits: the due time from which it is read. */
-export const floorOfPlace = ({ group, member }: ScanLayout): string =>
+export const visitedLaneFloor = ({ group, member }: ScanLayout): string =>
   `coalesce((SELECT max(r.floor) FROM ranges r WHERE r.tenant = place.${group} AND r.lane = place.${member}), '-infinity')`;
 
 /**
  * Returns SQL for the exclusive end of the range `r` in a column. An open end is a text that sorts after every name in
  * UTF-8, because `IS NULL OR` can't bound an index scan.
  */
-const endOf = (column: string): string => `coalesce(r.${column}_end, repeat(chr(1114111), 256))`;
+const rangeEnd = (column: string): string => `coalesce(r.${column}_end, repeat(chr(1114111), 256))`;
 /** SQL for the tenant before which the index range `r` ends. */
-const tenantEnd = endOf('tenant');
+const tenantEnd = rangeEnd('tenant');
 /** SQL for the lane before which the index range `r` ends. */
-const laneEnd = endOf('lane');
+const laneEnd = rangeEnd('lane');
 
 /** Builds a query for the first member whose deliveries `d` fulfil a condition. */
-type First = (where: string) => string;
+type FirstMemberQuery = (where: string) => string;
 
 /**
  * Builds the lookups of a scan as queries that try one range `r` after the other, until one has a member. They leave
  * out the ranges that can't match, because each costs a descent of the index.
  */
-export function lookupsInRanges(layout: ScanLayout, column: FloorColumn, first: First): Lookups {
+export function lookupsInRanges(layout: ScanLayout, column: FloorColumn, first: FirstMemberQuery): Lookups {
   const fromFloor = `d.lane >= r.lane AND d.${column} >= r.floor`;
-  const inTenants: First = (where) =>
+  const inTenants: FirstMemberQuery = (where) =>
     first(`${where} AND d.tenant >= r.tenant AND d.tenant < ${tenantEnd} AND ${fromFloor}`);
-  const inLanes: First = (where) => first(`${where} AND d.lane < ${laneEnd} AND ${fromFloor}`);
-  const tried = (mayMatch: string, query: string): string =>
+  const inLanes: FirstMemberQuery = (where) => first(`${where} AND d.lane < ${laneEnd} AND ${fromFloor}`);
+  const tryRanges = (mayMatch: string, query: string): string =>
     `(SELECT n.* FROM ranges r CROSS JOIN LATERAL ${query} n WHERE ${mayMatch} LIMIT 1)`;
   const reaches = (end: string, side: '>' | '>=', name: string): string =>
     `${end} > (${name})${side === '>' ? ' || chr(1)' : ''}`;
 
   if (layout === handlersFirst) {
     return {
-      fromGroup: (position) => tried(reaches(tenantEnd, '>=', position), inTenants(layout.fromGroup(position))),
+      fromGroup: (position) => tryRanges(reaches(tenantEnd, '>=', position), inTenants(layout.fromGroup(position))),
       afterGroup: (handler) =>
-        tried(reaches(tenantEnd, '>=', afterTenantsOf(handler)), inTenants(layout.afterGroup(handler))),
-      membersOf: (handler, side, tenant) =>
-        tried(
+        tryRanges(reaches(tenantEnd, '>=', afterTenantsOf(handler)), inTenants(layout.afterGroup(handler))),
+      membersFrom: (handler, side, tenant) =>
+        tryRanges(
           `${reaches(tenantEnd, side, tenant)} AND r.tenant < ${afterTenantsOf(handler)}`,
-          inTenants(layout.membersOf(handler, side, tenant)),
+          inTenants(layout.membersFrom(handler, side, tenant)),
         ),
     };
   }
-  const inEither: First = (where) =>
+  const inEither: FirstMemberQuery = (where) =>
     `(${inTenants(`r.lane_end IS NULL AND ${where}`)} UNION ALL ${inLanes(`r.lane_end IS NOT NULL AND d.tenant = r.tenant AND ${where}`)})`;
   return {
-    fromGroup: (position) => tried(reaches(tenantEnd, '>=', position), inEither(layout.fromGroup(position))),
-    afterGroup: (tenant) => tried(reaches(tenantEnd, '>', tenant), inEither(layout.afterGroup(tenant))),
-    membersOf: (tenant, side, lane) =>
-      tried(
+    fromGroup: (position) => tryRanges(reaches(tenantEnd, '>=', position), inEither(layout.fromGroup(position))),
+    afterGroup: (tenant) => tryRanges(reaches(tenantEnd, '>', tenant), inEither(layout.afterGroup(tenant))),
+    membersFrom: (tenant, side, lane) =>
+      tryRanges(
         `r.tenant <= ${tenant} AND ${reaches(tenantEnd, '>=', tenant)} AND ${reaches(laneEnd, side, lane)}`,
-        inLanes(layout.membersOf(tenant, side, lane)),
+        inLanes(layout.membersFrom(tenant, side, lane)),
       ),
   };
 }

@@ -2,13 +2,13 @@ import { handlersFirst, type ScanLayout } from './scan-layout.sql';
 import { byBytes } from './round-robin-positions';
 
 /** A lane in an index on `(channel, tenant, lane, …)`, by its stored columns. */
-export interface Place {
+export interface StoredLane {
   readonly tenant: string;
   readonly lane: string;
 }
 
 /** A part of an index on `(channel, tenant, lane, …)` that a scan reads. Its ends are exclusive, and missing if open. */
-interface IndexRange extends Place {
+interface IndexRange extends StoredLane {
   readonly tenant_end?: string;
   readonly lane_end?: string;
   /** The lowest value of the index's last column that is read: a due time or an ordering key. */
@@ -19,7 +19,8 @@ interface IndexRange extends Place {
 const successor = (name: string): string => `${name}\u0001`;
 
 /** Compares two lanes as the index sorts them: by tenant, and then by lane. */
-export const inIndexOrder = (a: Place, b: Place): number => byBytes(a.tenant, b.tenant) || byBytes(a.lane, b.lane);
+export const inIndexOrder = (a: StoredLane, b: StoredLane): number =>
+  byBytes(a.tenant, b.tenant) || byBytes(a.lane, b.lane);
 
 /**
  * Cuts an index into ranges: each busy lane from its floor, and the gaps around them. Within a tenant, the gaps are
@@ -29,7 +30,7 @@ export const inIndexOrder = (a: Place, b: Place): number => byBytes(a.tenant, b.
  * @param busyLanes sorted with {@link inIndexOrder}
  * @param floorsToTry returns the floors to try for a lane, one after the other
  */
-export function splitIntoRanges<Lane extends Place>(
+export function splitIntoRanges<Lane extends StoredLane>(
   layout: ScanLayout,
   busyLanes: readonly Lane[],
   floorsToTry: (lane: Lane) => readonly IndexRange['floor'][],

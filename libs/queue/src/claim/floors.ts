@@ -1,6 +1,6 @@
 import { minuteMs } from '../../../utils/src';
 import type { Claim, ScanPath } from '../delivery/row';
-import { inIndexOrder, type Place, splitIntoRanges } from './floor-ranges';
+import { inIndexOrder, type StoredLane, splitIntoRanges } from './floor-ranges';
 import type { ScanStart } from './scan-cursor';
 import type { ScanLayout } from './scan-layout.sql';
 
@@ -45,7 +45,7 @@ export interface ScanFloors extends Pick<Measured, 'scheduledFrom' | 'anyParked'
 }
 
 /** A lane in the index of one claim path. Its deliveries with and without an ordering key are counted separately. */
-interface LaneOnPath extends Place {
+interface LaneOnPath extends StoredLane {
   readonly path: ScanPath;
 }
 
@@ -89,7 +89,7 @@ export class Floors {
    */
   private lowerTo = Infinity;
 
-  constructor(private readonly measure: (lanes: readonly Place[]) => Promise<Measured>) {}
+  constructor(private readonly measure: (lanes: readonly StoredLane[]) => Promise<Measured>) {}
 
   /** Counts a send for its lane, and gives the lane a floor when that makes it busy. Call it after each send. */
   sent(claim: Claim): void {

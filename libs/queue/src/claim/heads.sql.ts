@@ -3,11 +3,11 @@ import { byId, claimable, claimedColumns, stillPending, unfinished, unleased } f
 import { replaceOlderSql, replacesAllOlder } from '../order/latest-only.sql';
 import { isAgeless, startAge } from '../order/subject-keys';
 import { laneHeld, takeTurnsSql } from '../pause/lane-holds.sql';
-import { crashed, dueColumns, lease } from './claim.sql';
+import { recordCrashesSql, dueColumns, leaseDueRowsSql } from './claim.sql';
 import { canRun, knowsLane, mayTake } from './known-work.sql';
 import { lateTimes } from './last-chance.sql';
-import { handlersFirst, inPlace, type ScanLayout } from './scan-layout.sql';
-import { closedSql, inRound, readyInKey, reportSql, scanIndex, scanSql, takenIds } from './scan.sql';
+import { handlersFirst, inVisitedMember, type ScanLayout } from './scan-layout.sql';
+import { closedSql, inRound, readyInKey, reportSql, scanIndex, scanSql, takenIdsSql } from './scan.sql';
 import { isBlocking } from './sleep.sql';
 
 /** SQL for the two times after which a delivery `d` gets a last attempt despite the hold of its lane. */
@@ -21,14 +21,14 @@ const isLate = `(d.waiting_since <= ${lateSince} AND NOT ${isAgeless('d')}
  * Returns a subquery for the next ordering key of a lane that has a ready delivery, together with the key's head. A
  * head in another lane is claimed there.
  */
-function nextKey(schema: string, layout: ScanLayout, known: string | undefined, where: string): string {
-  const isDue = `d.status = 'pending' AND ${claimable('d')} AND ${inPlace(layout)}
+function nextKeySql(schema: string, layout: ScanLayout, known: string | undefined, where: string): string {
+  const isDue = `d.status = 'pending' AND ${claimable('d')} AND ${inVisitedMember(layout)}
                          AND (${mayProbe} OR ${isLate}) AND ${mayTake(known)}`;
   const unknown = known ? `CASE WHEN d.status = 'pending' AND NOT ${canRun(known)} THEN d.destination END` : 'NULL';
   const inKey = `${schema}.deliveries d
                  WHERE d.channel = $channel AND ${unfinished('d')} AND d.ordering_key = k.ordering_key`;
   const head = (and: string): string => `
-                SELECT d.id, d.status, ${isBlocking} AND ${inPlace(layout)} AS is_blocking, ${isDue} AS is_due, ${unknown} AS unknown, false AS replaces
+                SELECT d.id, d.status, ${isBlocking} AND ${inVisitedMember(layout)} AS is_blocking, ${isDue} AS is_due, ${unknown} AS unknown, false AS replaces
                   FROM ${inKey} AND ${and}
                  ORDER BY d.ordinal LIMIT 1`;
   // The newest delivery stands in for the head, unless that is a cancelled one which has to be released.
@@ -41,7 +41,7 @@ function nextKey(schema: string, layout: ScanLayout, known: string | undefined, 
   return `(
              SELECT k.ordering_key, head.*
                FROM (SELECT d.channel, d.ordering_key FROM ${schema}.deliveries d
-                      WHERE d.channel = $channel AND ${readyInKey} AND ${inPlace(layout)} AND ${where}
+                      WHERE d.channel = $channel AND ${readyInKey} AND ${inVisitedMember(layout)} AND ${where}
                       ORDER BY d.ordering_key LIMIT 1) k
               CROSS JOIN LATERAL (${layout === handlersFirst ? `(${head(`NOT ${isLatestOnly('k')}`)}) UNION ALL (${newest} LIMIT 1) LIMIT 1` : head('true')}) head)`;
 }
@@ -57,19 +57,19 @@ const mayProbe = 'coalesce(state.turn_at <= now(), true)';
 const readsKeys = `(NOT state.paused AND (${mayProbe} OR $readsHeld::boolean AND state.is_long_hold))`;
 
 /** How many older deliveries of `latestOnly` keys one claim replaces at most. The next scan continues. */
-const replaceAtOnce = 1_000;
+const replaceBatchSize = 1_000;
 
 /**
  * Returns the parts of {@link claimHeadsSql} that replace the older deliveries of `latestOnly` keys, which only handlers
  * have: the common table expressions, the condition for claiming a head, and whether anything was replaced.
  */
-function replacing(schema: string, layout: ScanLayout): Record<'tables' | 'allows' | 'didAny', string> {
+function latestOnlyParts(schema: string, layout: ScanLayout): Record<'tables' | 'allows' | 'didAny', string> {
   if (layout !== handlersFirst) return { tables: '', allows: 'true', didAny: 'false' };
   const newest = `
     SELECT d.* FROM (SELECT DISTINCT unnest(replacing) AS id FROM scan) found CROSS JOIN LATERAL (
       SELECT d.id, d.channel, d.ordering_key, d.ordinal FROM ${schema}.deliveries d WHERE d.id = found.id LIMIT 1) d`;
   return {
-    tables: `, ${replaceOlderSql(schema, newest, replaceAtOnce)}`,
+    tables: `, ${replaceOlderSql(schema, newest, replaceBatchSize)}`,
     allows: replacesAllOlder(schema),
     didAny: 'EXISTS (SELECT FROM outdated)',
   };
@@ -81,7 +81,7 @@ function replacing(schema: string, layout: ScanLayout): Record<'tables' | 'allow
  *
  * @param skipped SQL for the number of keys that had no head for this process
  */
-const hasGlanced = (layout: ScanLayout, known: string | undefined, skipped: string): string =>
+const hasSkippedEnoughKeys = (layout: ScanLayout, known: string | undefined, skipped: string): string =>
   known ? `(${skipped} >= 5 AND NOT ${knowsLane(known, `place.${layout.member}`)})` : 'false';
 
 /**
@@ -91,19 +91,19 @@ const hasGlanced = (layout: ScanLayout, known: string | undefined, skipped: stri
 const headsInLane = (schema: string, layout: ScanLayout, known: string | undefined): string => `
          WITH RECURSIVE keys AS (
            SELECT n.*, 1 AS lookups, n.is_due::integer AS heads
-             FROM ${nextKey(schema, layout, known, `d.ordering_key >= coalesce($firstKeys::jsonb->>place.lane, '')`)} n WHERE ${readsKeys}
+             FROM ${nextKeySql(schema, layout, known, `d.ordering_key >= coalesce($firstKeys::jsonb->>place.lane, '')`)} n WHERE ${readsKeys}
            UNION ALL
            SELECT n.*, keys.lookups + 1, keys.heads + n.is_due::integer
-             FROM keys CROSS JOIN LATERAL ${nextKey(schema, layout, known, `d.ordering_key > keys.ordering_key AND ${inRound(`'keys'->>place.lane`)}`)} n
+             FROM keys CROSS JOIN LATERAL ${nextKeySql(schema, layout, known, `d.ordering_key > keys.ordering_key AND ${inRound(`'keys'->>place.lane`)}`)} n
             WHERE keys.lookups < $maxLookups::integer AND keys.heads <= state.allowed
-              AND NOT ${hasGlanced(layout, known, 'keys.lookups - keys.heads')}
+              AND NOT ${hasSkippedEnoughKeys(layout, known, 'keys.lookups - keys.heads')}
          )
          SELECT coalesce(max(lookups), 1) AS lookups, coalesce(array_agg(id ORDER BY lookups) FILTER (WHERE is_due), '{}') AS found,
                 array_agg(id) FILTER (WHERE status = 'cancelled') AS cancelled, array_agg(id) FILTER (WHERE is_blocking) AS blocking,
                 ${known ? 'min(unknown)' : 'NULL'} AS unknown, array_agg(id) FILTER (WHERE replaces) AS replacing,
-                ${hasGlanced(layout, known, 'max(lookups - heads)')} AND max(heads) = 0 AS is_glance,
+                ${hasSkippedEnoughKeys(layout, known, 'max(lookups - heads)')} AND max(heads) = 0 AS is_glance,
                 CASE WHEN max(heads) > state.allowed THEN max(ordering_key)
-                     WHEN max(lookups) >= $maxLookups::integer OR ${hasGlanced(layout, known, 'max(lookups - heads)')} THEN max(ordering_key) || chr(1)
+                     WHEN max(lookups) >= $maxLookups::integer OR ${hasSkippedEnoughKeys(layout, known, 'max(lookups - heads)')} THEN max(ordering_key) || chr(1)
                      WHEN ${readsKeys} THEN '' END AS next_key
            FROM keys`;
 
@@ -148,12 +148,12 @@ export function claimHeadsSql(
   floors?: 'ordering_key',
 ): string {
   const index = scanIndex(schema, layout, readyInKey, floors);
-  const replace = replacing(schema, layout);
+  const replace = latestOnlyParts(schema, layout);
   const closed = closedSql(layout, known, `NOT ${readsKeys}`);
   return `
 WITH RECURSIVE ${scanSql(schema, layout, index, headsInLane(schema, layout, known), closed)}${replace.tables}, head AS MATERIALIZED (
   SELECT d.lane, ${laneHeld(schema, '$channel', 'd.lane')} AS held, ${isLate} AS late, ${dueColumns}
-    FROM (${takenIds}) found JOIN ${schema}.deliveries d ON ${byId('d', 'found.id')}
+    FROM (${takenIdsSql}) found JOIN ${schema}.deliveries d ON ${byId('d', 'found.id')}
    WHERE ${stillPending('d')} AND ${claimable('d')}
      AND ${isNotOvertaken(schema)} AND ${replace.allows}
      FOR UPDATE OF d SKIP LOCKED
@@ -164,6 +164,6 @@ WITH RECURSIVE ${scanSql(schema, layout, index, headsInLane(schema, layout, know
      FOR UPDATE OF d SKIP LOCKED
 ), released AS (
   UPDATE ${schema}.deliveries d SET lease_expires_at = NULL, blocks_key = false FROM spent WHERE ${byId('d', 'spent.id')} RETURNING d.id
-), ${takeTurnsSql(schema, 'head', '$waits')}, ${crashed(schema)}, claimed AS (${lease(schema, `${claimedColumns}, due.held`, [startAge])}
+), ${takeTurnsSql(schema, 'head', '$waits')}, ${recordCrashesSql(schema)}, claimed AS (${leaseDueRowsSql(schema, `${claimedColumns}, due.held`, [startAge])}
 )${reportSql(index, 'next_key AS "nextKey", is_glance AS "isGlance", blocking, unknown', `EXISTS (SELECT FROM released) OR ${replace.didAny} AS released`)}`;
 }

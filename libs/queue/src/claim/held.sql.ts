@@ -2,27 +2,27 @@ import { afterTenantsOf, inTenantsOfHandler } from '../delivery/handler-rows';
 import { byId, claimable, claimedColumns, stillPending } from '../delivery/row';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
 import { firstParkedSql, isFarFromOver, isLongHold, seenLanes, takeTurnsSql } from '../pause/lane-holds.sql';
-import { crashed, dueColumns, lease, unsynced } from './claim.sql';
+import { recordCrashesSql, dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { knowsLane, mayTake } from './known-work.sql';
 import { lateTimes } from './last-chance.sql';
 import { readyInLane } from './scan.sql';
 import { handlersFirst, type ScanLayout } from './scan-layout.sql';
 
 /** How many deliveries each search for those that would expire during a hold reads from the table at most. */
-const mostLate = 1_000;
+const maxLateRows = 1_000;
 /**
  * How many tenants of a held handler are looked up one by one. For further ones, reading their index entries is
  * cheaper.
  */
-const mostLookups = 100;
+const maxTenantLookups = 100;
 
 /** Returns queries for the id and group of the parked deliveries that would expire during their lane's hold. */
-function lateParked(schema: string, { group }: ScanLayout): string[] {
+function lateParkedQueries(schema: string, { group }: ScanLayout): string[] {
   const { since, deadline } = lateTimes();
   const first = (where: string, order: string): string => `
   (SELECT d.id, d.${group} AS tenant FROM ${schema}.deliveries d
     WHERE d.channel = $channel AND d.status = 'pending' AND d.parked AND ${where} AND ${claimable('d')}
-    ORDER BY ${order} LIMIT ${mostLate})`;
+    ORDER BY ${order} LIMIT ${maxLateRows})`;
   return [
     first(`d.waiting_since <= ${since}`, 'd.waiting_since'),
     first(`d.deadline IS NOT NULL AND d.deadline <= ${deadline}`, 'd.deadline'),
@@ -30,7 +30,7 @@ function lateParked(schema: string, { group }: ScanLayout): string[] {
 }
 
 /** The parts of {@link claimHeldSql} that find deliveries of held lanes which are not parked, as those of handlers are. */
-interface Unparked {
+interface UnparkedQueries {
   /** The common table expressions that the queries need, each followed by a comma. */
   readonly tables: string;
   /** Queries for the id and group of the deliveries that would expire during the hold. */
@@ -40,22 +40,22 @@ interface Unparked {
 }
 
 /** The empty parts for a channel that parks all deliveries of its held lanes. */
-const noneUnparked: Unparked = { tables: '', late: [], probes: [] };
+const noUnparkedQueries: UnparkedQueries = { tables: '', late: [], probes: [] };
 
 /**
  * Returns the queries that find probes and last attempts among the deliveries of held handlers. The index of ready
  * deliveries has no age, so they find the late ones by their due time. That misses retries, which have their own
  * index.
  */
-function ofHeldHandlers(schema: string, known: string | undefined): Unparked {
+function heldHandlerQueries(schema: string, known: string | undefined): UnparkedQueries {
   const { since, deadline } = lateTimes('h.lane');
   const mayClaim = `${claimable('d')} AND ${mayTake(known)}`;
-  const ready = (where: string, most: string): string => `LATERAL (
+  const ready = (where: string, limit: string): string => `LATERAL (
       SELECT d.id, d.tenant, d.due_at FROM ${schema}.deliveries d
        WHERE d.channel = $channel AND ${readyInLane} AND ${where} AND ${mayClaim}
-       ORDER BY d.tenant, d.lane, d.due_at LIMIT ${most}) d`;
+       ORDER BY d.tenant, d.lane, d.due_at LIMIT ${limit}) d`;
   const nextTenant = `d.tenant > t.tenant AND d.tenant < ${afterTenantsOf('t.lane')}
-         AND d.due_at <= CASE WHEN t.nth < ${mostLookups} THEN 'infinity' ELSE t.late_since END`;
+         AND d.due_at <= CASE WHEN t.nth < ${maxTenantLookups} THEN 'infinity' ELSE t.late_since END`;
   const tables = `held AS MATERIALIZED (
   SELECT h.lane, h.turn_at <= now() AND ${isFarFromOver('h')} AS may_probe, ${since} AS late_since, ${deadline} AS late_deadline
     FROM ${schema}.delivery_lanes h
@@ -65,15 +65,15 @@ function ofHeldHandlers(schema: string, known: string | undefined): Unparked {
   SELECT held.lane, held.may_probe, held.late_since, d.*, 1 AS nth FROM held CROSS JOIN ${ready(inTenantsOfHandler('held.lane'), '1')}
   UNION ALL
   SELECT t.lane, t.may_probe, t.late_since, d.*, t.nth + 1 FROM tenants t CROSS JOIN ${ready(nextTenant, '1')}
-   WHERE t.nth < ${mostLookups} + $slots::integer
+   WHERE t.nth < ${maxTenantLookups} + $slots::integer
 ), `;
   const byDueTime = `
   SELECT d.id, t.lane FROM tenants t CROSS JOIN ${ready('d.tenant = t.tenant AND d.lane = t.lane AND d.due_at <= t.late_since', '$slots::integer')}
    WHERE t.due_at <= t.late_since`;
-  const among = (index: string, isLate: string): string => `
+  const lateInIndex = (index: string, isLate: string): string => `
   SELECT d.id, held.lane FROM held CROSS JOIN LATERAL (
       SELECT d.id, d.lane, d.destination, d.ordering_key, d.due_at, d.waiting_since, d.lease_expires_at FROM ${schema}.deliveries d
-       WHERE d.channel = $channel AND d.status = 'pending' AND ${index} LIMIT ${mostLate}) d
+       WHERE d.channel = $channel AND d.status = 'pending' AND ${index} LIMIT ${maxLateRows}) d
    WHERE d.lane = held.lane AND d.ordering_key IS NULL AND ${isLate} AND ${mayClaim}`;
   // The probe is the oldest delivery of the tenants that were looked up, unless "send now" has parked one.
   const probe = `(
@@ -83,11 +83,11 @@ function ofHeldHandlers(schema: string, known: string | undefined): Unparked {
     tables,
     late: [
       byDueTime,
-      among(
+      lateInIndex(
         'd.last_error IS NOT NULL AND coalesce(d.settled_at, d.created_at) <= held.late_since',
         'd.waiting_since <= held.late_since',
       ),
-      among('d.lane = held.lane AND d.deadline <= held.late_deadline', 'true'),
+      lateInIndex('d.lane = held.lane AND d.deadline <= held.late_deadline', 'true'),
     ],
     probes: [probe],
   };
@@ -106,19 +106,19 @@ function ofHeldHandlers(schema: string, known: string | undefined): Unparked {
  */
 export function claimHeldSql(schema: string, known: string | undefined, layout: ScanLayout): string {
   const parks = layout !== handlersFirst;
-  const unparked = parks ? noneUnparked : ofHeldHandlers(schema, known);
+  const unparked = parks ? noUnparkedQueries : heldHandlerQueries(schema, known);
   const probes = ['SELECT id, tenant FROM first WHERE turn_at <= now() AND due_at <= now()', ...unparked.probes];
   return `
 WITH RECURSIVE ${seenLanes(schema, `h.held_until > now() AND ${knowsLane(known, 'h.lane')}`, 200)}, first AS MATERIALIZED (
   SELECT lane.lane, lane.turn_at, lane.held_until, d.id, d.tenant, d.due_at
     FROM lane LEFT JOIN LATERAL (${firstParkedSql(schema, 'lane.lane', `d.id, d.${layout.group} AS tenant, d.due_at`)}) d ON true
-), ${unparked.tables}late AS MATERIALIZED (${[...lateParked(schema, layout), ...unparked.late].join('\n  UNION')}
+), ${unparked.tables}late AS MATERIALIZED (${[...lateParkedQueries(schema, layout), ...unparked.late].join('\n  UNION')}
 ), wanted AS MATERIALIZED (
   SELECT id, late, tenant, row_number() OVER (PARTITION BY tenant ORDER BY late DESC) AS nth
     FROM (SELECT id, tenant, true AS late FROM late
            UNION ALL
           SELECT id, tenant, false FROM (${probes.join(' UNION ALL ')}) probe WHERE id NOT IN (SELECT id FROM late)) either
-   WHERE NOT ${channelPaused(schema, '$channel')} AND ${unsynced}
+   WHERE NOT ${channelPaused(schema, '$channel')} AND ${asyncCommit}
 ), locked AS MATERIALIZED (
   SELECT d.lane, true AS held, wanted.late, ${lanePaused(schema, '$channel', 'd.lane')} AS paused, ${dueColumns}
     FROM wanted JOIN ${schema}.deliveries d ON ${byId('d', 'wanted.id')}
@@ -128,7 +128,7 @@ WITH RECURSIVE ${seenLanes(schema, `h.held_until > now() AND ${knowsLane(known, 
      FOR UPDATE OF d SKIP LOCKED
 ), free AS (
   SELECT * FROM locked WHERE NOT paused
-), ${takeTurnsSql(schema, 'free', '$waits')}, ${crashed(schema)}, claimed AS (${lease(schema, `${claimedColumns}, due.held`)}
+), ${takeTurnsSql(schema, 'free', '$waits')}, ${recordCrashesSql(schema)}, claimed AS (${leaseDueRowsSql(schema, `${claimedColumns}, due.held`)}
 ), woken AS (
   UPDATE ${schema}.deliveries d SET parked = false FROM locked WHERE locked.paused AND ${byId('d', 'locked.id')}
 ), rested AS (

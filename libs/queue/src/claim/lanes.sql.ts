@@ -1,10 +1,10 @@
 import { claimable, claimedColumns, laneConditions, stillPending, unleased } from '../delivery/row';
 import { firstParkedSql, isFarFromOver } from '../pause/lane-holds.sql';
-import { crashed, dueColumns, lease, unsynced } from './claim.sql';
-import { floorOfPlace, microsecondsOf } from './floor-ranges.sql';
+import { recordCrashesSql, dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
+import { visitedLaneFloor, toMicroseconds } from './floor-ranges.sql';
 import { canRun, knowsLane, mayTake } from './known-work.sql';
-import { closedSql, firstBecameDue, readyInLane, reportSql, scanIndex, scanSql, takenIds } from './scan.sql';
-import { handlersFirst, inPlace, type ScanLayout } from './scan-layout.sql';
+import { closedSql, firstBecameDue, readyInLane, reportSql, scanIndex, scanSql, takenIdsSql } from './scan.sql';
+import { handlersFirst, inVisitedMember, type ScanLayout } from './scan-layout.sql';
 
 /**
  * An SQL condition: the delivery `d` is ready in its lane and not being sent. A visit costs as much as stepping over
@@ -17,7 +17,7 @@ const anyParked = (schema: string): string =>
   `EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = $channel AND ${laneConditions('d').parked})`;
 
 /** Returns a query for the deliveries of a lane that have been due longest: one more than the scan may take. */
-const longestDue = (schema: string, inLane: string, columns: string, and = 'true'): string => `
+const oldestDueSql = (schema: string, inLane: string, columns: string, and = 'true'): string => `
                   SELECT ${columns} FROM ${schema}.deliveries d
                    WHERE d.channel = $channel AND ${readyInLane} AND ${inLane} AND ${claimable('d')} AND ${and}
                    ORDER BY d.due_at LIMIT state.allowed + 1`;
@@ -35,21 +35,21 @@ const passesNoParked = (schema: string): string => `d.due_at <= coalesce((
  * this process doesn't run, it reads only the first ones, since a backlog for other processes can be long.
  */
 function dueInLane(schema: string, layout: ScanLayout, known: string | undefined, floors?: 'due_at'): string {
-  const inLane = `${inPlace(layout)}${floors ? ` AND d.due_at >= ${floorOfPlace(layout)}` : ''}`;
+  const inLane = `${inVisitedMember(layout)}${floors ? ` AND d.due_at >= ${visitedLaneFloor(layout)}` : ''}`;
   const found = (query: string): string =>
     `1 AS lookups, CASE WHEN state.held_until IS NULL AND NOT state.paused THEN ARRAY (${query}) ELSE '{}' END AS found`;
   if (known === undefined) {
     const isNext = layout === handlersFirst ? 'true' : passesNoParked(schema);
-    return `SELECT ${found(longestDue(schema, inLane, 'd.ctid', isNext))}, NULL AS unknown`;
+    return `SELECT ${found(oldestDueSql(schema, inLane, 'd.ctid', isNext))}, NULL AS unknown`;
   }
-  const first = longestDue(
+  const first = oldestDueSql(
     schema,
     inLane,
     `d.ctid, ${mayTake(known)} AS may`,
     `(${mayTake(known)} OR NOT ${knowsLane(known, `place.${layout.member}`)})`,
   );
   return `SELECT ${found(`SELECT ctid FROM (${first}) d WHERE may`)},
-         (SELECT min(destination) FROM (${longestDue(schema, inLane, 'd.lane, d.destination')}) d WHERE NOT ${canRun(known)}) AS unknown`;
+         (SELECT min(destination) FROM (${oldestDueSql(schema, inLane, 'd.lane, d.destination')}) d WHERE NOT ${canRun(known)}) AS unknown`;
 }
 
 /**
@@ -79,12 +79,12 @@ export function claimLanesSql(
 WITH RECURSIVE holds AS MATERIALIZED (
   SELECT EXISTS (SELECT FROM ${schema}.delivery_lanes h
                   WHERE h.channel = $channel AND h.look_at <= now() AND h.held_until <= now()) AS are_over
-), ${scanSql(schema, layout, index, dueInLane(schema, layout, known, floors), closed, unsynced)}, due AS MATERIALIZED (
+), ${scanSql(schema, layout, index, dueInLane(schema, layout, known, floors), closed, asyncCommit)}, due AS MATERIALIZED (
   SELECT found.id AS position, ${dueColumns}
-    FROM (${takenIds}) found JOIN ${schema}.deliveries d ON d.ctid = found.id
+    FROM (${takenIdsSql}) found JOIN ${schema}.deliveries d ON d.ctid = found.id
    WHERE ${stillPending('d')} AND ${claimable('d')}
      FOR UPDATE OF d SKIP LOCKED
-), ${crashed(schema)}, claimed AS (${lease(schema, claimedColumns, [], 'd.ctid = due.position')}
+), ${recordCrashesSql(schema)}, claimed AS (${leaseDueRowsSql(schema, claimedColumns, [], 'd.ctid = due.position')}
 )${reportSql(
     index,
     `held_until IS NOT NULL AS "isHeld", ${parks ? `NOT paused AND ${isFarFromOver('scan')}` : 'false'} AS "toPark", unknown`,
@@ -96,17 +96,17 @@ WITH RECURSIVE holds AS MATERIALIZED (
 }
 
 /** Returns SQL for a time in microseconds since 1970, or for the current time if the given one is later or null. */
-const atLatestNow = (time: string): string => microsecondsOf(`least(now(), ${time})`);
+const microsecondsUpToNow = (time: string): string => toMicroseconds(`least(now(), ${time})`);
 
 /**
  * Finds the due times at which the waiting deliveries of busy lanes begin, for `Floors`. $tenants and $lanes have one
  * entry for each of those lanes.
  */
 export const measureFloorsSql = (schema: string): string => `
-SELECT (SELECT coalesce(json_agg(${atLatestNow('first.due_at')} ORDER BY busy.nth), '[]')
+SELECT (SELECT coalesce(json_agg(${microsecondsUpToNow('first.due_at')} ORDER BY busy.nth), '[]')
           FROM unnest($tenants::text[], $lanes::text[]) WITH ORDINALITY AS busy (tenant, lane, nth) LEFT JOIN LATERAL (
             SELECT d.due_at FROM ${schema}.deliveries d
              WHERE d.channel = $channel AND ${waitsInLane} AND d.tenant = busy.tenant AND d.lane = busy.lane
              ORDER BY d.due_at LIMIT 1) first ON true) AS floors,
-       ${atLatestNow(firstBecameDue(schema))} AS "scheduledFrom", ${anyParked(schema)} AS "anyParked",
-       ${atLatestNow('NULL')} AS now, current_setting('server_encoding') = 'UTF8' AS "isUtf8"`;
+       ${microsecondsUpToNow(firstBecameDue(schema))} AS "scheduledFrom", ${anyParked(schema)} AS "anyParked",
+       ${microsecondsUpToNow('NULL')} AS now, current_setting('server_encoding') = 'UTF8' AS "isUtf8"`;

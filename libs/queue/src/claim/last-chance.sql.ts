@@ -19,7 +19,7 @@ export interface LateTimes {
  * @param lane an SQL expression; without it, the times are those of the channel
  */
 export function lateTimes(lane?: string): LateTimes {
-  const ofLane = lane ? `coalesce($late::jsonb->${lane}, $late::jsonb->'')` : `$late::jsonb->''`;
-  const duration = (name: keyof LastChance): string => `(${ofLane}->>'${name}')::float8 * interval '1 ms'`;
+  const laneTimes = lane ? `coalesce($late::jsonb->${lane}, $late::jsonb->'')` : `$late::jsonb->''`;
+  const duration = (name: keyof LastChance): string => `(${laneTimes}->>'${name}')::float8 * interval '1 ms'`;
   return { since: `now() - ${duration('after')}`, deadline: `now() + ${duration('before')}` };
 }

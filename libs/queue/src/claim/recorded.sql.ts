@@ -1,7 +1,7 @@
 import { type ClaimPath, claimedColumns, stillPending, unfinished } from '../delivery/row';
 import { startAge } from '../order/subject-keys';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
-import { dueColumns, lease, unsynced } from './claim.sql';
+import { dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { isNotOvertaken } from './heads.sql';
 import { canRun } from './known-work.sql';
 import { isLatestOnly } from '../delivery/handler-rows';
@@ -72,14 +72,14 @@ WITH found AS MATERIALIZED (
               AND NOT ${lanePaused(schema, '$channel', 'd.lane')} AND h.is_held IS NOT TRUE
               AND ${isOrdered ? `(${isLatestOnly('d')} OR ${isHead(schema)})` : 'true'})
       OFFSET 0) d
-   WHERE NOT ${channelPaused(schema, '$channel')} AND ${isOrdered ? 'true' : unsynced}
+   WHERE NOT ${channelPaused(schema, '$channel')} AND ${isOrdered ? 'true' : asyncCommit}
 ), due AS MATERIALIZED (
   SELECT found.position, ${dueColumns}
     FROM found JOIN ${schema}.deliveries d ON d.ctid = found.position
    WHERE found.fits AND ${stillPending('d')} AND d.attempts = 0 AND d.claim_token IS NULL AND d.due_at <= now() AND NOT d.parked
    LIMIT $slots
      FOR UPDATE OF d SKIP LOCKED
-), claimed AS (${lease(schema, columns, isOrdered ? [startAge] : [], 'd.ctid = due.position')})
+), claimed AS (${leaseDueRowsSql(schema, columns, isOrdered ? [startAge] : [], 'd.ctid = due.position')})
 SELECT claimed.*, seen.*
   FROM (SELECT count(*)::integer AS found, NOT bool_and(fits) AS has_left FROM found) seen LEFT JOIN claimed ON true`;
 }

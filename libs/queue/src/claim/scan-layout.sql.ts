@@ -7,7 +7,7 @@ export interface Lookups {
   /** Returns SQL for the members of the groups after this one. */
   afterGroup(group: string): string;
   /** Returns SQL for the members of a group that come after `member`, or with `>=` from `member` on. */
-  membersOf(group: string, side: '>' | '>=', member: string): string;
+  membersFrom(group: string, side: '>' | '>=', member: string): string;
 }
 
 /**
@@ -36,7 +36,7 @@ export const tenantsFirst: ScanLayout = {
   member: 'lane',
   fromGroup: (tenant) => `d.tenant >= ${tenant}`,
   afterGroup: (tenant) => `d.tenant > ${tenant}`,
-  membersOf: (tenant, side, lane) => `d.tenant = ${tenant} AND d.lane ${side} ${lane}`,
+  membersFrom: (tenant, side, lane) => `d.tenant = ${tenant} AND d.lane ${side} ${lane}`,
 };
 
 /** The scan layout of handlers: each handler's lane is a group, and its tenants are the members. */
@@ -45,9 +45,9 @@ export const handlersFirst: ScanLayout = {
   member: 'tenant',
   fromGroup: (handler) => `d.tenant >= ${handler}`,
   afterGroup: (handler) => `d.tenant >= ${afterTenantsOf(handler)}`,
-  membersOf: (handler, side, tenant) => `d.tenant ${side} ${tenant} AND d.tenant < ${afterTenantsOf(handler)}`,
+  membersFrom: (handler, side, tenant) => `d.tenant ${side} ${tenant} AND d.tenant < ${afterTenantsOf(handler)}`,
 };
 
 /** Returns an SQL condition: the delivery `d` belongs to the member that the scan visits. */
-export const inPlace = ({ group, member }: ScanLayout): string =>
+export const inVisitedMember = ({ group, member }: ScanLayout): string =>
   `d.tenant = place.${group} AND d.lane = place.${member}`;

@@ -2,7 +2,7 @@ import { isLatestOnly } from '../delivery/handler-rows';
 import { byId, stillPending } from '../delivery/row';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
 import { isLongHold } from '../pause/lane-holds.sql';
-import { type FloorColumn, lookupsInRanges, microsecondsOf, rangesSql, timeOf } from './floor-ranges.sql';
+import { type FloorColumn, lookupsInRanges, toMicroseconds, rangesSql, toTimestamp } from './floor-ranges.sql';
 import { knowsLane } from './known-work.sql';
 import { handlersFirst, type Lookups, type ScanLayout } from './scan-layout.sql';
 
@@ -73,7 +73,7 @@ SELECT count(*) FILTER (WHERE ordering_key IS NULL) > 0 AS lane, count(ordering_
  * @param round a path into the parameter $rounds. If that has no value, the round begins with this scan
  */
 export const inRound = (round: string, applies = 'true'): string =>
-  `d.due_at <= coalesce(CASE WHEN ${applies} THEN ${timeOf(`($rounds::jsonb->${round})`)} END, 'infinity')`;
+  `d.due_at <= coalesce(CASE WHEN ${applies} THEN ${toTimestamp(`($rounds::jsonb->${round})`)} END, 'infinity')`;
 
 /** How a scan reads its index. Each lookup is a query for the first member with a ready delivery, and its group. */
 export interface ScanIndex {
@@ -110,19 +110,19 @@ export function scanIndex(schema: string, layout: ScanLayout, ready: string, flo
     return {
       fromGroup: (group) => first(layout.fromGroup(group)),
       afterGroup: (group) => first(layout.afterGroup(group)),
-      membersOf: (...position) => first(layout.membersOf(...position)),
+      membersFrom: (...position) => first(layout.membersFrom(...position)),
     };
   };
   // A group without capacity keeps its position, and must not step over the same new rows in every scan.
   const movesOn = 'scan.resumed AND NOT (scan.is_closed OR scan.has_more AND scan.room = 0)';
   return {
     tables: floors ? `${rangesSql(floors)}, ` : '',
-    anyBecameDue: anyBecameDue(schema, '$channel', floors && ` AND d.due_at >= ${timeOf('$scheduledFrom')}`),
+    anyBecameDue: anyBecameDue(schema, '$channel', floors && ` AND d.due_at >= ${toTimestamp('$scheduledFrom')}`),
     firstGroup: lookups().fromGroup('$firstGroup'),
-    firstMember: lookups().membersOf('first.tenant', '>=', '$firstMembers::jsonb->>first.tenant'),
+    firstMember: lookups().membersFrom('first.tenant', '>=', '$firstMembers::jsonb->>first.tenant'),
     // No new handlers appear, so their round always ends.
     nextGroup: lookups(layout === handlersFirst ? '' : inRound(`'groups'->>''`)).afterGroup('scan.tenant'),
-    nextMember: lookups(inRound(`'members'->>scan.tenant`, movesOn)).membersOf('scan.tenant', '>', 'scan.lane'),
+    nextMember: lookups(inRound(`'members'->>scan.tenant`, movesOn)).membersFrom('scan.tenant', '>', 'scan.lane'),
   };
 }
 
@@ -137,7 +137,7 @@ const anyGroup = limitAt(3);
 /** SQL for `Limits.anyMember`: the capacity of a member that has no limit listed. */
 const anyMember = limitAt(4);
 /** SQL for `Limits.sameNameMember`: the capacity of an unlisted member that has the name of its group. */
-const ownMember = limitAt(5);
+const sameNameMember = limitAt(5);
 
 /**
  * Returns the common table expression `scan`, with a row for each member that it visits. It steps through an index from
@@ -177,7 +177,7 @@ export function scanSql(
                      ${lanePaused(schema, '$channel', `place.${layout.member}`)} AS paused,
                      greatest(0, least(place.room, $slots::integer - ${total},
                                        coalesce(($memberLimits::jsonb->place.lane->>0)::integer,
-                                                CASE WHEN place.lane = place.tenant THEN ${ownMember} ELSE ${anyMember} END),
+                                                CASE WHEN place.lane = place.tenant THEN ${sameNameMember} ELSE ${anyMember} END),
                                        greatest(${spare} - ${total}, coalesce(($memberLimits::jsonb->place.lane->>1)::integer, 1)))) AS allowed
                 FROM (SELECT) one
                 LEFT JOIN ${schema}.delivery_lanes h ON h.channel = $channel AND h.lane = place.${layout.member} AND h.held_until > now()
@@ -191,11 +191,11 @@ export function scanSql(
   SELECT place.*, visit.*, scan.looked_up + visit.lookups, scan.total + visit.taken
     FROM scan CROSS JOIN LATERAL (
       (SELECT n.tenant, n.lane, scan.resumed, scan.room - scan.taken AS room
-         FROM ${index.nextMember} n WHERE NOT ${isFull})
+         FROM ${index.nextMember} n WHERE NOT ${isGroupFull})
       UNION ALL
       ${enter(index.nextGroup, 'scan.total')}
       LIMIT 1) place CROSS JOIN ${visit('scan.total')}
-   WHERE ${goesOn}
+   WHERE ${scanContinues}
 )`;
 }
 
@@ -212,12 +212,12 @@ export function closedSql(layout: ScanLayout, known: string | undefined, waits: 
 }
 
 /** An SQL condition: the scan leaves the group after this visit, because it has used its capacity or is skipped. */
-const isFull = '(scan.has_more AND scan.taken = scan.room OR scan.is_closed)';
+const isGroupFull = '(scan.has_more AND scan.taken = scan.room OR scan.is_closed)';
 /** An SQL condition: the scan has lookups and slots left after this visit, and so goes on to another member. */
-const goesOn = '(scan.looked_up < $maxLookups::integer AND scan.total < $slots::integer)';
+const scanContinues = '(scan.looked_up < $maxLookups::integer AND scan.total < $slots::integer)';
 
 /** A query for the ids or row positions of the deliveries that {@link scanSql} has taken. */
-export const takenIds = 'SELECT unnest(found[:taken]) AS id FROM scan';
+export const takenIdsSql = 'SELECT unnest(found[:taken]) AS id FROM scan';
 
 /**
  * Returns the last query of a scan. Its first row has only `report`, a `ScanReport`, and the rows of `claimed` follow.
@@ -228,11 +228,11 @@ export const takenIds = 'SELECT unnest(found[:taken]) AS id FROM scan';
 export const reportSql = (index: ScanIndex, perLane: string, others: string): string => `
 SELECT claimed.*, (SELECT to_json(r) FROM (
   SELECT (SELECT coalesce(json_agg(v ORDER BY v.lookups), '[]') FROM (
-            SELECT tenant, lane, looked_up AS lookups, resumed, taken, has_more AS "hasMore", ${isFull} AS "isFull", ${perLane},
-                   CASE WHEN ${isFull} OR NOT ${goesOn} THEN (SELECT n.lane FROM ${index.nextMember} n) END AS "nextMember"
+            SELECT tenant, lane, looked_up AS lookups, resumed, taken, has_more AS "hasMore", ${isGroupFull} AS "isFull", ${perLane},
+                   CASE WHEN ${isGroupFull} OR NOT ${scanContinues} THEN (SELECT n.lane FROM ${index.nextMember} n) END AS "nextMember"
               FROM scan) v) AS visits,
-         (SELECT n.tenant FROM scan CROSS JOIN LATERAL ${index.nextGroup} n WHERE NOT ${goesOn}) AS "nextGroup",
-         ${microsecondsOf('now()')} AS now, ${index.anyBecameDue} AS "becameDue", ${others}) r) AS report
+         (SELECT n.tenant FROM scan CROSS JOIN LATERAL ${index.nextGroup} n WHERE NOT ${scanContinues}) AS "nextGroup",
+         ${toMicroseconds('now()')} AS now, ${index.anyBecameDue} AS "becameDue", ${others}) r) AS report
   FROM (SELECT) one LEFT JOIN claimed ON false
  UNION ALL
 SELECT *, NULL FROM claimed`;

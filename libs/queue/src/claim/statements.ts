@@ -17,7 +17,7 @@ import { sleepSql } from './sleep.sql';
 export type Variant = 'own' | 'handlers' | 'known';
 
 /** Returns the scan layout that a variant of the claim statements uses. */
-export const layoutOf = (variant: Variant): ScanLayout => (variant === 'own' ? tenantsFirst : handlersFirst);
+export const scanLayout = (variant: Variant): ScanLayout => (variant === 'own' ? tenantsFirst : handlersFirst);
 
 /** A statement about one channel. Its text writes parameters by name, such as `$channel`. */
 export interface Statement<Parameter extends string = string> {
@@ -38,35 +38,43 @@ export interface Statement<Parameter extends string = string> {
 }
 
 /** The parameters of every claim: the channel, its free slots, the lease in ms, and the token of the new claims. */
-const ofClaim = ['channel', 'slots', 'lease', 'token'] as const;
+const claimParameters = ['channel', 'slots', 'lease', 'token'] as const;
 /** The parameters with the position and the limits of a scan, which `scanSql` describes. */
-const ofScan = ['firstGroup', 'maxLookups', 'memberLimits', 'groupLimits', 'firstMembers', 'limits', 'rounds'] as const;
+const scanParameters = [
+  'firstGroup',
+  'maxLookups',
+  'memberLimits',
+  'groupLimits',
+  'firstMembers',
+  'limits',
+  'rounds',
+] as const;
 /** The parameters of the scan that claims the heads of ordering keys. */
-const ofHeads = [...ofClaim, ...ofScan, 'firstKeys', 'late', 'waits', 'readsHeld'] as const;
+const headsParameters = [...claimParameters, ...scanParameters, 'firstKeys', 'late', 'waits', 'readsHeld'] as const;
 /** The parameters of the claim by id, which takes deliveries that were just recorded. */
-const ofRecorded = [...ofClaim, 'events', 'closedLanes', 'groupLimits', 'anyGroup'] as const;
+const recordedParameters = [...claimParameters, 'events', 'closedLanes', 'groupLimits', 'anyGroup'] as const;
 
 /** The name of a parameter that every claim statement has. */
-export type ClaimParameter = (typeof ofClaim)[number];
+export type ClaimParameter = (typeof claimParameters)[number];
 /** The name of a parameter that every scan has, besides those of a claim. */
-export type ScanParameter = (typeof ofScan)[number];
+export type ScanParameter = (typeof scanParameters)[number];
 
 /** The statements with which a worker claims, parks and wakes a channel's deliveries, each with its name and parameters. */
 export const statements = {
-  plain: { name: 'deliveries_claim', parameters: [...ofClaim, 'dueFrom'], sql: claimSql, isUniform: true },
-  lanes: { name: 'deliveries_claim_lanes', parameters: [...ofClaim, ...ofScan], sql: claimLanesSql },
-  heads: { name: 'deliveries_heads', parameters: ofHeads, sql: claimHeadsSql },
+  plain: { name: 'deliveries_claim', parameters: [...claimParameters, 'dueFrom'], sql: claimSql, isUniform: true },
+  lanes: { name: 'deliveries_claim_lanes', parameters: [...claimParameters, ...scanParameters], sql: claimLanesSql },
+  heads: { name: 'deliveries_heads', parameters: headsParameters, sql: claimHeadsSql },
   // Floors have separate statements, so that a channel without busy lanes doesn't pay for them.
   lanesFromFloors: {
     name: 'deliveries_claim_lanes_floors',
     standsFor: 'deliveries_claim_lanes',
-    parameters: [...ofClaim, ...ofScan, 'ranges', 'scheduledFrom', 'anyParked'],
+    parameters: [...claimParameters, ...scanParameters, 'ranges', 'scheduledFrom', 'anyParked'],
     sql: (schema, known, layout) => claimLanesSql(schema, known, layout, 'due_at'),
   },
   headsFromFloors: {
     name: 'deliveries_heads_floors',
     standsFor: 'deliveries_heads',
-    parameters: [...ofHeads, 'ranges', 'scheduledFrom'],
+    parameters: [...headsParameters, 'ranges', 'scheduledFrom'],
     sql: (schema, known, layout) => claimHeadsSql(schema, known, layout, 'ordering_key'),
   },
   floors: {
@@ -77,7 +85,7 @@ export const statements = {
   },
   held: {
     name: 'deliveries_claim_held',
-    parameters: [...ofClaim, 'late', 'groupLimits', 'anyGroup', 'waits'],
+    parameters: [...claimParameters, 'late', 'groupLimits', 'anyGroup', 'waits'],
     sql: claimHeldSql,
   },
   park: { name: 'deliveries_park', parameters: ['channel', 'tenants', 'lanes', 'most'], sql: parkSql, isUniform: true },
@@ -105,9 +113,9 @@ export const statements = {
 export const recordedStatement = (
   path: ClaimPath,
   reads?: Tuning['reads'],
-): Statement<(typeof ofRecorded)[number]> => ({
+): Statement<(typeof recordedParameters)[number]> => ({
   name: `deliveries_claim_recorded_${path}${reads ? `_${reads.name}` : ''}`,
-  parameters: ofRecorded,
+  parameters: recordedParameters,
   sql: (schema, known, layout) => claimRecordedSql(schema, path, reads?.sql(schema), known, layout),
 });
 
@@ -121,6 +129,6 @@ export const nameOf = ({ name }: Statement, variant: Variant): string =>
  */
 export function textOf({ sql, parameters }: Statement, schema: string, variant: Variant): string {
   const names = [...parameters, 'known'];
-  const text = sql(schema, variant === 'known' ? '$known' : undefined, layoutOf(variant));
+  const text = sql(schema, variant === 'known' ? '$known' : undefined, scanLayout(variant));
   return text.replaceAll(/\$([a-z]\w*)/g, (_, name: string) => `$${names.indexOf(name) + 1}`);
 }

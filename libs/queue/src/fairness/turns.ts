@@ -15,11 +15,11 @@ export class Turns {
   /** The turns among deliveries that have an ordering key. */
   readonly ordered = new ScanTurns();
   /** The index in `claimPaths` of the path that went first last time. */
-  private firstPath = 0;
+  private firstPathIndex = 0;
 
   /** Returns the order in which to claim on the paths next. The first path can take every slot, so the order rotates. */
   nextPaths(): ClaimPath[] {
-    this.firstPath = (this.firstPath + 1) % claimPaths.length;
-    return [...claimPaths.slice(this.firstPath), ...claimPaths.slice(0, this.firstPath)];
+    this.firstPathIndex = (this.firstPathIndex + 1) % claimPaths.length;
+    return [...claimPaths.slice(this.firstPathIndex), ...claimPaths.slice(0, this.firstPathIndex)];
   }
 }

@@ -19,7 +19,7 @@ export class HandlerRates {
   private readonly logger = new DeliveriesLogger();
   private readonly pacer: Pacer;
   /** The handlers whose last rate check failed, as channel and lane, so that each failure is logged only once. */
-  private readonly failing = new Set<string>();
+  private readonly failingHandlers = new Set<string>();
 
   constructor(database: WorkerDatabase, schema: string) {
     this.pacer = new Pacer({ schema, queryForSend: (name, text, values) => database.query(name, text, values) });
@@ -35,16 +35,16 @@ export class HandlerRates {
     const key = `${channel} ${lane}`;
     try {
       const postponement = await this.pacer.wait(key, perSecond);
-      this.failing.delete(key);
+      this.failingHandlers.delete(key);
       return postponement;
     } catch (error) {
-      if (!this.failing.has(key)) {
+      if (!this.failingHandlers.has(key)) {
         this.logger.error(
           `Handler "${lane}" waits, because its perSecond can't be checked (${codeOf(error)}). If PostgreSQL is running, grant this ` +
             'role SELECT, INSERT and UPDATE on the table webhook_paces.',
         );
       }
-      this.failing.add(key);
+      this.failingHandlers.add(key);
       return postponed(retryAfterErrorMs, { keepPlace: true });
     }
   }

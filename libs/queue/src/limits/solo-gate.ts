@@ -25,18 +25,18 @@ export class SoloGate {
   /** How long the next suspect waits if some holder may outlast its whole wait. */
   private trialMs = firstTrialMs;
   /** Whether a suspect delivery has the process to itself. */
-  private alone = false;
+  private isSuspectRunning = false;
   /** Ends the wait of a suspect, with whether all holders have left. It is set only while a suspect waits. */
   private endWait: ((isIdle: boolean) => void) | undefined;
   /** Whether {@link close} has been called, after which no suspect is sent. */
-  private closed = false;
+  private isClosed = false;
 
   /** @param onOpen called whenever ordinary deliveries may be claimed again */
   constructor(private readonly onOpen: () => void) {}
 
   /** Whether ordinary deliveries may be claimed. That isn't the case while a suspect is being sent or waits to be sent. */
   get open(): boolean {
-    return !this.alone && this.endWait === undefined;
+    return !this.isSuspectRunning && this.endWait === undefined;
   }
 
   /**
@@ -60,7 +60,7 @@ export class SoloGate {
 
   /** Stops sending suspects, and ends the wait of one that is waiting. */
   close(): void {
-    this.closed = true;
+    this.isClosed = true;
     this.endWait?.(false);
   }
 
@@ -71,21 +71,21 @@ export class SoloGate {
    *   closed
    */
   async runAlone(work: () => Promise<void>, maxWaitMs: number): Promise<boolean> {
-    if (!this.open || this.closed || this.blockers.size > 0) return false;
-    if (this.holders.size > 0 && !(await this.becomesIdle(maxWaitMs))) return false;
-    this.alone = true;
+    if (!this.open || this.isClosed || this.blockers.size > 0) return false;
+    if (this.holders.size > 0 && !(await this.waitUntilIdle(maxWaitMs))) return false;
+    this.isSuspectRunning = true;
     this.trialMs = firstTrialMs;
     try {
       await work();
     } finally {
-      this.alone = false;
+      this.isSuspectRunning = false;
       this.onOpen();
     }
     return true;
   }
 
   /** Keeps new claims out until all holders have left or the wait times out, and returns whether they have left. */
-  private async becomesIdle(maxWaitMs: number): Promise<boolean> {
+  private async waitUntilIdle(maxWaitMs: number): Promise<boolean> {
     const waitEndsAt = performance.now() + maxWaitMs;
     const mayOutlast = [...this.holders].some(({ endsBy }) => endsBy > waitEndsAt);
     const waitMs = mayOutlast ? Math.min(this.trialMs, maxWaitMs) : maxWaitMs;
@@ -93,7 +93,7 @@ export class SoloGate {
       const timer = setTimeout(() => this.endWait?.(false), waitMs);
       this.endWait = (allHaveLeft) => {
         // This can't wait until after the await, because a worker could request a claim in between.
-        this.alone = allHaveLeft;
+        this.isSuspectRunning = allHaveLeft;
         this.endWait = undefined;
         clearTimeout(timer);
         resolve(allHaveLeft);
