@@ -69,7 +69,7 @@ export const asyncCommit = `(SELECT set_config('synchronous_commit', 'off', true
  * Claims deliveries that have neither an ordering key nor a lane, longest due first.
  *
  * - The check for a paused channel uses no column of the scan, so it runs once.
- * - `$dueFrom` is a lower bound for `due_at`. While another session holds a snapshot open, vacuum can't remove the index
+ * - `$dueFrom` is a lower bound for `due_at`. While another session holds a snapshot, vacuum can't remove the index
  *   entries of claimed rows, and without the bound every claim would read all of them.
  *
  * $dueFrom lower bound of due_at in microseconds since 1970
@@ -124,7 +124,7 @@ UPDATE ${schema}.deliveries d SET lease_expires_at = clock_timestamp() + $3::flo
 RETURNING d.id`;
 
 /**
- * Returns claims as if they had not been made: one attempt fewer, and due again. Like every write after a claim, it
+ * Gives claims back as if they had not been made: one attempt fewer, and due again. Like every write after a claim, it
  * checks the token. Like every statement that locks several rows, it locks them in id order.
  *
  * $1 ids · $2 tokens · $3 due times in microseconds since 1970
@@ -149,8 +149,8 @@ UPDATE ${schema}.deliveries d
 RETURNING d.id, locked.token`;
 
 /**
- * Returns the claim of a delivery that has asked to wait, as {@link giveBackSql} does, and clears its last error. The
- * delivery is no longer failing, so no alert may count it by an earlier error.
+ * Gives back the claim of a delivery that has asked to wait, and clears its last error. The delivery is no longer
+ * failing, so no alert may count it by an earlier error.
  */
 export const postponeSql = (schema: string): string => giveBackSql(schema, ', last_error = NULL');
 

@@ -37,7 +37,7 @@ import {
 } from './statements';
 import type { Position } from './round-robin-positions';
 
-/** The result of a scan of the lanes or the ordering keys: its claims, its visits, and the follow-up work that it found. */
+/** The result of a scan of lanes or ordering keys: its claims, its visits, and the follow-up work that it found. */
 export interface Scanned extends ScanReport, Turn {
   readonly claims: Claim[];
   /** Whether scheduled deliveries have become due, so that {@link Claimer.makeReady} has something to do. */
@@ -46,7 +46,7 @@ export interface Scanned extends ScanReport, Turn {
   readonly probesDue?: boolean;
   /** Whether {@link Claimer.claimHeld} may find a delivery that is about to expire. Only scans of lanes report this. */
   readonly anyHeld?: boolean;
-  /** Whether a hold has ended, so that {@link Claimer.wakeParked} has something to do. Only scans of lanes report this. */
+  /** Whether a hold has ended, so that {@link Claimer.wakeParked} has work. Only scans of lanes report this. */
   readonly holdsOver?: boolean;
   /** Whether a scan of ordering keys has released a cancelled head, or replaced deliveries. */
   readonly released?: boolean;
@@ -84,7 +84,7 @@ type RecordedRow = (ClaimRow | { id: null }) & { extra?: unknown; found: number;
 const maxLookups = 1_000;
 /** How many deliveries one statement parks, wakes, puts to sleep or makes ready at most. Each takes 25 µs. */
 const moveBatchSize = 1_000;
-/** How many deliveries of a lane are unparked at a time after a hold, so that the next hold moves no more than these. */
+/** How many deliveries of a lane are unparked at a time after a hold, so that the next hold moves no more. */
 const maxUnparkedPerLane = 200;
 /** How often a write that returns claims or undoes a crash is tried in all, if PostgreSQL doesn't answer. */
 const maxWriteTries = 20;
@@ -114,7 +114,7 @@ export class Claimer {
   private readonly polls = new BatchLoader((channels: readonly string[]) =>
     this.database.query<PollRow>('deliveries_waiting', this.cachedText(waitingSql), [channels], repeatable),
   );
-  /** The texts of the statements that have a variant for each kind of channel, by the name of the variant's statement. */
+  /** The cached SQL of the claim statements, by the name under which each variant is prepared. */
   private readonly variantTexts = new Map<string, string>();
   /** Reports the statements that PostgreSQL refuses as obstacles. */
   private readonly refusedClaims: RefusedClaims;
@@ -158,7 +158,7 @@ export class Claimer {
   async claim(channel: string, slots: number, lease: number, dueFrom: number): Promise<Claim[]> {
     const position = { channel, ordering_key: null, lane: '', tenant: '' };
     const { claims } = await this.runClaim(statements.plain, { channel, slots, lease, dueFrom }, position);
-    return claims.toSorted(longestDueFirst);
+    return claims.toSorted(compareDueTimes);
   }
 
   /**
@@ -195,7 +195,7 @@ export class Claimer {
     }
     const { found, has_left } = rows[0]!;
     return {
-      claims: claims.toSorted(longestDueFirst),
+      claims: claims.toSorted(compareDueTimes),
       hasMore: has_left === true || (claims.length === slots && found > slots),
       wasLate: claims.length === 0 && found > 0,
     };
@@ -437,7 +437,7 @@ export class Claimer {
   }
 
   /**
-   * Returns claims without counting an attempt. If PostgreSQL doesn't answer, it keeps trying in the background.
+   * Gives claims back without counting an attempt. If PostgreSQL doesn't answer, it keeps trying in the background.
    *
    * @param dueAt when each delivery is due again, in microseconds since 1970
    */
@@ -445,12 +445,12 @@ export class Claimer {
     return this.returnClaims('deliveries_give_back', this.cachedText(giveBackSql), claims, dueAt);
   }
 
-  /** Returns a claim whose delivery has asked to wait until `dueAt`, as {@link giveBack} does, and clears its last error. */
+  /** Gives back a claim whose delivery has asked to wait until `dueAt`, and clears its last error. */
   postpone(claim: Claim, dueAt: number): Promise<void> {
     return this.returnClaims('deliveries_postpone', this.cachedText(postponeSql), [claim], () => dueAt);
   }
 
-  /** Runs a statement that returns claims. For those that another claim has taken over, it undoes the counted crash. */
+  /** Runs a statement that gives claims back, and undoes the crash counted for those that were taken over. */
   private async returnClaims(
     name: string,
     text: string,
@@ -478,7 +478,7 @@ export class Claimer {
     );
   }
 
-  /** Runs a write, and resolves after its first try. If that fails, further tries follow in the background for a minute. */
+  /** Runs a write, and resolves after its first try. A failed write is retried in the background for a minute. */
   private async writeWithRetries(write: () => Promise<unknown>, triesLeft = maxWriteTries): Promise<void> {
     try {
       await write();
@@ -494,7 +494,7 @@ export class Claimer {
 }
 
 /** Sorts claims by the time at which their deliveries became due, earliest first. */
-const longestDueFirst = (a: Claim, b: Claim): number => a.wasDueAt - b.wasDueAt;
+const compareDueTimes = (a: Claim, b: Claim): number => a.wasDueAt - b.wasDueAt;
 
 /** Serialises a map as a JSON object, for a `jsonb` parameter. */
 const toJsonObject = (map: ReadonlyMap<string, unknown>): string => JSON.stringify(Object.fromEntries(map));

@@ -37,7 +37,7 @@ export class CopyCheck {
   /** When the copy check last succeeded, by `performance.now()`. */
   private checkedAt = -Infinity;
   /** Runs the copy check, or joins the one that is already running. */
-  private readonly checkOnce = singleFlight(() => this.check());
+  private readonly sharedCheck = singleFlight(() => this.check());
   /** Whether a database that turns out to be a copy is paused. */
   private pausesCopies = true;
 
@@ -74,11 +74,11 @@ export class CopyCheck {
    * @throws the driver's error; SchemaBehindError during a restore
    */
   async observe(isUnchecked: boolean): Promise<void> {
-    if (isUnchecked) await this.checkOnce();
+    if (isUnchecked) await this.sharedCheck();
     else this.database.obstacles.clear('copy');
   }
 
-  /** Compares the database's identity with the stored one, pauses a copy, and reports what keeps it from being resumed. */
+  /** Compares the database's identity with the stored one, pauses a copy, and reports why it can't be resumed. */
   private async check(): Promise<void> {
     const isStart = !this.isDone;
     const identifier = await readSystemIdentifier((text) =>
@@ -104,7 +104,7 @@ export class CopyCheck {
  *
  * - During a restore it does nothing and returns no row: its rows could collide with those of the dump.
  * - For the same reason, only a process that starts stores a missing identity.
- * - At the start, a database without deliveries and events is not paused: it comes from a template for tests on which an
+ * - At the start, a database without deliveries and events is not paused: it comes from a test template on which an
  *   application was started, not from production. Later it is, because its deliveries may still be loading.
  *
  * $1 system identifier, null if unknown · $2 whether the process is starting · $3 whether to pause at all · $4 the

@@ -7,7 +7,7 @@ export interface StoredLane {
   readonly lane: string;
 }
 
-/** A part of an index on `(channel, tenant, lane, …)` that a scan reads. Its ends are exclusive, and missing if open. */
+/** A part of an index that a scan reads, from a tenant and lane on. Its ends are exclusive, and missing if open. */
 interface IndexRange extends StoredLane {
   readonly tenant_end?: string;
   readonly lane_end?: string;

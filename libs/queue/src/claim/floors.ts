@@ -17,7 +17,7 @@ const maxBusyLanes = 32;
 const maxCountedLanes = 10_000;
 /** How long measured floors are used if no poll comes first. */
 const measurementTtlMs = 2_000;
-/** How far the clock of a recording process may be ahead of this one's. Beyond that, its deliveries can wait for a poll. */
+/** How far a recording process's clock may be ahead of ours. Beyond that, its deliveries can wait for a poll. */
 const maxClockSkewMs = 100;
 
 /** Where a channel's waiting deliveries begin, as `measureFloorsSql` finds it. Times are in microseconds since 1970. */

@@ -60,7 +60,7 @@ const readsKeys = `(NOT state.paused AND (${mayProbe} OR $readsHeld::boolean AND
 const replaceBatchSize = 1_000;
 
 /**
- * Returns the parts of {@link claimHeadsSql} that replace the older deliveries of `latestOnly` keys, which only handlers
+ * Returns the parts of {@link claimHeadsSql} that replace older deliveries of `latestOnly` keys, which only handlers
  * have: the common table expressions, the condition for claiming a head, and whether anything was replaced.
  */
 function latestOnlyParts(schema: string, layout: ScanLayout): Record<'tables' | 'allows' | 'didAny', string> {

@@ -29,7 +29,7 @@ function lateParkedQueries(schema: string, { group }: ScanLayout): string[] {
   ];
 }
 
-/** The parts of {@link claimHeldSql} that find deliveries of held lanes which are not parked, as those of handlers are. */
+/** The parts of {@link claimHeldSql} that find the deliveries of held handlers, which are not parked. */
 interface UnparkedQueries {
   /** The common table expressions that the queries need, each followed by a comma. */
   readonly tables: string;

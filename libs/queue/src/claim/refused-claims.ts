@@ -84,7 +84,7 @@ export class RefusedClaims {
   }
 }
 
-/** Returns the obstacle for a channel whose claims PostgreSQL refuses with an error that may affect only this channel. */
+/** Returns the obstacle for claims that PostgreSQL refuses with an error that may affect only one channel. */
 const channelObstacle = (channel: string, code: string): Obstacle => ({
   problem: `Deliveries of ${channelInWords(channel)} are not sent: PostgreSQL refuses to claim them (${code}).`,
   action: 'The log of PostgreSQL has the statement and the reason.',

@@ -47,7 +47,7 @@ const becameDue = (schema: string, channel = '$channel', and = '', column = 'd.i
 export const anyBecameDue = (schema: string, channel?: string, and?: string): string =>
   `(${becameDue(schema, channel, and)} LIMIT 1) IS NOT NULL`;
 
-/** Returns SQL for the earliest due time of the scheduled deliveries that have become due, or null if there are none. */
+/** Returns SQL for the earliest due time of the scheduled deliveries that have become due, or null. */
 export const firstBecameDue = (schema: string): string => `(${becameDue(schema, '$channel', '', 'd.due_at')} LIMIT 1)`;
 
 /**

@@ -13,8 +13,8 @@ export const isBlocking = `(d.status || '' = 'failed' OR d.status || '' = 'pendi
  * - The head is locked meanwhile, so the trigger that runs at its end sees them.
  * - The head is written even if its flag stays the same. A transaction under REPEATABLE READ that can't see the new
  *   sleepers then fails to end it, instead of leaving its key asleep.
- * - All sleepers of a key have the same tenant and lane. The trigger may wake any of them, and that one must lead a scan
- *   to the others.
+ * - All sleepers of a key have the same tenant and lane. The trigger may wake any one, and that one must lead a scan to
+ *   the others.
  *
  * $1 channel · $2 heads · $3 maximum number of deliveries
  */

@@ -59,7 +59,7 @@ export type ClaimParameter = (typeof claimParameters)[number];
 /** The name of a parameter that every scan has, besides those of a claim. */
 export type ScanParameter = (typeof scanParameters)[number];
 
-/** The statements with which a worker claims, parks and wakes a channel's deliveries, each with its name and parameters. */
+/** The statements with which a worker claims, parks and wakes a channel's deliveries, with their parameters. */
 export const statements = {
   plain: { name: 'deliveries_claim', parameters: [...claimParameters, 'dueFrom'], sql: claimSql, isUniform: true },
   lanes: { name: 'deliveries_claim_lanes', parameters: [...claimParameters, ...scanParameters], sql: claimLanesSql },

@@ -12,11 +12,11 @@ const keepFreePerSlowMember = 2;
  * The arithmetic that divides a channel's slots among groups, and a group's slots among its members. `README.md` has
  * the same formulas, with an example.
  *
- * - A group is limited to its share while another has deliveries waiting, and so is a member among those of its group. A
- *   slow group or member is limited as soon as another one sends.
+ * - A group is limited to its share while another has deliveries waiting, and so is a member within its group. A slow
+ *   group or member is limited as soon as another one sends.
  * - No group gets the last tenth of the slots, since any receiver can stop answering.
- * - Members that are slow or unknown get three quarters together, and leave a tenth to the other members of their group.
- *   Beyond that, a member that isn't known to be slow gets one slot to prove itself.
+ * - Members that are slow or unknown get three quarters together, and leave a tenth to the rest of their group. Beyond
+ *   that, a member that isn't known to be slow gets one slot to prove itself.
  */
 export class ShareRules {
   /** The last tenth of the slots, which no single group gets. */

@@ -41,7 +41,7 @@ export class SlowLaneQueue {
    * before it.
    */
   private isActive = false;
-  /** Whether the queue has refilled itself since the last scan of the round. It does so once, so that the round goes on. */
+  /** Whether the queue has refilled since the round's last scan. It does so only once, so that the round goes on. */
   private isRefilled = false;
 
   /**

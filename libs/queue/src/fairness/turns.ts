@@ -17,7 +17,7 @@ export class Turns {
   /** The index in `claimPaths` of the path that went first last time. */
   private firstPathIndex = 0;
 
-  /** Returns the order in which to claim on the paths next. The first path can take every slot, so the order rotates. */
+  /** Returns the claim paths in the order of the next claims. The first can take every slot, so they rotate. */
   nextPaths(): ClaimPath[] {
     this.firstPathIndex = (this.firstPathIndex + 1) % claimPaths.length;
     return [...claimPaths.slice(this.firstPathIndex), ...claimPaths.slice(0, this.firstPathIndex)];

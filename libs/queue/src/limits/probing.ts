@@ -13,7 +13,7 @@ const lastChanceMs = 5 * minuteMs;
  * how late a receiver that is back is noticed.
  */
 const maxProbeBackoffMs = 5 * minuteMs;
-/** How many delays between probes are calculated. The backoff doubles, so it reaches its maximum before the last one. */
+/** How many delays between probes are calculated. The backoff doubles, so it peaks before the last one. */
 const probeDelayCount = 20;
 
 /** Returns when a delivery in a held lane gets its last attempt: after which age, or how long before its deadline. */

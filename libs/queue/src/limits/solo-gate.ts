@@ -34,7 +34,7 @@ export class SoloGate {
   /** @param onOpen called whenever ordinary deliveries may be claimed again */
   constructor(private readonly onOpen: () => void) {}
 
-  /** Whether ordinary deliveries may be claimed. That isn't the case while a suspect is being sent or waits to be sent. */
+  /** Whether ordinary deliveries may be claimed, which they may not while a suspect is sent or waits to be sent. */
   get open(): boolean {
     return !this.isSuspectRunning && this.endWait === undefined;
   }

@@ -3,7 +3,7 @@ import type { Visit } from '../claim/scan-cursor';
 import type { Claim } from '../delivery/row';
 import type { HandlerSeats } from './handler-seats';
 
-/** How far ahead of their turns under a rate limit deliveries are claimed. It covers the time that the next claim takes. */
+/** How far ahead of their turns under a rate limit deliveries are claimed. It covers the time of the next claim. */
 const claimAheadSeconds = 0.1;
 /** How many of the lanes' rates that a channel has reported are remembered. The oldest are forgotten first. */
 const maxLearnedRates = 200;
@@ -59,7 +59,7 @@ export class TurnWaiters {
     if (lane !== null) this.claimsByLane.get(lane)?.delete(claim);
   }
 
-  /** Remembers the rate that a channel has reported for a claim's lane, and counts the claim as waiting for its turn. */
+  /** Remembers the rate that a channel has reported for a claim's lane, and counts the claim as waiting. */
   learnRate(claim: Claim, perSecond: number): void {
     const lane = claim.delivery.lane!;
     this.claimsWithRate.add(claim);
