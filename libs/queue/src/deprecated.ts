@@ -12,10 +12,15 @@ import { refuse } from './clients/registry';
 import { DeliveriesOptionsError, TransactionRequiredError } from './errors';
 import type { Queue } from './queue';
 
-/** @deprecated Use `appliedVersion` and `currentVersion` of `nest-deliveries/migrations`. */
+/**
+ * The schema version that the database has, and the one that this release needs.
+ *
+ * @deprecated Use `appliedVersion` and `currentVersion` of `nest-deliveries/migrations`.
+ */
 export interface SchemaStatus {
-  /** Undefined if there are no tables. */
+  /** The version of the tables in the database; undefined if there are no tables. */
   readonly applied: number | undefined;
+  /** The version that this release needs. */
   readonly needed: number;
 }
 
@@ -29,7 +34,7 @@ export function migrateSchema(dataSource: DataSource, schema: string): Promise<r
 }
 
 /**
- * Reads the versions without changing anything.
+ * Reads the applied and the needed schema version, without changing anything.
  *
  * @deprecated Use `appliedVersion` of `nest-deliveries/migrations`.
  */
@@ -42,6 +47,7 @@ export async function schemaStatus(dataSource: DataSource, schema: string): Prom
   }
 }
 
+/** Adapts a TypeORM `QueryRunner` to the function through which migrations run their statements. */
 const executeOn =
   (runner: QueryRunner): Execute =>
   async (sql, parameters) =>
@@ -52,6 +58,8 @@ export abstract class DeprecatedRuntimeChannels {
   constructor(private readonly queue: Queue) {}
 
   /**
+   * The TypeORM `DataSource` that the module uses.
+   *
    * @deprecated Inject your `DataSource`.
    * @throws DeliveriesOptionsError if the module doesn't use TypeORM
    */

@@ -65,7 +65,7 @@ export class DedupeConflictError extends DeliveriesError {
   }
 }
 
-/** The row with the same dedupe key was deleted each time before it could be read. */
+/** A `dedupeKey` conflicted on every try, but the row with that key was gone each time before it could be read. */
 export class DedupeUnsettledError extends DeliveriesError {
   readonly code = 'DELIVERIES_DEDUPE_UNSETTLED';
 
@@ -156,7 +156,7 @@ export class InvalidRequestError extends DeliveriesError {
 export class RequestTimeoutError extends DeliveriesError {
   readonly code = 'DELIVERIES_TIMEOUT';
 
-  /** @param limit in ms */
+  /** @param limit the time limit that the query exceeded, in ms */
   constructor(
     readonly limit: number,
     options?: { cause?: unknown },

@@ -1,4 +1,4 @@
-// What the libraries above this one use. Applications import from `nest-deliveries`.
+// The queue's exports for the libraries that build on it. Applications import from `nest-deliveries`.
 import { keepNames } from '../../options/src';
 
 export {

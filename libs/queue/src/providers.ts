@@ -29,7 +29,7 @@ import { WakeUps } from './wake-up/wake-ups';
 import { AttemptObserver, AttemptTally } from './attempt/attempt-observer';
 import { DeliveryWorkers } from './worker/delivery-workers';
 
-/** `exported` are those that applications can inject. */
+/** The Nest providers of the queue. Applications can inject the `exported` ones, but not the `internal` ones. */
 export const queueProviders: { readonly exported: readonly Type[]; readonly internal: readonly Provider[] } = {
   exported: [
     DeliveryRecorder,

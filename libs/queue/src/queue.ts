@@ -14,13 +14,18 @@ import type { ResolvedOptions } from './options/resolved-options';
 import { ApplicationStart } from './process/application-start';
 import type { Scheduler } from './process/scheduler';
 
-/** What differs between several `DeliveriesModule`s of an application: options, data source, scheduler and schema. */
+/**
+ * The configuration and state of one `DeliveriesModule`: its options, data source, scheduler and schema. An application
+ * with several modules has one `Queue` for each.
+ */
 export class Queue implements OnApplicationShutdown {
   /** The schema of the tables, quoted for SQL. */
   readonly schema: string;
+  /** Defers background work until the application has started. */
   readonly start = new ApplicationStart();
-  /** What transactions need of the `dataSource`. */
+  /** The connection pool of `dataSource`, as transactions use it; undefined without TypeORM. */
   readonly applicationPool: ApplicationPool | undefined;
+  /** Opens the transactions and connections in which code of the application runs. */
   private readonly transactions: ApplicationTransactions;
 
   constructor(
@@ -34,7 +39,7 @@ export class Queue implements OnApplicationShutdown {
     this.transactions = new ApplicationTransactions(() => this.connection, this.applicationPool, options.transaction);
   }
 
-  /** Connection options for everything but the application's transactions. */
+  /** The `pg` options for the module's own connections. The application's transactions may use other ones. */
   get connection(): PoolConfig {
     const { connection = {} } = this.options;
     return this.dataSource ? connectionOptionsOf(this.dataSource, connection) : withUrlMerged(connection);
@@ -49,7 +54,10 @@ export class Queue implements OnApplicationShutdown {
     return this.transactions.run(work, options);
   }
 
-  /** What to throw for the error of a statement on the module's tables, which may not exist yet during startup. */
+  /**
+   * Returns the error to throw for a failed statement on the module's tables. During startup, an error about missing
+   * tables becomes a `SchemaBehindError` with advice. Any other error is returned unchanged.
+   */
   explain(error: unknown): unknown {
     const { passive, schema } = this.options;
     return this.start.hasTables || passive ? error : explainMissingTables(error, schema);
@@ -60,13 +68,16 @@ export class Queue implements OnApplicationShutdown {
     return this.transactions.withConnection(work).catch((error: unknown) => Promise.reject(this.explain(error)));
   }
 
-  /** Runs after the hook in which workers write their last outcomes. */
+  /**
+   * Closes the connections that were opened for the application's transactions. Nest calls this after the hook in which
+   * workers write their last outcomes.
+   */
   onApplicationShutdown(): Promise<void> {
     return this.transactions.close();
   }
 }
 
-/** The class `DataSource`; undefined if TypeORM is not installed. */
+/** Returns TypeORM's class `DataSource` as an injection token, or undefined if TypeORM is not installed. */
 export function dataSourceClass(): InjectionToken | undefined {
   try {
     return (require('typeorm') as typeof TypeOrm).DataSource;
@@ -76,6 +87,8 @@ export function dataSourceClass(): InjectionToken | undefined {
 }
 
 /**
+ * Checks that the module has a database, and returns the TypeORM `DataSource` to use.
+ *
  * @param token the option `dataSource`
  * @returns undefined if the option `connection` is enough
  * @throws DeliveriesOptionsError that says what to import or pass, instead of Nest's generic error

@@ -5,20 +5,28 @@ import { handlerNameSql, ofHandlers } from '../delivery/handler-rows';
 import { inEachIndex } from '../delivery/states.sql';
 import { shutdownHooksAdvice } from '../process/shutdown-hooks';
 
-/** No index has the leases, so only this many deliveries are read from the front of each. */
+/**
+ * How many deliveries the search for interrupted attempts reads from the front of each index. It needs a limit, because
+ * no index covers leases.
+ */
 const mostRead = 2_000;
 
 /** Another process that sends one of our channels, and counts as live. */
 interface Peer {
   readonly pid: number;
-  /** It belongs to the same application and host. */
+  /** Whether the process belongs to the same application and host as this one. */
   readonly isLocal: boolean;
-  /** In seconds. */
+  /** The time since the process started, in seconds. */
   readonly age: number;
+  /** Whether the process has reported that it has no shutdown hooks. */
   readonly lacksHooks: boolean;
 }
 
-/** $1 the id of this process */
+/**
+ * Selects the other live processes that send a channel of this one, newest first.
+ *
+ * $1 the id of this process
+ */
 const peersSql = (schema: string): string => `
 SELECT p.pid, (p.application, p.host) = (own.application, own.host) AS "isLocal", date_part('epoch', now() - p.started_at) AS age,
        p.has_shutdown_hooks IS FALSE AS "lacksHooks"
@@ -26,14 +34,20 @@ SELECT p.pid, (p.application, p.host) = (own.application, own.host) AS "isLocal"
  WHERE own.id = $1 AND p.stopped_at IS NULL AND p.live_until > now()
  ORDER BY p.started_at DESC`;
 
+/** The deliveries of one channel or handler that were leased before this process started. */
 interface Leased {
   readonly channel: string;
   readonly handler: string | null;
   readonly count: number;
+  /** When the last of these leases expires. */
   readonly until: Date;
 }
 
-/** Deliveries whose lease began before this process did. $1 the id of this process · $2 channels · $3 their leases in ms */
+/**
+ * Counts the deliveries whose lease began before this process did, by channel and handler.
+ *
+ * $1 the id of this process · $2 channels · $3 their leases in ms
+ */
 function leasedSql(schema: string): string {
   const fronts = inEachIndex(
     ({ where, order }) => `SELECT d.destination, d.claim_token, d.lease_expires_at FROM ${schema}.deliveries d
@@ -48,6 +62,7 @@ SELECT c.channel, CASE WHEN ${ofHandlers('c.channel')} THEN ${handlerNameSql('d.
  GROUP BY 1, 2 ORDER BY 1, 2`;
 }
 
+/** Whether a process that the database lists as live has in fact exited. This is only known on the same host. */
 function hasEnded({ pid, isLocal, age }: Peer): boolean {
   if (!isLocal) return false;
   // A restarted container gives its process the same pid.
@@ -60,15 +75,19 @@ function hasEnded({ pid, isLocal, age }: Peer): boolean {
   }
 }
 
-const inWords = ({ channel, handler, count }: Leased): string =>
-  `${handler === null ? 'channel' : 'handler'} ${JSON.stringify(handler ?? channel)} (${count} ${count === 1 ? 'delivery' : 'deliveries'})`;
+/** Describes leased deliveries in a warning, such as `handler "crm" (3 deliveries)`. */
+function describeLeased({ channel, handler, count }: Leased): string {
+  const kind = handler === null ? 'channel' : 'handler';
+  const noun = count === 1 ? 'delivery' : 'deliveries';
+  return `${kind} ${JSON.stringify(handler ?? channel)} (${count} ${noun})`;
+}
 
 /**
- * A warning for the start of a process, if its predecessor on this host has ended in the middle of attempts. Their
- * deliveries wait for their leases, which would otherwise look as if no worker ran.
+ * Returns a warning for the start of a process, if its predecessor on this host ended in the middle of attempts. Those
+ * deliveries wait for their leases to expire, which would otherwise look as if no worker ran.
  *
- * @param id of this process, which has reported itself
- * @param channels those that it sends
+ * @param id the id of this process, which must have reported itself
+ * @param channels the channels that this process sends
  */
 export async function describeInterruptedWork(
   run: WorkerStatement,
@@ -85,11 +104,11 @@ export async function describeInterruptedWork(
     channels.map(({ lease }) => lease),
   ]);
   if (leased.length === 0) return undefined;
-  const until = new Date(Math.max(...leased.map((each) => each.until.getTime())));
+  const until = new Date(Math.max(...leased.map((group) => group.until.getTime())));
   // A lease doesn't name its process.
   const verb = peers.every(hasEnded) ? 'interrupted' : 'may have interrupted';
   return (
-    `An earlier process (pid ${ended.pid}) ended without shutting down. That ${verb} ${leased.map(inWords).join(', ')}. ` +
+    `An earlier process (pid ${ended.pid}) ended without shutting down. That ${verb} ${leased.map(describeLeased).join(', ')}. ` +
     `Interrupted deliveries run again when their leases end, by ${until.toISOString()}. ` +
     (ended.lacksHooks ? shutdownHooksAdvice : 'It has crashed or was killed, so look at the end of its log.')
   );

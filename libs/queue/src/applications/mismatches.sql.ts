@@ -12,17 +12,19 @@ import { headSql, inEachIndex, waits } from '../delivery/states.sql';
 import { isPaused } from '../pause/channel-pauses';
 import { laneHeld } from '../pause/lane-holds.sql';
 
-/** Serverless applications start many processes a day. Only those that reported last are compared. */
+/** How many processes are compared, latest report first. Serverless applications start many processes a day. */
 const mostProcesses = 500;
-/** Pending deliveries that are read from one place of an index. */
+/** How many pending deliveries are read from one range of an index, in the search for missing handlers. */
 const mostRead = 500;
 
+/** An SQL array of the channels that hold deliveries of handlers, including their incoming channels. */
 const channels = `ARRAY['${[...handlerChannels, ...handlerChannels.map(incomingOf)].join("', '")}']`;
+/** Returns SQL that converts a timestamp to seconds since 1970. */
 const seconds = (time: string): string => `date_part('epoch', ${time})`;
 
 /**
- * Pending deliveries of handlers: the first ones of each index, and those of the handlers that no live process runs,
- * which a backlog of others could hide.
+ * Selects a sample of the handlers' pending deliveries: the first ones of each index, and those of the handlers that no
+ * live process runs, which a backlog of other handlers could hide.
  */
 function pendingSql(schema: string): string {
   const first = (channel: string, { where, order }: { where: string; order: string }, and = 'true'): string => `
@@ -43,22 +45,24 @@ function pendingSql(schema: string): string {
 }
 
 /**
- * Processes without an email's handler postpone it by up to 30 s, so its `due_at` is never old, and its lease proves
- * nothing. If it has an error and no process has reported its handler, that time is rather a retry by an older
- * release.
+ * SQL condition: the delivery `row` has been due for over a minute.
+ *
+ * Emails need an exception. Processes without an email's handler postpone it by up to 30 s, so its `due_at` is never
+ * old, and its lease proves nothing. But if it has an error and no process has reported its handler, that time is more
+ * likely a retry by an older release.
  */
 const isOverdue = (schema: string, row: string): string => `
   ${row}.due_at < now() + CASE
     WHEN ${row}.channel = '${emailHandlersChannel}' AND (${row}.last_error IS NULL OR ${row}.destination IN (SELECT destination FROM ${schema}.delivery_handlers))
     THEN interval '31 s' ELSE interval '-1 minute' END`;
 
-/** A worker with the handler would have taken `d`, or the head of its key. */
+/** SQL condition: a worker with the handler would have taken the delivery `d`, or the head of its key, by now. */
 const isLeftWaiting = (schema: string): string => `
   d.waiting_since < now() - interval '1 minute' AND ${isOverdue(schema, 'd')}
   AND (d.ordering_key IS NULL OR NOT (${ofHandlers('d.channel')}) OR (${headSql(schema, `h.status = 'pending' AND ${isOverdue(schema, 'h')}`)}) IS NOT FALSE)`;
 
 /**
- * One row with `Facts`.
+ * Selects everything that the search for mismatches needs, as one row of {@link Facts}.
  *
  * Processes of 1.0.0 and earlier don't report. So a handler is only unattended if it leaves deliveries waiting that it
  * could run, and has neither an attempt under way nor a recent success.
@@ -99,51 +103,71 @@ SELECT ${seconds('now()')} AS now,
             WHERE d.channel = u.channel AND d.status = 'succeeded' AND d.settled_at > now() - interval '90 s'
             ORDER BY d.settled_at DESC LIMIT 100)) AS unattended`;
 
-/** Returns a row if a finished replay covers a period. $1 channel · $2 handler · $3 event type · $4 from · $5 until */
+/**
+ * Returns a row if a finished replay for the handler covers a period.
+ *
+ * $1 channel · $2 handler · $3 event type · $4 from · $5 until
+ */
 export const coveringReplaySql = (schema: string): string => `
 SELECT true AS covers FROM ${schema}.delivery_replays r
  WHERE r.channel = $1 AND r.handler = $2 AND r.destinations ? $3 AND r.subject IS NULL AND r.ended_at IS NOT NULL AND r.stopped_by IS NULL
    AND coalesce(r.since, '-infinity') <= $4 AND r.until >= $5
  LIMIT 1`;
 
+/** Identifies one handler for one event type or sender, by the channel and destination of its deliveries. */
 export interface Destination {
   readonly channel: string;
   readonly destination: string;
 }
 
+/** A handler as a process has reported it, for one event type or sender. */
 export interface ReportedHandler extends Destination {
   readonly name: string;
+  /** The event type; null for ticks and for messages of the inbox. */
   readonly type: string | null;
+  /** Whether the process runs the handler, and doesn't only record for it. */
   readonly runs: boolean;
   readonly subscribed: boolean;
 }
 
+/** A row of `delivery_processes`: what a process last reported about itself. Times are in seconds since 1970. */
 export interface ReportedProcess {
   readonly application: string;
+  /** The schema of the application's own tables, if known. */
   readonly schema: string | null;
   readonly isProduction: boolean;
+  /** The channels that the process sends. */
   readonly channels: readonly string[];
-  /** The key of its handlers in `Facts.builds`, which replicas share. */
+  /** A hash of the process's handlers, which replicas share. It is their key in `Facts.builds`. */
   readonly build: string;
-  /** By event type, in seconds after its start. */
+  /** When the process first and last recorded each event type, in seconds after its start. */
   readonly recorded: Readonly<Record<string, { readonly first: number; readonly last: number }>>;
   readonly startedAt: number;
+  /** When the process last reported. */
   readonly seenAt: number;
   readonly isLive: boolean;
 }
 
-/** Times are in seconds since 1970. */
+/**
+ * A snapshot of the processes, handlers and waiting deliveries, from which mismatches are derived. Times are in seconds
+ * since 1970.
+ */
 export interface Facts {
   readonly now: number;
-  /** In the order of their starts. */
+  /** The reported processes, in the order of their starts. */
   readonly processes: readonly ReportedProcess[];
+  /** The handlers of each build, by `ReportedProcess.build`. */
   readonly builds: Readonly<Record<string, readonly ReportedHandler[]>>;
+  /** The handlers that have a subscription. */
   readonly subscribed: readonly Destination[];
+  /** The handlers with `latestOnly`. */
   readonly latestOnly: readonly Destination[];
   /** The handlers with `orderingKey`, `delay` or `notBefore`. */
   readonly timed: readonly Destination[];
+  /** Whether the role may read `delivery_replays`. */
   readonly mayReadReplays: boolean;
-  /** Those with pending deliveries, due or not, that no live process has. */
+  /** The handlers that no live process has, and that have pending deliveries, due or not. */
   readonly leftBehind: readonly Destination[];
+  /** The handlers that no live process has, and whose deliveries a worker would have taken by now. */
   readonly unattended: readonly (Destination & { readonly waiting: number; readonly since: number })[];
 }

@@ -1,3 +1,4 @@
+import { secondMs } from '../../../utils/src';
 import type { WorkerStatement } from '../database/worker-database';
 import { handlerChannels, handlerNameOf, isIncoming, preparedOf } from '../delivery/handler-rows';
 import {
@@ -20,27 +21,30 @@ export interface Mismatch {
    * - `renamed_handler`: another name has taken the place of a handler that still has a subscription or deliveries
    */
   readonly kind: 'missed_events' | 'shared_tables' | 'missing_handler' | 'renamed_handler';
-  /** Stays the same while the mismatch lasts. */
+  /** Identifies the mismatch, so that it is logged only once. The key stays the same while the mismatch lasts. */
   readonly key: string;
   readonly problem: string;
   readonly action: string;
   readonly since: Date;
-  /** Never an incoming channel. */
+  /** The handler's channel, which is never an incoming channel. */
   readonly channel?: string;
   readonly handler?: string;
   readonly destination?: string;
-  /** Of `missing_handler`. From 500 on, there may be more. */
+  /** How many deliveries wait, for `missing_handler`. From 500 on, there may be more. */
   readonly waiting?: number;
-  /** Of `missing_handler`: the deliveries have not been prepared. */
+  /** Whether some of the deliveries have not been prepared, for `missing_handler`. */
   readonly isIncoming?: boolean;
-  /** Of `renamed_handler`: the names that have taken its place. */
+  /** The names that have replaced the handler, for `renamed_handler`. */
   readonly successors?: readonly string[];
 }
 
-/** How long old and new processes may run side by side without a warning, in seconds. */
+/** How long old and new processes may run side by side during a deployment without a warning, in seconds. */
 export const deployment = 15 * 60;
 
-/** Those workers don't report, so a rollback to them looks like downtime. */
+/**
+ * A hint for warnings about unprepared deliveries. Workers of 1.0.0 don't report, so a rollback to them looks like
+ * downtime.
+ */
 export const tooOldToPrepare = "Workers of nest-deliveries 1.0.0 can't run these deliveries.";
 
 /** SQL condition: the role may call {@link findMismatches}. */
@@ -50,33 +54,37 @@ export const mayReadProcesses = (schema: string): string =>
     .join(' AND ');
 
 /**
- * Returns none if the role lacks the rights, and leaves the transaction usable.
+ * Like {@link findMismatches}, but returns an empty list if the role lacks the rights. The transaction stays usable.
  *
- * @param schema quoted
+ * @param schema the schema, quoted for SQL
  */
 export async function readMismatches(run: WorkerStatement, schema: string): Promise<Mismatch[]> {
   const [row] = await run<{ may: boolean }>(`SELECT ${mayReadProcesses(schema)} AS may`);
   return row!.may ? findMismatches(run, schema) : [];
 }
 
+/** Compares the reports of all processes, and returns each way in which their applications don't fit together. */
 export async function findMismatches(run: WorkerStatement, schema: string): Promise<Mismatch[]> {
-  const [facts] = await run<Facts>(factsSql(schema));
-  const isReplayed = async ({ handler: { channel, name, type }, first, last }: Period): Promise<boolean> =>
-    facts!.mayReadReplays &&
-    last < Infinity &&
-    (await run(coveringReplaySql(schema), [channel, name, type, dateOf(first), dateOf(last)])).length > 0;
-  const gaps = (facts!.mayReadReplays ? gapsOf(facts!) : []).map((gap): Miss => [gap, notReplayed(gap, facts!)]);
+  const rows = await run<Facts>(factsSql(schema));
+  const facts = rows[0]!;
+  const isReplayed = async ({ handler: { channel, name, type }, first, last }: Period): Promise<boolean> => {
+    if (!facts.mayReadReplays || last === Infinity) return false;
+    const replays = await run(coveringReplaySql(schema), [channel, name, type, dateOf(first), dateOf(last)]);
+    return replays.length > 0;
+  };
+  const gaps = facts.mayReadReplays ? gapsOf(facts) : [];
+  const gapMisses = gaps.map((gap): Miss => ({ period: gap, mismatch: notReplayed(gap, facts) }));
   const misses: Mismatch[] = [];
-  for (const [period, mismatch] of [...missedEvents(facts!), ...gaps]) {
+  for (const { period, mismatch } of [...missedEvents(facts), ...gapMisses]) {
     if (!(await isReplayed(period))) misses.push(mismatch);
   }
-  const renames = findRenames(facts!, deployment).map(renamed);
-  return [...sharedTables(facts!, schema), ...misses, ...renames, ...missingHandlers(facts!)];
+  const renames = findRenames(facts, deployment).map(renamed);
+  return [...sharedTables(facts, schema), ...misses, ...renames, ...missingHandlers(facts)];
 }
 
 /**
- * When the events were recorded that a handler didn't get. `last` is infinite while a process that records them is
- * live.
+ * The period in which events were recorded that a handler didn't get, in seconds since 1970. `last` is infinite while a
+ * process that records them is live.
  */
 interface Period {
   readonly handler: ReportedHandler;
@@ -84,70 +92,98 @@ interface Period {
   readonly last: number;
 }
 
-type Miss = readonly [Period, Mismatch];
+/** A period of missed events, with the mismatch to report unless a replay has covered that period. */
+interface Miss {
+  readonly period: Period;
+  readonly mismatch: Mismatch;
+}
 
+/** When a process first and last recorded an event type, in seconds since 1970. */
+interface Recording {
+  readonly process: ReportedProcess;
+  readonly first: number;
+  readonly last: number;
+}
+
+/** Returns the key of a handler's destination in maps and sets. */
 const keyOf = ({ channel, destination }: Destination): string => `${channel} ${destination}`;
+/** Puts a name in quotes for a warning. */
 const quoted = (name: string | null): string => JSON.stringify(name);
-const dateOf = (seconds: number): Date => new Date(seconds * 1_000);
+const dateOf = (seconds: number): Date => new Date(seconds * secondMs);
 
+/** Returns the advice to replay a handler's events from a time. It asks for a dry run if timing matters to the handler. */
 function replayCommand(handler: ReportedHandler, from: number, timed: Facts['timed']): string {
   const command = `npx nest-deliveries replay --handler ${handler.name} --channel ${handler.channel} --from ${dateOf(from).toISOString()}`;
-  return timed.some((each) => keyOf(each) === keyOf(handler))
+  return timed.some((other) => keyOf(other) === keyOf(handler))
     ? `a replay, but first read the warnings of "${command} --dry-run", because the events may come too late or out of order`
     : `"${command}"`;
 }
 
+/** Returns when each of the processes recorded a handler's event type, and leaves out those that never did. */
+function findRecordings(processes: readonly ReportedProcess[], handler: ReportedHandler): Recording[] {
+  const type = handler.type!;
+  return processes.flatMap((process) => {
+    const times = Object.hasOwn(process.recorded, type) ? process.recorded[type] : undefined;
+    return times ? { process, first: process.startedAt + times.first, last: process.startedAt + times.last } : [];
+  });
+}
+
+/** Finds the running handlers without a subscription whose events are recorded by processes that lack their code. */
 function missedEvents({ now, processes, builds, subscribed, latestOnly, timed }: Facts): Miss[] {
-  const keys = new Map(Object.entries(builds).map(([build, handlers]) => [build, new Set(handlers.map(keyOf))]));
+  const keysByBuild = new Map(Object.entries(builds).map(([build, handlers]) => [build, new Set(handlers.map(keyOf))]));
   const liveBuilds = new Set(processes.filter(({ isLive }) => isLive).map(({ build }) => build));
   const running = [...liveBuilds].flatMap((build) => builds[build]!).filter(({ runs, type }) => runs && type !== null);
   const unsubscribed = new Map(running.map((handler) => [keyOf(handler), handler]));
-  for (const each of subscribed) unsubscribed.delete(keyOf(each));
+  for (const subscription of subscribed) unsubscribed.delete(keyOf(subscription));
 
   return [...unsubscribed].flatMap(([key, handler]) => {
-    const having = processes.filter(({ build }) => keys.get(build)!.has(key));
-    const lacking = processes.filter(({ build }) => !keys.get(build)!.has(key));
-    const homes = having.filter(({ isLive }) => isLive).map(({ application }) => application);
-    return [...new Set(lacking.map(({ application }) => application))].flatMap((application): Miss[] => {
-      const own = lacking.filter((each) => each.application === application);
-      const period = missedPeriod(handler, own, having);
-      const isAtOnce = !homes.includes(application) && !own.some(({ isProduction }) => isProduction);
-      if (!period || (!isAtOnce && now - period.first < deployment)) return [];
-      const repair = latestOnly.some((each) => keyOf(each) === key)
+    const hasHandler = ({ build }: ReportedProcess): boolean => keysByBuild.get(build)?.has(key) === true;
+    const withHandler = processes.filter(hasHandler);
+    const withoutHandler = processes.filter((process) => !hasHandler(process));
+    const handlerApplications = withHandler.filter(({ isLive }) => isLive).map(({ application }) => application);
+    const applications = new Set(withoutHandler.map(({ application }) => application));
+
+    return [...applications].flatMap((application): Miss[] => {
+      const recorders = withoutHandler.filter((process) => process.application === application);
+      const period = missedPeriod(handler, application, recorders, withHandler);
+      const warnsAtOnce =
+        !handlerApplications.includes(application) && !recorders.some(({ isProduction }) => isProduction);
+      if (!period || (!warnsAtOnce && now - period.first < deployment)) return [];
+      const repair = latestOnly.some((other) => keyOf(other) === key)
         ? "record the newest event of each key again, because a handler with latestOnly can't be replayed"
-        : `give it the missed events with ${replayCommand(handler, having[0]!.startedAt, timed)}`;
-      return [[period, missed(handler, homes[0]!, application, period.first, repair)]];
+        : `give it the missed events with ${replayCommand(handler, withHandler[0]!.startedAt, timed)}`;
+      return [{ period, mismatch: missed(handler, handlerApplications[0]!, application, period.first, repair) }];
     });
   });
 }
 
 /**
- * When an application has recorded events that a handler didn't get; undefined if it hasn't, or has been repaired.
+ * Returns the period in which an application recorded events that a handler didn't get. Returns undefined if it
+ * recorded none, or if it has the handler by now.
  *
- * @param lacking its processes without the handler
- * @param having the processes of all applications with the handler, of which at least one is live
+ * @param withoutHandler the application's processes that lack the handler
+ * @param withHandler the processes of all applications that have the handler, of which at least one is live
  */
 function missedPeriod(
   handler: ReportedHandler,
-  lacking: readonly ReportedProcess[],
-  having: readonly ReportedProcess[],
+  application: string,
+  withoutHandler: readonly ReportedProcess[],
+  withHandler: readonly ReportedProcess[],
 ): Period | undefined {
-  const type = handler.type!;
-  const repairedAt = having.findLast(({ application }) => application === lacking[0]!.application)?.startedAt;
-  const current = lacking.filter(({ isLive, startedAt }) => isLive || startedAt > (repairedAt ?? 0));
+  const repairedAt = withHandler.findLast((process) => process.application === application)?.startedAt;
+  const current = withoutHandler.filter(({ isLive, startedAt }) => isLive || startedAt > (repairedAt ?? 0));
   // Within one application, an earlier deployment of the handler may have been rolled back.
-  const handledSince = having.find(({ isLive }) => isLive || repairedAt === undefined)!.startedAt;
-  const recorders = current
-    .filter(({ recorded }) => Object.hasOwn(recorded, type))
-    .filter(({ isLive, startedAt, recorded }) => isLive || startedAt + recorded[type]!.last > handledSince);
-  if (recorders.length === 0) return undefined;
-  const starts = recorders.map(({ startedAt, recorded }) => startedAt + recorded[type]!.first);
-  const ends = recorders.map(({ isLive, startedAt, recorded }) =>
-    isLive ? Infinity : startedAt + recorded[type]!.last,
+  const handledSince = withHandler.find(({ isLive }) => isLive || repairedAt === undefined)!.startedAt;
+  const recordings = findRecordings(current, handler).filter(
+    ({ process, last }) => process.isLive || last > handledSince,
   );
+  if (recordings.length === 0) return undefined;
+  const starts = recordings.map(({ first }) => first);
+  const ends = recordings.map(({ process, last }) => (process.isLive ? Infinity : last));
   return { handler, first: Math.max(handledSince, Math.min(...starts)), last: Math.max(...ends) };
 }
 
+/** Builds the mismatch for a handler of the application `home` that doesn't get the events that `recorder` records. */
 const missed = (
   { channel, name, destination, type }: ReportedHandler,
   home: string,
@@ -170,51 +206,68 @@ const missed = (
 });
 
 /**
- * A period in which processes without a handler recorded its events, after it first ran and before its present
- * subscription.
+ * A period in which processes without a handler recorded its events, after the handler first ran and before its present
+ * subscription began.
  */
 interface Gap extends Period {
+  /** When the handler first ran, as far as the reports show, in seconds since 1970. */
   readonly handledSince: number;
 }
 
 /**
- * They are known for as long as the rows of those processes. Handlers with `latestOnly` are left out, since no replay
- * can close theirs.
+ * Finds the periods in which handlers that are now subscribed missed events. A gap is only known while the rows of its
+ * processes exist. Handlers with `latestOnly` are left out, because no replay can close their gaps.
  */
 function gapsOf({ processes, builds, subscribed, latestOnly }: Facts): Gap[] {
   const replayable = new Set(subscribed.map(keyOf));
-  for (const each of latestOnly) replayable.delete(keyOf(each));
-  const byBuild = new Map(
-    Object.entries(builds).map(([build, handlers]) => [build, new Map(handlers.map((each) => [keyOf(each), each]))]),
+  for (const handler of latestOnly) replayable.delete(keyOf(handler));
+  const handlersByBuild = new Map<string, Map<string, ReportedHandler>>();
+  for (const [build, handlers] of Object.entries(builds)) {
+    handlersByBuild.set(build, new Map(handlers.map((handler) => [keyOf(handler), handler])));
+  }
+  return [...replayable].flatMap(
+    (key) => findGap(processes, ({ build }) => handlersByBuild.get(build)?.get(key)) ?? [],
   );
-  return [...replayable].flatMap((key) => {
-    const handlerIn = ({ build }: ReportedProcess): ReportedHandler | undefined => byBuild.get(build)!.get(key);
-    const subscriber = processes.find((each) => handlerIn(each)?.subscribed);
-    if (!subscriber) return [];
-    const runners = processes.filter((each) => each.startedAt < subscriber.startedAt && handlerIn(each)?.runs);
-    const earlier =
-      runners.find(({ application }) => application === subscriber.application) ??
-      runners.findLast(({ isLive }) => !isLive);
-    if (!earlier) return [];
-    // If it has moved, only the processes that dropped it count. For others, its subscription may be older than the
-    // rows show.
-    const hasMoved = earlier.application !== subscriber.application;
-    const handler = handlerIn(subscriber)!;
-    const periods = processes
-      .filter((each) => !handlerIn(each) && Object.hasOwn(each.recorded, handler.type!))
-      .filter((each) => !hasMoved || (each.application === earlier.application && each.startedAt > earlier.startedAt))
-      .map(({ application, startedAt, recorded }) => ({
-        first: Math.max(earlier.startedAt, startedAt + recorded[handler.type!]!.first),
-        last: Math.min(subscriber.startedAt, startedAt + recorded[handler.type!]!.last),
-        tolerated: application === subscriber.application ? deployment : 0,
-      }))
-      .filter(({ first, last, tolerated }) => last >= Math.max(first, earlier.startedAt + tolerated));
-    if (periods.length === 0) return [];
-    const first = Math.min(...periods.map((each) => each.first));
-    return [{ handler, handledSince: earlier.startedAt, first, last: Math.max(...periods.map((each) => each.last)) }];
-  });
 }
 
+/**
+ * Returns the period in which one handler missed events before its subscription began, if there is one.
+ *
+ * @param findHandler returns the handler as a process has reported it, or undefined if the process lacks it
+ */
+function findGap(
+  processes: readonly ReportedProcess[],
+  findHandler: (process: ReportedProcess) => ReportedHandler | undefined,
+): Gap | undefined {
+  const subscriber = processes.find((process) => findHandler(process)?.subscribed);
+  const handler = subscriber && findHandler(subscriber);
+  if (!subscriber || !handler) return undefined;
+  const runners = processes.filter((process) => process.startedAt < subscriber.startedAt && findHandler(process)?.runs);
+  const earlier =
+    runners.find(({ application }) => application === subscriber.application) ??
+    runners.findLast(({ isLive }) => !isLive);
+  if (!earlier) return undefined;
+
+  // If the handler has moved to another application, only the processes that dropped it count. For other processes, its
+  // subscription may be older than the rows show.
+  const hasMoved = earlier.application !== subscriber.application;
+  const hasDroppedHandler = ({ application, startedAt }: ReportedProcess): boolean =>
+    application === earlier.application && startedAt > earlier.startedAt;
+  const recorders = processes.filter((process) => !findHandler(process) && (!hasMoved || hasDroppedHandler(process)));
+  const periods = findRecordings(recorders, handler)
+    .map(({ process, first, last }) => ({
+      first: Math.max(earlier.startedAt, first),
+      last: Math.min(subscriber.startedAt, last),
+      toleratedSeconds: process.application === subscriber.application ? deployment : 0,
+    }))
+    .filter(({ first, last, toleratedSeconds }) => last >= Math.max(first, earlier.startedAt + toleratedSeconds));
+  if (periods.length === 0) return undefined;
+  const first = Math.min(...periods.map((period) => period.first));
+  const last = Math.max(...periods.map((period) => period.last));
+  return { handler, handledSince: earlier.startedAt, first, last };
+}
+
+/** Builds the mismatch for a subscribed handler that may still lack events from before its subscription. */
 const notReplayed = ({ handler, handledSince, first }: Gap, { timed }: Facts): Mismatch => ({
   kind: 'missed_events',
   key: `gap:${keyOf(handler)}`,
@@ -226,8 +279,10 @@ const notReplayed = ({ handler, handledSince, first }: Gap, { timed }: Facts): M
   destination: handler.destination,
 });
 
+/** Builds the mismatch for a handler that seems to have been renamed, with advice on keeping either name. */
 function renamed({ application, channel, abandoned, successors, isSubscribed, isUndone, since }: Rename): Mismatch {
-  const [old, next] = [quoted(abandoned), successors.map(quoted).join(' or ')];
+  const old = quoted(abandoned);
+  const next = successors.map(quoted).join(' or ');
   const retire =
     `${isSubscribed ? `run "npx nest-deliveries unsubscribe ${abandoned}" and ` : ''}cancel its deliveries. ` +
     `That drops the work that only ${old} has, such as reminders, so check what waits first.`;
@@ -248,6 +303,10 @@ function renamed({ application, channel, abandoned, successors, isSubscribed, is
   };
 }
 
+/**
+ * Finds live applications with different schemas of their own that run the same handler or channel. They are probably
+ * two environments that share the queue's tables by mistake.
+ */
 function sharedTables({ processes, builds }: Facts, tables: string): Mismatch[] {
   const found = new Map<string, Mismatch>();
   /** The first process that runs each handler or channel. */
@@ -259,15 +318,15 @@ function sharedTables({ processes, builds }: Facts, tables: string): Mismatch[] 
       ...builds[process.build]!.filter(({ runs }) => runs).map(({ name }) => `handler ${quoted(name)}`),
       ...process.channels.filter((name) => !handlerChannels.includes(name)).map((name) => `channel ${quoted(name)}`),
     ];
-    for (const each of work) {
-      const other = runners.get(each) ?? process;
-      runners.set(each, other);
-      const key = `shared:${[other.schema!, process.schema!].toSorted().join(' ')}`;
+    for (const description of work) {
+      const other = runners.get(description) ?? process;
+      runners.set(description, other);
+      const key = `shared:${[other.schema, process.schema].toSorted().join(' ')}`;
       if (other.schema === process.schema || found.has(key)) continue;
       found.set(key, {
         kind: 'shared_tables',
         key,
-        problem: `${inWords(other)} and ${inWords(process)} both run the ${each} on the tables in ${tables}, so they take each other's deliveries.`,
+        problem: `${inWords(other)} and ${inWords(process)} both run the ${description} on the tables in ${tables}, so they take each other's deliveries.`,
         action: 'Give each environment its own tables with the option schema of DeliveriesModule.',
         since: dateOf(process.startedAt),
       });
@@ -276,11 +335,16 @@ function sharedTables({ processes, builds }: Facts, tables: string): Mismatch[] 
   return [...found.values()];
 }
 
+/**
+ * Returns a mismatch for each handler that has waiting deliveries but no live process. Its prepared and unprepared
+ * deliveries count together.
+ */
 function missingHandlers({ unattended, subscribed }: Facts): Mismatch[] {
   const subscriptions = new Set(subscribed.map(keyOf));
   const found = new Map<string, Mismatch>();
   for (const { channel: stored, destination, waiting, since } of unattended) {
-    const [channel, handler] = [preparedOf(stored), handlerNameOf(destination)];
+    const channel = preparedOf(stored);
+    const handler = handlerNameOf(destination);
     const key = keyOf({ channel, destination });
     const ending = subscriptions.has(key) ? `, run "npx nest-deliveries unsubscribe ${handler}" and` : '';
     const older = found.get(key);

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import { withTimeout } from '../../../utils/src';
-import { ChannelRegistry } from '../channel/channel-registry';
+import { type Channel, ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers, type StoredHandler } from '../channel/known-handlers';
 import { UnwantedEvents } from '../channel/unwanted-events';
 import { codeOf, isOutage } from '../database/connection-errors';
@@ -18,63 +18,85 @@ import { Queue } from '../queue';
 import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
 
-/** Time between two reports in ms, unless `pollInterval` is longer. A process counts as live for three of them. */
+/**
+ * The time between two reports of a process in ms, unless `pollInterval` is longer. A process counts as live for three
+ * intervals.
+ */
 const reportEvery = 60_000;
-/** After this many intervals, a report no longer waits for a poll. */
+/** After this many report intervals, a report is sent by itself instead of waiting to share a poll's transaction. */
 const overdueFactor = 1.5;
-/** Time until a failed report is repeated, in ms. */
+/** The delay before a failed report is repeated, in ms. */
 const retryAfter = 5_000;
-/** Timeout of a statement, in ms. */
+/** The timeout of each statement of a report, in ms. */
 const timeout = 3_000;
 /** How long shutdown waits for the last report, in ms. */
 const stopPatience = 1_000;
 /**
- * How long after its start a process checks again for shutdown hooks, in ms. An application context can only enable
- * them then.
+ * How long after its start a process checks again for shutdown hooks, in ms. An application context can enable them
+ * only after it has started.
  */
 const hooksAfter = 250;
-/** Time until a changed setting is reported, in ms. Changes in quick succession share a report. */
+/** The delay before a changed setting is reported, in ms. Changes in quick succession share a report. */
 const afterChange = 1_000;
-/** Limits memory and the row if an application makes up its event types. */
+/**
+ * How many recorded event types a process tracks. This bounds its memory and its row if an application generates event
+ * types dynamically.
+ */
 const mostTypes = 500;
 
+/** What one report does besides storing the state of the process. */
 interface Occasion {
+  /** Whether this is the report at startup, which also looks for attempts that a crash has interrupted. */
   readonly isStart?: boolean;
+  /** Whether the process is draining its channels. */
   readonly drains?: boolean;
-  /** Whether to look for mismatches too, which a process at rest does at every second report. */
+  /** Whether to look for mismatches too. An idle process does so at every second report. */
   readonly compares?: boolean;
   /** Further work for the report's transaction. */
   readonly also?: (run: WorkerStatement) => Promise<unknown>;
 }
 
 /**
- * Tells the database what this process runs and records, and logs where it doesn't fit the others. A failed report
- * stops nothing.
+ * Sends this process's heartbeat to `delivery_processes`, with what it runs and records, and logs mismatches with other
+ * applications. A failed report stops nothing.
  */
 @Injectable()
 export class ProcessReports implements OnApplicationBootstrap, BeforeApplicationShutdown {
   private readonly logger = new DeliveriesLogger();
   /**
-   * For the reports that no poll takes along: after recording, during a long operation, and with a role that can't
-   * poll.
+   * Sends the reports that can't share a poll's transaction: after recording, during a long operation, and with a role
+   * that can't poll.
    */
   private readonly loop = new Loop(() => this.catchUp());
   readonly application = thisApplication();
+  /** The id of this process in `delivery_processes`. */
   readonly id = randomUUID();
+  /** The time between two regular reports, in ms. */
   private readonly interval: number;
-  /** Times are by `performance.now()`. */
+  /** When this process started, by `performance.now()`. */
   private readonly startedAt = performance.now();
+  /** When the last report began, by `performance.now()`. */
   private reportedAt = -Infinity;
+  /** When the next report must be sent even without a poll, by `performance.now()`. */
   private overdueAt = Infinity;
-  /** When each event type was last recorded. */
+  /** When this process last recorded each event type, by `performance.now()`. */
   private readonly recorded = new Map<string, number>();
+  /** The channels that this process has drained. Reports list them as sent, even without workers. */
   private readonly drained = new Set<string>();
+  /** The end of the chain of reports, which the next report waits for. */
   private last: Promise<unknown> = Promise.resolve();
+  /** The keys of the current mismatches that have been logged, so that each is logged once. */
   private warned = new Set<string>();
+  /** How many reports have shared a poll's transaction. Every second one looks for mismatches. */
   private polled = 0;
+  /** Whether the last report failed. */
   private isFailing = false;
-  /** As last reported. Null if the process may still enable them, and so has to report again. */
+  /**
+   * Whether this process had shutdown hooks at its last report. Null if it may still enable them, and so has to report
+   * again.
+   */
   private hadHooks: boolean | null = false;
+  /** Whether timers may send reports; see {@link continueInBackground}. */
   private isInBackground = false;
 
   constructor(
@@ -93,6 +115,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     return performance.now() - this.startedAt;
   }
 
+  /** Schedules the first report for the end of the application's start. A command doesn't report. */
   onApplicationBootstrap(): void {
     if (this.queue.options.passive) return;
     this.queue.start.afterwards(async () => {
@@ -102,6 +125,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     });
   }
 
+  /** Sends a last report, which marks this process as stopped. */
   async beforeApplicationShutdown(): Promise<void> {
     if (this.loop.isStopped) return;
     void this.loop.stop();
@@ -113,32 +137,43 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     this.isInBackground = true;
   }
 
-  /** Reports now. Never rejects. */
+  /** Reports the state of this process now. Never rejects. */
   async report(): Promise<void> {
     await this.send();
   }
 
-  /** A process that drains counts as running these channels for an hour, even after it has stopped. */
+  /**
+   * Reports that this process drains these channels. It then counts as running them for an hour, even after it has
+   * stopped.
+   */
   async reportDrain(channels: readonly string[]): Promise<void> {
     for (const channel of channels) this.drained.add(channel);
     await this.send({ drains: true });
   }
 
   /**
-   * Runs a read of a regular poll. A report that is due shares its transaction, and so doesn't wake an idle database by
-   * itself.
+   * Runs the read of a regular poll. A report that is due shares its transaction, so that reports alone don't wake an
+   * idle database.
    */
   async alongWith<T>(read: (run: WorkerStatement) => Promise<T>): Promise<T> {
     let result: [T] | undefined;
     const age = performance.now() - this.reportedAt;
     const isDue = age >= reportEvery || age + this.queue.options.pollInterval >= overdueFactor * this.interval;
     if (isDue) {
-      await this.send({ compares: (this.polled += 1) % 2 === 0, also: async (run) => (result = [await read(run)]) });
+      this.polled += 1;
+      const also = async (run: WorkerStatement): Promise<void> => {
+        result = [await read(run)];
+      };
+      await this.send({ compares: this.polled % 2 === 0, also });
     }
     return result ? result[0] : this.database.read(read);
   }
 
-  /** @returns the deliveries that subscriptions will add for these events, as far as this process knows */
+  /**
+   * Remembers that this process has recorded these event types, and reports new types at once.
+   *
+   * @returns the deliveries that subscriptions will add for these events, as far as this process knows
+   */
   noteRecorded(events: readonly { readonly type: string }[]): DueWork[] {
     const now = performance.now();
     for (const { type } of events) {
@@ -150,22 +185,26 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     return events.flatMap(({ type }) => this.handlers.incomingFor(type));
   }
 
+  /** Makes the next report due in at most `ms`. */
   private reportWithin(ms: number): void {
     this.overdueAt = Math.min(this.overdueAt, performance.now() + ms);
     if (this.isInBackground) this.loop.wake(ms);
   }
 
+  /** Sends a report if one is overdue or the shutdown hooks have changed, and otherwise sets the timer again. */
   private async catchUp(): Promise<void> {
     const left = this.overdueAt - performance.now();
     if (left <= 0 || this.hadHooks !== hasShutdownHooks()) await this.send();
     else this.loop.wake(Math.min(left, this.interval));
   }
 
-  /** Reports run one after the other, so that a late one can't overwrite that of the shutdown. */
+  /** Queues a report behind the earlier ones, so that a late report can't overwrite that of the shutdown. */
   private send(occasion: Occasion = {}): Promise<unknown> {
-    return (this.last = this.last.then(() => this.unwanted.logAfter(() => this.sendNow(occasion))));
+    this.last = this.last.then(() => this.unwanted.logAfter(() => this.sendNow(occasion)));
+    return this.last;
   }
 
+  /** Stores one report in its own transaction, and schedules the next one. A failure is logged, not thrown. */
   private async sendNow({ isStart = false, drains = false, compares = true, also }: Occasion): Promise<void> {
     const since = this.isFailing ? -Infinity : this.reportedAt;
     this.reportedAt = performance.now();
@@ -179,16 +218,17 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
       this.isFailing = false;
       this.reportWithin(overdueFactor * this.interval);
     } catch (error) {
-      // Claims report an outage.
+      // An outage needs no warning here, because claims report it.
       if (!this.isFailing && !isOutage(error) && !this.loop.isStopped) this.warnOfFailure(error);
       this.reportWithin(this.isFailing ? this.interval : retryAfter);
       this.isFailing = true;
     }
   }
 
+  /** Runs the statements of a report, updates the known handlers from the reply, and warns of mismatches if asked to. */
   private async store(run: WorkerStatement, contents: object, { compares, isStart }: Occasion): Promise<void> {
     const { schema, options } = this.queue;
-    const [row] = await run<{ may_read: boolean; has_hooks: boolean | null; stored: StoredHandler[] }>(
+    const rows = await run<{ may_read: boolean; has_hooks: boolean | null; stored: StoredHandler[] }>(
       `SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may_read, ${schema}.report_event_retention($2, $3),
               ${schema}.report_shutdown_hooks($2, $4) AS has_hooks, ${schema}.note_backlogs(),
               set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true)
@@ -205,34 +245,35 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     if (off.length > 0) {
       await run(`SELECT ${schema}.report_off_schedules($1, $2::text::jsonb)`, [this.id, JSON.stringify(off)]);
     }
-    this.hadHooks = row!.has_hooks;
-    this.handlers.learn(row!.stored);
-    // After a failure, the report goes alone, in case this read was the cause.
-    if (compares && row!.may_read && !this.isFailing && !this.loop.isStopped && !options.passive) {
+    const row = rows[0]!;
+    this.hadHooks = row.has_hooks;
+    this.handlers.learn(row.stored);
+    // After a failure, the report skips the comparison, in case that read was the cause.
+    if (compares && row.may_read && !this.isFailing && !this.loop.isStopped && !options.passive) {
       this.warnOf(await findMismatches(run, schema));
       if (isStart) await this.warnOfInterrupted(run);
     }
   }
 
+  /** Logs a warning if an earlier process on this host ended in the middle of attempts. */
   private async warnOfInterrupted(run: WorkerStatement): Promise<void> {
-    const channels = this.sentChannels().map((name) => this.channels.get(name)!);
-    const warning = await describeInterruptedWork(run, this.queue.schema, this.id, channels);
+    const warning = await describeInterruptedWork(run, this.queue.schema, this.id, this.sentChannels());
     if (warning) this.logger.warn(warning);
   }
 
-  private sentChannels(): string[] {
+  /** Returns the channels for which this process has workers, or that it has drained. */
+  private sentChannels(): Channel[] {
     const { options } = this.queue;
     return this.channels
       .all()
       .filter(
         ({ name, workers, opened }) =>
           this.drained.has(name) || (workers > 0 && (opened || (options.run?.includes(name) ?? true))),
-      )
-      .map(({ name }) => name);
+      );
   }
 
   /**
-   * The argument of `report_process`.
+   * Builds the report of this process, which is the argument of the database function `report_process`.
    *
    * @param since the time up to which recorded events were reported
    */
@@ -240,7 +281,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     const { application } = this;
     const { options } = this.queue;
     const now = performance.now();
-    const channels = this.sentChannels();
+    const channels = this.sentChannels().map(({ name }) => name);
     const handlers = this.handlers.local.flatMap(({ channel, name, sources, ...handler }) => {
       const { transactional, latestOnly, timing, perSecond, globalConcurrency, lateAfter } = handler;
       const ofChannel = this.channels.get(channel)!;
@@ -291,6 +332,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     };
   }
 
+  /** Logs each mismatch that the previous comparison didn't find. */
   private warnOf(mismatches: readonly Mismatch[]): void {
     for (const { key, problem, action } of mismatches) {
       if (!this.warned.has(key)) this.logger.warn(`${problem} ${action}`);
@@ -298,8 +340,9 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     this.warned = new Set(mismatches.map(({ key }) => key));
   }
 
+  /** Logs that a report has failed: as a warning if subscriptions depend on it, otherwise at level `debug`. */
   private warnOfFailure(error: unknown): void {
-    // Without subscriptions, no delivery depends on it.
+    // Without subscriptions, no delivery depends on the report.
     if (!this.queue.options.handlers?.subscribe) {
       return this.logger.debug(`This process could not report itself (${codeOf(error)}).`);
     }
@@ -309,7 +352,10 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   }
 }
 
-/** TypeORM's schema, or the parameter `schema` of a URL, as Prisma has it. */
+/**
+ * Returns the schema of the application's own tables: TypeORM's option, or the parameter `schema` of the URL, which
+ * Prisma uses.
+ */
 function applicationSchemaOf({ dataSource, options }: Queue): string | null {
   if (dataSource) return dataSource.driver.schema ?? null;
   const url = options.connection?.connectionString ?? '';

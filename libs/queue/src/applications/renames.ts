@@ -1,16 +1,18 @@
 import { inboxSenderOf, preparedOf } from '../delivery/handler-rows';
 import type { Destination, Facts } from './mismatches.sql';
 
-/** A handler whose place others have taken, and which still has a subscription or pending deliveries. */
+/** A handler that seems to have been renamed, and whose old name still has a subscription or pending deliveries. */
 export interface Rename {
   readonly application: string;
   readonly channel: string;
+  /** The handler's old name. */
   readonly abandoned: string;
+  /** The names that have replaced the old one. */
   readonly successors: readonly string[];
   readonly isSubscribed: boolean;
-  /** The successors were there first, so the application has gone back to them. */
+  /** Whether the successors existed first, which means that the application has gone back to them. */
   readonly isUndone: boolean;
-  /** In seconds since 1970. */
+  /** When the rename took effect, in seconds since 1970. */
   readonly since: number;
 }
 
@@ -18,14 +20,17 @@ export interface Rename {
 interface Tenure extends Destination {
   readonly application: string;
   readonly name: string;
+  /** The builds that contained the handler. */
   readonly builds: Set<string>;
+  /** When the first process with the handler started, in seconds since 1970. */
   readonly from: number;
-  /** `Facts.now` while one of them is live. */
+  /** When a process with the handler last reported, or `Facts.now` while one is live. */
   until: number;
 }
 
 /**
- * Finds names that follow each other for the same event within an application, and that no process had together.
+ * Finds handlers that seem to have been renamed: names that follow each other for the same event within an application,
+ * and that no process had together.
  *
  * @param deployment how long old and new processes may run side by side, in seconds
  */
@@ -36,40 +41,45 @@ export function findRenames(facts: Facts, deployment: number): Rename[] {
   for (const group of groups) {
     for (const old of group) {
       const successors = group.filter((next) => follows(next, old) && !areRoles(next, old, deployment));
-      if (successors.length === 0) continue;
+      const [firstSuccessor] = successors;
+      if (!firstSuccessor) continue;
       const { application, channel, name, destination } = old;
-      const isIts = (each: Destination): boolean =>
-        preparedOf(each.channel) === channel && each.destination === destination;
-      const hasMoved = live.some((each) => isIts(each) && each.application !== application);
-      const isSubscribed = facts.subscribed.some(isIts);
-      if (hasMoved || !(isSubscribed || facts.leftBehind.some(isIts))) continue;
+      const isOldHandler = (other: Destination): boolean =>
+        preparedOf(other.channel) === channel && other.destination === destination;
+      const hasMoved = live.some((other) => isOldHandler(other) && other.application !== application);
+      const isSubscribed = facts.subscribed.some(isOldHandler);
+      if (hasMoved || !(isSubscribed || facts.leftBehind.some(isOldHandler))) continue;
       found.set(`${channel} ${name}`, {
         application,
         channel,
         abandoned: name,
-        successors: successors.map((each) => each.name),
+        successors: successors.map((successor) => successor.name),
         isSubscribed,
         isUndone: successors.every(({ from }) => from < old.from),
-        since: Math.max(old.from, successors[0]!.from),
+        since: Math.max(old.from, firstSuccessor.from),
       });
     }
   }
   return [...found.values()];
 }
 
-/** After a rollback, the earlier name follows the later one. */
+/**
+ * Whether the handler `next` came after `old`, and no build had both. After a rollback, the earlier name follows the
+ * later one.
+ */
 const follows = (next: Tenure, old: Tenure): boolean =>
   (next.until === old.until ? next.from > old.from : next.until > old.until) &&
   ![...next.builds].some((build) => old.builds.has(build));
 
 /**
- * One entry script can start different modules. Those run side by side for long, and either still do or were deployed
- * together.
+ * Whether two handlers belong to different roles of one application, and so are no rename. One entry script can start
+ * different modules. Those run side by side for long, and either still do or were deployed together.
  */
 const areRoles = (a: Tenure, b: Tenure, deployment: number): boolean =>
   Math.min(a.until, b.until) - Math.max(a.from, b.from) >= deployment &&
   (a.until === b.until || Math.abs(a.from - b.from) < deployment);
 
+/** Returns the period in which each handler was deployed, grouped by application, channel and event type or sender. */
 function tenuresBySource({ now, processes, builds }: Facts): Tenure[][] {
   const groups = new Map<string, Map<string, Tenure>>();
   for (const { application, build, startedAt, seenAt, isLive } of processes) {

@@ -1,23 +1,24 @@
 import type { Delivery, DeliveryStatus } from '../delivery/delivery';
 
-/** A message in the words of operators. All operators see these fields, except `content` and `body`. */
+/** Describes a message in terms that operators know. All operators see these fields, except `content` and `body`. */
 export interface MessageDescription {
   /** The id by which the receiver knows the message. Default: the id of its first delivery. */
   readonly id?: string;
   /** What kind of message it is, such as `order.paid`. Default: the type of the recorded event. */
   readonly title?: string | null;
-  /** What it is about, such as the id of an order. */
+  /** What the message is about, such as the id of an order. */
   readonly subject?: string | null;
+  /** The customer that the message belongs to. */
   readonly customer?: string | null;
-  /** Its idempotency key. */
+  /** The message's idempotency key. */
   readonly key?: string | null;
-  /** Shown instead of the payload, and only to users who may see payloads. */
+  /** The content to show instead of the payload. Only users who may see payloads get it. */
   readonly content?: unknown;
-  /** The exact bytes that are sent, for the same users, who can copy them. Null if they can't be read any more. */
+  /** The exact bytes that are sent, for users who may see payloads to copy. Null if they can't be read any more. */
   readonly body?: Uint8Array | null;
-  /** All deliveries of the message, the first one first. Default: those of the recorded event, if it has at most 100. */
+  /** All deliveries of the message, starting with its first. Default: those of the recorded event, if it has at most 100. */
   readonly deliveryIds?: readonly string[];
-  /** How the deliveries ended that clean-up has deleted, if the channel keeps that. */
+  /** The outcomes of the deliveries that clean-up has deleted, if the channel keeps them. */
   readonly deleted?: readonly {
     readonly id: string;
     readonly lane: string | null;
@@ -35,9 +36,9 @@ export interface FoundMessage extends MessageDescription {
 export interface MessageQuery {
   /** An id, a subject, a key, a title or a customer. */
   readonly text: string;
-  /** Only messages of this customer. */
+  /** Limits the search to the messages of this customer. */
   readonly customer: string | undefined;
-  /** Only messages whose first delivery has a lower id. */
+  /** Limits the search to messages whose first delivery has a lower id than this. */
   readonly before: string | undefined;
   readonly limit: number;
 }
@@ -72,7 +73,11 @@ export interface ChannelDescriber<Payload = unknown, Recipient = unknown> {
   /** Returns the lanes at a host. It may be slow: a search calls it only if nothing else matches. @internal */
   findByHost?(text: string, limit: number): Promise<readonly { readonly lane: string; readonly isExact: boolean }[]>;
 
-  /** The subjects, keys and customers that `describe` returns are all stored as names. @internal */
+  /**
+   * Whether the subjects, keys and customers that `describe` returns are all stored as names.
+   *
+   * @internal
+   */
   readonly isIndexed?: true;
 
   /** Errors which mean that the receiver was turned off or removed. They are not reported as an outage. */

@@ -17,25 +17,22 @@ import { type ChannelHandler, channelOptionsOf, type DeliveryChannelOptions } fr
 /** A channel of this application with its resolved settings. */
 export interface Channel extends ResolvedSettings {
   readonly name: string;
-  /** In ms. */
+  /** How long a delivery is worth sending, in ms. */
   readonly maxAge: number;
   /** The object with the channel's methods, such as `send`. */
   readonly instance: ChannelHandler;
   readonly className: string;
-  /** It was opened at run time, not declared by a class. */
+  /** Whether the channel was opened at run time, instead of declared by a class. */
   readonly opened: boolean;
-  /** If it declares its lanes: for each one, this channel with the lane's settings. */
+  /** The lanes that the channel declares, by name. Each value is this channel with the lane's settings. */
   readonly lanes?: ReadonlyMap<string, Channel & { readonly declared: DeclaredLane }>;
-  /**
-   * With `lanes`: how many attempts this process runs at once, for those that have a limit. `setConcurrency` changes
-   * it.
-   */
+  /** The concurrency limit in this process of each declared lane that has one. `setConcurrency` changes it. */
   readonly caps?: Map<string, number>;
-  /** With `lanes`: what its claims take. */
+  /** The declared lanes and destinations that the channel's claims may take, as JSON for their statements. */
   readonly knownWork?: string;
-  /** With `lanes`: called when a claim has left out a destination. */
+  /** Called when a claim has left out a destination that no declared lane has. */
   readonly onUnknown?: (destination: string) => void;
-  /** Set in the values of `lanes`. */
+  /** The lane's declaration. Only the values of `lanes` have it. */
   readonly declared?: DeclaredLane;
 }
 
@@ -43,40 +40,46 @@ export interface Channel extends ResolvedSettings {
 const called = (name: string | undefined): string =>
   name === undefined ? 'the DeliveriesModule without a name' : `the DeliveriesModule named ${shown(name)}`;
 
-/** Stands in for a channel until Nest has created it, so that its name and settings are known. */
+/** A placeholder for a channel that Nest has not created yet, so that its name and settings are already known. */
 const notCreated: ChannelHandler = { deliveries: () => [], send: () => Promise.resolve(retry('not_started')) };
 
-/** A library's channel. */
+/** A channel that a library adds without a decorated class. */
 interface Declaration extends Pick<Channel, 'instance' | 'onUnknown'> {
   readonly options: DeliveryChannelOptions;
   readonly lanes?: readonly DeclaredLane[];
 }
 
-/** Returns nothing if the application doesn't need the channel. */
+/** Returns a library's channel, or undefined if the application doesn't need it. */
 type DeclareChannel = () => Declaration | undefined;
 
-/** What operators need of a channel. */
+/** The members of a channel that describe its deliveries and receivers to operators. */
 export type OperatorHooks = Pick<ChannelHandler, 'forOperators' | 'receiverNames'>;
 
 /**
- * All channels of the application, found among its providers. A factory may use the queue while Nest is still creating
- * them, so what is found stays provisional until {@link complete}.
+ * Finds all channels of the application among its providers, and looks them up. A factory may use the queue while Nest
+ * is still creating providers, so the list stays provisional until {@link complete}.
  */
 @Injectable()
 export class ChannelRegistry {
   private readonly options: ResolvedOptions;
   private readonly byName = new Map<string, Channel>();
   private readonly byClass = new Map<unknown, Channel>();
+  /** The functions with which libraries declare their channels. Each discovery calls them again. */
   private readonly declarations: DeclareChannel[] = [];
+  /** The names of the channels that were opened at run time and then closed. */
   private readonly closed = new Set<string>();
+  /** The operator hooks of channels that this process doesn't have, by name. */
   private readonly absent = new Map<string, OperatorHooks>();
+  /** The callbacks that run in {@link complete}. */
   private readonly waiting: (() => void)[] = [];
+  /** Whether all providers exist, so that the list of declared channels is final. */
   private isComplete = false;
-  /** How many providers and controllers existed when the channels were found. */
+  /** How many providers and controllers Nest had created at the last discovery. */
   private foundAmong: number | undefined;
-  /** Names of channel classes that didn't exist then. */
+  /** The names of the channel classes that Nest had not created at the last discovery. */
   private missing: string[] = [];
   private readonly early = new EarlyEvents();
+  /** The cached result of {@link lateClasses}, with the number of providers for which it was computed. */
   private late: { readonly among: number; readonly names: readonly string[] } = { among: 0, names: [] };
 
   constructor(
@@ -88,8 +91,8 @@ export class ChannelRegistry {
   }
 
   /**
-   * Adds a channel without a decorated class. A provider that calls this sets `static readonly declaresChannels =
-   * true`.
+   * Adds a channel without a decorated class. A provider that calls this must set the static property
+   * `declaresChannels` to true.
    *
    * @param channel may be called again while Nest creates providers; the last result counts
    * @param findMissing see {@link EarlyEvents.require}
@@ -100,14 +103,14 @@ export class ChannelRegistry {
   }
 
   /**
-   * Fixes the list of channels. Call it when all providers exist.
+   * Makes the list of channels final, and checks the options that name channels. Call it when all providers exist.
    *
    * @throws DeliveriesOptionsError for a configured channel that doesn't exist, and the errors of {@link discover}
    */
   complete(): void {
     this.discover();
     this.isComplete = true;
-    // Nest never creates these, and this says why.
+    // Nest will never create the classes that are still missing. Another search throws the error that says why.
     if (this.missing.length > 0) this.find(this.discovery.getProviders());
     this.requireKnown('run', this.options.run ?? []);
     this.requireKnown('channels', Object.keys(this.options.channels));
@@ -115,13 +118,17 @@ export class ChannelRegistry {
     for (const work of this.waiting.splice(0)) work();
   }
 
-  /** Runs `work` now, or else in {@link complete}, where an error stops the start. */
+  /** Runs `work` once the list of channels is final: now, or else in {@link complete}, where an error stops the start. */
   whenComplete(work: () => void): void {
     if (this.isComplete) work();
     else this.waiting.push(work);
   }
 
-  /** @throws ChannelDefinitionError if a channel or handler that doesn't exist yet would miss an event of this type */
+  /**
+   * Checks that an event may already be recorded, while Nest is still creating providers.
+   *
+   * @throws ChannelDefinitionError if a channel or handler that doesn't exist yet would miss an event of this type
+   */
   admit(type: string): void {
     if (!this.isComplete) this.early.admit(type, this.receivers());
   }
@@ -137,18 +144,18 @@ export class ChannelRegistry {
     const providers = this.discovery.getProviders();
     const created = [...providers, ...this.discovery.getControllers()].filter(isCreated).length;
     if (created === this.foundAmong) return;
-    // First, because declarations ask for the channels found so far.
+    // This is set before the search, because declarations ask for the channels found so far.
     this.foundAmong = created;
     try {
       this.find(providers);
     } catch (error) {
-      // The caller may catch it, and it must still stop the start.
+      // The caller may catch the error, so the next call must throw it again and stop the start.
       this.foundAmong = undefined;
       throw error;
     }
   }
 
-  /** Names of the handlers, and of the other channels that get events. */
+  /** Returns the names of the handlers, and of the other channels that get events. */
   private receivers(): string[] {
     const declared = [...this.byName.values()].filter(
       ({ opened, instance }) => !opened && !instance[tuning]?.ignoresEvents,
@@ -156,62 +163,77 @@ export class ChannelRegistry {
     return declared.flatMap(({ name, lanes }) => [...(lanes?.keys() ?? [name])]);
   }
 
+  /** Rebuilds the list of declared channels from Nest's providers. Channels that were opened at run time stay. */
   private find(providers: readonly Provided[]): void {
     this.byClass.clear();
     for (const { name, opened } of this.byName.values()) if (!opened) this.byName.delete(name);
     this.missing = providers
       .filter((wrapper) => Object(wrapper.metatype).declaresChannels && !isCreated(wrapper))
       .filter(({ host }) => host?.providers.get(moduleNameToken)?.instance === this.options.name)
-      .map(({ metatype }) => metatype!.name);
+      .flatMap(({ metatype }) => metatype?.name ?? []);
+
     const modules = providers
       .filter(({ token }) => token === moduleNameToken)
       .map(({ instance }) => instance as string | undefined);
     requireOneOfAName(modules, this.options.name);
     const paths = providers.filter(({ token }) => token === adminPathToken).map(({ instance }) => instance as string);
     requirePathsApart(paths);
-    for (const wrapper of providers) {
-      const target = channelClassOf(wrapper);
-      if (!target || this.byClass.has(target) || !this.isOurs(target, modules)) continue;
-      if (!this.isComplete && !isCreated(wrapper)) {
-        this.missing.push(target.name);
-        this.add(target, notCreated);
-        continue;
-      }
-      if (wrapper.isTransient || !wrapper.isDependencyTreeStatic()) {
-        throw new ChannelDefinitionError(
-          `${target.name} is ${wrapper.isTransient ? 'transient' : 'request-scoped (or depends on something that is)'}, but a channel ` +
-            'lives as long as the application. Make it and its dependencies singletons, and put data of a request into the draft.',
-        );
-      }
-      this.add(target, wrapper.instance as ChannelHandler);
-    }
+
+    for (const wrapper of providers) this.addProvider(wrapper, modules);
     for (const declaration of this.declarations.flatMap((declare) => declare() ?? [])) this.addDeclared(declaration);
   }
 
+  /** Registers a provider, if it is a channel of this module that is not registered yet. */
+  private addProvider(wrapper: Provided, modules: readonly (string | undefined)[]): void {
+    const decorated = findChannelClass(wrapper);
+    if (!decorated || this.byClass.has(decorated.target) || !this.isOurs(decorated, modules)) return;
+    const { target } = decorated;
+    if (!this.isComplete && !isCreated(wrapper)) {
+      this.missing.push(target.name);
+      this.add(decorated, notCreated);
+      return;
+    }
+    if (wrapper.isTransient || !wrapper.isDependencyTreeStatic()) {
+      throw new ChannelDefinitionError(
+        `${target.name} is ${wrapper.isTransient ? 'transient' : 'request-scoped (or depends on something that is)'}, but a channel ` +
+          'lives as long as the application. Make it and its dependencies singletons, and put data of a request into the draft.',
+      );
+    }
+    this.add(decorated, wrapper.instance as ChannelHandler);
+  }
+
+  /** Returns all channels of this process, including those that were opened at run time. */
   all(): Channel[] {
     // A startup hook of the application may record deliveries before the hook of this module has run.
     this.discover();
     return [...this.byName.values()];
   }
 
+  /** Returns the channel with this name, if this process has it. */
   get(name: string): Channel | undefined {
     this.discover();
     return this.byName.get(name);
   }
 
+  /** Returns the names of all channels of this process. */
   names(): string[] {
     return this.all().map(({ name }) => name);
   }
 
-  /** Describes a channel that this process doesn't have. */
+  /**
+   * Registers the operator hooks of a channel that this process doesn't have, so that it can still describe its
+   * deliveries.
+   */
   describeAbsent(name: string, hooks: OperatorHooks): void {
     this.absent.set(name, hooks);
   }
 
+  /** Returns the hooks that describe a channel to operators, even if this process doesn't have the channel. */
   hooksOf(name: string): OperatorHooks | undefined {
     return this.get(name)?.instance ?? this.absent.get(name);
   }
 
+  /** Returns the object that describes and finds a channel's messages for operators, if the channel has one. */
   describerOf(name: string): ChannelDescriber | undefined {
     return this.hooksOf(name)?.forOperators;
   }
@@ -231,7 +253,8 @@ export class ChannelRegistry {
   }
 
   /**
-   * A channel that is declared at startup. Those that are opened later have their own rules for deleting.
+   * Returns a channel that was declared at startup. Channels that were opened later are left out, because they have
+   * their own rules for deleting.
    *
    * @throws UnknownChannelError
    */
@@ -273,9 +296,9 @@ export class ChannelRegistry {
     const providers = this.discovery.getProviders();
     if (providers.length !== this.late.among) {
       const late = providers
-        .map(channelClassOf)
-        .filter((each) => each && !this.byClass.has(each) && channelOptionsOf(each)!.module === this.options.name);
-      this.late = { among: providers.length, names: [...new Set(late.map((each) => each!.name))] };
+        .flatMap((wrapper) => findChannelClass(wrapper) ?? [])
+        .filter(({ target, options }) => !this.byClass.has(target) && options.module === this.options.name);
+      this.late = { among: providers.length, names: [...new Set(late.map(({ target }) => target.name))] };
     }
     return this.late.names;
   }
@@ -313,11 +336,13 @@ export class ChannelRegistry {
   }
 
   /**
+   * Whether a channel class belongs to this `DeliveriesModule`, and not to another one of the application.
+   *
    * @throws ChannelDefinitionError if the channel belongs to a module that doesn't exist, since its deliveries would
    *   never be sent
    */
-  private isOurs(target: Type, modules: readonly (string | undefined)[]): boolean {
-    const { module: home } = channelOptionsOf(target)!;
+  private isOurs({ target, options }: DecoratedClass, modules: readonly (string | undefined)[]): boolean {
+    const { module: home } = options;
     if (modules.includes(home)) return home === this.options.name;
     throw new ChannelDefinitionError(
       `${target.name} is a channel of ${called(home)}, which does not exist. Known modules: ` +
@@ -325,21 +350,28 @@ export class ChannelRegistry {
     );
   }
 
-  private add(target: Type, instance: ChannelHandler): void {
-    this.byClass.set(target, this.define(channelOptionsOf(target)!, instance, target.name, false));
+  /** Registers the channel of a class that is decorated with `@DeliveryChannel`. */
+  private add({ target, options }: DecoratedClass, instance: ChannelHandler): void {
+    this.byClass.set(target, this.define(options, instance, target.name, false));
   }
 
+  /** Registers a channel that a library has declared, with the settings of its lanes. */
   private addDeclared({ options, instance, lanes, onUnknown }: Declaration): void {
     const defined = this.define(options, instance, instance.constructor.name, false, lanes !== undefined);
-    if (!lanes) return void this.byClass.set(instance.constructor, defined);
-    const own = lanes.map((declared) => ({ ...settingsOfLane(declared, defined, defined.name), declared }));
-    const byName = new Map(own.map((lane) => [lane.declared.name, lane]));
-    const caps = new Map(own.flatMap(({ declared, cap }) => (cap === undefined ? [] : [[declared.name, cap]])));
-    const channel = { ...defined, lanes: byName, caps, knownWork: knownWorkOf(defined, own), onUnknown };
+    if (!lanes) {
+      this.byClass.set(instance.constructor, defined);
+      return;
+    }
+    const resolved = lanes.map((declared) => ({ ...settingsOfLane(declared, defined, defined.name), declared }));
+    const byName = new Map(resolved.map((lane) => [lane.declared.name, lane]));
+    const caps = new Map<string, number>();
+    for (const { declared, cap } of resolved) if (cap !== undefined) caps.set(declared.name, cap);
+    const channel = { ...defined, lanes: byName, caps, knownWork: knownWorkOf(defined, resolved), onUnknown };
     this.byName.set(channel.name, channel);
     this.byClass.set(instance.constructor, channel);
   }
 
+  /** Validates a channel's name, methods and settings, and registers it by name. */
   private define(
     declared: DeliveryChannelOptions,
     instance: ChannelHandler,
@@ -372,6 +404,10 @@ export class ChannelRegistry {
     return channel;
   }
 
+  /**
+   * Merges the settings of a channel. The option `channels.<name>` overrides the declaration, which overrides the
+   * module's defaults.
+   */
   private settingsOf(subject: string, name: string, declared: object): ResolvedSettings & { readonly maxAge: number } {
     const { channels, channelDefaults } = this.options;
     const ofClass = new OptionPath(subject, DeliveriesOptionsError);
@@ -386,6 +422,7 @@ export class ChannelRegistry {
     return ofClass.at('maxAge').refuse(maxAge, rule, "Write, for example, maxAge: '1d'");
   }
 
+  /** Throws a `DeliveriesOptionsError` if the option `run` or `channels` names a channel that doesn't exist. */
   private requireKnown(option: string, names: readonly string[]): void {
     const unknown = names.find((name) => !this.byName.has(name));
     if (unknown === undefined) return;
@@ -404,11 +441,21 @@ export class ChannelRegistry {
   }
 }
 
+/** A class with the options of its `@DeliveryChannel`. */
+interface DecoratedClass {
+  readonly target: Type;
+  readonly options: DeliveryChannelOptions;
+}
+
 /**
- * The decorated class of a provider: its own class, its token (`{ provide: TheChannel, useValue }`, as in a test that
- * replaces the channel), or the class of what a factory returned.
+ * Returns the channel class of a provider: its own class, its token (`{ provide: TheChannel, useValue }`, as in a test
+ * that replaces the channel), or the class of what a factory returned.
  */
-function channelClassOf({ metatype, token, instance }: Provided): Type | undefined {
+function findChannelClass({ metatype, token, instance }: Provided): DecoratedClass | undefined {
   const candidates: unknown[] = [metatype, token, (instance as object | null | undefined)?.constructor];
-  return candidates.find((each): each is Type => typeof each === 'function' && channelOptionsOf(each) !== undefined);
+  for (const target of candidates.filter((candidate): candidate is Type => typeof candidate === 'function')) {
+    const options = channelOptionsOf(target);
+    if (options !== undefined) return { target, options };
+  }
+  return undefined;
 }

@@ -8,7 +8,11 @@ import type { Outcome } from '../delivery/outcome';
 import type { ChannelDescriber } from './channel-describer';
 import { type Tuning, tuning } from './tuning';
 
-/** @internal */
+/**
+ * The key of the method with which a channel deletes its own data about a recipient during a purge.
+ *
+ * @internal
+ */
 export const purgeHook: unique symbol = Symbol('purge');
 
 /** Options of a channel. `DeliveriesModule.forRoot` can override all but `name` and `module`. */
@@ -62,7 +66,7 @@ export interface ChannelHandler<Payload = unknown, Recipient = unknown, Event ex
    */
   receiverNames?(lanes: readonly string[]): Promise<ReadonlyMap<string, string>> | ReadonlyMap<string, string>;
 
-  /** Tells operators what each delivery is about, and lets them search for that. */
+  /** Describes each delivery to operators, and lets them search the channel's messages. */
   readonly forOperators?: ChannelDescriber<Payload, Recipient>;
 
   /**
@@ -81,6 +85,7 @@ export interface ChannelHandler<Payload = unknown, Recipient = unknown, Event ex
 /** A list of drafts, or a query that produces them. */
 export type Drafts<Payload = unknown, Recipient = unknown> = readonly DeliveryDraft<Payload, Recipient>[] | DraftQuery;
 
+/** The key under which `@DeliveryChannel` stores its options in the metadata of a class. */
 const metadataKey = 'nest-deliveries:channel';
 
 /** Declares a provider as a delivery channel. It can be a class, a value or a factory, in any module. */

@@ -5,11 +5,11 @@ import { type ChannelSettings, channelSettings, type ResolvedSettings } from '..
 /** The settings that a declared lane can override. */
 export const laneSettingNames = ['sendTimeout', 'maxAttempts', 'retry', 'maxAge', 'concurrency'] as const;
 
-/** Settings of a lane, as they are written in one place. */
+/** The settings of a lane as one source gives them: the handler's decorator, or the module's options. */
 interface WrittenSettings {
-  /** For errors in its settings. */
+  /** The option path that errors about these settings name. */
   readonly place: OptionPath;
-  /** Unchecked. Unlike that of a channel, its `concurrency` applies to the whole process. */
+  /** The settings, not yet validated. Unlike that of a channel, a lane's `concurrency` applies to the whole process. */
   readonly settings: Pick<ChannelSettings, (typeof laneSettingNames)[number]>;
 }
 
@@ -19,31 +19,34 @@ interface WrittenSettings {
  */
 export interface DeclaredLane extends WrittenSettings {
   readonly name: string;
-  /** Those that this process runs. */
+  /** The destinations of the lane that this process runs. */
   readonly destinations: readonly string[];
-  /** This process records for the lane, and leaves its deliveries to others. */
+  /** Whether this process only records for the lane, and leaves its deliveries to other processes. */
   readonly isOff?: boolean;
-  /** For warnings, such as `Handler "crm"`. */
+  /** The lane's name in warnings, such as `Handler "crm"`. */
   readonly title: string;
-  /** For warnings: where its settings are written. */
+  /** Where the lane's settings are written, as warnings name that place. */
   readonly where: string;
-  /** Its attempts are ended at their timeout, so no late result counts. */
+  /** Whether the lane's attempts are ended at their timeout, so that a late result doesn't count. */
   readonly endsAtTimeout: boolean;
-  /** From the module's options. */
+  /** The settings from the module's option `handlers.byName`, which override the declared ones. */
   readonly overrides?: WrittenSettings;
 }
 
-/** Where the value that counts for a setting is written. */
+/**
+ * Returns the source from which a setting of a lane takes its value: the overrides if they have it, otherwise the
+ * declaration.
+ */
 const sourceOf = (lane: DeclaredLane, name: keyof WrittenSettings['settings']): WrittenSettings =>
   lane.overrides?.settings[name] === undefined ? lane : lane.overrides;
 
-/** The same for a warning. */
+/** Names the place where the effective value of a lane's setting is written, for a warning. */
 export const whereIs = (lane: DeclaredLane, name: keyof WrittenSettings['settings']): string =>
   sourceOf(lane, name) === lane ? lane.where : 'handlers.byName';
 
 /**
- * The settings of a channel, with those of one lane instead where it has its own. `cap` is the lane's own
- * `concurrency`.
+ * Validates the settings of a lane, and merges them over those of its channel. In the result, `cap` is the lane's own
+ * `concurrency`, and `concurrency` stays that of the channel.
  */
 export function settingsOfLane<Settings extends ResolvedSettings>(
   lane: DeclaredLane,
@@ -60,6 +63,10 @@ export function settingsOfLane<Settings extends ResolvedSettings>(
   return { ...ofChannel, ...own, concurrency: ofChannel.concurrency, cap };
 }
 
+/**
+ * Throws an options error if a handler's concurrency limit `cap` exceeds the slots that its channel has in this
+ * process.
+ */
 export function requireSlots(place: OptionPath, cap: number, slots: number, channel: string): void {
   if (cap <= slots) return;
   const option = `${channel === handlersChannel ? channel : `channels.${channel}`}.concurrency`;
@@ -67,9 +74,13 @@ export function requireSlots(place: OptionPath, cap: number, slots: number, chan
   place.refuse(cap, rule, `Lower it, or raise ${option} in the options of DeliveriesModule`);
 }
 
-/** A list of delays must allow all attempts, unless one of the two settings is only the channel's. */
+/**
+ * Throws an options error if a lane's `maxAttempts` is higher than its list of retry delays allows. It doesn't apply if
+ * either setting is inherited from the channel.
+ */
 function requireDelays(lane: DeclaredLane, { maxAttempts = 0 }: ResolvedSettings): void {
-  const [ofAttempts, ofRetry] = [sourceOf(lane, 'maxAttempts'), sourceOf(lane, 'retry')];
+  const ofAttempts = sourceOf(lane, 'maxAttempts');
+  const ofRetry = sourceOf(lane, 'retry');
   const { retry } = ofRetry.settings;
   if (ofAttempts.settings.maxAttempts === undefined || !Array.isArray(retry) || maxAttempts <= retry.length + 1) return;
   const delays = ofRetry === ofAttempts ? 'retry' : `the retry of ${lane.title} in ${whereIs(lane, 'retry')}`;
@@ -78,8 +89,9 @@ function requireDelays(lane: DeclaredLane, { maxAttempts = 0 }: ResolvedSettings
 }
 
 /**
- * What a channel with declared lanes can run, as JSON for the conditions in `known-work.sql.ts`. A lane that is off
- * counts as that of another application, so its backlog takes nothing from the shares of the others.
+ * Lists the lanes and destinations that a channel can run in this process, as JSON for the conditions in
+ * `known-work.sql.ts`. A lane that is off counts as that of another application, so its backlog takes nothing from the
+ * shares of the others.
  */
 export function knownWorkOf(
   { maxAge, lease }: ResolvedSettings,

@@ -3,31 +3,41 @@ import { shown } from '../../../options/src';
 import { ChannelDefinitionError, SchemaBehindError } from '../errors';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 
+/** Nest's wrapper around a provider or controller, as `DiscoveryService` returns it. */
 export type Provided = ReturnType<DiscoveryService['getProviders']>[number];
 
 /**
- * Until Nest has called a provider's constructor or factory, its `instance` is missing, or a placeholder that Nest
- * discards.
+ * Whether Nest has called a provider's constructor or factory. Until then, its `instance` is missing, or is a
+ * placeholder that Nest discards.
  */
 export const isCreated = ({ metatype, initTime }: Provided): boolean => !metatype || initTime !== undefined;
 
+/** The last sentence of the messages about an event that was recorded too early in the start. */
 const advice = 'Record it in onApplicationBootstrap instead.';
 
 /**
- * Events that are recorded while Nest is still creating providers, as by an async factory. Not every channel may exist
- * then.
+ * Guards against losing deliveries for events that are recorded while Nest is still creating providers, as by an async
+ * factory. Some channels may not exist yet at that time.
  */
 export class EarlyEvents {
+  /** Functions that each return the name of a channel or handler that Nest has not created yet, if there is one. */
   private readonly finders: (() => string | undefined)[] = [];
+  /** The first event that was recorded during startup, with the channels and handlers that existed then. */
   private first: { readonly type: string; readonly receivers: readonly string[] } | undefined;
 
-  /** @param findMissing returns the name of a provider that would get events, but can't be asked for its deliveries yet */
+  /**
+   * Adds a check that must pass before an event can be recorded during startup.
+   *
+   * @param findMissing returns the name of a provider that would get events, but that Nest has not created yet
+   */
   require(findMissing: () => string | undefined): void {
     this.finders.push(findMissing);
   }
 
   /**
-   * @param receivers the channels and handlers that were asked
+   * Accepts an event that is recorded during startup, unless a known channel or handler would miss it.
+   *
+   * @param receivers the channels and handlers that were asked for their deliveries
    * @throws ChannelDefinitionError
    */
   admit(type: string, receivers: readonly string[]): void {
@@ -40,7 +50,10 @@ export class EarlyEvents {
     this.first ??= { type, receivers };
   }
 
-  /** Reports what `admit` could not foresee: a factory may return a channel or handler under any token. */
+  /**
+   * Warns of channels and handlers that missed the first early event. `admit` can't foresee them all, because a factory
+   * may return a channel or handler under any token.
+   */
   report(receivers: readonly string[]): void {
     const { first } = this;
     const missed = first && receivers.filter((name) => !first.receivers.includes(name));
@@ -59,7 +72,7 @@ export class EarlyEvents {
 export function explainMissingTables(error: unknown, schema: string): unknown {
   // Drizzle and Sequelize wrap the driver's error, and Prisma has its code in the message.
   const text = [error, Object(error).cause, Object(error).original]
-    .map((each) => `${Object(each).code} ${Object(each).message}`)
+    .map((candidate) => `${Object(candidate).code} ${Object(candidate).message}`)
     .join(' ');
   if (!/\b(3F000|42P01|42883)\b/.test(text) || !text.includes(schema)) return error;
   return new SchemaBehindError(

@@ -4,12 +4,13 @@ import type { ResolvedOptions } from '../options/resolved-options';
 import type { Channel } from './channel-registry';
 import { requireSlots } from './declared-lanes';
 
+/** The option path that errors about the arguments of `setConcurrency` name. */
 const place = new OptionPath('DeliveryWorkers.setConcurrency', DeliveriesOptionsError);
 
 /**
- * Checks the arguments of `setConcurrency`, and returns the number.
+ * Validates the arguments of `setConcurrency`, and returns the handler's new concurrency limit.
  *
- * @param channel that of the handlers, if the application has one
+ * @param channel the channel of the handlers, if the application has one
  */
 export function checkedConcurrency(
   channel: Channel | undefined,

@@ -11,25 +11,28 @@ import { type Channel, ChannelRegistry } from './channel-registry';
 /** An event type, or a sender of the inbox, that a handler of this process listens to. */
 export interface LocalSource {
   readonly destination: string;
-  /** Null for messages of the inbox and for ticks, which can't be subscribed to or replayed. */
+  /** The event type. Null for messages of the inbox and for ticks, which can't be subscribed to or replayed. */
   readonly type: string | null;
-  /** For `gaveUp`: the destination whose failures it gets. */
+  /** The destination whose final failures this source reacts to, if the event is a `gaveUp`. */
   readonly reactsTo?: string | undefined;
-  /** Calls the handler's functions, such as `orderingKey`, and throws what they throw. */
+  /**
+   * Builds the delivery's draft for an event. It calls the handler's functions, such as `orderingKey`, and passes on
+   * their errors.
+   */
   readonly draftOf: (payload: unknown, occurredAt: Date) => DeliveryDraft;
-  /** What the handler's `notBefore` returns. Unlike the draft, it includes past times. */
+  /** Returns the result of the handler's `notBefore`. Unlike the draft, it includes past times. */
   readonly notBeforeOf: (payload: unknown) => Date | undefined;
 }
 
-/** The options of a handler for which it matters when an event arrives. */
+/** The options of a handler that make it sensitive to when, and in which order, its events arrive. */
 export interface HandlerTiming {
   readonly isOrdered?: true;
   readonly hasNotBefore?: true;
-  /** In ms. */
+  /** The handler's `delay`, in ms. */
   readonly delay?: number;
 }
 
-/** What only operators need to know about a handler. */
+/** The settings of a handler that are reported only to be shown to operators. */
 interface ShownSettings extends Partial<Pick<Channel, 'concurrency' | 'maxAttempts' | 'retry'>> {
   readonly method: string;
   readonly isolation: string | undefined;
@@ -46,26 +49,26 @@ export interface LocalHandler {
   readonly name: string;
   readonly transactional: boolean;
   readonly latestOnly: boolean;
-  /** `concurrency: 0`: this process records for it, but never runs it. */
+  /** Whether the handler has `concurrency: 0`, so that this process records for it but never runs it. */
   readonly isOff?: boolean | undefined;
-  /** Undefined if it has none of those options, or if a process of 1.1.0 has reported it. */
+  /** The handler's timing options. Undefined if it has none, or if a process of 1.1.0 has reported it. */
   readonly timing?: HandlerTiming | undefined;
   readonly perSecond?: number | undefined;
   readonly globalConcurrency?: number | undefined;
-  /** In ms. */
+  /** The handler's `lateAfter`, in ms. */
   readonly lateAfter?: number | undefined;
   readonly shown: ShownSettings;
   readonly sources: readonly LocalSource[];
   readonly schedule?: Schedule | undefined;
-  /** Set if this process records no ticks of the schedule. */
+  /** The option that has switched the schedule off, if this process records no ticks for it. */
   readonly offBy?: OffBy | undefined;
   readonly recipient?: ((payload: unknown) => unknown) | undefined;
 }
 
-/** A handler of `gaveUp`. */
+/** Identifies a reaction: a handler of `gaveUp`, which runs when a delivery of another handler has failed permanently. */
 export type Reaction = Pick<LocalHandler, 'channel' | 'name'>;
 
-/** A row of `delivery_handlers`. */
+/** A handler of any application as the table `delivery_handlers` has it, with one row for each destination. */
 export interface StoredHandler {
   readonly channel: string;
   readonly destination: string;
@@ -85,33 +88,38 @@ export interface StoredHandler {
       readonly shown?: ShownSettings;
       readonly reactions?: readonly Reaction[];
     };
-  /** Whether a live process runs it. */
+  /** Whether a live process runs the handler. */
   readonly isRun: boolean;
 }
 
 /** The handlers of this process, and those of all applications as of its last report. */
 @Injectable()
 export class KnownHandlers {
+  /** The handlers whose code this process has. */
   private own: readonly LocalHandler[] = [];
+  /** The handlers of all applications, as last read from the database. */
   private stored: readonly StoredHandler[] = [];
+  /** The stored handlers that have a subscription. */
   private subscribed: readonly StoredHandler[] = [];
-  /** By event type. */
+  /** The incoming deliveries that subscriptions add for one event, by event type. */
   private readonly incoming = new Map<string, DueWork[]>();
-  /** The `maxAge` of the handlers that this process lacks or has off, by channel and name. */
+  /** The `maxAge` in ms of the handlers that this process lacks or has switched off, by channel and name. */
   private readonly ages = new Map<string, Map<string, number>>();
+  /** The cached results of {@link knownWorkOf}, by channel. */
   private readonly work = new Map<string, string>();
 
   /** Called when a setting of a handler has changed while the process runs. */
   onChange: (() => void) | undefined;
 
-  /** Reads the stored handlers now. */
+  /** Reads the stored handlers from the database now. Concurrent calls share one statement. */
   readonly refresh = singleFlight(async (): Promise<readonly StoredHandler[]> => {
     const text = `SELECT ${this.queue.schema}.stored_handlers() AS stored`;
-    const [row] = await this.database.query<{ stored: StoredHandler[] }>('deliveries_handlers', text, [], {
+    const rows = await this.database.query<{ stored: StoredHandler[] }>('deliveries_handlers', text, [], {
       mayRepeat: true,
     });
-    this.learn(row!.stored);
-    return row!.stored;
+    const { stored } = rows[0]!;
+    this.learn(stored);
+    return stored;
   });
 
   constructor(
@@ -120,21 +128,26 @@ export class KnownHandlers {
     private readonly queue: Queue,
   ) {}
 
-  /** Call it while their channel is declared. For each channel, the last call counts. */
+  /**
+   * Registers this process's handlers of one channel, and replaces earlier ones. Call it while that channel is
+   * declared.
+   */
   declare(handlers: readonly LocalHandler[]): void {
     this.own = [...this.own.filter(({ channel }) => channel !== handlers[0]?.channel), ...handlers];
   }
 
+  /** The handlers whose code this process has. */
   get local(): readonly LocalHandler[] {
     this.channels.discover();
     return this.own;
   }
 
-  /** Those of this process, and those of all applications as of its last report. */
+  /** The names of this process's handlers, and of those of all applications as of its last report. */
   get names(): string[] {
     return [...new Set([...this.local, ...this.stored].map(({ name }) => name))];
   }
 
+  /** Whether this process has the code of the handler. */
   has(channel: string, name: string): boolean {
     return this.find(channel, name) !== undefined;
   }
@@ -145,6 +158,7 @@ export class KnownHandlers {
     return handler !== undefined && !handler.isOff;
   }
 
+  /** Returns the handler, if this process has its code. */
   find(channel: string, name: string): LocalHandler | undefined {
     return this.local.find((each) => each.name === name && each.channel === channel);
   }
@@ -155,28 +169,30 @@ export class KnownHandlers {
     return this.subscribed.some((each) => each.name === name && each.channel === channel);
   }
 
+  /** Replaces the cached handlers of all applications, and rebuilds the subscriptions and age limits derived from them. */
   learn(stored: readonly StoredHandler[]): void {
-    for (const each of [this.incoming, this.ages, this.work]) each.clear();
+    for (const cache of [this.incoming, this.ages, this.work]) cache.clear();
     this.stored = stored;
     this.subscribed = stored.filter((each) => each.subscribed);
     for (const { channel, name, type, subscribed, settings } of stored) {
-      if (subscribed) {
-        this.incoming.set(type!, [
-          ...this.incomingFor(type!),
+      if (subscribed && type !== null) {
+        this.incoming.set(type, [
+          ...this.incomingFor(type),
           { channel: incomingOf(channel), path: 'ordered', count: 1 },
         ]);
       }
       if (this.mayRun(channel, name)) continue;
-      // The processes that run it may allow a greater age than this one's options.
-      const own = this.channels.get(channel)?.lanes?.get(name)?.maxAge ?? 0;
+      // The processes that run the handler may allow a greater age than the options of this one.
+      const localMaxAge = this.channels.get(channel)?.lanes?.get(name)?.maxAge ?? 0;
       const ages = this.ages.get(channel) ?? new Map<string, number>();
-      this.ages.set(channel, ages.set(name, Math.max(settings.maxAge, own, ages.get(name) ?? 0)));
+      ages.set(name, Math.max(settings.maxAge, localMaxAge, ages.get(name) ?? 0));
+      this.ages.set(channel, ages);
     }
     for (const [channel, ages] of this.ages) {
-      const own = JSON.parse(this.channels.get(channel)?.knownWork ?? 'null') as { others: object } | null;
-      if (own) {
-        this.work.set(channel, JSON.stringify({ ...own, others: { ...own.others, ...Object.fromEntries(ages) } }));
-      }
+      const localWork = JSON.parse(this.channels.get(channel)?.knownWork ?? 'null') as { others: object } | null;
+      if (!localWork) continue;
+      const others = { ...localWork.others, ...Object.fromEntries(ages) };
+      this.work.set(channel, JSON.stringify({ ...localWork, others }));
     }
   }
 
@@ -185,13 +201,19 @@ export class KnownHandlers {
     return this.incoming.get(type) ?? [];
   }
 
-  /** The reactions of this process to the failures of a destination. Undefined if it has none. */
+  /**
+   * Returns the handlers of this process that react to the final failures of a destination, or undefined if there are
+   * none.
+   */
   localReactionsTo(destination: string): Reaction[] | undefined {
     const reacting = this.local.filter(({ sources }) => sources.some(({ reactsTo }) => reactsTo === destination));
     return reacting.length > 0 ? reacting.map(({ channel, name }) => ({ channel, name })) : undefined;
   }
 
-  /** The reactions of the application that has the destination, and subscribed ones, which outlast a rollback. */
+  /**
+   * Returns all handlers that react to the final failures of a destination: those of the application that has the
+   * destination, and subscribed ones, which outlast a rollback.
+   */
   reactionsTo(channel: string, destination: string): Reaction[] {
     const isIt = (each: LocalSource | StoredHandler): boolean => each.destination === destination;
     const declared = this.find(channel, handlerNameOf(destination))?.sources.some(isIt)
@@ -202,22 +224,25 @@ export class KnownHandlers {
     return [...new Map(all.map((each) => [`${each.channel} ${each.name}`, each])).values()];
   }
 
-  /** `Channel.knownWork`, with the `maxAge` of other applications' handlers. */
+  /**
+   * Returns the JSON that tells a channel's claims which lanes to take: `Channel.knownWork`, with the `maxAge` of other
+   * applications' handlers added.
+   */
   knownWorkOf(channel: string): string | undefined {
     return this.work.get(channel) ?? this.channels.get(channel)?.knownWork;
   }
 
-  /** Whether the delivery is for a handler that this process lacks or has off. */
+  /** Whether the delivery is for a handler that this process lacks or has switched off. */
   isForeign({ channel, destination }: Delivery): boolean {
     return handlerChannels.includes(channel) && !this.mayRun(channel, handlerNameOf(destination));
   }
 
   /**
-   * The `maxAge` of a foreign delivery. It is read again before the delivery expires, because the handler may be newer
-   * than the last report.
+   * Returns the `maxAge` of a delivery whose handler this process doesn't run, in ms. The stored handlers are read
+   * again before the delivery expires, because its handler may be newer than the last report.
    *
-   * @param age of the delivery, in ms
-   * @param fallback for a handler that no process has reported
+   * @param age the age of the delivery, in ms
+   * @param fallback the `maxAge` for a handler that no process has reported
    */
   async maxAgeOf({ channel, destination }: Delivery, age: number, fallback: number): Promise<number> {
     const known = (): number => this.ages.get(channel)?.get(handlerNameOf(destination)) ?? fallback;

@@ -1,45 +1,48 @@
 import type { Delivery } from '../delivery/delivery';
 
 /**
- * The key of a channel's {@link Tuning}. For the package's own channels.
+ * The key under which the package's own channels expose their {@link Tuning}.
  *
  * @internal
  */
 export const tuning: unique symbol = Symbol('tuning');
 
-/** What a channel can do to need fewer statements. */
+/** Internal hints with which a channel of this package saves statements, or sets limits for its handlers. */
 export interface Tuning {
   /**
-   * What the send needs of other tables. The claim of a delivery that was just recorded puts it into
+   * The data that a send needs from other tables. The claim of a delivery that was just recorded puts it into
    * {@link readWithClaim}. `sql` is an expression on the delivery `d` that can't fail, and `name` identifies its text.
    */
   readonly reads?: { readonly name: string; sql(schema: string): string };
-  /** Its `deliveries` would resolve to no drafts, so `record` needn't wait for it. */
+  /** Whether the channel's `deliveries` never returns a draft, so that `record` needn't call it. */
   readonly ignoresEvents?: boolean;
   /**
    * How long the success of a first attempt may wait for others before it is written, in ms. `docs/guarantees.md`
    * promises the limits.
    */
   readonly successesWait?: number;
-  /** A delivery that the channel cancels with this kind was never meant for its receiver. Logs and metrics leave it out. */
+  /**
+   * The kind with which the channel cancels a delivery that was never meant for its receiver. Logs and metrics leave
+   * such deliveries out.
+   */
   readonly filteredKind?: string;
-  /** Its lanes are handlers; see `handler-rows.ts`. */
+  /** The limits of the channel's handlers, if its lanes are handlers; see `handler-rows.ts`. */
   readonly handlers?: {
-    /** The `perSecond` of those that have one, by name. */
+    /** The `perSecond` of each handler that has one, by name. */
     readonly rates: ReadonlyMap<string, number>;
-    /** The `globalConcurrency` of those that have one, by name. */
+    /** The `globalConcurrency` of each handler that has one, by name. */
     readonly seats?: ReadonlyMap<string, number>;
     readonly limit?: StartLimit;
-    /** Those that have a `priority`. */
+    /** The names of the handlers that have a `priority`. */
     readonly prioritized?: ReadonlySet<string>;
-    /** Whether what an attempt returns can hold all deliveries of its handler. */
+    /** Whether the outcome of an attempt can put all deliveries of its handler on hold. */
     readonly holdsLanes: boolean;
   };
 }
 
-/** A limit on how many attempts of some handlers run at once, together. Workers claim only what it lets start soon. */
+/** A semaphore on the attempts of several handlers together. Workers claim only as much as it lets start soon. */
 export interface StartLimit {
-  /** Those that it applies to. */
+  /** The names of the handlers that the limit applies to. */
   readonly handlers: ReadonlySet<string>;
   /**
    * How many more attempts of a handler would start now, or within a moment.
@@ -48,12 +51,15 @@ export interface StartLimit {
    */
   roomOf(handler: string, demands: ReadonlyMap<string, number>): number;
   /**
-   * @param patience in ms
+   * Waits until the limit lets the delivery's attempt start.
+   *
+   * @param timeoutMs how long to wait at most
    * @returns whether the attempt may start
    */
-  enter(delivery: Delivery, patience: number): Promise<boolean>;
-  /** Does nothing unless the delivery has entered, and has not left yet. */
+  enter(delivery: Delivery, timeoutMs: number): Promise<boolean>;
+  /** Releases the delivery's permit. Does nothing unless the delivery has entered, and has not left yet. */
   leave(delivery: Delivery): void;
 }
 
+/** The result of a channel's `Tuning.reads` for each delivery whose claim has read it. It saves the send a statement. */
 export const readWithClaim = new WeakMap<Delivery, unknown>();

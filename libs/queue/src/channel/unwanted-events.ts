@@ -4,27 +4,33 @@ import { Queue } from '../queue';
 import { ChannelRegistry } from './channel-registry';
 import { KnownHandlers } from './known-handlers';
 
-/** Limits memory and log if an application makes up its event types. */
+/**
+ * How many event types are checked for causing no delivery. This bounds memory and log if an application generates
+ * event types dynamically.
+ */
 const mostTypes = 100;
 
-/** Events of the package itself, which most applications have no channel for. */
+/** Matches the event types of the package itself, which most applications have no channel for. */
 const ownType = /^webhook_endpoint_/;
 
+/** The event types that were defined for handlers. Outside production, one that causes no delivery gets a warning. */
 const declaredTypes = new Set<string>();
 
-/** Notes an event type that is meant for handlers. */
+/** Registers an event type as meant for handlers, so that recording it without a handler gives a warning. */
 export function declareEventType(type: string): void {
   if (declaredTypes.size < 100 * mostTypes) declaredTypes.add(type);
 }
 
 /**
- * Reports events without deliveries, once per type: the channel that should have got them may be in another
+ * Logs events that caused no delivery, once per type, because the channel that should have got them may be in another
  * application.
  */
 @Injectable()
 export class UnwantedEvents {
   private readonly logger = new DeliveriesLogger();
+  /** The event types that have been checked, so that each is logged at most once. */
   private readonly seen = new Set<string>();
+  /** The event types that caused no delivery, and that are logged after the next report unless they have a subscriber. */
   private readonly suspects: string[] = [];
 
   constructor(
@@ -34,7 +40,9 @@ export class UnwantedEvents {
   ) {}
 
   /**
-   * @param count drafts and queries that the channels returned for an event of this type
+   * Checks a recorded event, and queues its type for a log line if the first such event caused no delivery.
+   *
+   * @param count how many drafts and queries the channels returned for the event
    * @throws ChannelDefinitionError during startup, if a channel could not be asked yet
    */
   note(type: string, count: number): void {
@@ -45,8 +53,8 @@ export class UnwantedEvents {
   }
 
   /**
-   * Logs the types that were noted so far, once `refresh` has read the subscriptions: one may be newer than this
-   * process knows.
+   * Logs the event types that have caused no delivery so far. It first lets `refresh` read the subscriptions, because
+   * this process may not know the newest ones.
    */
   async logAfter(refresh: () => Promise<void>): Promise<void> {
     const types = this.suspects.splice(0);
@@ -54,6 +62,7 @@ export class UnwantedEvents {
     for (const type of types) if (this.handlers.incomingFor(type).length === 0) this.log(type);
   }
 
+  /** Logs that an event type caused no delivery: as a warning if that is probably a mistake, otherwise at level `debug`. */
   private log(type: string): void {
     const { run } = this.queue.options;
     const all = this.channels.all();

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../utils/src';
 import type { KnownHandlers, LocalHandler } from '../channel/known-handlers';
 import { BatchLoader } from '../database/batch-loader';
 import { codeOf, isOutage } from '../database/connection-errors';
@@ -7,42 +8,48 @@ import type { Claim } from '../delivery/row';
 import { type BacklogRow, checkBacklogSql } from './backlog.sql';
 import type { Preparer } from './preparer';
 
-/** A delivery waits for as long as the backlog is old, but within these bounds, in ms. */
-const [shortestWait, longestWait] = [20, 500];
-/** Limits memory, because a delivery that is replaced while it waits never comes back. */
-const mostRemembered = 10_000;
+/** The shortest time that a delivery waits for its handler's backlog, in ms. The wait grows with the backlog's age. */
+const minBacklogWaitMs = 20;
+/** The longest time that a delivery waits for its handler's backlog before it is checked again, in ms. */
+const maxBacklogWaitMs = 500;
+/** How many due times of waiting deliveries are kept. A delivery that is replaced while it waits never removes its own. */
+const maxDueTimes = 10_000;
 
-/** An event in the backlog may replace the delivery. */
+/** The verdict that a `latestOnly` delivery must wait, because an unprepared event in the backlog may replace it. */
 export interface BacklogWait {
-  /** In ms. */
+  /** The time until the delivery is due again, in ms. */
   readonly delay: number;
-  /** The handler's other deliveries would have to wait too. */
+  /** Whether the handler's other deliveries would have to wait too, so that its lane goes on hold. */
   readonly holdsHandler: boolean;
-  /** This process can prepare the backlog. Otherwise it only polls, and a drain ends. */
+  /** Whether this process can prepare the backlog. Otherwise it only polls, and a drain ends. */
   readonly endsSoon: boolean;
 }
 
 /**
- * `outdated`: the next claim takes a newer delivery of the key. `replaced`: the newer one is gone, so the worker must
- * end this one.
+ * What a worker does with a claimed `latestOnly` delivery, after checking its handler's backlog.
+ *
+ * - `start`: run it
+ * - `outdated`: return it, because the next claim takes a newer delivery of the key
+ * - `replaced`: end it, because the newer delivery that replaces it is gone
  */
 export type BacklogVerdict = 'start' | 'outdated' | 'replaced' | BacklogWait;
 
+/** A claimed delivery to check against its handler's backlog. */
 interface Question {
   readonly id: string;
-  /** Events that were committed until then must be prepared first. In microseconds since 1970. */
+  /** Events that were committed up to this time must be prepared first. The unit is microseconds since 1970. */
   readonly cutOff: number;
 }
 
 /** Keeps a claimed `latestOnly` delivery from starting while an unprepared event may replace it. See README.md. */
 export class BacklogCheck {
-  /** One for each handler, so that a slow answer delays no other handler. */
+  /** The loaders that batch the checks. Each handler has one, so that a slow answer delays no other handler. */
   private readonly loaders = new Map<LocalHandler, BatchLoader<Question, BacklogRow>>();
   /**
-   * When waiting attempts first fell due. Waiting moves `due_at`, and a cut-off that moved with it might never be
-   * reached.
+   * When each waiting attempt first fell due, in microseconds since 1970. Waiting moves `due_at`, and a cut-off that
+   * moved with it might never be reached.
    */
-  private readonly dueTimes = new Map<string, number>();
+  private readonly dueTimes = new BoundedMap<string, number>(maxDueTimes);
 
   constructor(
     private readonly database: WorkerDatabase,
@@ -53,7 +60,7 @@ export class BacklogCheck {
   ) {}
 
   /**
-   * Never rejects.
+   * Decides whether a claimed `latestOnly` delivery starts, waits for the backlog or has been replaced. Never rejects.
    *
    * @param workingSince `performance.now()` at the start of the process or the drain
    */
@@ -68,26 +75,33 @@ export class BacklogCheck {
     const startedAt = (claim.claimedAt - (claim.askedAt - workingSince)) * 1_000;
     const cutOff = Math.max(dueAt, startedAt);
     const row = await this.ask(handler, { id, cutOff });
-    if (!row) return { delay: longestWait, holdsHandler: true, endsSoon: false };
+    if (!row) return { delay: maxBacklogWaitMs, holdsHandler: true, endsSoon: false };
     if (row.is_outdated) return 'outdated';
     if (row.is_replaced) return 'replaced';
     if (row.front_us === null || row.front_us > cutOff) return 'start';
 
     this.dueTimes.set(attempt, dueAt);
-    if (this.dueTimes.size > mostRemembered) this.dueTimes.delete(this.dueTimes.keys().next().value!);
-    if (row.is_foreign) return { delay: longestWait, holdsHandler: true, endsSoon: false };
+    if (row.is_foreign) return { delay: maxBacklogWaitMs, holdsHandler: true, endsSoon: false };
     this.onBacklog(channel);
-    const delay = Math.min(Math.max(shortestWait, claim.claimedAt - row.front_us / 1_000), longestWait);
+    const backlogAgeMs = claim.claimedAt - row.front_us / 1_000;
+    const delay = Math.min(Math.max(minBacklogWaitMs, backlogAgeMs), maxBacklogWaitMs);
     return { delay, holdsHandler: row.front_us <= startedAt, endsSoon: true };
   }
 
-  /** @returns undefined if the statement has failed */
+  /**
+   * Reads the state of the backlog for one delivery, batched with others of its handler. Returns undefined if the
+   * statement fails.
+   */
   private async ask(handler: LocalHandler, question: Question): Promise<BacklogRow | undefined> {
     const { obstacles } = this.database;
     const key = `backlog:${handler.channel}:${handler.name}`;
-    if (!this.loaders.has(handler)) this.loaders.set(handler, new BatchLoader((all) => this.askAll(handler, all)));
+    let loader = this.loaders.get(handler);
+    if (!loader) {
+      loader = new BatchLoader((questions) => this.askAll(handler, questions));
+      this.loaders.set(handler, loader);
+    }
     try {
-      const row = await this.loaders.get(handler)!.load(question);
+      const row = await loader.load(question);
       obstacles.clear(key);
       return row;
     } catch (error) {
@@ -101,6 +115,7 @@ export class BacklogCheck {
     }
   }
 
+  /** Checks several deliveries of one handler against its backlog, in one statement. */
   private askAll({ channel, name, sources }: LocalHandler, questions: readonly Question[]): Promise<BacklogRow[]> {
     const destinations = sources.map(({ destination }) => destination);
     const values = [channel, name, destinations, questions.map(({ id }) => id), questions.map(({ cutOff }) => cutOff)];
@@ -108,6 +123,9 @@ export class BacklogCheck {
   }
 }
 
-/** In microseconds since 1970. Another process may have moved `due_at`, but not `waiting_since`. */
+/**
+ * Returns when a claimed attempt first fell due, in microseconds since 1970. Another process may have moved `due_at`,
+ * but not `waiting_since`.
+ */
 const dueTimeOf = ({ attempt, wasDueAt, waitingSince }: Claim): number =>
   attempt === 1 ? Math.min(wasDueAt, waitingSince * 1_000) : wasDueAt;

@@ -1,12 +1,13 @@
 import { byId, unfinished } from '../delivery/row';
 import { inBacklog } from '../delivery/states.sql';
 
-/** SQL for a time in microseconds since 1970. */
+/** Returns SQL that converts a timestamp to microseconds since 1970. */
 export const microseconds = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::bigint`;
 
 /**
- * What a worker must know before it starts `latestOnly` deliveries of one handler. It needs a single snapshot: between
- * two, a batch could take a newer event from the backlog to its key, and neither would show it.
+ * Checks for claimed `latestOnly` deliveries of one handler whether a newer event replaces them, or may still do so. It
+ * needs a single snapshot: between two, a batch could move a newer event from the backlog to its key, and neither would
+ * show it.
  *
  * The front leaves out what preparation passes over. `ready_at` is the time of its commit, and is null before schema
  * version 30.
@@ -35,13 +36,14 @@ SELECT ${microseconds('front.committed_at')}::float8 AS front_us, front.is_forei
   LEFT JOIN front ON true
  ORDER BY asked.place`;
 
+/** The result of {@link checkBacklogSql} for one claimed `latestOnly` delivery. */
 export interface BacklogRow {
-  /** When the first event of the backlog was committed. Null without a backlog. */
+  /** When the first event of the backlog was committed, in microseconds since 1970. Null without a backlog. */
   readonly front_us: number | null;
-  /** Only another version of the handler can prepare that event. */
+  /** Whether only another version of the handler can prepare that event. */
   readonly is_foreign: boolean | null;
-  /** Since its claim, the delivery has ended, or a newer one was prepared. */
+  /** Whether the delivery has ended since its claim, or a newer one was prepared. */
   readonly is_outdated: boolean | null;
-  /** A newer delivery was prepared and purged. */
+  /** Whether a newer delivery was prepared and purged. */
   readonly is_replaced: boolean | null;
 }

@@ -21,15 +21,20 @@ import {
   requeueSql,
 } from './prepare.sql';
 
-/** Deliveries per transaction. Their payloads are in memory together, and recorders may wait for their ordering keys. */
+/**
+ * How many incoming deliveries one transaction prepares. Their payloads are in memory together, and recorders may wait
+ * for their ordering keys.
+ */
 const batchSize = 100;
 
-/** The result of one transaction. */
+/** The result of preparing one batch of a handler's incoming deliveries. */
 export interface Prepared {
   readonly deliveries: readonly NewDelivery[];
+  /** The deliveries for which a function of the handler, such as `orderingKey`, has thrown. */
   readonly failures: readonly { readonly id: string; readonly destination: string; readonly error: unknown }[];
   /** The failures for which reactions were recorded. */
   readonly reacted: readonly FinalFailure[];
+  /** Whether the batch reached its size limit, so that more deliveries may wait. */
   readonly isFull: boolean;
 }
 
@@ -45,21 +50,26 @@ export class Batch {
     private readonly reactions: Reactions,
   ) {}
 
-  /** @returns undefined if another process, or a purge, has the handler's lock */
+  /**
+   * Drafts the deliveries at the front of the handler's backlog, and moves them to its channel.
+   *
+   * @param hasRetries whether an operator has retried deliveries, which must first return to the backlog
+   * @returns undefined if another process, or a purge, has the handler's lock
+   */
   async prepare(hasRetries: boolean): Promise<Prepared | undefined> {
     const { run, schema, handler } = this;
     const [lock] = await run<{ locked: boolean }>(lockHandlerSql(schema), [handler.channel, handler.name]);
     if (!lock!.locked) return undefined;
     if (hasRetries) await run(requeueSql(schema), [handler.channel, handler.name, batchSize]);
     const rows = await this.front();
-    const doubles = rows.filter((row) => row.is_double);
-    if (doubles.length > 0) await run(deleteDoublesSql(schema), [idsOf(doubles)]);
+    const duplicates = rows.filter((row) => row.is_double);
+    if (duplicates.length > 0) await run(deleteDoublesSql(schema), [idsOf(duplicates)]);
     const { deliveries, failures } = this.draft(rows.filter((row) => !row.is_double));
     if (failures.length > 0) await run(failSql(schema), [idsOf(failures), failures.map(({ error }) => classOf(error))]);
-    const reacted = failures.flatMap((each) => this.reactions.to({ ...each, channel: handler.channel }) ?? []);
+    const reacted = failures.flatMap((failure) => this.reactions.to({ ...failure, channel: handler.channel }) ?? []);
     await this.reactions.record(run, reacted);
     if (deliveries.length > 0) await this.move(deliveries);
-    // Before the purges, because a purged delivery that is still pending replaces the others of its key.
+    // This comes before the purges, because a purged delivery that is still pending replaces the others of its key.
     if (deliveries.some(({ draft }) => hasLatestOnlyKey(draft))) await this.endOutdated(rows);
     if (deliveries.some(({ draft }) => draft.recipient !== null)) {
       const reacting = handler.sources.filter(({ reactsTo }) => reactsTo).map(({ destination }) => destination);
@@ -69,7 +79,9 @@ export class Batch {
   }
 
   /**
-   * During a deployment, the queue can hold event types that only other versions of the handler have. To keep the
+   * Reads and locks the first deliveries of the handler's backlog.
+   *
+   * During a deployment, the backlog can hold event types that only other versions of the handler have. To keep the
    * order, the batch ends there while such a process is live. Otherwise those deliveries are passed over, because they
    * would block the handler for ever.
    */
@@ -81,23 +93,26 @@ export class Batch {
       const rows = await run<IncomingRow>(frontSql(schema), [channel, name, batchSize, passed]);
       const unknown = rows.find((row) => !sources.some(({ destination }) => destination === row.destination));
       if (!unknown) return rows;
-      const [all] = await run<{ stored: StoredHandler[] }>(`SELECT ${schema}.stored_handlers() AS stored`);
-      if (
-        all!.stored.some((each) => each.isRun && each.channel === channel && each.destination === unknown.destination)
-      ) {
-        return rows.slice(0, rows.indexOf(unknown));
-      }
+      const [result] = await run<{ stored: StoredHandler[] }>(`SELECT ${schema}.stored_handlers() AS stored`);
+      const isRunElsewhere = result!.stored.some(
+        (stored) => stored.isRun && stored.channel === channel && stored.destination === unknown.destination,
+      );
+      if (isRunElsewhere) return rows.slice(0, rows.indexOf(unknown));
       passed.push(unknown.destination);
     }
   }
 
+  /**
+   * Calls the handler's functions, such as `orderingKey`, to draft each row. A row for which they throw becomes a
+   * failure.
+   */
   private draft(rows: readonly IncomingRow[]): Pick<Prepared, 'deliveries' | 'failures'> {
     const { channel, handler } = this;
     const deliveries: NewDelivery[] = [];
     const failures: Prepared['failures'][number][] = [];
     for (const { id, event_id, destination, payload, occurred_at } of rows) {
       try {
-        const source = handler.sources.find((each) => each.destination === destination)!;
+        const source = handler.sources.find((candidate) => candidate.destination === destination)!;
         const draft = {
           recipient: this.reactions.recipientFor(source, payload),
           ...source.draftOf(payload, occurred_at),
@@ -115,6 +130,7 @@ export class Batch {
     return { deliveries, failures };
   }
 
+  /** Gives drafted deliveries their ordinals, moves them to the handler's channel, and stores their searchable names. */
   private async move(deliveries: readonly NewDelivery[]): Promise<void> {
     const { run, schema, channel } = this;
     const ordered = deliveries.filter(({ draft }) => draft.orderingKey !== null);
@@ -137,7 +153,10 @@ export class Batch {
     if (story) await run(`SELECT ${storySql(schema, story.of, `''`, 0)}`, [...story.values]);
   }
 
-  /** An event that was passed over or retried enters its key late, and must not replace a newer one. */
+  /**
+   * Ends the `latestOnly` deliveries whose key already has a newer event. An event that was passed over or retried
+   * enters its key late, and must not replace a newer one.
+   */
   private async endOutdated(rows: readonly IncomingRow[]): Promise<void> {
     const { run, schema, handler } = this;
     const commits = rows.map((row) => row.commit_ordinal);

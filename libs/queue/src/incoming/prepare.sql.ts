@@ -8,33 +8,45 @@ import { microseconds } from './backlog.sql';
 /** The `last_error` of a delivery for which a function of its handler, such as `orderingKey`, has thrown. */
 const invalidDraft = 'invalid_draft';
 
+/**
+ * SQL condition: `d` is a due incoming delivery of the handler that an operator has retried, and that is not in the
+ * backlog yet.
+ */
 const retried = (channel: string, name: string): string =>
   `d.channel = ${incomingOfSql(channel)} AND ${waits.inLane.where} AND d.tenant = ${name} AND d.lane = ${name} AND d.due_at <= now()`;
 
 /**
- * SQL: `o` is the row of a key in `table`, which the batch has locked. With outdated statistics, a join reads all keys
- * of the channel $1.
+ * SQL condition: `o` is the row in `delivery_orderings` of a key in `table`, which the batch has locked. It avoids a
+ * join, which with outdated statistics reads all keys of the channel $1.
  */
 const rowsOfKeys = (schema: string, table: string): string => `o.ctid = ANY (ARRAY (
      SELECT (SELECT k.ctid FROM ${schema}.delivery_orderings k WHERE k.channel = $1 AND k.ordering_key = n.ordering_key) FROM ${table} n))`;
 
-/** Which handlers have something to prepare. $1 channels · $2 names */
+/**
+ * Returns for each handler whether it has a backlog or retried deliveries to prepare.
+ *
+ * $1 channels · $2 names
+ */
 export const waitingHandlersSql = (schema: string): string => `
 SELECT (SELECT true FROM ${schema}.deliveries d WHERE ${inBacklog('h.channel', 'h.name')} ORDER BY d.ordinal LIMIT 1) AS queued,
        (SELECT true FROM ${schema}.deliveries d WHERE ${retried('h.channel', 'h.name')} ORDER BY d.due_at LIMIT 1) AS retried
   FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS h (channel, name, place) ORDER BY h.place`;
 
 /**
- * The timeout is far below `deadlock_timeout`, so that preparation gives way to a transaction of the application that
- * locks the same ordering keys. $1 channel · $2 name
+ * Tries to take the advisory lock for preparing a handler's deliveries, and sets the timeouts of the transaction. The
+ * lock timeout is far below `deadlock_timeout`, so that preparation gives way to a transaction of the application that
+ * locks the same ordering keys.
+ *
+ * $1 channel · $2 name
  */
 export const lockHandlerSql = (schema: string): string => `
 SELECT ${schema}.try_preparing($1, $2) AS locked, set_config('lock_timeout', '100ms', true), set_config('enable_bitmapscan', 'off', true),
        set_config('idle_in_transaction_session_timeout', '10s', true)`;
 
 /**
- * Puts deliveries that an operator has retried at the end of the handler's queue. $1 channel · $2 name · $3 maximum
- * number
+ * Puts deliveries that an operator has retried at the end of the handler's backlog.
+ *
+ * $1 channel · $2 name · $3 maximum number
  */
 export const requeueSql = (schema: string): string => `
 WITH due AS MATERIALIZED (
@@ -45,10 +57,11 @@ WITH due AS MATERIALIZED (
 UPDATE ${schema}.deliveries d SET ordering_key = d.lane, ordinal = numbered.ordinal FROM numbered WHERE ${byId('d', 'numbered.id')}`;
 
 /**
- * The front of a handler's queue. There is no cursor, because a transaction with a lower ordinal may still commit.
+ * Reads and locks the first deliveries of a handler's backlog. There is no cursor, because a transaction with a lower
+ * ordinal may still commit.
  *
- * `is_double`: `SET CONSTRAINTS ALL IMMEDIATE` fired the trigger before the recorder had inserted its own, deferred
- * delivery. Only the trigger's rows have the time of their event and follow that one in its list.
+ * `is_double` marks a duplicate: `SET CONSTRAINTS ALL IMMEDIATE` fired the trigger before the recorder had inserted its
+ * own, deferred delivery. Only the trigger's rows have the time of their event and follow that one in its list.
  *
  * $1 channel · $2 name · $3 maximum number · $4 destinations to leave out
  */
@@ -63,6 +76,7 @@ SELECT d.id, d.event_id, d.destination, d.payload, d.retried_at IS NOT NULL AS i
   LEFT JOIN ${schema}.events e ON ${byId('e', 'd.event_id')}
  ORDER BY d.ordinal`;
 
+/** An unprepared delivery from the front of a handler's backlog. */
 export interface IncomingRow {
   readonly id: string;
   readonly event_id: string;
@@ -71,10 +85,11 @@ export interface IncomingRow {
   readonly is_retried: boolean;
   readonly occurred_at: Date;
   /**
-   * Its place among the commits. A retry has taken a new ordinal, so the time of its commit stands in, if that is
-   * known.
+   * The delivery's position in commit order. A retry has taken a new ordinal, so the time of its commit is used
+   * instead, if that is known.
    */
   readonly commit_ordinal: string | null;
+  /** Whether the event has another delivery for the same handler, so that this one is a duplicate. */
   readonly is_double: boolean | null;
 }
 
@@ -96,7 +111,12 @@ UPDATE ${schema}.deliveries d
                                          "notBefore" timestamptz, "overdueSince" timestamptz, deadline timestamptz, behind integer, "isLatestOnly" boolean)
  WHERE ${byId('d', 'n.id')}`;
 
-/** A failure leaves the queue, so that it blocks nothing. $1 ids · $2 classes of the errors */
+/**
+ * Fails incoming deliveries whose draft has thrown, and stores an attempt for each. They lose their ordering key, so
+ * that they don't block the backlog.
+ *
+ * $1 ids · $2 classes of the errors
+ */
 export const failSql = (schema: string): string => `
 WITH failed AS (
   UPDATE ${schema}.deliveries d
@@ -107,13 +127,18 @@ WITH failed AS (
 INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error, error_class)
 SELECT id, attempts, now(), now(), 'failed', '${invalidDraft}', error_class FROM failed`;
 
-/** $1 ids */
+/**
+ * Deletes incoming deliveries that the subscription's trigger inserted although the recorder added its own for the same
+ * handler.
+ *
+ * $1 ids
+ */
 export const deleteDoublesSql = (schema: string): string =>
   `DELETE FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
 /**
- * Deletes prepared deliveries whose recipients were purged after their events. It can't replace an older delivery that
- * a worker has just claimed, so it leaves `purged_ordinal` for that worker's `BacklogCheck`.
+ * Deletes prepared deliveries whose recipients were purged after their events. A deleted delivery can't replace an
+ * older one that a worker has just claimed, so the statement sets `purged_ordinal` for that worker's `BacklogCheck`.
  *
  * $1 channel · $2 ids · $3 the handler's destinations that are reactions
  */
@@ -131,9 +156,9 @@ UPDATE ${schema}.delivery_orderings o SET purged_ordinal = (SELECT n.ordinal FRO
  WHERE ${rowsOfKeys(schema, 'newest_erased')}`;
 
 /**
- * SQL for a key without `newest_commit`, which workers of 1.1.0 don't store: an earlier batch has prepared an event of
- * another type that was recorded after the commit of `d`. The limit bounds the cost, because every event of a backlog
- * may have the key as its subject.
+ * SQL condition: an earlier batch has prepared an event of another type for the key of `d`, which was recorded after
+ * the commit of `d`. It is the fallback for keys without `newest_commit`, which workers of 1.1.0 don't store. The limit
+ * bounds the cost, because every event of a backlog may have the key as its subject.
  */
 const wasOvertaken = (schema: string): string => `EXISTS (
      SELECT FROM ${schema}.delivery_subjects own CROSS JOIN LATERAL (
@@ -177,8 +202,11 @@ INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_
 SELECT id, attempts + 1, now(), now(), 'skipped', '${replacedError}' FROM replaced`;
 
 /**
- * For `latestOnly`: a retried delivery has lost its place, and must not replace a newer event of its key. Those are
- * found by the names of their deliveries, since no index has the keys of ended ones. $1 ids of prepared deliveries
+ * Cancels retried `latestOnly` deliveries whose key has a newer event. A retried delivery has lost its position, and
+ * must not replace that event. Newer events are found by the names of their deliveries, since no index has the keys of
+ * ended ones.
+ *
+ * $1 ids of prepared deliveries
  */
 export const cancelOutdatedSql = (schema: string): string => `
 UPDATE ${schema}.deliveries d SET status = 'cancelled', last_error = '${replacedError}', settled_at = now()

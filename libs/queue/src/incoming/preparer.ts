@@ -15,24 +15,24 @@ import { WakeUps } from '../wake-up/wake-ups';
 import { Batch, type Prepared } from './batch';
 import { waitingHandlersSql } from './prepare.sql';
 
-/** Time until a handler is tried again whose lock or ordering keys were taken, in ms. */
+/** The delay before preparation tries a handler again whose lock or ordering keys another transaction held, in ms. */
 const busyPace = 200;
-/** Timeout of a statement, in ms. */
+/** The timeout of each statement that prepares a batch, in ms. */
 const deadline = 10_000;
-/** How long shutdown waits for a batch, in ms. */
+/** How long shutdown waits for the batch that is being prepared, in ms. */
 const stopPatience = 1_000;
 
-/** What one batch for each handler has achieved. */
+/** The result of a round of preparation, which runs one batch for each handler. */
 export interface Round {
   /** Number of deliveries that were prepared or have failed. */
   count: number;
-  /** A batch was full, or has recorded reactions. */
+  /** Whether another round has work: a batch was full, or has recorded reactions. */
   hasMore: boolean;
-  /** A lock was taken. */
+  /** Whether a batch had to give way, because another transaction held a lock. */
   isBusy: boolean;
 }
 
-/** What a handler has to prepare. */
+/** Whether a handler has deliveries to prepare: in its backlog (`queued`), or after an operator's retry (`retried`). */
 type Waiting = Record<'queued' | 'retried', true | null>;
 
 /** Turns incoming deliveries into those that workers claim, with the code of this process's handlers. See README.md. */
@@ -40,11 +40,13 @@ type Waiting = Record<'queued' | 'retried', true | null>;
 export class Preparer {
   private readonly logger = new DeliveriesLogger();
   private readonly loop = new Loop(() => this.pass());
+  /** Aborts the batch that is still running when shutdown stops waiting. */
   private readonly cutOff = new AbortController();
-  /** The channels for the next pass. */
+  /** The channels that were woken since the last pass, and that the next pass prepares. */
   private readonly woken = new Set<string>();
-  /** Whether this process has ever found a backlog of a handler. It has no entry until the process has looked. */
+  /** Whether this process has ever found a backlog, by handler. A handler has no entry until its first check. */
   private readonly hadBacklog = new Map<LocalHandler, boolean>();
+  /** The running statements that check which handlers have deliveries to prepare. */
   private readonly looks = new Set<Promise<unknown>>();
 
   constructor(
@@ -62,8 +64,8 @@ export class Preparer {
   }
 
   /**
-   * Sends no statement. An ended subscription may have left a backlog, which the look at the start of the process
-   * finds.
+   * Whether a handler may have unprepared deliveries, judged without a statement. An ended subscription may have left a
+   * backlog, which the check at the start of the process finds.
    */
   async mayHaveBacklog(handler: LocalHandler): Promise<boolean> {
     if (this.handlers.isSubscribed(handler) || handler.sources.some(({ reactsTo }) => reactsTo)) return true;
@@ -77,6 +79,7 @@ export class Preparer {
     this.loop.wake(ms);
   }
 
+  /** Stops preparing. It waits up to a second for the running batch, and then aborts it. */
   async stop(): Promise<void> {
     await withTimeout(stopPatience, this.loop.stop());
     this.cutOff.abort();
@@ -91,24 +94,29 @@ export class Preparer {
     this.looks.add(look);
     const waiting = await look;
     this.looks.delete(look);
-    for (const [index, { queued, retried }] of waiting.entries()) {
-      if ((queued || retried) && !this.loop.isStopped) await this.prepare(handlers[index]!, retried === true, round);
+    for (const [index, handler] of handlers.entries()) {
+      const work = waiting[index];
+      if (!work || this.loop.isStopped) continue;
+      if (work.queued || work.retried) await this.prepare(handler, work.retried === true, round);
     }
     return round;
   }
 
+  /** Returns for each handler whether it has deliveries to prepare, or an empty list if the statement fails. */
   private async lookFor(handlers: readonly LocalHandler[]): Promise<Waiting[]> {
     const values = [handlers.map(({ channel }) => channel), handlers.map(({ name }) => name)];
     const waiting = await this.database
       .query<Waiting>('deliveries_incoming', waitingHandlersSql(this.queue.schema), values, { mayRepeat: true })
       // Claims read the same table, and report the error.
-      .catch(() => []);
-    for (const [index, { queued }] of waiting.entries()) {
-      if (!this.hadBacklog.get(handlers[index]!)) this.hadBacklog.set(handlers[index]!, queued === true);
+      .catch((): Waiting[] => []);
+    for (const [index, handler] of handlers.entries()) {
+      const work = waiting[index];
+      if (work && !this.hadBacklog.get(handler)) this.hadBacklog.set(handler, work.queued === true);
     }
     return waiting;
   }
 
+  /** Runs one round for the channels that were woken, and wakes them again if work is left. */
   private async pass(): Promise<void> {
     const channels = [...this.woken];
     this.woken.clear();
@@ -116,6 +124,7 @@ export class Preparer {
     if (hasMore || isBusy) for (const channel of channels) this.wake(channel, hasMore ? 0 : busyPace);
   }
 
+  /** Prepares one batch of a handler in a transaction, and adds the result to `round`. An error becomes an obstacle. */
   private async prepare(handler: LocalHandler, hasRetries: boolean, round: Round): Promise<void> {
     const { obstacles } = this.database;
     const key = `prepare:${handler.channel}:${handler.name}`;
@@ -144,6 +153,7 @@ export class Preparer {
     }
   }
 
+  /** Logs the failures of a committed batch, and wakes the workers for its prepared deliveries. */
   private announce({ channel, name }: LocalHandler, { deliveries, failures }: Prepared): void {
     for (const { id, error } of failures) {
       const lead = `Handler "${name}" failed on delivery ${id}, in a function of its options. Correct it, and retry the delivery`;
@@ -160,8 +170,8 @@ export class Preparer {
 }
 
 /**
- * After lock_not_available or deadlock_detected, PostgreSQL turns the COMMIT into a rollback, and the connection stays
- * open.
+ * Turns `lock_not_available` and `deadlock_detected` into undefined, and throws any other error. PostgreSQL then turns
+ * the COMMIT into a rollback, and the connection stays open.
  */
 function giveWay(error: unknown): undefined {
   if (['55P03', '40P01'].includes(codeOf(error))) return undefined;

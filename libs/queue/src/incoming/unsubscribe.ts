@@ -8,12 +8,16 @@ export interface Unsubscribed {
   readonly ended: readonly string[];
   /** The event types to which a live process still subscribes. */
   readonly kept: readonly string[];
+  /** How many incoming deliveries were cancelled. */
   readonly cancelled: number;
 }
 
 /**
- * Leaves the incoming deliveries of a handler that still runs, because a process is about to prepare them. A second
- * call cancels those that were committed during the first. $1 name
+ * Cancels a handler's incoming deliveries, and lists the subscriptions that remain. It skips the deliveries of a
+ * handler that still runs, because a process is about to prepare them. A second call cancels those that were committed
+ * during the first.
+ *
+ * $1 name
  */
 const cancelSql = (schema: string): string => `
 WITH handler AS MATERIALIZED (
@@ -32,7 +36,7 @@ SELECT (SELECT count(*) FROM changed)::integer AS cancelled,
 /**
  * Ends the subscriptions of a handler, and cancels the deliveries that no process will prepare.
  *
- * @param schema quoted
+ * @param schema the schema, quoted for SQL
  */
 export async function unsubscribe(run: WorkerStatement, schema: string, name: string): Promise<Unsubscribed> {
   const ended = await run<{ type: string }>(

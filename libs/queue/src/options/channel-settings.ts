@@ -15,6 +15,7 @@ import {
 } from '../../../options/src';
 import { manual, type Retention } from '../clean-up/retention';
 
+/** The rules for the option `retry` as exponential backoff with jitter. */
 const retry = {
   /** Upper bound of the random wait after the first attempt. It doubles with each attempt. */
   first: byDefault('10s', duration('1ms', '1d')),
@@ -24,19 +25,23 @@ const retry = {
 
 /** The delays between attempts, in order. There is no attempt after the last one. */
 const delays = listOf(duration('1ms', '30d'), 100);
+/** The rule for `retry` as an object with `first` and `max`. */
 const bounds = group(retry);
+/** The rule for the option `retry`, which is either the bounds of an exponential backoff or a list of delays. */
 const retryRule: Rule<RetrySettings | readonly Duration[], Resolved<typeof retry> | readonly number[]> & {
   readonly byDefault: RetrySettings;
 } = {
   ...bounds,
-  read: (value, at, lower) =>
-    Array.isArray(value)
-      ? delays.read(value, at)
-      : // Bounds that are left out have their defaults if the module's setting is a list.
-        bounds.read(value, at, lower && 'first' in lower ? lower : undefined),
+  read(value, at, lower) {
+    if (Array.isArray(value)) return delays.read(value, at);
+    // Bounds that are left out have their defaults if the module's setting is a list.
+    return bounds.read(value, at, lower && 'first' in lower ? lower : undefined);
+  },
 };
 
+/** The rule for one retention period: a duration, or `'manual'` for no automatic clean-up. */
 const kept = either(manual, duration(0, '3650d'));
+/** The rules for how long ended deliveries are kept, by status. */
 const retention = {
   succeeded: byDefault('7d', kept),
   /** A failed delivery with an ordering key is kept for the same time; then its key is abandoned. */
@@ -44,6 +49,7 @@ const retention = {
   cancelled: byDefault('30d', kept),
 };
 
+/** The rules for a channel's option `lane`, which divides slots among tenants and lanes. */
 const lane = {
   /**
    * Largest share of a process's slots that one tenant gets while another waits, and of a tenant's slots that one of
@@ -55,18 +61,23 @@ const lane = {
   ),
 };
 
+/** The bounds of the exponential backoff between attempts. */
 export interface RetrySettings extends Given<typeof retry> {}
+/** How a channel's slots are shared among its tenants and lanes. */
 export interface LaneSettings extends Given<typeof lane> {}
 /** How long ended deliveries are kept, by status. Clean-up never deletes `'manual'` ones. */
 export type RetentionSettings = typeof manual | Given<typeof retention>;
 
+/** The rule for `retention` as an object with a period for each status. */
 const ofEachEnding = group(retention);
+/** The rule for a channel's option `retention`. `'manual'` applies to all three statuses. */
 const retentionRule: Rule<RetentionSettings, Retention> & { readonly byDefault: Given<typeof retention> } = {
   ...ofEachEnding,
   read: (value, at, lower) =>
     value === manual ? { succeeded: manual, failed: manual, cancelled: manual } : ofEachEnding.read(value, at, lower),
 };
 
+/** The rules for the module's `retention`, which covers events as well as deliveries. */
 const ofModule = {
   ...retention,
   /**
@@ -77,8 +88,8 @@ const ofModule = {
 };
 
 /**
- * Events belong to no channel. `byDefault` leaves them out, because programs may pass `optionDefaults.retention` to a
- * channel.
+ * The rule for the module's option `retention`. Events belong to no channel, so `byDefault` leaves them out: programs
+ * may pass `optionDefaults.retention` to a channel.
  */
 export const moduleRetention: Rule<typeof manual | Given<typeof ofModule>, Resolved<typeof ofModule>> & {
   readonly byDefault: Given<typeof retention>;
@@ -87,7 +98,10 @@ export const moduleRetention: Rule<typeof manual | Given<typeof ofModule>, Resol
   read: (value, at) => at.read(ofModule, value === manual ? retentionRule.read(value, at) : value),
 };
 
-/** The part of {@link commonSettings} that has the same rules in the module's options. */
+/**
+ * The rules for how a channel sends. They are the part of {@link commonSettings} that the module's options validate in
+ * the same way.
+ */
 export const sendSettings = {
   /** Workers per channel and process, 0 to 100. Use 0 for a process that only records. */
   workers: byDefault(2, count(0, 100)),
@@ -112,6 +126,7 @@ export const commonSettings = {
   retention: retentionRule,
 };
 
+/** The rules and defaults for all settings of a channel. */
 export const settingsOfChannel = {
   /**
    * How long a delivery may be sent, counted from its creation, its `notBefore` or an operator's last retry. Default:
@@ -138,6 +153,7 @@ export interface ChannelSettings extends Given<typeof settingsOfChannel> {}
 
 /** The effective settings of a channel, with durations in ms. */
 export interface ResolvedSettings extends Resolved<typeof settingsOfChannel> {}
+/** The settings that channels inherit from the module's options, with durations in ms. */
 export interface ChannelDefaults extends Omit<ResolvedSettings, 'maxAge'> {}
 
 /**
@@ -157,7 +173,10 @@ export function channelSettings(
   return settings;
 }
 
-/** Checks the order only if both bounds are given. Otherwise one of them is a default, which adapts to the other. */
+/**
+ * Throws an options error if `retry.first` is above `retry.max`. It checks only if both are given, because otherwise
+ * one is a default, which adapts to the other.
+ */
 export function requireBoundsInOrder(
   place: OptionPath,
   { retry: given }: Pick<ChannelSettings, 'retry'>,
@@ -170,12 +189,16 @@ export function requireBoundsInOrder(
   place.at('retry').at('first').refuse(given.first, rule, 'Lower it, or raise retry.max');
 }
 
-/** Whether a claim could expire during its attempt, or before the outcome is written. */
-export const outlastsLease = ({ lease, sendTimeout }: Pick<ResolvedSettings, 'lease' | 'sendTimeout'>): boolean =>
-  lease < sendTimeout + 5_000;
+/** How much longer than `sendTimeout` a lease must last, in ms, so that there is time to write the outcome. */
+const leaseMarginMs = 5_000;
 
+/** Whether the settings let a lease expire during its attempt, or before the outcome is written. */
+export const outlastsLease = ({ lease, sendTimeout }: Pick<ResolvedSettings, 'lease' | 'sendTimeout'>): boolean =>
+  lease < sendTimeout + leaseMarginMs;
+
+/** Throws an options error unless `lease` is at least 5 seconds longer than `sendTimeout`. */
 export function requireLeaseOverTimeout(place: OptionPath, { lease, sendTimeout }: ResolvedSettings): void {
   if (!outlastsLease({ lease, sendTimeout })) return;
-  const rule = `must be at least sendTimeout and 5 seconds (${sendTimeout + 5_000} ms), so that an outcome is written while the claim still holds`;
+  const rule = `must be at least sendTimeout and 5 seconds (${sendTimeout + leaseMarginMs} ms), so that an outcome is written while the claim still holds`;
   place.at('lease').refuse(lease, rule, 'Raise lease or lower sendTimeout');
 }

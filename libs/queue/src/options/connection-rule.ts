@@ -1,20 +1,25 @@
 import type { PoolConfig } from 'pg';
 import { cleaned, isObject, type OptionPath, type Rule, secretLike, serverUrlIn } from '../../../options/src';
 
+/** Matches the start of a PostgreSQL URL. */
 const scheme = /^postgres(ql)?:\/\//i;
 
+/** Checks that `connection` is a PostgreSQL URL or an object, without showing its value in errors. */
 const urlOrOptions = secretLike<string | PoolConfig>(
   (value) => (typeof value === 'string' ? scheme.test(value) : isObject(value)),
   'must be a PostgreSQL URL, or an object with options of pg',
   'Write, for example, connection: process.env.DATABASE_URL',
 );
 
-/** A PostgreSQL URL or options of `pg`. Errors show no part of a URL, which may contain a password. */
+/**
+ * The rule for the option `connection`: a PostgreSQL URL or options of `pg`. Errors show no part of a URL, which may
+ * contain a password.
+ */
 export const connection: Rule<string | PoolConfig, PoolConfig> = {
   read(value, at) {
     const given = urlOrOptions.read(typeof value === 'string' ? urlIn(value, at) : value, at);
     if (typeof given === 'string') return { connectionString: given };
-    // `pg` also accepts an empty one, and the path of a socket.
+    // `pg` also accepts an empty connection string, and the path of a socket.
     const { connectionString: url } = given;
     return typeof url === 'string' && /postgres(ql)?:\/\//.test(url)
       ? { ...given, connectionString: urlIn(url, at) }
@@ -22,11 +27,13 @@ export const connection: Rule<string | PoolConfig, PoolConfig> = {
   },
 };
 
+/** Throws an error about an option without showing its value. */
 type Place = Pick<OptionPath, 'refuseUnseen'>;
 
+/** The advice in errors about a malformed database URL. */
 const example = 'Write postgres://user:password@host:5432/database';
 
-/** Why a text is no URL for `pg`. The first match counts. */
+/** Common mistakes in a database URL, each with its problem and advice for the error. The first match counts. */
 const mistakes: readonly (readonly [pattern: RegExp, problem: string, advice: string])[] = [
   [/^$/, 'is empty', 'Set its variable, such as DATABASE_URL, to the URL of your database'],
   [
@@ -45,16 +52,19 @@ const mistakes: readonly (readonly [pattern: RegExp, problem: string, advice: st
   [scheme, 'has an invalid host or port', example],
 ];
 
+/** Cleans up a pasted database URL, and throws an options error for a known mistake. Any other text is returned. */
 function urlIn(given: string, at: Place): string {
-  // The consoles of hosts offer the URL as a command, or as a line for `.env`.
+  // The consoles of hosting providers offer the URL as a command, or as a line for `.env`.
   const url = serverUrlIn(cleaned(given).replace(/^(psql\s+|[A-Z_]+=)/, ''));
   // `pg` accepts a user without a host, for sockets.
   if (scheme.test(url) && URL.canParse(url.replace('@/', '@host/'))) return url;
   const mistake = mistakes.find(([pattern]) => pattern.test(url));
-  return mistake ? at.refuseUnseen(mistake[1], mistake[2]) : url;
+  if (!mistake) return url;
+  const [, problem, advice] = mistake;
+  return at.refuseUnseen(problem, advice);
 }
 
-/** Like {@link connection}, where only a URL is possible. */
+/** Validates a PostgreSQL URL, and returns it cleaned up. Unlike {@link connection}, it accepts no options of `pg`. */
 export function databaseUrlIn(given: string, at: Place): string {
   const url = urlIn(given, at);
   return scheme.test(url) ? url : at.refuseUnseen('is not a PostgreSQL URL', example);

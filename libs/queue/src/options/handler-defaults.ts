@@ -3,12 +3,14 @@ import type { AroundHandler } from '../transaction/around-handler';
 import { type ChannelSettings, requireBoundsInOrder, settingsOfChannel } from './channel-settings';
 import { type OverridesByName, overridesByName } from './handler-overrides';
 
+/** The rule for `handlers.around`, the function that wraps each attempt. */
 const around = like<AroundHandler>(
   (value) => typeof value === 'function',
   'must be a function',
   'Write, for example, around: (attempt, run) => cls.run(run)',
 );
 const { sendTimeout, maxAttempts, retry, maxAge } = settingsOfChannel;
+/** The rules for the fields of the module's option `handlers`. */
 const shape = {
   sendTimeout,
   maxAttempts,
@@ -22,10 +24,14 @@ const shape = {
   schedules: flag,
 };
 
+/** The module's option `handlers`: defaults and overrides for all handlers. */
 type Defaults = Pick<ChannelSettings, 'sendTimeout' | 'maxAttempts' | 'retry' | 'maxAge' | 'concurrency'> & {
   /** Wraps each attempt of every handler, also of email handlers, before its transaction begins. */
   readonly around?: AroundHandler | undefined;
-  /** Also gives the handlers of this application the events that applications without their code record. Default: false. */
+  /**
+   * Whether this application's handlers also get the events that applications without their code record. Default:
+   * false.
+   */
   readonly subscribe?: boolean | undefined;
   /**
    * Logs what a handler throws as an object with fields such as `err` and `handler`, instead of a string. Default:
@@ -39,8 +45,8 @@ type Defaults = Pick<ChannelSettings, 'sendTimeout' | 'maxAttempts' | 'retry' | 
    */
   readonly byName?: OverridesByName | undefined;
   /**
-   * With false, this process records no ticks of scheduled handlers. It still runs them, as after _Run now_. Default:
-   * true.
+   * Whether this process records the ticks of scheduled handlers. With false, it still runs them, as after _Run now_.
+   * Default: true.
    */
   readonly schedules?: boolean | undefined;
 };

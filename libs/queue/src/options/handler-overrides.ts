@@ -1,7 +1,10 @@
 import { count, duration, type Given, numberLike, object, type Rule } from '../../../options/src';
 import { requireBoundsInOrder, settingsOfChannel } from './channel-settings';
 
-/** The options that both `@DeliveryHandler` and `handlers.byName` take, apart from those that channels have too. */
+/**
+ * The rules for the limits that both `@DeliveryHandler` and `handlers.byName` take, apart from those that channels have
+ * too.
+ */
 export const handlerLimits = {
   perSecond: numberLike(
     (value) => value >= 0.0001 && value <= 10_000,
@@ -17,10 +20,11 @@ export const handlerLimits = {
 };
 
 const { sendTimeout, maxAttempts, retry, maxAge } = settingsOfChannel;
+/** The rules for the fields of one entry of `handlers.byName`. */
 const shape = {
   /**
-   * Maximum number of its attempts that this process runs at once. With 0, it records for the handler but never runs
-   * it.
+   * Maximum number of the handler's attempts that this process runs at once. With 0, it records for the handler but
+   * never runs it.
    */
   concurrency: count(0, 10_000),
   sendTimeout,
@@ -33,11 +37,13 @@ const shape = {
 /** What an entry of `handlers.byName` overrides in `@DeliveryHandler`. `undefined` overrides nothing. */
 export type HandlerOverrides = { readonly [Name in keyof typeof shape]?: Given<typeof shape>[Name] | undefined };
 
+/** The option `handlers.byName`: overrides for the options of handlers, by handler name. */
 export type OverridesByName = Readonly<Record<string, HandlerOverrides | undefined>>;
 
-/** The key of the entry for all handlers that have none. */
+/** The key in `handlers.byName` of the entry for all handlers that have no entry by name. */
 export const otherHandlers = '*';
 
+/** Checks that `handlers.byName` is an object, before its entries are read. */
 const entries = object<OverridesByName>('Write, for example, byName: { video: { concurrency: 2 } }');
 
 /** Checks `handlers.byName`. An entry keeps only what it overrides, with texts read as numbers. */
@@ -48,7 +54,7 @@ export const overridesByName: Rule<OverridesByName, OverridesByName> = {
       const read = at.at(name).read(shape, entry);
       requireBoundsInOrder(at.at(name), entry, read);
       // A bound of `retry` that the entry leaves out comes from the decorator, not from the defaults.
-      const hasRetry = Object.values(entry.retry ?? {}).some((each) => each !== undefined);
+      const hasRetry = Object.values(entry.retry ?? {}).some((bound) => bound !== undefined);
       const given = Object.entries(read).filter(([option]) => Reflect.get(entry, option) !== undefined);
       return [name, { ...Object.fromEntries(given), retry: hasRetry ? entry.retry : undefined }];
     });

@@ -18,16 +18,24 @@ export const adminPathToken = Symbol('nest-deliveries admin path');
 export const deliveriesToken = (exported: Type, name?: string): string =>
   `nest-deliveries:${name ?? ''}:${exported.name}`;
 
-/** @throws DeliveriesOptionsError if two modules of an application have the same name, or both have none */
+/**
+ * Checks that only one `DeliveriesModule` of the application has this name.
+ *
+ * @throws DeliveriesOptionsError if two modules have the same name, or both have none
+ */
 export function requireOneOfAName(names: readonly (string | undefined)[], name: string | undefined): void {
-  if (names.filter((each) => each === name).length < 2) return;
+  if (names.filter((other) => other === name).length < 2) return;
   throw new DeliveriesOptionsError(
     `DeliveriesModule is imported twice ${name === undefined ? 'without a name' : `under the name "${name}"`}. Import it once, in the ` +
       "root module; for a second database, give the other one a name, such as name: 'billing'.",
   );
 }
 
-/** @throws DeliveriesOptionsError if two modules have the same admin path */
+/**
+ * Checks that the admin routes of each `DeliveriesModule` have a different path.
+ *
+ * @throws DeliveriesOptionsError if two modules have the same admin path
+ */
 export function requirePathsApart(paths: readonly string[]): void {
   const twice = paths.find((path, index) => paths.indexOf(path) !== index);
   if (twice === undefined) return;

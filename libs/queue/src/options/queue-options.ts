@@ -23,7 +23,7 @@ import { handlerDefaults } from './handler-defaults';
 import type { RunTransaction } from '../transaction/application-transactions';
 import { DeliveriesOptionsError } from '../errors';
 
-/** The options that identify a module and its tables. */
+/** The rules for the options that identify a module and its tables. */
 export const placeOptions = {
   /** PostgreSQL schema of the tables. */
   schema: byDefault(
@@ -51,6 +51,7 @@ export const placeOptions = {
   ),
 };
 
+/** The rules for the fields of the option `metrics`. */
 const metrics = {
   /** Prefix of all metric names: `'shop_'` makes `shop_deliveries_pending`. Default: none. */
   prefix: text(
@@ -74,16 +75,20 @@ const metrics = {
 /** The `metrics` option of the module. */
 export interface MetricsOptions extends Given<typeof metrics> {}
 
+/** The rules for the fields of the option `health`. */
 const health = {
   /** How long a due delivery may wait for a worker before readiness is `degraded`. */
   maxPendingAge: byDefault('15m', duration('1s', '3650d')),
   /** Timeout of the PostgreSQL check, after which readiness is `down`. */
   timeout: byDefault('2s', duration('100ms', '1m')),
 };
+/** The `health` option of the module: the thresholds of the readiness check. */
 export interface HealthSettings extends Given<typeof health> {}
 
+/** The rule for `listen` as an object, which names a direct connection for `LISTEN`. */
 const listen = { connection: required(connection) };
 
+/** The rules for the module's options, apart from {@link placeOptions} and {@link sendSettings}. */
 const moduleOptions = {
   /**
    * How long to keep ended deliveries. `'manual'`, for all or for one of the three, turns off their clean-up. Their
@@ -114,7 +119,10 @@ const moduleOptions = {
   health: group(health),
   /** Which attempts to log: `'all'`, `'unsuccessful'` or `'none'`. Successes are logged at level `debug`. */
   logAttempts: byDefault('all', oneOf('all', 'unsuccessful', 'none')),
-  /** Also store the message and stack of thrown errors, for operators who may see payloads. Messages can hold secrets. */
+  /**
+   * Whether to store the message and stack of thrown errors too, for operators who may see payloads. Messages can hold
+   * secrets.
+   */
   errorDetails: byDefault(false, flag),
   /** Size of the workers' own connection pool. */
   poolSize: byDefault(3, count(1, 100)),
@@ -164,11 +172,13 @@ export const queueOptions: typeof placeOptions & typeof sendSettings & typeof mo
   ...moduleOptions,
 };
 
+/** The queue's options of `DeliveriesModule` as the application writes them, before defaults apply. */
 export interface QueueOptions extends Given<typeof queueOptions> {}
 
 /** Which attempts are logged. */
 export type LogAttempts = NonNullable<QueueOptions['logAttempts']>;
 
+/** The root option path, with which errors about the module's options begin. */
 export const modulePlace = new OptionPath('DeliveriesModule', DeliveriesOptionsError);
 
 /**

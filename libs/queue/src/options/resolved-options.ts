@@ -4,25 +4,28 @@ import { type ChannelDefaults, channelSettings, type commonSettings, requireBoun
 import { isCommandProcess } from './command-process';
 import { modulePlace, type QueueOptions, type queueOptions } from './queue-options';
 
+/** The resolved options that apply to the whole module, without the defaults for channels. */
 type Own = Omit<Resolved<typeof queueOptions>, keyof typeof commonSettings | 'dataSource'>;
 
-/** The options with defaults applied, durations in ms. */
+/** The queue's options with defaults applied, and durations in ms. */
 export interface ResolvedOptions extends Omit<Own, 'migrate' | 'cleanUpInterval'> {
   /** Whether this process runs a command: it can record and operate, but runs no workers or background tasks. */
   readonly passive: boolean;
   /** Prefix of this module's timer names in Nest's `SchedulerRegistry`. */
   readonly timers: string;
   readonly migrate: boolean;
-  /** `undefined` if this process cleans up only on request. */
+  /** The time between clean-ups in ms; `undefined` if this process cleans up only on request. */
   readonly cleanUpInterval: number | undefined;
-  /** `retention.events`; infinite for `'manual'`. */
+  /** How long events are kept in ms (`retention.events`); infinite for `'manual'`. */
   readonly eventRetention: number;
   /** Settings of channels that don't override them. */
   readonly channelDefaults: ChannelDefaults;
 }
 
 /**
- * @param options what the rules of `queueOptions` made of `given`
+ * Derives the options that the queue works with: the defaults for channels, and those that depend on the environment.
+ *
+ * @param options the result of validating `given` with the rules of `queueOptions`
  * @throws DeliveriesOptionsError if options contradict each other
  */
 export function resolveQueueOptions(
@@ -48,6 +51,7 @@ export function resolveQueueOptions(
   return isCommandProcess() ? { ...resolved, ...ofCommandProcess } : resolved;
 }
 
+/** The options that are forced in a process that runs a command: no workers, migrations, clean-up or metrics. */
 const ofCommandProcess = {
   passive: true,
   migrate: false,

@@ -3,12 +3,13 @@ import { codeOf, isOutage } from '../database/connection-errors';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { OutputAnswer } from './output.sql';
 
-/** The pauses between tries of a write that fails, in ms. The last one repeats. */
+/** The backoff between retries of a failed write of an output, in ms. The last delay repeats. */
 const pauses = [10, 25, 50, 100, 250, 500, 1_000];
 
-/** How long callers wait for writes that fail, in ms. */
+/** How long callers of `setOutput` wait while writes keep failing, in ms. */
 const patience = 1_000;
 
+/** A promise that callers of `setOutput` wait for, with the function that resolves it. */
 interface Waiting {
   readonly done: Promise<void>;
   readonly release: () => void;
@@ -19,15 +20,17 @@ function waiting(): Waiting {
   return { done: new Promise((resolve) => (release = resolve)), release };
 }
 
-/** Writes the outputs of one attempt. One write is under way, and only the newest value follows it. */
+/** Writes the outputs of one attempt. Only one write runs at a time, and only the newest value follows it. */
 export class AttemptOutput {
   /** Resolves when the newest value is stored, or no longer can be. Undefined if nothing is left to write. */
   writing: Promise<void> | undefined;
-  /** The JSON that the next write takes. */
+  /** The newest output that is not written yet, as JSON. */
   private newest: string | undefined;
-  /** Shared by all calls that wait for the next write, so that their number doesn't matter. */
+  /** The promise that all calls share while they wait for the next write, so that their number doesn't matter. */
   private next: Waiting | undefined;
+  /** Whether the attempt has ended or lost its claim, so that no more outputs are written. */
   private isOver = false;
+  /** Whether a refused write of this attempt's output has been logged. */
   private hasWarned = false;
 
   constructor(
@@ -36,45 +39,52 @@ export class AttemptOutput {
   ) {}
 
   /**
-   * Resolves when this value or a newer one is stored, or no longer can be. If writes keep failing, it resolves at the
-   * first failure after a second while they go on, because the handler's own transaction may hold the row's lock.
+   * Queues an output, and resolves when this value or a newer one is stored, or no longer can be. If writes keep
+   * failing, it resolves at the first failure after a second while the retries go on, because the handler's own
+   * transaction may hold the row's lock.
    */
   set(json: string): Promise<void> {
     if (this.isOver) return Promise.resolve();
     this.newest = json;
-    const { done } = (this.next ??= waiting());
+    this.next ??= waiting();
+    const { done } = this.next;
     this.writing ??= this.writeAll();
     return done;
   }
 
-  /** The attempt has ended, so nothing more is written. */
+  /** Stops writing outputs, because the attempt has ended. */
   stop(): void {
     this.isOver = true;
   }
 
+  /** Writes the newest output until none is left, and retries failed writes with backoff. */
   private async writeAll(): Promise<void> {
-    const waits: Waiting[] = [];
+    const waiters: Waiting[] = [];
     let lastAnswerAt = performance.now();
-    for (let failures = 0; this.newest !== undefined && !this.isOver;) {
+    let failures = 0;
+    while (this.newest !== undefined && !this.isOver) {
       const json = this.newest;
-      if (this.next) waits.push(this.next);
-      this.newest = this.next = undefined;
+      if (this.next) waiters.push(this.next);
+      this.newest = undefined;
+      this.next = undefined;
       const answer = await this.store(json).catch((error: unknown) => this.report(error));
       if (answer === 'gone') this.stop();
       failures = answer === 'stored' || answer === 'gone' ? 0 : Math.min(failures + 1, pauses.length);
       if (failures === 0) lastAnswerAt = performance.now();
       if (failures === 0 || performance.now() - lastAnswerAt > patience) {
-        for (const { release } of waits.splice(0)) release();
+        for (const { release } of waiters.splice(0)) release();
       }
       if (failures === 0) continue;
       this.newest ??= json;
       await sleep(pauses[failures - 1]);
     }
-    for (const each of [...waits, this.next]) each?.release();
-    this.writing = this.newest = this.next = undefined;
+    for (const waiter of [...waiters, this.next]) waiter?.release();
+    this.next = undefined;
+    this.newest = undefined;
+    this.writing = undefined;
   }
 
-  /** The workers' database reports outages. */
+  /** Logs the first refused write of this attempt. Outages are left out, because `WorkerDatabase` reports them. */
   private report(error: unknown): void {
     if (this.hasWarned || isOutage(error)) return;
     this.hasWarned = true;

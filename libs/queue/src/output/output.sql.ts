@@ -1,4 +1,7 @@
-/** `locked` says nothing about the token. `gone` is final, because tokens are never reused. */
+/**
+ * The result of writing an output. `locked` means that the row was skipped, and says nothing about the claim token.
+ * `gone` means that the token no longer matches, which is final, because tokens are never reused.
+ */
 export type OutputAnswer = 'stored' | 'locked' | 'gone';
 
 /**

@@ -12,26 +12,32 @@ import { claimOfAttempt, endOfAttempt } from '../send/send';
 import { AttemptOutput } from './attempt-output';
 import { type OutputAnswer, storeOutputsSql } from './output.sql';
 
-/** When a handler's output is stored. Never for messages of the inbox, which are sealed. */
+/**
+ * When a handler's output is stored. It is `never` for messages of the inbox, which are encrypted while outputs are
+ * not.
+ */
 export type OutputMode = 'at_once' | 'with_success' | 'never';
 
+/** An output to store, with the claim whose token the row must still have. */
 interface Write {
   readonly claim: Claim;
   readonly json: string;
 }
 
+/** The state that `setOutput` keeps for one attempt of a handler. */
 interface Run {
   readonly mode: OutputMode;
   readonly writes: BatchLoader<Write, OutputAnswer>;
-  /** Undefined once the handler has returned. */
+  /** The running attempt; undefined once the handler has returned. */
   attempt: Attempt | undefined;
   output?: AttemptOutput;
+  /** Whether a refused call of `setOutput` has been logged for this attempt. */
   hasWarned?: true;
 }
 
 /**
- * Each claim has its own object for the delivery, so a handler that has lost its claim can't write with the token of
- * the next one.
+ * The output state of each attempt, by the delivery object that its handler got. Each claim has its own object, so a
+ * handler that has lost its claim can't write with the token of the next one.
  */
 const runs = new WeakMap<Delivery, Run>();
 
@@ -41,6 +47,7 @@ const runs = new WeakMap<Delivery, Run>();
  */
 @Injectable()
 export class Outputs {
+  /** Combines the outputs of all running attempts into one statement at a time. */
   private readonly writes: BatchLoader<Write, OutputAnswer>;
 
   constructor({ schema }: Queue, database: WorkerDatabase) {
@@ -60,8 +67,10 @@ export class Outputs {
   }
 
   /**
-   * @returns a promise if the last output is not stored yet. The outcome must wait for it, because that clears the
-   *   token
+   * Stops accepting outputs for the delivery, because its handler has returned.
+   *
+   * @returns a promise if the last output is not stored yet. The outcome must wait for it, because writing the outcome
+   *   clears the claim token
    */
   close(delivery: Delivery): Promise<void> | undefined {
     const run = runs.get(delivery)!;
@@ -70,7 +79,7 @@ export class Outputs {
   }
 }
 
-/** See `DeliveryOperations.setOutput`. */
+/** Validates and stores the output of a running handler. This implements `DeliveryOperations.setOutput`. */
 export function setOutput(delivery: Delivery, value: unknown): Promise<void> {
   const run = runs.get(delivery);
   try {
@@ -91,6 +100,10 @@ export function setOutput(delivery: Delivery, value: unknown): Promise<void> {
   }
 }
 
+/**
+ * Writes an output now, or keeps it for the statement that stores the success. A call after the handler has returned is
+ * ignored.
+ */
 function store(run: Run, json: string): Promise<void> {
   const { attempt, mode, writes } = run;
   if (!attempt) return Promise.resolve();
@@ -107,10 +120,12 @@ function store(run: Run, json: string): Promise<void> {
   return run.output.set(json);
 }
 
+/** Throws the error for an invalid argument of `setOutput`. */
 function refuse(path: string, rule: string): never {
   throw new InvalidRequestError(path, rule);
 }
 
+/** The size limit and the errors with which `strictJson` serialises an output. */
 const jsonRules = {
   limit: payloadLimit,
   refuse,
@@ -119,17 +134,20 @@ const jsonRules = {
   isJsonb: true,
 };
 
-/** Stands in for the run of all calls without one. */
+/** The state for all calls of `setOutput` with an unknown delivery, so that they log only one warning together. */
 const unknownRun: Pick<Run, 'hasWarned'> = {};
 
-/** The caller may never see the error. The log leaves out its path, which has keys of the output. */
+/**
+ * Logs the first refused `setOutput` of an attempt, because the caller may never see the error. The line leaves out the
+ * error's path, which contains keys of the output.
+ */
 function warnOnce(run = unknownRun, delivery: Delivery, error: unknown): void {
   if (run.hasWarned) return;
   run.hasWarned = true;
-  const problem =
-    error instanceof InvalidRequestError
-      ? `${error.path === 'delivery' ? 'the delivery' : 'the value'} ${error.rule}`
-      : 'a getter or toJSON of the value has thrown';
+  let problem = 'a getter or toJSON of the value has thrown';
+  if (error instanceof InvalidRequestError) {
+    problem = `${error.path === 'delivery' ? 'the delivery' : 'the value'} ${error.rule}`;
+  }
   const which = run === unknownRun ? '' : ` for delivery ${delivery.id}`;
   new DeliveriesLogger().warn(`setOutput stored nothing${which}: ${problem}.`);
 }

@@ -1,14 +1,16 @@
 /** Holds back workers and other background work until every `onApplicationBootstrap` of the application has ended. */
 export class ApplicationStart {
+  /** The work that runs at the end of the start; undefined once the application has started. */
   private waiting: (() => unknown)[] | undefined = [];
-  /** `DeliveriesModule` has found the tables up to date. */
+  /** Whether `DeliveriesModule` has found the tables up to date. */
   hasTables = false;
   /**
-   * Run by `DeliveriesModule` once the tables are up to date, before the `onModuleInit` of the application's own
-   * modules.
+   * The startup checks that `DeliveriesModule` runs once the tables are up to date, before the `onModuleInit` of the
+   * application's own modules.
    */
   readonly checks: (() => Promise<void>)[] = [];
 
+  /** Whether the application has started, so that background work may run. */
   get isComplete(): boolean {
     return this.waiting === undefined;
   }
@@ -19,6 +21,7 @@ export class ApplicationStart {
     else void work();
   }
 
+  /** Marks the application as started, and runs all deferred work concurrently. */
   async complete(): Promise<void> {
     const { waiting = [] } = this;
     this.waiting = undefined;

@@ -1,17 +1,23 @@
 import { readFileSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative } from 'node:path';
 
-/** A test compares it with package.json, which a bundled application doesn't have. */
+/**
+ * The version of this package. It is a constant because a bundled application has no package.json for it, and a test
+ * compares the two.
+ */
 export const libraryVersion = '1.3.0';
 
-/** What the replicas of an application have in common. */
+/** The name and version of an application, which all its replicas share. */
 export interface Application {
   /** The package and the entry script, such as `shop (dist/apps/api/main)`. */
   readonly name: string;
   readonly version: string | null;
 }
 
-/** The script's path is relative to its package, because many hosts unpack each release into a new folder. */
+/**
+ * Identifies the running application by its package.json and entry script. The script's path is relative to its
+ * package, because many hosts unpack each release into a new folder.
+ */
 export function thisApplication(): Application {
   const script = entryScript();
   const found = packageAround(script === undefined ? process.cwd() : dirname(script));
@@ -21,8 +27,10 @@ export function thisApplication(): Application {
   return { name: plain(name), version: typeof found?.version === 'string' ? plain(found.version) : null };
 }
 
+/** Shortens a name or version to 200 characters, and replaces its unprintable characters. */
 const plain = (text: string): string => text.slice(0, 200).replaceAll(/[\p{Cc}\p{Cf}\p{Cs}]/gu, '?');
 
+/** Returns the absolute path of the script that this process was started with, if there is one. */
 function entryScript(): string | undefined {
   // After `node -e`, the second entry of `argv` is an argument, which may be a secret.
   if (process.execArgv.some((flag) => /^(-e|-p|-pe|--eval|--print)(=|$)/.test(flag))) return undefined;
@@ -32,12 +40,13 @@ function entryScript(): string | undefined {
   return isAbsolute(path) ? path : undefined;
 }
 
+/** Returns the nearest package.json that has a name, in `folder` or above it. */
 function packageAround(folder: string): { folder: string; name: string; version: unknown } | undefined {
   try {
     const { name, version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Record<string, unknown>;
     if (typeof name === 'string') return { folder, name, version };
   } catch {
-    // Most folders have none.
+    // Most folders have no package.json.
   }
   return dirname(folder) === folder ? undefined : packageAround(dirname(folder));
 }

@@ -1,10 +1,14 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-/** One storage serves all keys, since each costs every promise of the process. */
+/**
+ * The values of the current async context, by key. One storage serves all keys, because each `AsyncLocalStorage` slows
+ * down every promise of the process.
+ */
 const current = new AsyncLocalStorage<ReadonlyMap<object, unknown>>();
 
-/** Calls `work`. It, and everything that it starts, finds `value` under `key`. */
+/** Calls `work` in an async context in which {@link asyncValue} returns `value` for `key`. */
 export const withAsyncValue = <T>(key: object, value: unknown, work: () => T): T =>
   current.run(new Map(current.getStore()).set(key, value), work);
 
+/** Returns the value that a surrounding {@link withAsyncValue} has set for `key`. */
 export const asyncValue = (key: object): unknown => current.getStore()?.get(key);

@@ -1,6 +1,6 @@
 import { Logger } from '@nestjs/common';
 
-/** Nest's logger, but exceptions of the application's custom logger don't stop a worker or the process. */
+/** Nest's logger, wrapped so that an exception of the application's custom logger doesn't stop a worker or the process. */
 export class DeliveriesLogger extends Logger {
   constructor(context = 'Deliveries') {
     super(context);
@@ -24,6 +24,7 @@ export class DeliveriesLogger extends Logger {
   }
 }
 
+/** Calls the logger, and returns false instead of throwing if it fails. */
 function attempt(write: () => void): boolean {
   try {
     write();

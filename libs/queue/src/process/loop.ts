@@ -4,21 +4,25 @@ import { inOwnContext } from './own-context';
 import type { Scheduler } from './scheduler';
 import { classNameOf } from './thrown';
 
+/** The part of `Queue` that a loop needs to register its interval: the scheduler, and the prefix of timer names. */
 interface Timers {
   readonly scheduler: Scheduler;
   readonly options: { readonly timers: string };
 }
 
 /**
- * Background work in passes that never overlap, each in its own async context. It has no timer before `start` or
- * `wake`.
+ * Runs background work in passes that never overlap, each in a new async context. The loop has no timer before `start`
+ * or `wake`.
  */
 export class Loop<Result = void, Arg = never> {
   /** Runs a pass now, also after `stop`, or joins the one in progress. Rejects if the pass throws. */
   readonly runOnce = singleFlight((arg?: Arg) => inOwnContext(async () => this.pass(arg)));
   isStopped = false;
+  /** The timer of the pass that {@link wake} has scheduled. */
   private timer: NodeJS.Timeout | undefined;
+  /** When the next pass is scheduled, by `performance.now()`; infinite if none is. */
   private wakesAt = Infinity;
+  /** Removes the interval that {@link start} has registered. */
   private endInterval: (() => unknown) | undefined;
 
   /** @param onError gets the errors of passes that a timer started */
@@ -42,10 +46,14 @@ export class Loop<Result = void, Arg = never> {
   ): void {
     const id = `${options.timers}:${name}`;
     if (this.isStopped || scheduler.doesExist('interval', id)) return;
-    const tick = (): unknown => onlyIf() && !this.runOnce.running && this.wake(Math.random() * jitter);
+    const tick = (): void => {
+      if (onlyIf() && !this.runOnce.running) this.wake(Math.random() * jitter);
+    };
     const interval = inOwnContext(() => setInterval(tick, ms));
     scheduler.addInterval(id, interval);
-    this.endInterval = () => scheduler.doesExist('interval', id) && scheduler.deleteInterval(id);
+    this.endInterval = () => {
+      if (scheduler.doesExist('interval', id)) scheduler.deleteInterval(id);
+    };
   }
 
   /** Starts a pass in `ms`, or after the one that is then in progress. Of several calls, the earliest time counts. */
@@ -65,6 +73,7 @@ export class Loop<Result = void, Arg = never> {
     await this.runOnce.running?.catch(() => undefined);
   }
 
+  /** Waits for the pass in progress, and then runs another. That pass also serves the calls of `wake` in between. */
   private async runNext(): Promise<void> {
     this.wakesAt = -Infinity;
     await this.runOnce.running?.catch(() => undefined);

@@ -1,6 +1,9 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 
-/** The async context in which this library was loaded, without a request, transaction or tracing span. */
+/**
+ * Calls a function in the async context in which this library was loaded, which has no request, transaction or tracing
+ * span.
+ */
 const inBaseContext = AsyncLocalStorage.snapshot();
 
 /**

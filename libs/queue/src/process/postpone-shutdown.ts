@@ -1,3 +1,4 @@
+/** The name of the Nest lifecycle hook that is postponed. */
 const hook = 'onApplicationShutdown';
 
 /** A module in Nest's container. */
@@ -6,6 +7,7 @@ interface ModuleEntry {
   readonly providers: ReadonlyMap<unknown, { readonly instance: unknown; readonly isAlias: boolean }>;
 }
 
+/** An `onApplicationShutdown` hook, bound to its instance. */
 type Shutdown = (signal?: string) => Promise<void>;
 
 /**
@@ -14,7 +16,7 @@ type Shutdown = (signal?: string) => Promise<void>;
  */
 export function postponeShutdown({ instance: module, providers }: ModuleEntry): Shutdown {
   const instances = [...providers.values()].filter(({ isAlias }) => !isAlias).map(({ instance }) => instance);
-  const ofProviders = instances.filter((each) => each !== module).map(hide);
+  const ofProviders = instances.filter((instance) => instance !== module).map(hide);
   const ofModule = hide(module);
   return async (signal) => {
     await Promise.all(ofProviders.map(async (call) => call?.(signal)));
@@ -22,6 +24,7 @@ export function postponeShutdown({ instance: module, providers }: ModuleEntry): 
   };
 }
 
+/** Removes `onApplicationShutdown` from an instance, and returns a function that restores and calls it. */
 function hide(instance: unknown): Shutdown | undefined {
   const method: unknown = Object(instance)[hook];
   if (typeof method !== 'function' || !Reflect.set(instance as object, hook, undefined)) return undefined;

@@ -14,9 +14,13 @@ export function schedulerClass(): InjectionToken | undefined {
   }
 }
 
+/** The methods of Nest's `SchedulerRegistry` with which loops register their intervals. */
 export type Scheduler = Pick<Schedule.SchedulerRegistry, 'doesExist' | 'addInterval' | 'deleteInterval'>;
 
-/** Keeps the intervals of an application without `ScheduleModule`. */
+/**
+ * Creates a substitute for Nest's `SchedulerRegistry`, which keeps the intervals of an application without
+ * `ScheduleModule`.
+ */
 export function ownScheduler(): Scheduler {
   const intervals = new Map<string, NodeJS.Timeout>();
   return {

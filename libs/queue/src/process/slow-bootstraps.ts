@@ -1,16 +1,21 @@
 import { types } from 'node:util';
 import type { OnApplicationBootstrap } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
+import { secondMs } from '../../../utils/src';
 import { DeliveriesLogger } from './deliveries-logger';
 
-/** In seconds. */
+/**
+ * How long an `onApplicationBootstrap` may run before a warning says that it keeps the workers from starting, in
+ * seconds.
+ */
 const patience = 20;
+/** The name of the Nest lifecycle hook whose duration is watched. */
 const hook = 'onApplicationBootstrap';
 
 /**
  * Warns of each `onApplicationBootstrap` that keeps the workers from starting. Call it just before Nest calls them.
  *
- * @param starter its own hook starts the workers
+ * @param starter the instance whose hook starts the workers, which is not watched
  */
 export function watchBootstraps(modules: ModulesContainer, starter: object): void {
   const instances = [...modules.values()]
@@ -27,8 +32,9 @@ export function watchBootstraps(modules: ModulesContainer, starter: object): voi
 }
 
 /**
- * Nest doesn't tell which hook it waits for, so the method is replaced until Nest calls it. Other modules may meanwhile
- * read the replacement's metadata, keep it as a listener or wrap it, so it must look and behave like the method.
+ * Times the `onApplicationBootstrap` of one instance. Nest doesn't tell which hook it waits for, so the method is
+ * replaced until Nest calls it. Other modules may meanwhile read the replacement's metadata, keep it as a listener or
+ * wrap it, so it must look and behave like the method.
  */
 function watch(instance: OnApplicationBootstrap): void {
   const own = Object.getOwnPropertyDescriptor(instance, hook);
@@ -42,7 +48,7 @@ function watch(instance: OnApplicationBootstrap): void {
       else Reflect.deleteProperty(instance, hook);
       const result: unknown = instance[hook]();
       if (typeof Object(result).then !== 'function') return result;
-      const timer = setTimeout(() => warn(instance), patience * 1_000);
+      const timer = setTimeout(() => warn(instance), patience * secondMs);
       return Promise.resolve(result).finally(() => clearTimeout(timer));
     },
   });
@@ -52,6 +58,7 @@ function watch(instance: OnApplicationBootstrap): void {
   Reflect.defineProperty(instance, hook, { value: watched, configurable: true, writable: true });
 }
 
+/** Logs that the `onApplicationBootstrap` of an instance is still running, and delays the workers. */
 function warn(instance: object): void {
   new DeliveriesLogger().warn(
     `${instance.constructor?.name}.${hook} has been running for ${patience} s, and this process sends nothing until it has ended. ` +

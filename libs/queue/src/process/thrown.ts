@@ -1,6 +1,6 @@
 import { getSystemErrorMap, types } from 'node:util';
 
-/** Reads a property of a thrown value. Its getters and proxy traps may throw as well. */
+/** Reads a property of a thrown value. Returns undefined if a getter or proxy trap throws as well. */
 export function propertyOf(thrown: unknown, name: string): unknown {
   try {
     return (Object(thrown) as Record<string, unknown>)[name];
@@ -10,8 +10,8 @@ export function propertyOf(thrown: unknown, name: string): unknown {
 }
 
 /**
- * Also true for errors of another realm: under Jest, errors thrown by `fetch` are not `instanceof Error` in the tested
- * code.
+ * Whether a thrown value is an `Error`, even one of another realm. Under Jest, errors thrown by `fetch` are not
+ * `instanceof Error` in the tested code.
  */
 export function isError(thrown: unknown): thrown is Error {
   try {
@@ -39,8 +39,8 @@ export function classNameOf(thrown: unknown): string | undefined {
 }
 
 /**
- * Minifiers use up to three characters. A developer's short name begins with a capital, and its class has a space
- * before the brace.
+ * Whether a minifier has shortened the name of a class. Minifiers use up to three characters. A developer's short name
+ * begins with a capital, and its class has a space before the brace.
  */
 function isMinified(type: unknown, className: string): boolean {
   if (className.length > 3 || typeof type !== 'function') {
@@ -50,8 +50,8 @@ function isMinified(type: unknown, className: string): boolean {
 }
 
 /**
- * Bundlers keep equal names apart as `_Name`, `Name2`, `Name$1` or `file_Name`. A subclass of `Name` has such a name on
- * purpose.
+ * Whether a bundler has renamed an error class to keep equal names apart, as `_Name`, `Name2`, `Name$1` or `file_Name`.
+ * A subclass of `Name` has such a name on purpose.
  */
 function isRenamed(type: unknown, className: string, name: string): boolean {
   const original = className.replace(/^\w*_/, '').replace(/(?:\$\d+|[2-9])$/, '');
@@ -59,9 +59,10 @@ function isRenamed(type: unknown, className: string, name: string): boolean {
   return original === name && name !== 'Error' && propertyOf(parent, 'name') !== name;
 }
 
+/** How many errors of a chain of causes are inspected, including the outermost one. */
 const mostErrors = 4;
 
-/** The error, then its cause or the first of an `AggregateError`, and so on. */
+/** Returns an error and its chain of causes. For an `AggregateError`, the chain continues with its first error. */
 export function causesOf(error: unknown): unknown[] {
   const chain = [error];
   while (chain.length < mostErrors) {
@@ -72,7 +73,10 @@ export function causesOf(error: unknown): unknown[] {
   return chain;
 }
 
-/** The error's `code`. nodemailer overwrites that of a socket's error with `ESOCKET`, but leaves its `errno`. */
+/**
+ * Returns an error's `code`, or the system's code behind it: nodemailer overwrites that of a socket's error with
+ * `ESOCKET`, but leaves its `errno`.
+ */
 export function originalCodeOf(error: unknown): unknown {
   const code = propertyOf(error, 'code');
   if (code !== 'ESOCKET') return code;

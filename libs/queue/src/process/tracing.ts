@@ -2,9 +2,10 @@ import type * as OpenTelemetry from '@opentelemetry/api';
 import { continueWithout } from '../../../options/src';
 import type { Claim, ThrownError } from '../delivery/row';
 
-/** Undefined if the application doesn't use OpenTelemetry. */
+/** The OpenTelemetry API; undefined if the application has not installed it. */
 const api = loadApi();
 
+/** Loads the optional package `@opentelemetry/api`. */
 function loadApi(): typeof OpenTelemetry | undefined {
   try {
     return require('@opentelemetry/api') as typeof OpenTelemetry;
@@ -15,30 +16,38 @@ function loadApi(): typeof OpenTelemetry | undefined {
 
 /** The active span as a W3C `traceparent`; null if no span is active. */
 export function currentTraceparent(): string | null {
-  const span = api?.trace.getSpanContext(api.context.active());
-  if (!span || !api!.isSpanContextValid(span)) return null;
+  if (!api) return null;
+  const span = api.trace.getSpanContext(api.context.active());
+  if (!span || !api.isSpanContextValid(span)) return null;
   return `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, '0')}`;
 }
 
-/** The key of `suppressTracing` in `@opentelemetry/core`, which is not a dependency. Equal descriptions give equal keys. */
+/**
+ * The context key with which `suppressTracing` of `@opentelemetry/core` turns tracing off. That package is not a
+ * dependency, but equal descriptions give equal keys.
+ */
 const suppressKey = api?.createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING');
 
 /** Lets `work` add spans to the active trace, but start none. */
 export function withoutNewTraces<T>(work: () => T): T {
-  if (!api) return work();
+  if (!api || !suppressKey) return work();
   const active = api.context.active();
-  return api.trace.getSpan(active) ? work() : api.context.with(active.setValue(suppressKey!, true), work);
+  return api.trace.getSpan(active) ? work() : api.context.with(active.setValue(suppressKey, true), work);
 }
 
-/** Call it in an attempt, before code of the application can start another span. */
+/**
+ * Adds the handler's name to the span of the current attempt. Call it before code of the application can start another
+ * span.
+ */
 export function nameHandlerInSpan(name: string): void {
   api?.trace.getSpan(api.context.active())?.setAttribute('deliveries.handler', name);
 }
 
+/** Converts a stored W3C `traceparent` into a link to that span. A missing or malformed one gives no link. */
 function linksTo(traceparent: string | null): OpenTelemetry.Link[] {
   const [, traceId, spanId, flags] = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/.exec(traceparent ?? '') ?? [];
-  if (traceId === undefined) return [];
-  return [{ context: { traceId, spanId: spanId!, traceFlags: Number.parseInt(flags!, 16), isRemote: true } }];
+  if (traceId === undefined || spanId === undefined || flags === undefined) return [];
+  return [{ context: { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true } }];
 }
 
 /**
@@ -84,7 +93,7 @@ export function inAttemptSpan<Result extends { readonly type: string; readonly k
   });
 }
 
-/** A span gets no more of an error than the tables do. */
+/** Returns the attributes of a span's `exception` event. They reveal no more of the error than the tables store. */
 const exceptionOf = ({ class: type, place, details }: ThrownError): OpenTelemetry.Attributes => ({
   'exception.type': type,
   'exception.stacktrace': details?.stack ?? `${type}\n    at ${place}`,

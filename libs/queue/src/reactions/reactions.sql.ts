@@ -4,34 +4,43 @@ import { payloadLimit } from '../record/check-draft';
 import { maxDepth } from '../record/strict-json';
 import { wholeEvent } from '../story/story.sql';
 
-/** A frozen process must not keep the rows of its outcomes locked. Without bitmap scans, the settle is planned as usual. */
+/**
+ * Sets up a transaction that stores failures with their reactions. The timeout keeps a frozen process from holding the
+ * rows of its outcomes locked. Without bitmap scans, the statement that settles them is planned as usual.
+ */
 export const beginSql = `
 SELECT set_config('idle_in_transaction_session_timeout', '10s', true), set_config('enable_bitmapscan', 'off', true)`;
 
-/** An upper bound of what the event adds to the payload of the failed delivery, in bytes. */
+/** An upper bound of what a `gaveUp` event adds to the payload of the failed delivery, in bytes. */
 const envelope = 200;
 
 /**
- * The tables take twice `payloadLimit`, so only extreme numbers or nesting leave no room. That must not stop the
- * failure from being stored.
+ * SQL condition: the payload of the failed delivery `d` fits into its `gaveUp` event. The tables take twice
+ * `payloadLimit`, so only extreme numbers or nesting exceed their limits. That must not stop the failure from being
+ * stored.
  */
 const fits = `octet_length(d.payload::text) <= ${2 * payloadLimit - envelope} AND NOT jsonb_path_exists(d.payload, '$.**{${maxDepth}}')`;
 
-/** One element of the list $1 in the statements below. */
+/**
+ * A failed delivery, with the `gaveUp` event and the reactions to record for it. The statements take a JSON list of
+ * these as $1.
+ */
 export interface FailureRow {
-  /** Of the failed delivery. */
+  /** The id of the failed delivery. */
   readonly id: string;
+  /** The id of the new `gaveUp` event. */
   readonly event_id: string;
   readonly type: string;
   readonly reactions: readonly Record<'id' | 'channel' | 'name' | 'destination', string>[];
 }
 
+/** An SQL `FROM` item that joins each {@link FailureRow} `n` in $1 with its failed delivery `d`. */
 const failures = (schema: string): string =>
   `json_to_recordset($1::json) AS n (id uuid, event_id uuid, type text, reactions json) JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}`;
 
 /**
- * Records an event for each failure, with an incoming delivery for each reaction. Roles from the guide of 1.0.0 can't
- * read subjects.
+ * Records a `gaveUp` event for each failure, with an incoming delivery for each reaction. It returns whether the role
+ * may read subjects, which roles from the guide of 1.0.0 can't.
  */
 export const recordSql = (schema: string): string => `
 WITH failure AS MATERIALIZED (
@@ -51,8 +60,9 @@ WITH failure AS MATERIALIZED (
 SELECT has_table_privilege('${schema}.delivery_subjects', 'SELECT') AS reads_subjects`;
 
 /**
- * Stores the failed delivery as the cause of each event, and copies its subject. `record_story` must see the events, so
- * it runs afterwards.
+ * Stores the failed delivery as the cause of each `gaveUp` event, and copies its subject. It runs after
+ * {@link
+ * recordSql}, because `record_story` must see the events.
  */
 export function linkSql(schema: string, readsSubjects: boolean): string {
   const subject = `(
@@ -64,11 +74,11 @@ SELECT ${schema}.record_story('', ${readsSubjects ? subject : 'NULL'}, ARRAY[n.e
 }
 
 /**
- * SQL for the time from which purges apply to the delivery `d`, or null if that of its event is right. A purge stores
- * its time before it locks any row, so a delivery can fail, and cause a reaction, between that time and its own
- * deletion.
+ * Returns SQL for the time from which purges apply to the reaction `d`, or null if the time of its event is right. A
+ * purge stores its time before it locks any row, so a delivery can fail, and cause a reaction, between that time and
+ * its own deletion.
  *
- * @param destinations SQL for those of `d`'s handler that are reactions
+ * @param destinations SQL for the destinations of `d`'s handler that are reactions
  */
 export const purgedSinceSql = (schema: string, destinations: string): string => `
 CASE WHEN d.destination <> ALL (${destinations}) THEN NULL

@@ -10,13 +10,13 @@ import { jsonText, recipientLimit } from '../record/check-draft';
 import { WakeUps } from '../wake-up/wake-ups';
 import { beginSql, type FailureRow, linkSql, recordSql } from './reactions.sql';
 
-/** Timeout of a statement, in ms. */
+/** The timeout of each statement in a transaction that stores failures with their reactions, in ms. */
 const deadline = 10_000;
 
 /** A failed delivery to which at least one handler reacts. */
 export interface FinalFailure {
   readonly id: string;
-  /** Of the event to record. */
+  /** The type of the `gaveUp` event to record. */
   readonly type: string;
   readonly reactions: readonly Reaction[];
 }
@@ -32,9 +32,9 @@ export class Reactions {
   ) {}
 
   /**
-   * Sends no statement.
+   * Looks up the handlers that react if this delivery fails permanently. It sends no statement.
    *
-   * @returns undefined if no handler reacts when this delivery fails
+   * @returns undefined if no handler reacts
    */
   to({ id, channel, destination }: Pick<Delivery, 'id' | 'channel' | 'destination'>): FinalFailure | undefined {
     const reactions = handlerChannels.includes(channel) ? this.handlers.reactionsTo(channel, destination) : [];
@@ -42,9 +42,9 @@ export class Reactions {
   }
 
   /**
-   * Runs a statement that may fail deliveries, and records their events in the same transaction.
+   * Runs a statement that may fail deliveries, and records their `gaveUp` events in the same transaction.
    *
-   * @param failuresOf returns those that the statement has stored
+   * @param failuresOf returns the failures that the statement has stored
    */
   async along<Row extends object>(
     text: string,
@@ -62,7 +62,10 @@ export class Reactions {
     return committed;
   }
 
-  /** Call it after the statement that fails the deliveries, and {@link announce} after the commit. */
+  /**
+   * Records the `gaveUp` event and the reactions of each failure. Call it after the statement that fails the
+   * deliveries, and call {@link announce} after the commit.
+   */
   async record(run: WorkerStatement, failures: readonly FinalFailure[]): Promise<void> {
     if (failures.length === 0) return;
     const { schema } = this.queue;
@@ -80,8 +83,8 @@ export class Reactions {
   }
 
   /**
-   * The recipient that a reaction inherits. It is computed again, because a replay may come after the failed delivery
-   * was deleted.
+   * Returns the recipient that a reaction inherits from the failed delivery. It is computed again, because a replay may
+   * come after that delivery was deleted.
    */
   recipientFor({ reactsTo }: LocalSource, event: unknown): unknown {
     if (reactsTo === undefined) return undefined;
@@ -89,16 +92,17 @@ export class Reactions {
       ({ recipient, sources }) => recipient && sources.some(({ destination }) => destination === reactsTo),
     );
     try {
-      const recipient = failed?.recipient!((event as { payload: unknown }).payload);
+      const recipient = failed?.recipient?.((event as { payload: unknown }).payload);
       if (recipient !== undefined) jsonText(recipient, 'recipient', recipientLimit, '', { mayLeaveOut: false });
       return recipient;
     } catch {
-      // This function may be the reason why the delivery failed, and its reaction must still run.
+      // The handler's `recipient` may be the reason why the delivery failed, and its reaction must still run.
       return undefined;
     }
   }
 }
 
+/** Converts a failure into a row for the statements, with new ids for its event and for the deliveries of its reactions. */
 const rowOf = ({ id, type, reactions }: FinalFailure): FailureRow => ({
   id,
   event_id: uuidv7(),

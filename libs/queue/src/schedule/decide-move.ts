@@ -4,7 +4,7 @@ import type { OffBy } from '../channel/known-handlers';
 import type { Clock, Cursor, StoredCursor } from './schedule.sql';
 
 /**
- * A running process that is late by up to this many ms records every tick. After a longer stall, the ticks count as
+ * How late a running process may be and still record every tick, in ms. After a longer stall, the ticks count as
  * missed.
  */
 const catchesUpFor = 60_000;
@@ -14,12 +14,12 @@ export interface OwnSchedule {
   readonly channel: string;
   readonly name: string;
   readonly schedule: Schedule;
-  /** In ms. */
+  /** How old a missed tick may be and still run, in ms. */
   readonly maxAge: number;
   readonly offBy: OffBy | undefined;
 }
 
-/** A new position of a cursor, and the ticks to record with it. */
+/** A new position of a schedule's cursor, and the ticks to record with it. */
 export interface Move {
   readonly cursor: Cursor;
   readonly ticks: readonly number[];
@@ -27,7 +27,7 @@ export interface Move {
   readonly expired?: number;
 }
 
-/** Begins a schedule with its next tick, because it is new, has changed or is on again. */
+/** Returns the move that starts a schedule at its next tick, because it is new, has changed or is on again. */
 export function begin({ channel, name, schedule, offBy }: OwnSchedule, clock: Clock, stored?: StoredCursor): Move {
   const { version = 0, lastAt = null, clockAhead = 0 } = stored ?? {};
   // The database's clock may have been set back since the last tick.
@@ -37,10 +37,14 @@ export function begin({ channel, name, schedule, offBy }: OwnSchedule, clock: Cl
   return { cursor: { channel, name, version: version + 1, ...declared, lastAt, nextAt, isOff }, ticks: [] };
 }
 
+/** Whether a cursor has the same cron expression and time zone as this process's schedule. */
 const isDeclaredBy = ({ expression, timeZone }: Cursor, own: Schedule): boolean =>
   expression === own.expression && timeZone === own.zone.name;
 
-/** A process that has the schedule off only stores it, or corrects the expression that pages show while it is off. */
+/**
+ * Decides the move of a schedule that this process has switched off. The process only stores a missing cursor, or
+ * corrects the expression that pages show while the schedule is off.
+ */
 export function decideMoveWhileOff(own: OwnSchedule, stored: StoredCursor | undefined, clock: Clock): Move | undefined {
   if (!stored) return begin(own, clock);
   const isStale = stored.offAt !== null && stored.declaredAt < clock.startedAt && !isDeclaredBy(stored, own.schedule);
@@ -48,6 +52,8 @@ export function decideMoveWhileOff(own: OwnSchedule, stored: StoredCursor | unde
 }
 
 /**
+ * Decides which ticks of a schedule to record now, and where its cursor moves.
+ *
  * @param watchedSince since when the workers of this process have run the handler without a pause
  * @returns undefined if the cursor stays
  */
@@ -62,14 +68,15 @@ export function decideMove(
   if (offAt !== null && (offAt < clock.startedAt || !isDeclaredBy(stored, own.schedule))) {
     return begin(own, clock, stored);
   }
-  // A mark from after the start of this process was a mistake, so it is removed and no tick is lost.
+  // An off mark from after the start of this process was a mistake, so it is removed and no tick is lost.
   if (stored.nextAt > clock.now || stored.isPaused) {
     return offAt === null ? undefined : { cursor: { ...stored, version: stored.version + 1 }, ticks: [] };
   }
   const schedule = scheduleOf(stored, own.schedule);
   if (!schedule) return undefined;
   const { clockAhead } = stored;
-  const [first, now] = [stored.nextAt + clockAhead, clock.now + clockAhead];
+  const first = stored.nextAt + clockAhead;
+  const now = clock.now + clockAhead;
   const wasWatching = stored.nextAt > Math.max(watchedSince, clock.now - catchesUpFor);
   const ticks = wasWatching ? schedule.all(first, now) : [schedule.newest(first, now)];
   const newest = ticks.at(-1)!;
@@ -81,8 +88,8 @@ export function decideMove(
 }
 
 /**
- * An older process follows the expression of a newer one. Undefined if it can't, as with a time zone that its Node
- * doesn't know yet.
+ * Returns the schedule that a cursor stores, because an older process follows the expression of a newer one. Returns
+ * undefined if it can't, as with a time zone that its Node doesn't know yet.
  */
 function scheduleOf(cursor: Cursor, own: Schedule): Schedule | undefined {
   if (isDeclaredBy(cursor, own)) return own;

@@ -15,17 +15,23 @@ export class OffSchedules {
     private readonly reports: ProcessReports,
   ) {}
 
-  /** @param stored by key */
+  /**
+   * Returns the `off` and `doubted` marks to store for the schedules that this process has off, and that are not marked
+   * as off yet.
+   *
+   * @param stored the cursors of the schedules, by key
+   */
   async marksFor(
     own: readonly OwnSchedule[],
     stored: ReadonlyMap<string, StoredCursor>,
     clock: Clock,
   ): Promise<Mark[]> {
-    const open = own.flatMap(({ channel, name, offBy }) =>
-      offBy && stored.get(keyOf({ channel, name }))?.offAt === null ? { channel, name, offBy } : [],
-    );
-    if (open.length === 0) return [];
-    const values = [this.reports.id, JSON.stringify(open), clock.now];
+    const unmarked = own.flatMap(({ channel, name, offBy }) => {
+      const cursor = stored.get(keyOf({ channel, name }));
+      return offBy && cursor?.offAt === null ? { schedule: { channel, name, offBy }, cursor } : [];
+    });
+    if (unmarked.length === 0) return [];
+    const values = [this.reports.id, JSON.stringify(unmarked.map(({ schedule }) => schedule)), clock.now];
     const peers = await this.database.query<Peer & Named>('deliveries_peers', peersSql(this.schema), values, {
       mayRepeat: true,
     });
@@ -38,11 +44,10 @@ export class OffSchedules {
       isSilent: false,
       hasHooks: false,
     };
-    return open.flatMap((each) => {
-      const cursor = stored.get(keyOf(each))!;
-      const others = peers.filter((peer) => keyOf(peer) === keyOf(each));
-      const mark = decideOff({ ...self, offBy: each.offBy }, cursor, others);
-      return mark ? { ...each, version: cursor.version, mark } : [];
+    return unmarked.flatMap(({ schedule, cursor }) => {
+      const others = peers.filter((peer) => keyOf(peer) === keyOf(schedule));
+      const mark = decideOff({ ...self, offBy: schedule.offBy }, cursor, others);
+      return mark ? { ...schedule, version: cursor.version, mark } : [];
     });
   }
 }

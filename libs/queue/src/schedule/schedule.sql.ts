@@ -7,18 +7,19 @@ import { channelPaused, everyChannel, inForce, lanePaused } from '../pause/chann
 export const tickType = 'delivery_tick';
 
 /**
- * An older process restores its own expression if all newer ones had been gone for this long at its last report, as
- * after an aborted deployment. It records a due tick first, because an outage of the database makes the newer ones look
- * gone too.
+ * The SQL interval after which a newer cron expression counts as abandoned. An older process restores its own
+ * expression if all newer ones had been gone for this long at its last report, as after an aborted deployment. It
+ * records a due tick first, because an outage of the database makes the newer ones look gone too.
  */
 const abandonedAfter = `interval '5 minutes'`;
 
+/** Returns SQL that converts a timestamp or an interval to whole milliseconds. */
 const ms = (time: string): string => `floor(extract(epoch FROM ${time}) * 1000)::float8`;
 
 /**
  * SQL condition: the process `p` has the handler of the schedule `s`.
  *
- * @param more continues the pairs that it must have reported
+ * @param more further arguments of `jsonb_build_object`, for fields that the reported handler must have
  */
 export const hasSchedule = (more = ''): string =>
   `p.handlers @> jsonb_build_array(jsonb_build_object('channel', s.channel, 'destination', ${scheduleDestinationSql('s.name')}${more}))`;
@@ -29,54 +30,69 @@ export const runsSchedule = hasSchedule(`, 'runs', true`);
 /** SQL condition: the process `p` has switched the schedule `s` off. */
 export const hasScheduleOff = `p.off_schedules @> jsonb_build_array(jsonb_build_object('channel', s.channel, 'name', s.name))`;
 
-/** SQL condition on the schedule `s`. */
+/** SQL condition: the channel or the handler of the schedule `s` is paused. */
 export const isSchedulePaused = (schema: string): string =>
   `(${channelPaused(schema, 's.channel')} OR ${lanePaused(schema, 's.channel', 's.name')})`;
 
 /**
- * Like {@link isSchedulePaused}, without a channel's own pause: that is an outage, during which ticks must wait instead
+ * SQL condition: the schedule `s` records no ticks, because of a pause or an unchecked copy of the database. Unlike
+ * {@link isSchedulePaused}, it leaves out a channel's own pause: that is an outage, during which ticks must wait instead
  * of being dropped.
  */
 const stopsTicks = (schema: string): string => `(${isUncheckedCopy(schema)} OR EXISTS (
   SELECT FROM ${schema}.delivery_pauses p
    WHERE (p.channel = '${everyChannel}' AND p.lane = '' OR p.channel = s.channel AND p.lane IN ('', s.name) AND p.reason = 'operator') AND ${inForce}))`;
 
+/** Identifies a schedule by the channel and the name of its handler. */
 export interface Named {
   readonly channel: string;
   readonly name: string;
 }
 
+/** Returns the key of a schedule in maps and sets. */
 export const keyOf = ({ channel, name }: Named): string => `${channel} ${name}`;
 
-/** A row of `delivery_schedules`, as `save_schedules` takes it. Times are in ms since 1970. */
+/**
+ * The position of a schedule, with its last and next tick: a row of `delivery_schedules`, as `save_schedules` takes it.
+ * Times are in ms since 1970.
+ */
 export interface Cursor extends Named {
+  /** The version for optimistic locking. Each move raises it by one. */
   readonly version: number;
   readonly expression: string;
   readonly timeZone: string;
+  /** When the process started that stored this expression. */
   readonly declaredAt: number;
   readonly lastAt: number | null;
   readonly nextAt: number;
-  /** Without it, saving switches the schedule on. */
+  /** Whether the schedule is switched off. Saving a cursor without this flag switches it on. */
   readonly isOff?: boolean;
-  /** A tick that this move leaves out. */
+  /** The time of a tick that this move skips, because it is older than `maxAge`. */
   readonly skips?: number;
 }
 
+/** The cursor of a schedule as it is read from the database, with its marks and whether it is paused. */
 export interface StoredCursor extends Cursor {
-  /** In ms. */
+  /** How far the testing kit has moved the schedule's clock ahead, in ms. */
   readonly clockAhead: number;
+  /** Whether a tick is due, but a pause keeps it from being recorded. */
   readonly isPaused: boolean;
-  /** This process has another expression or time zone, and its own counts. */
+  /** Whether this process has another expression or time zone, which should replace the stored one. */
   readonly isOutdated: boolean;
   readonly application: string;
+  /** When the schedule was marked as switched off everywhere. */
   readonly offAt: number | null;
+  /** When a process that has the schedule off last found that it may be on elsewhere. */
   readonly doubtedAt: number | null;
   readonly doubtedFor: OffBy | null;
-  /** A tick was skipped, and no run has succeeded since. */
+  /** Whether a tick was skipped, and no run has succeeded since. */
   readonly isSkipped: boolean;
 }
 
-/** An argument of `mark_schedules`. */
+/**
+ * A mark to store on a schedule through `mark_schedules`: it is off, it may not be off everywhere, or its handler has
+ * succeeded.
+ */
 export interface Mark extends Named {
   readonly mark: 'off' | 'doubted' | 'succeeded';
   readonly version?: number;
@@ -87,26 +103,35 @@ export interface Mark extends Named {
 export interface Peer {
   readonly application: string;
   readonly startedAt: number;
-  /** The latest time at which it may have been running. */
+  /** The latest time at which the process may have been running. */
   readonly until: number;
   readonly isLive: boolean;
-  /** It has ended without a last report. */
+  /** Whether the process has ended without a last report. */
   readonly isSilent: boolean;
+  /** Whether the process has shutdown hooks. */
   readonly hasHooks: boolean;
   readonly offBy: OffBy | null;
 }
 
-/** By the database's clock, in ms since 1970. */
+/** The current time and the start of this process, by the database's clock, in ms since 1970. */
 export interface Clock {
   readonly now: number;
-  /** Of this process. */
+  /** When this process started. */
   readonly startedAt: number;
 }
 
-/** A {@link Clock} that needs no rights. $1 age of the process in ms */
+/**
+ * Selects a {@link Clock}, which needs no rights on any table.
+ *
+ * $1 the age of this process in ms
+ */
 export const clockSql = `SELECT ${ms('now()')} AS now, ${ms('now()')} - $1::float8 AS "startedAt"`;
 
-/** A {@link Clock} with `cursors`. $1 age of the process in ms · $2 its id · $3 its schedules */
+/**
+ * Selects the stored cursors of this process's schedules, together with a {@link Clock}.
+ *
+ * $1 the age of this process in ms · $2 its id · $3 its schedules
+ */
 export const cursorsSql = (schema: string): string => `
 SELECT ${ms('now()')} AS now, ${ms('own.started_at')} AS "startedAt", (SELECT coalesce(json_agg(c), '[]') FROM (
   SELECT s.channel, s.name, s.version, s.expression, s.time_zone AS "timeZone", ${ms('s.declared_at')} AS "declaredAt",
@@ -125,12 +150,17 @@ SELECT ${ms('now()')} AS now, ${ms('own.started_at')} AS "startedAt", (SELECT co
   FROM (SELECT coalesce(min(p.started_at), now() - $1::float8 * interval '1 ms') AS started_at, coalesce(min(p.seen_at), now()) AS seen_at
           FROM ${schema}.delivery_processes p WHERE p.id = $2::uuid) own`;
 
-/** Serverless applications start many processes a day. Only those that were live last are read. */
+/**
+ * How many other processes are read to decide whether a schedule is off, most recently live first. Serverless
+ * applications start many processes a day.
+ */
 const mostPeers = 500;
 
 /**
- * Rows of {@link Peer}, with the schedule's name and channel. $1 the id of this process, which is left out · $2
- * schedules · $3 `Clock.now`
+ * Selects the other processes that run the handlers of these schedules, as {@link Peer} rows with the schedule's name
+ * and channel.
+ *
+ * $1 the id of this process · $2 schedules · $3 `Clock.now`
  */
 export const peersSql = (schema: string): string => `
 SELECT s.channel, s.name, p.application, ${ms('p.started_at')} AS "startedAt",
@@ -143,10 +173,18 @@ SELECT s.channel, s.name, p.application, ${ms('p.started_at')} AS "startedAt",
   JOIN (SELECT * FROM ${schema}.delivery_processes p WHERE p.id <> $1::uuid AND p.may_send ORDER BY p.live_until DESC LIMIT ${mostPeers}) p
     ON ${runsSchedule}`;
 
-/** $1 marks */
+/**
+ * Stores a list of {@link Mark}s on their schedules.
+ *
+ * $1 the marks as JSON
+ */
 export const markSql = (schema: string): string => `SELECT ${schema}.mark_schedules($1::text::jsonb)`;
 
-/** Stores first cursors, which needs no rights on other tables. $1 cursors · $2 application */
+/**
+ * Stores the first cursors of new schedules, which needs no rights on other tables.
+ *
+ * $1 cursors · $2 application
+ */
 export const declareSql = (schema: string): string =>
   `SELECT count(*) FROM ${schema}.save_schedules($1::text::jsonb, $2)`;
 
@@ -168,8 +206,10 @@ export const recordTicksSql = (schema: string): string => `numbered AS MATERIALI
 )`;
 
 /**
- * Moves the cursors that no other process has moved, records their ticks, and returns them. It is one statement, so a
- * process that dies can't separate the two. $1 cursors · $2 application · $3 ticks
+ * Moves the cursors that no other process has moved, records their ticks, and returns those schedules. It is one
+ * statement, so that a crash can't separate a move from its ticks.
+ *
+ * $1 cursors · $2 application · $3 ticks
  */
 export const advanceSql = (schema: string): string => `
 WITH saved AS MATERIALIZED (

@@ -1,20 +1,25 @@
 import { Loop } from '../process/loop';
 import { keyOf, type Mark, type Named, type StoredCursor } from './schedule.sql';
 
+/** An attempt that has ended, with the fields that show whether a scheduled handler has succeeded. */
 interface EndedRun {
   readonly channel: string;
   readonly handler?: string | undefined;
   readonly outcome: string;
 }
 
-/** Ends the warning about a skipped tick when its handler succeeds. Without such a tick, it sends no statement. */
+/** Clears the warning about a skipped tick when its handler next succeeds. Without such a tick, it sends no statement. */
 export class SkippedTicks {
   private readonly loop = new Loop(() => this.clear());
-  /** The schedules that this process has read, by key. */
+  /** Whether each schedule has a skipped tick, and whether its handler has succeeded since, by key. */
   private readonly schedules = new Map<string, Named & { isSkipped: boolean; hasSucceeded: boolean }>();
 
   constructor(private readonly mark: (marks: readonly Mark[]) => Promise<void>) {}
 
+  /**
+   * Takes note of an ended attempt. If its handler has succeeded after a skipped tick, the mark is cleared in the
+   * background.
+   */
   add({ channel, handler, outcome }: EndedRun): void {
     if (this.schedules.size === 0 || handler === undefined || outcome !== 'succeeded') return;
     const schedule = this.schedules.get(keyOf({ channel, name: handler }));
@@ -22,7 +27,10 @@ export class SkippedTicks {
     if (schedule?.isSkipped) this.loop.wake();
   }
 
-  /** Call it after each read, because another process may have skipped a tick before the last success in this one. */
+  /**
+   * Takes over the skipped marks from the stored cursors. Call it after each read, because another process may have
+   * skipped a tick before the last success in this one.
+   */
   async learn(cursors: readonly StoredCursor[]): Promise<void> {
     for (const { channel, name, isSkipped } of cursors) {
       const hasSucceeded = isSkipped && this.schedules.get(keyOf({ channel, name }))?.hasSucceeded === true;
@@ -31,25 +39,29 @@ export class SkippedTicks {
     await this.clear();
   }
 
-  /** Call it when this process has skipped a tick. */
+  /** Remembers that this process has skipped a tick of the schedule. */
   note({ channel, name }: Named): void {
     this.schedules.set(keyOf({ channel, name }), { channel, name, isSkipped: true, hasSucceeded: false });
   }
 
+  /** Stops the background work, and clears the marks that are still due to be cleared. */
   async close(): Promise<void> {
     await this.loop.stop();
     await this.clear();
   }
 
-  /** Never rejects. After an error, the next read tries again. */
+  /**
+   * Removes the skipped mark of each schedule whose handler has succeeded since. Never rejects: after an error, the
+   * next read tries again.
+   */
   async clear(): Promise<void> {
     const ended = [...this.schedules.values()].filter(({ isSkipped, hasSucceeded }) => isSkipped && hasSucceeded);
     if (ended.length === 0) return;
     try {
       await this.mark(ended.map(({ channel, name }) => ({ channel, name, mark: 'succeeded' })));
-      for (const each of ended) each.isSkipped = false;
+      for (const schedule of ended) schedule.isSkipped = false;
     } catch {
-      // The ticker's own statements report it.
+      // The ticker's own statements report the error.
     }
   }
 }

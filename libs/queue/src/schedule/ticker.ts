@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import { withTimeout } from '../../../utils/src';
+import { dayMs, withTimeout } from '../../../utils/src';
 import { ProcessReports } from '../applications/process-reports';
 import { ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers } from '../channel/known-handlers';
@@ -28,17 +28,17 @@ import {
 import { SkippedTicks } from './skipped-ticks';
 
 /**
- * How often cursors are read at rest, in ms. Another process may have changed one, and timers stand still while a host
- * sleeps.
+ * How often an idle process reads the cursors of its schedules, in ms. Another process may have changed one, and timers
+ * stand still while a host sleeps.
  */
 const lookEvery = 60_000;
-/** The same while a tick is due but can't be recorded, because of a pause or an error. */
+/** How often the cursors are read while a pause or an error keeps a due tick from being recorded, in ms. */
 const retryEvery = 1_000;
-/** Time until cursors are read again after a move, in ms, because the move of another process may have won. */
+/** The delay before the cursors are read again after a move, in ms, because the move of another process may have won. */
 const afterMove = 250;
-/** In ms. Node's timers overflow after 24 days. */
-const longestSleep = 86_400_000;
-/** How long shutdown waits for a statement, in ms. */
+/** The longest time that the ticker sleeps before its next pass, in ms. Node's timers overflow after 24 days. */
+const longestSleep = dayMs;
+/** How long shutdown waits for the ticker's last statements, in ms. */
 const stopPatience = 1_000;
 
 /** Records the ticks of this process's scheduled handlers. Without such a handler, it sends no statement. See README.md. */
@@ -46,17 +46,22 @@ const stopPatience = 1_000;
 export class Ticker {
   private readonly logger = new DeliveriesLogger();
   private readonly loop = new Loop(() => this.pass());
-  /** The workers tell it of their attempts. */
+  /** Clears the warnings about skipped ticks. The workers pass it their ended attempts. */
   readonly skipped = new SkippedTicks((marks) => this.mark(marks));
+  /** Decides whether the schedules that this process has off are off everywhere. */
   private readonly off: OffSchedules;
-  /** Those for which this process has workers. */
+  /** The schedules whose handlers the workers of this process run. */
   private running: readonly OwnSchedule[] = [];
-  /** For each of them, when the first pass ran, or the last that found it paused. By the database's clock. */
+  /**
+   * Since when this process has watched each schedule without a pause, by the database's clock: the time of the first
+   * pass, or of the last one that found it paused.
+   */
   private readonly watchedSince = new Map<OwnSchedule, number>();
-  /** By `performance.now()`. */
+  /** When the last pass began to read the cursors, by `performance.now()`. */
   private lookedAt = -Infinity;
+  /** Whether the last pass left a due tick unrecorded, as during a pause. */
   private hasDueTick = false;
-  /** Reads the cursors at every poll, because a test may have moved the clock. */
+  /** Whether to read the cursors at every poll, because a test may have moved the clock. */
   inTests = false;
 
   constructor(
@@ -77,15 +82,19 @@ export class Ticker {
     if (this.running.length > 0) await this.loop.runOnce();
   }
 
+  /** Stops recording ticks, and checks the schedules that this process has off one last time. */
   async stop(): Promise<void> {
-    // A worker may have started beside this process since the last look, and the rows that show it are deleted after a
+    // A worker may have started beside this process since the last read, and the rows that show it are deleted after a
     // day.
     const off = this.running.filter(({ offBy }) => offBy);
     const lastLook = (): unknown => off.length > 0 && this.advance(off, new Map()).catch(() => undefined);
     await withTimeout(stopPatience, this.loop.stop().then(lastLook));
   }
 
-  /** Call it when workers poll or are woken. Reading the cursors only then lets an idle database sleep. */
+  /**
+   * Reads the cursors again if the last read is too old. Call it when workers poll or are woken: reading only then lets
+   * an idle database sleep.
+   */
   lookIfStale(): void {
     if (this.running.length === 0) return;
     const age = performance.now() - this.lookedAt;
@@ -124,10 +133,12 @@ export class Ticker {
     return this.runIn(channels).length > 0;
   }
 
+  /** Returns the schedules in these channels whose handlers this process may run. */
   private runIn(channels: readonly string[]): OwnSchedule[] {
     return this.schedulesOf(channels).filter(({ channel, name }) => this.handlers.mayRun(channel, name));
   }
 
+  /** Returns all schedules of this process in these channels, including those of handlers that it never runs. */
   private schedulesOf(channels: readonly string[]): OwnSchedule[] {
     return this.handlers.local.flatMap(({ channel, name, schedule, offBy }) => {
       if (!schedule || !channels.includes(channel)) return [];
@@ -136,6 +147,7 @@ export class Ticker {
     });
   }
 
+  /** Records the due ticks of the running schedules, and sets the timer for the next one. An error becomes an obstacle. */
   private async pass(): Promise<void> {
     const { obstacles } = this.database;
     this.lookedAt = performance.now();
@@ -155,6 +167,7 @@ export class Ticker {
     }
   }
 
+  /** Reads the cursors of the schedules, records their due ticks, and marks those that are off everywhere. */
   private async advance(
     own: readonly OwnSchedule[],
     watchedSince: Map<OwnSchedule, number>,
@@ -162,25 +175,34 @@ export class Ticker {
     const { cursors, ...clock } = await this.read(own);
     const stored = new Map(cursors.map((cursor) => [keyOf(cursor), cursor]));
     await this.skipped.learn(cursors);
-    const decided = own.map((each) => {
-      const cursor = stored.get(keyOf(each));
-      if (each.offBy) return decideMoveWhileOff(each, cursor, clock);
-      if (!watchedSince.has(each) || cursor?.isPaused) watchedSince.set(each, clock.now);
-      return decideMove(each, cursor, clock, watchedSince.get(each)!);
-    });
-    const moves = decided.filter((move) => move !== undefined);
+
+    const moves: Move[] = [];
+    const waitsMs: number[] = [];
+    for (const schedule of own) {
+      const cursor = stored.get(keyOf(schedule));
+      if (schedule.offBy) {
+        const move = decideMoveWhileOff(schedule, cursor, clock);
+        if (move) moves.push(move);
+        continue;
+      }
+      const since = cursor?.isPaused ? clock.now : (watchedSince.get(schedule) ?? clock.now);
+      watchedSince.set(schedule, since);
+      const move = decideMove(schedule, cursor, clock, since);
+      if (move) moves.push(move);
+      const nextCursor = move?.cursor ?? cursor;
+      if (nextCursor) waitsMs.push(nextCursor.nextAt - clock.now);
+    }
+
     if (moves.length > 0) await this.save(moves);
     await this.mark(await this.off.marksFor(own, stored, clock));
-    const waits = own.flatMap((each, index) =>
-      each.offBy ? [] : (decided[index]?.cursor ?? stored.get(keyOf(each))!).nextAt - clock.now,
-    );
     return {
-      untilNext: Math.min(...waits.filter((ms) => ms > 0)),
+      untilNext: Math.min(...waitsMs.filter((ms) => ms > 0)),
       hasMoved: moves.length > 0,
-      hasDueTick: waits.some((ms) => ms <= 0),
+      hasDueTick: waitsMs.some((ms) => ms <= 0),
     };
   }
 
+  /** Reads the stored cursors of the schedules and the database's time, in one statement. */
   private async read(own: readonly OwnSchedule[]): Promise<Clock & { cursors: StoredCursor[] }> {
     const declared = own.map(({ channel, name, schedule: { expression, zone } }) => ({
       channel,
@@ -197,6 +219,7 @@ export class Ticker {
     return row!;
   }
 
+  /** Stores moved cursors with their ticks, and announces the moves that no other process has made first. */
   private async save(moves: readonly Move[]): Promise<void> {
     const rows = moves.flatMap(({ cursor: { channel, name }, ticks }) =>
       ticks.map((at) => ({ channel, name, at: new Date(at), event: uuidv7(), delivery: uuidv7() })),
@@ -210,11 +233,13 @@ export class Ticker {
     for (const move of moves) if (won.has(keyOf(move.cursor))) this.announce(move);
   }
 
+  /** Stores marks on schedules: off, doubted or succeeded. */
   private async mark(marks: readonly Mark[]): Promise<void> {
     if (marks.length === 0) return;
     await this.database.query('deliveries_mark_schedules', markSql(this.queue.schema), [JSON.stringify(marks)]);
   }
 
+  /** Wakes the workers for the ticks of a stored move, and warns if it has skipped a tick. */
   private announce({ cursor: { channel, name }, ticks, expired }: Move): void {
     if (ticks.length > 0) {
       this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: ticks.length }]);

@@ -1,11 +1,13 @@
-// Where the brokers' consumers meet the inbox. Neither library imports the other.
+// The interface between the brokers' consumers and the inbox. It is here so that neither library imports the other.
 
-/** The key of the {@link MessageSource} of a broker that names something to consume. */
+/** The key under which a broker that is configured to consume exposes its {@link MessageSource}. */
 export const messageSourceKey = Symbol.for('nest-deliveries.message-source');
 
+/** Returns the consumer of a broker, or undefined if the broker is not configured to consume. */
 export const messageSourceOf = (broker: unknown): MessageSource | undefined =>
   Object(broker)[messageSourceKey] as MessageSource | undefined;
 
+/** A message that a broker's consumer has received, and passes to the inbox. */
 export interface SourcedMessage {
   readonly id: string;
   readonly kind: string;
@@ -14,33 +16,37 @@ export interface SourcedMessage {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** Why a source delivers nothing. `state` completes a sentence, such as "the broker … is unreachable". */
+/**
+ * Why a broker's consumer receives no messages, and what to do. `state` completes a sentence, such as "the broker … is
+ * unreachable".
+ */
 export interface SourceProblem {
   readonly state: string;
   readonly action: string;
 }
 
+/** The inbox as a broker's consumer sees it: it stores the messages, and tracks whether the consumer is connected. */
 export interface MessageSink {
   /** Aborts at shutdown. */
   readonly signal: AbortSignal;
   /**
-   * The source works.
+   * Reports that the consumer is connected and works.
    *
-   * @param news worth a line in the log
+   * @param news a line for the log, if there is something to say
    */
   connected(news?: string): void;
   /**
-   * Stores a message, and tries until that works. Acknowledge it afterwards.
+   * Stores a message, and retries until that works. Acknowledge the message afterwards.
    *
-   * @param setAside called instead for a message that can never be stored. It keeps it elsewhere and returns the place,
-   *   or a problem to be called again
-   * @param lost ends the tries with a rejection
+   * @param setAside called instead for a message that can never be stored. It moves the message elsewhere and returns
+   *   the place, or returns a problem in order to be called again
+   * @param lost ends the retries with a rejection
    */
   take(message: SourcedMessage, setAside: () => Promise<string | SourceProblem>, lost: AbortSignal): Promise<void>;
 }
 
 /**
- * Connects, and passes on one message at a time, until the connection is lost or the sink's signal aborts. Never
- * rejects.
+ * A broker's consumer. It connects, and passes one message at a time to the sink, until the connection is lost or the
+ * sink's signal aborts. Never rejects.
  */
 export type MessageSource = (sink: MessageSink) => Promise<SourceProblem | undefined>;

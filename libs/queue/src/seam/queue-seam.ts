@@ -19,7 +19,10 @@ import { AttemptObserver } from '../attempt/attempt-observer';
 import { DeliveryWorkers } from '../worker/delivery-workers';
 import { type RuntimeHandler, RuntimeChannel } from './runtime-channel';
 
-/** How the package's own libraries reach the queue's tables, connections and channels. Not for applications. */
+/**
+ * The internal API through which the package's other libraries reach the queue's tables, connections and channels. It
+ * is not for applications.
+ */
 @Injectable()
 export class QueueSeam {
   /** The schema of the queue's tables, quoted for SQL. */
@@ -37,7 +40,7 @@ export class QueueSeam {
     private readonly workers: DeliveryWorkers,
     private readonly transactions: CallerTransactions,
     private readonly workerDatabase: WorkerDatabase,
-    /** The module's connections. For libraries with their own tables in the same schema. */
+    /** The module's connection pool, for libraries with their own tables in the same schema. */
     readonly database: OwnDatabase,
     private readonly queue: Queue,
     private readonly observer: AttemptObserver,
@@ -47,8 +50,8 @@ export class QueueSeam {
   }
 
   /**
-   * Opens further connections when they are needed, for users of a library whose reads must not delay those of
-   * operators. Provide the result in a module, so that Nest closes it at shutdown.
+   * Creates a separate connection pool, for users of a library whose reads must not delay those of operators. It
+   * connects on demand. Provide the result in a module, so that Nest closes it at shutdown.
    *
    * @param name shown in `pg_stat_activity`
    */
@@ -76,15 +79,18 @@ export class QueueSeam {
   }
 
   /**
-   * Like `database.transaction`, for `work` that enqueues deliveries.
+   * Runs `work` in a new transaction like `database.transaction`, but with a handle that can enqueue deliveries.
    *
-   * @param database from {@link connect}
+   * @param database a pool from {@link connect}
    */
   ownTransaction<T>(database: OwnDatabase, work: (tx: CallerTransaction) => Promise<T>, timeout: number): Promise<T> {
     return OwnTransaction.run(database, work, timeout);
   }
 
-  /** See `CallerTransactions.call`. */
+  /**
+   * Calls a database function in the caller's transaction, and then runs `work` with its result. See
+   * `CallerTransactions.call`.
+   */
   callInTransaction<T>(
     tx: Transaction,
     first: FunctionCall,
@@ -130,12 +136,15 @@ export class QueueSeam {
     return this.registry.of(channelClass).retention;
   }
 
-  /** Writes the successes that wait for others. Call it before storing something that tells of them. */
+  /** Writes the successes that are waiting for their batch. Call it before storing something that refers to them. */
   writeOutcomes(): Promise<void> {
     return this.workers.writeOutcomes();
   }
 
-  /** A drain resolves only after `write`, which stores what a library has gathered about attempts. It must not reject. */
+  /**
+   * Registers `write`, which stores what a library has gathered about attempts. A drain resolves only after it has run.
+   * It must not reject.
+   */
   afterDrain(write: () => Promise<void>): void {
     this.observer.onFlush(write);
   }
@@ -145,7 +154,7 @@ export class QueueSeam {
     this.registry.describeAbsent(channel, hooks);
   }
 
-  /** See `RuntimeChannels.open`. */
+  /** Adds a channel to this process at run time, and starts its workers. See `RuntimeChannels.open`. */
   open<Payload, Recipient>(
     options: DeliveryChannelOptions,
     handler: RuntimeHandler<Payload, Recipient>,
@@ -157,7 +166,7 @@ export class QueueSeam {
   }
 }
 
-/** A handler that creates no deliveries for recorded events. */
+/** Adapts the handler of a run-time channel to `ChannelHandler`. It creates no deliveries for recorded events. */
 class RecordsNothing implements ChannelHandler {
   readonly onFailed: ChannelHandler['onFailed'];
   readonly receiverNames: ChannelHandler['receiverNames'];
@@ -173,7 +182,7 @@ class RecordsNothing implements ChannelHandler {
     return [];
   }
 
-  send(...given: Parameters<ChannelHandler['send']>): ReturnType<ChannelHandler['send']> {
-    return this.handler.send(...given);
+  send(...args: Parameters<ChannelHandler['send']>): ReturnType<ChannelHandler['send']> {
+    return this.handler.send(...args);
   }
 }

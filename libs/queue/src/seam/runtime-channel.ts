@@ -16,6 +16,7 @@ export type RuntimeHandler<Payload = unknown, Recipient = unknown> = Pick<
 
 /** A channel opened at run time in this process. */
 export class RuntimeChannel {
+  /** The result of the first {@link close}, which later calls share. */
   private closing: Promise<void> | undefined;
 
   constructor(

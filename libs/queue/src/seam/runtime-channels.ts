@@ -11,9 +11,9 @@ import type { RuntimeChannel, RuntimeHandler } from './runtime-channel';
 /** Opens and closes channels while the application runs, such as one per namespace of an outbox. */
 @Injectable()
 export class RuntimeChannels extends DeprecatedRuntimeChannels {
-  /** @internal */
+  /** The schema of the queue's tables, quoted for SQL. @internal */
   readonly schema: string;
-  /** @internal */
+  /** The module's connection pool, for libraries with their own tables. @internal */
   readonly database: OwnDatabase;
 
   constructor(
@@ -40,17 +40,17 @@ export class RuntimeChannels extends DeprecatedRuntimeChannels {
     return this.seam.open(options, handler);
   }
 
-  /** @internal */
+  /** Creates a separate connection pool; see `QueueSeam.connect`. @internal */
   connect(name: string, max: number): OwnDatabase {
     return this.seam.connect(name, max);
   }
 
-  /** @internal */
+  /** Runs a statement that sends need, on the connections of the workers. @internal */
   queryForSend<Row extends object>(name: string, text: string, values: unknown[]): Promise<Row[]> {
     return this.seam.queryForSend(name, text, values);
   }
 
-  /** @internal */
+  /** Runs `work` in the caller's transaction; see `QueueSeam.joinTransaction`. @internal */
   joinTransaction<T>(tx: Transaction, work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
     return this.seam.joinTransaction(tx, (joined) => work(keepToken(joined)));
   }
