@@ -30,7 +30,9 @@ export interface SchemaStatus {
  * @deprecated Use `applyMigrations` of `nest-deliveries/migrations`.
  */
 export function migrateSchema(dataSource: DataSource, schema: string): Promise<readonly MigrationStep[]> {
-  return dataSource.transaction('READ COMMITTED', (tx) => applyMigrations(executeOn(tx.queryRunner!), schema));
+  return dataSource.transaction('READ COMMITTED', (tx) =>
+    applyMigrations(toMigrationExecutor(tx.queryRunner!), schema),
+  );
 }
 
 /**
@@ -41,14 +43,14 @@ export function migrateSchema(dataSource: DataSource, schema: string): Promise<r
 export async function schemaStatus(dataSource: DataSource, schema: string): Promise<SchemaStatus> {
   const runner = dataSource.createQueryRunner();
   try {
-    return { applied: await appliedVersion(executeOn(runner), schema), needed: currentVersion };
+    return { applied: await appliedVersion(toMigrationExecutor(runner), schema), needed: currentVersion };
   } finally {
     await runner.release();
   }
 }
 
 /** Adapts a TypeORM `QueryRunner` to the function through which migrations run their statements. */
-const executeOn =
+const toMigrationExecutor =
   (runner: QueryRunner): Execute =>
   async (sql, parameters) =>
     (await runner.query(sql, parameters, true)).records;

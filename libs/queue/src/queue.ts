@@ -105,9 +105,9 @@ export function checkDataSource(
     return dataSource;
   }
   if (token !== undefined) {
-    const sought = typeof token === 'function' ? `the class ${token.name}` : JSON.stringify(token.toString());
+    const tokenName = typeof token === 'function' ? `the class ${token.name}` : JSON.stringify(token.toString());
     throw new DeliveriesOptionsError(
-      `DeliveriesModule: dataSource must be the injection token of a TypeORM DataSource; nothing is provided under ${sought}. Import ` +
+      `DeliveriesModule: dataSource must be the injection token of a TypeORM DataSource; nothing is provided under ${tokenName}. Import ` +
         "TypeOrmModule.forRoot(…) in the root module, or pass dataSource: getDataSourceToken('name') for a named one.",
     );
   }

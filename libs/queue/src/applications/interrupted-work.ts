@@ -9,7 +9,7 @@ import { shutdownHooksAdvice } from '../process/shutdown-hooks';
  * How many deliveries the search for interrupted attempts reads from the front of each index. It needs a limit, because
  * no index covers leases.
  */
-const mostRead = 2_000;
+const maxRowsPerIndex = 2_000;
 
 /** Another process that sends one of our channels, and counts as live. */
 interface Peer {
@@ -27,7 +27,7 @@ interface Peer {
  *
  * $1 the id of this process
  */
-const peersSql = (schema: string): string => `
+const livePeersSql = (schema: string): string => `
 SELECT p.pid, (p.application, p.host) = (own.application, own.host) AS "isLocal", date_part('epoch', now() - p.started_at) AS age,
        p.has_shutdown_hooks IS FALSE AS "lacksHooks"
   FROM ${schema}.delivery_processes own JOIN ${schema}.delivery_processes p ON p.id <> own.id AND p.channels && own.channels
@@ -35,7 +35,7 @@ SELECT p.pid, (p.application, p.host) = (own.application, own.host) AS "isLocal"
  ORDER BY p.started_at DESC`;
 
 /** The deliveries of one channel or handler that were leased before this process started. */
-interface Leased {
+interface LeasedDeliveries {
   readonly channel: string;
   readonly handler: string | null;
   readonly count: number;
@@ -48,10 +48,10 @@ interface Leased {
  *
  * $1 the id of this process · $2 channels · $3 their leases in ms
  */
-function leasedSql(schema: string): string {
+function earlierLeasesSql(schema: string): string {
   const fronts = inEachIndex(
     ({ where, order }) => `SELECT d.destination, d.claim_token, d.lease_expires_at FROM ${schema}.deliveries d
-      WHERE d.channel = c.channel AND ${where} ORDER BY ${order} LIMIT ${mostRead}`,
+      WHERE d.channel = c.channel AND ${where} ORDER BY ${order} LIMIT ${maxRowsPerIndex}`,
   );
   return `
 SELECT c.channel, CASE WHEN ${ofHandlers('c.channel')} THEN ${handlerNameSql('d.destination')} END AS handler,
@@ -63,7 +63,7 @@ SELECT c.channel, CASE WHEN ${ofHandlers('c.channel')} THEN ${handlerNameSql('d.
 }
 
 /** Whether a process that the database lists as live has in fact exited. This is only known on the same host. */
-function hasEnded({ pid, isLocal, age }: Peer): boolean {
+function hasExited({ pid, isLocal, age }: Peer): boolean {
   if (!isLocal) return false;
   // A restarted container gives its process the same pid.
   if (pid === process.pid) return age > process.uptime();
@@ -76,7 +76,7 @@ function hasEnded({ pid, isLocal, age }: Peer): boolean {
 }
 
 /** Describes leased deliveries in a warning, such as `handler "crm" (3 deliveries)`. */
-function describeLeased({ channel, handler, count }: Leased): string {
+function describeLeased({ channel, handler, count }: LeasedDeliveries): string {
   const kind = handler === null ? 'channel' : 'handler';
   const noun = count === 1 ? 'delivery' : 'deliveries';
   return `${kind} ${JSON.stringify(handler ?? channel)} (${count} ${noun})`;
@@ -95,10 +95,10 @@ export async function describeInterruptedWork(
   id: string,
   channels: readonly Channel[],
 ): Promise<string | undefined> {
-  const peers = await run<Peer>(peersSql(schema), [id]);
-  const ended = peers.find(hasEnded);
+  const peers = await run<Peer>(livePeersSql(schema), [id]);
+  const ended = peers.find(hasExited);
   if (!ended) return undefined;
-  const leased = await run<Leased>(leasedSql(schema), [
+  const leased = await run<LeasedDeliveries>(earlierLeasesSql(schema), [
     id,
     channels.map(({ name }) => name),
     channels.map(({ lease }) => lease),
@@ -106,7 +106,7 @@ export async function describeInterruptedWork(
   if (leased.length === 0) return undefined;
   const until = new Date(Math.max(...leased.map((group) => group.until.getTime())));
   // A lease doesn't name its process.
-  const verb = peers.every(hasEnded) ? 'interrupted' : 'may have interrupted';
+  const verb = peers.every(hasExited) ? 'interrupted' : 'may have interrupted';
   return (
     `An earlier process (pid ${ended.pid}) ended without shutting down. That ${verb} ${leased.map(describeLeased).join(', ')}. ` +
     `Interrupted deliveries run again when their leases end, by ${until.toISOString()}. ` +

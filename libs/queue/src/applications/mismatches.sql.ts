@@ -13,35 +13,35 @@ import { isPaused } from '../pause/channel-pauses';
 import { laneHeld } from '../pause/lane-holds.sql';
 
 /** How many processes are compared, latest report first. Serverless applications start many processes a day. */
-const mostProcesses = 500;
+const maxComparedProcesses = 500;
 /** How many pending deliveries are read from one range of an index, in the search for missing handlers. */
-const mostRead = 500;
+const maxRowsPerIndexRange = 500;
 
 /** An SQL array of the channels that hold deliveries of handlers, including their incoming channels. */
-const channels = `ARRAY['${[...handlerChannels, ...handlerChannels.map(incomingOf)].join("', '")}']`;
+const handlerChannelsArraySql = `ARRAY['${[...handlerChannels, ...handlerChannels.map(incomingOf)].join("', '")}']`;
 /** Returns SQL that converts a timestamp to seconds since 1970. */
-const seconds = (time: string): string => `date_part('epoch', ${time})`;
+const epochSecondsSql = (time: string): string => `date_part('epoch', ${time})`;
 
 /**
  * Selects a sample of the handlers' pending deliveries: the first ones of each index, and those of the handlers that no
  * live process runs, which a backlog of other handlers could hide.
  */
-function pendingSql(schema: string): string {
-  const first = (channel: string, { where, order }: { where: string; order: string }, and = 'true'): string => `
+function pendingSampleSql(schema: string): string {
+  const firstRowsSql = (channel: string, { where, order }: { where: string; order: string }, and = 'true'): string => `
     SELECT d.id, d.channel, d.destination, d.lane, d.due_at, d.waiting_since, d.lease_expires_at, d.last_error, d.ordering_key, d.ordinal
       FROM ${schema}.deliveries d
-     WHERE d.channel = ${channel} AND ${where} AND ${and} ORDER BY ${order} LIMIT ${mostRead}`;
+     WHERE d.channel = ${channel} AND ${where} AND ${and} ORDER BY ${order} LIMIT ${maxRowsPerIndexRange}`;
   return `
-  SELECT d.* FROM unnest(${channels}) c (name) CROSS JOIN LATERAL (${inEachIndex((index) => first('c.name', index))}) d
+  SELECT d.* FROM unnest(${handlerChannelsArraySql}) c (name) CROSS JOIN LATERAL (${inEachIndex((index) => firstRowsSql('c.name', index))}) d
    UNION
   SELECT d.*
     FROM (SELECT DISTINCT h.channel, h.name FROM ${schema}.delivery_handlers h
            WHERE (${incomingOfSql('h.channel')}, h.destination) NOT IN (SELECT * FROM attended)) h
    CROSS JOIN LATERAL (
-     (${first(incomingOfSql('h.channel'), waits.ordered, 'd.ordering_key = h.name')}) UNION ALL
-     (${first('h.channel', waits.ordered, inKeysOfHandler('h.name', 'orderingKey'))}) UNION ALL
-     (${first('h.channel', waits.ordered, inKeysOfHandler('h.name', 'latestOnly'))}) UNION ALL
-     (${first('h.channel', waits.inLane, inTenantsOfHandler('h.name'))})) d`;
+     (${firstRowsSql(incomingOfSql('h.channel'), waits.ordered, 'd.ordering_key = h.name')}) UNION ALL
+     (${firstRowsSql('h.channel', waits.ordered, inKeysOfHandler('h.name', 'orderingKey'))}) UNION ALL
+     (${firstRowsSql('h.channel', waits.ordered, inKeysOfHandler('h.name', 'latestOnly'))}) UNION ALL
+     (${firstRowsSql('h.channel', waits.inLane, inTenantsOfHandler('h.name'))})) d`;
 }
 
 /**
@@ -62,7 +62,7 @@ const isLeftWaiting = (schema: string): string => `
   AND (d.ordering_key IS NULL OR NOT (${ofHandlers('d.channel')}) OR (${headSql(schema, `h.status = 'pending' AND ${isOverdue(schema, 'h')}`)}) IS NOT FALSE)`;
 
 /**
- * Selects everything that the search for mismatches needs, as one row of {@link Facts}.
+ * Selects everything that the search for mismatches needs, as one row of {@link MismatchFacts}.
  *
  * Processes of 1.0.0 and earlier don't report. So a handler is only unattended if it leaves deliveries waiting that it
  * could run, and has neither an attempt under way nor a recent success.
@@ -70,24 +70,24 @@ const isLeftWaiting = (schema: string): string => `
 export const factsSql = (schema: string): string => `
 WITH process AS MATERIALIZED (
   SELECT p.*, md5(p.handlers::text) AS build
-    FROM (SELECT * FROM ${schema}.delivery_processes p ORDER BY p.seen_at DESC LIMIT ${mostProcesses}) p
+    FROM (SELECT * FROM ${schema}.delivery_processes p ORDER BY p.seen_at DESC LIMIT ${maxComparedProcesses}) p
 ), attended AS MATERIALIZED (
   SELECT DISTINCT c.channel, n.destination
     FROM (SELECT DISTINCT p.handlers FROM ${schema}.delivery_processes p WHERE p.live_until > now()) p,
          jsonb_to_recordset(p.handlers) AS n (channel text, destination text, runs boolean),
          LATERAL (SELECT n.channel UNION ALL SELECT ${incomingOfSql('n.channel')} WHERE n.runs) c
 ), unattended AS MATERIALIZED (
-  SELECT d.channel, d.destination, min(d.lane) AS lane, count(*) AS waiting, ${seconds('min(d.waiting_since)')} AS since,
+  SELECT d.channel, d.destination, min(d.lane) AS lane, count(*) AS waiting, ${epochSecondsSql('min(d.waiting_since)')} AS since,
          bool_or(${isLeftWaiting(schema)}) AS is_left_waiting,
          bool_or(bool_or(d.channel = '${handlersChannel}' AND d.lease_expires_at > now())) OVER (PARTITION BY d.channel, min(d.lane)) IS TRUE AS is_running
-    FROM (${pendingSql(schema)}) d
+    FROM (${pendingSampleSql(schema)}) d
    WHERE (d.channel, d.destination) NOT IN (SELECT * FROM attended)
    GROUP BY d.channel, d.destination
 )
-SELECT ${seconds('now()')} AS now,
+SELECT ${epochSecondsSql('now()')} AS now,
        (SELECT coalesce(json_agg(p), '[]')
           FROM (SELECT application, application_schema AS schema, is_production AS "isProduction", channels, build, recorded,
-                       ${seconds('started_at')} AS "startedAt", ${seconds('seen_at')} AS "seenAt", live_until > now() AS "isLive"
+                       ${epochSecondsSql('started_at')} AS "startedAt", ${epochSecondsSql('seen_at')} AS "seenAt", live_until > now() AS "isLive"
                   FROM process ORDER BY started_at) p) AS processes,
        (SELECT coalesce(json_object_agg(build, handlers), '{}') FROM (SELECT DISTINCT ON (build) build, handlers FROM process) p) AS builds,
        (SELECT coalesce(json_agg(h), '[]') FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE subscribed) h) AS subscribed,
@@ -115,13 +115,13 @@ SELECT true AS covers FROM ${schema}.delivery_replays r
  LIMIT 1`;
 
 /** Identifies one handler for one event type or sender, by the channel and destination of its deliveries. */
-export interface Destination {
+export interface HandlerDestination {
   readonly channel: string;
   readonly destination: string;
 }
 
 /** A handler as a process has reported it, for one event type or sender. */
-export interface ReportedHandler extends Destination {
+export interface ReportedHandler extends HandlerDestination {
   readonly name: string;
   /** The event type; null for ticks and for messages of the inbox. */
   readonly type: string | null;
@@ -152,22 +152,22 @@ export interface ReportedProcess {
  * A snapshot of the processes, handlers and waiting deliveries, from which mismatches are derived. Times are in seconds
  * since 1970.
  */
-export interface Facts {
+export interface MismatchFacts {
   readonly now: number;
   /** The reported processes, in the order of their starts. */
   readonly processes: readonly ReportedProcess[];
   /** The handlers of each build, by `ReportedProcess.build`. */
   readonly builds: Readonly<Record<string, readonly ReportedHandler[]>>;
   /** The handlers that have a subscription. */
-  readonly subscribed: readonly Destination[];
+  readonly subscribed: readonly HandlerDestination[];
   /** The handlers with `latestOnly`. */
-  readonly latestOnly: readonly Destination[];
+  readonly latestOnly: readonly HandlerDestination[];
   /** The handlers with `orderingKey`, `delay` or `notBefore`. */
-  readonly timed: readonly Destination[];
+  readonly timed: readonly HandlerDestination[];
   /** Whether the role may read `delivery_replays`. */
   readonly mayReadReplays: boolean;
   /** The handlers that no live process has, and that have pending deliveries, due or not. */
-  readonly leftBehind: readonly Destination[];
+  readonly leftBehind: readonly HandlerDestination[];
   /** The handlers that no live process has, and whose deliveries a worker would have taken by now. */
-  readonly unattended: readonly (Destination & { readonly waiting: number; readonly since: number })[];
+  readonly unattended: readonly (HandlerDestination & { readonly waiting: number; readonly since: number })[];
 }

@@ -3,8 +3,8 @@ import type { WorkerStatement } from '../database/worker-database';
 import { handlerChannels, handlerNameOf, isIncoming, preparedOf } from '../delivery/handler-rows';
 import {
   coveringReplaySql,
-  type Destination,
-  type Facts,
+  type HandlerDestination,
+  type MismatchFacts,
   factsSql,
   type ReportedHandler,
   type ReportedProcess,
@@ -39,7 +39,7 @@ export interface Mismatch {
 }
 
 /** How long old and new processes may run side by side during a deployment without a warning, in seconds. */
-export const deployment = 15 * 60;
+export const deploymentOverlapSeconds = 15 * 60;
 
 /**
  * A hint for warnings about unprepared deliveries. Workers of 1.0.0 don't report, so a rollback to them looks like
@@ -65,36 +65,42 @@ export async function readMismatches(run: WorkerStatement, schema: string): Prom
 
 /** Compares the reports of all processes, and returns each way in which their applications don't fit together. */
 export async function findMismatches(run: WorkerStatement, schema: string): Promise<Mismatch[]> {
-  const rows = await run<Facts>(factsSql(schema));
+  const rows = await run<MismatchFacts>(factsSql(schema));
   const facts = rows[0]!;
-  const isReplayed = async ({ handler: { channel, name, type }, first, last }: Period): Promise<boolean> => {
+  const isReplayed = async ({ handler: { channel, name, type }, first, last }: MissedPeriod): Promise<boolean> => {
     if (!facts.mayReadReplays || last === Infinity) return false;
-    const replays = await run(coveringReplaySql(schema), [channel, name, type, dateOf(first), dateOf(last)]);
+    const replays = await run(coveringReplaySql(schema), [
+      channel,
+      name,
+      type,
+      epochSecondsToDate(first),
+      epochSecondsToDate(last),
+    ]);
     return replays.length > 0;
   };
-  const gaps = facts.mayReadReplays ? gapsOf(facts) : [];
-  const gapMisses = gaps.map((gap): Miss => ({ period: gap, mismatch: notReplayed(gap, facts) }));
+  const gaps = facts.mayReadReplays ? findSubscriptionGaps(facts) : [];
+  const gapMisses = gaps.map((gap): MissedEvents => ({ period: gap, mismatch: describeSubscriptionGap(gap, facts) }));
   const misses: Mismatch[] = [];
-  for (const { period, mismatch } of [...missedEvents(facts), ...gapMisses]) {
+  for (const { period, mismatch } of [...findMissedEvents(facts), ...gapMisses]) {
     if (!(await isReplayed(period))) misses.push(mismatch);
   }
-  const renames = findRenames(facts, deployment).map(renamed);
-  return [...sharedTables(facts, schema), ...misses, ...renames, ...missingHandlers(facts)];
+  const renames = findRenames(facts, deploymentOverlapSeconds).map(describeRename);
+  return [...findSharedTables(facts, schema), ...misses, ...renames, ...findMissingHandlers(facts)];
 }
 
 /**
  * The period in which events were recorded that a handler didn't get, in seconds since 1970. `last` is infinite while a
  * process that records them is live.
  */
-interface Period {
+interface MissedPeriod {
   readonly handler: ReportedHandler;
   readonly first: number;
   readonly last: number;
 }
 
 /** A period of missed events, with the mismatch to report unless a replay has covered that period. */
-interface Miss {
-  readonly period: Period;
+interface MissedEvents {
+  readonly period: MissedPeriod;
   readonly mismatch: Mismatch;
 }
 
@@ -106,15 +112,15 @@ interface Recording {
 }
 
 /** Returns the key of a handler's destination in maps and sets. */
-const keyOf = ({ channel, destination }: Destination): string => `${channel} ${destination}`;
+const destinationKey = ({ channel, destination }: HandlerDestination): string => `${channel} ${destination}`;
 /** Puts a name in quotes for a warning. */
-const quoted = (name: string | null): string => JSON.stringify(name);
-const dateOf = (seconds: number): Date => new Date(seconds * secondMs);
+const quoteName = (name: string | null): string => JSON.stringify(name);
+const epochSecondsToDate = (seconds: number): Date => new Date(seconds * secondMs);
 
 /** Returns the advice to replay a handler's events from a time. It asks for a dry run if timing matters to the handler. */
-function replayCommand(handler: ReportedHandler, from: number, timed: Facts['timed']): string {
-  const command = `npx nest-deliveries replay --handler ${handler.name} --channel ${handler.channel} --from ${dateOf(from).toISOString()}`;
-  return timed.some((other) => keyOf(other) === keyOf(handler))
+function replayAdvice(handler: ReportedHandler, from: number, timed: MismatchFacts['timed']): string {
+  const command = `npx nest-deliveries replay --handler ${handler.name} --channel ${handler.channel} --from ${epochSecondsToDate(from).toISOString()}`;
+  return timed.some((other) => destinationKey(other) === destinationKey(handler))
     ? `a replay, but first read the warnings of "${command} --dry-run", because the events may come too late or out of order`
     : `"${command}"`;
 }
@@ -129,12 +135,14 @@ function findRecordings(processes: readonly ReportedProcess[], handler: Reported
 }
 
 /** Finds the running handlers without a subscription whose events are recorded by processes that lack their code. */
-function missedEvents({ now, processes, builds, subscribed, latestOnly, timed }: Facts): Miss[] {
-  const keysByBuild = new Map(Object.entries(builds).map(([build, handlers]) => [build, new Set(handlers.map(keyOf))]));
+function findMissedEvents({ now, processes, builds, subscribed, latestOnly, timed }: MismatchFacts): MissedEvents[] {
+  const keysByBuild = new Map(
+    Object.entries(builds).map(([build, handlers]) => [build, new Set(handlers.map(destinationKey))]),
+  );
   const liveBuilds = new Set(processes.filter(({ isLive }) => isLive).map(({ build }) => build));
   const running = [...liveBuilds].flatMap((build) => builds[build]!).filter(({ runs, type }) => runs && type !== null);
-  const unsubscribed = new Map(running.map((handler) => [keyOf(handler), handler]));
-  for (const subscription of subscribed) unsubscribed.delete(keyOf(subscription));
+  const unsubscribed = new Map(running.map((handler) => [destinationKey(handler), handler]));
+  for (const subscription of subscribed) unsubscribed.delete(destinationKey(subscription));
 
   return [...unsubscribed].flatMap(([key, handler]) => {
     const hasHandler = ({ build }: ReportedProcess): boolean => keysByBuild.get(build)?.has(key) === true;
@@ -143,16 +151,18 @@ function missedEvents({ now, processes, builds, subscribed, latestOnly, timed }:
     const handlerApplications = withHandler.filter(({ isLive }) => isLive).map(({ application }) => application);
     const applications = new Set(withoutHandler.map(({ application }) => application));
 
-    return [...applications].flatMap((application): Miss[] => {
+    return [...applications].flatMap((application): MissedEvents[] => {
       const recorders = withoutHandler.filter((process) => process.application === application);
-      const period = missedPeriod(handler, application, recorders, withHandler);
+      const period = findMissedPeriod(handler, application, recorders, withHandler);
       const warnsAtOnce =
         !handlerApplications.includes(application) && !recorders.some(({ isProduction }) => isProduction);
-      if (!period || (!warnsAtOnce && now - period.first < deployment)) return [];
-      const repair = latestOnly.some((other) => keyOf(other) === key)
+      if (!period || (!warnsAtOnce && now - period.first < deploymentOverlapSeconds)) return [];
+      const repair = latestOnly.some((other) => destinationKey(other) === key)
         ? "record the newest event of each key again, because a handler with latestOnly can't be replayed"
-        : `give it the missed events with ${replayCommand(handler, withHandler[0]!.startedAt, timed)}`;
-      return [{ period, mismatch: missed(handler, handlerApplications[0]!, application, period.first, repair) }];
+        : `give it the missed events with ${replayAdvice(handler, withHandler[0]!.startedAt, timed)}`;
+      return [
+        { period, mismatch: describeMissedEvents(handler, handlerApplications[0]!, application, period.first, repair) },
+      ];
     });
   });
 }
@@ -164,12 +174,12 @@ function missedEvents({ now, processes, builds, subscribed, latestOnly, timed }:
  * @param withoutHandler the application's processes that lack the handler
  * @param withHandler the processes of all applications that have the handler, of which at least one is live
  */
-function missedPeriod(
+function findMissedPeriod(
   handler: ReportedHandler,
   application: string,
   withoutHandler: readonly ReportedProcess[],
   withHandler: readonly ReportedProcess[],
-): Period | undefined {
+): MissedPeriod | undefined {
   const repairedAt = withHandler.findLast((process) => process.application === application)?.startedAt;
   const current = withoutHandler.filter(({ isLive, startedAt }) => isLive || startedAt > (repairedAt ?? 0));
   // Within one application, an earlier deployment of the handler may have been rolled back.
@@ -184,7 +194,7 @@ function missedPeriod(
 }
 
 /** Builds the mismatch for a handler of the application `home` that doesn't get the events that `recorder` records. */
-const missed = (
+const describeMissedEvents = (
   { channel, name, destination, type }: ReportedHandler,
   home: string,
   recorder: string,
@@ -194,12 +204,12 @@ const missed = (
   kind: 'missed_events',
   key: `missed:${channel} ${destination} ${recorder}`,
   problem:
-    `Handler ${quoted(name)} of ${quoted(home)} does not get the events ${quoted(type)} that ` +
-    `${home === recorder ? 'its other processes record, because they lack' : `${quoted(recorder)} records, because that application lacks`} its code.`,
+    `Handler ${quoteName(name)} of ${quoteName(home)} does not get the events ${quoteName(type)} that ` +
+    `${home === recorder ? 'its other processes record, because they lack' : `${quoteName(recorder)} records, because that application lacks`} its code.`,
   action:
     'Set handlers: { subscribe: true } where the handler runs, or import its module where the events are recorded. ' +
     `Then ${repair}.`,
-  since: dateOf(since),
+  since: epochSecondsToDate(since),
   channel,
   handler: name,
   destination,
@@ -209,7 +219,7 @@ const missed = (
  * A period in which processes without a handler recorded its events, after the handler first ran and before its present
  * subscription began.
  */
-interface Gap extends Period {
+interface SubscriptionGap extends MissedPeriod {
   /** When the handler first ran, as far as the reports show, in seconds since 1970. */
   readonly handledSince: number;
 }
@@ -218,12 +228,12 @@ interface Gap extends Period {
  * Finds the periods in which handlers that are now subscribed missed events. A gap is only known while the rows of its
  * processes exist. Handlers with `latestOnly` are left out, because no replay can close their gaps.
  */
-function gapsOf({ processes, builds, subscribed, latestOnly }: Facts): Gap[] {
-  const replayable = new Set(subscribed.map(keyOf));
-  for (const handler of latestOnly) replayable.delete(keyOf(handler));
+function findSubscriptionGaps({ processes, builds, subscribed, latestOnly }: MismatchFacts): SubscriptionGap[] {
+  const replayable = new Set(subscribed.map(destinationKey));
+  for (const handler of latestOnly) replayable.delete(destinationKey(handler));
   const handlersByBuild = new Map<string, Map<string, ReportedHandler>>();
   for (const [build, handlers] of Object.entries(builds)) {
-    handlersByBuild.set(build, new Map(handlers.map((handler) => [keyOf(handler), handler])));
+    handlersByBuild.set(build, new Map(handlers.map((handler) => [destinationKey(handler), handler])));
   }
   return [...replayable].flatMap(
     (key) => findGap(processes, ({ build }) => handlersByBuild.get(build)?.get(key)) ?? [],
@@ -238,7 +248,7 @@ function gapsOf({ processes, builds, subscribed, latestOnly }: Facts): Gap[] {
 function findGap(
   processes: readonly ReportedProcess[],
   findHandler: (process: ReportedProcess) => ReportedHandler | undefined,
-): Gap | undefined {
+): SubscriptionGap | undefined {
   const subscriber = processes.find((process) => findHandler(process)?.subscribed);
   const handler = subscriber && findHandler(subscriber);
   if (!subscriber || !handler) return undefined;
@@ -258,7 +268,7 @@ function findGap(
     .map(({ process, first, last }) => ({
       first: Math.max(earlier.startedAt, first),
       last: Math.min(subscriber.startedAt, last),
-      toleratedSeconds: process.application === subscriber.application ? deployment : 0,
+      toleratedSeconds: process.application === subscriber.application ? deploymentOverlapSeconds : 0,
     }))
     .filter(({ first, last, toleratedSeconds }) => last >= Math.max(first, earlier.startedAt + toleratedSeconds));
   if (periods.length === 0) return undefined;
@@ -268,35 +278,48 @@ function findGap(
 }
 
 /** Builds the mismatch for a subscribed handler that may still lack events from before its subscription. */
-const notReplayed = ({ handler, handledSince, first }: Gap, { timed }: Facts): Mismatch => ({
+const describeSubscriptionGap = (
+  { handler, handledSince, first }: SubscriptionGap,
+  { timed }: MismatchFacts,
+): Mismatch => ({
   kind: 'missed_events',
-  key: `gap:${keyOf(handler)}`,
-  problem: `Handler ${quoted(handler.name)} has subscribed, but may still lack events ${quoted(handler.type)} that were recorded before that.`,
-  action: `Give it those with ${replayCommand(handler, handledSince, timed)}. If it ran before that time, choose an earlier one.`,
-  since: dateOf(first),
+  key: `gap:${destinationKey(handler)}`,
+  problem: `Handler ${quoteName(handler.name)} has subscribed, but may still lack events ${quoteName(handler.type)} that were recorded before that.`,
+  action: `Give it those with ${replayAdvice(handler, handledSince, timed)}. If it ran before that time, choose an earlier one.`,
+  since: epochSecondsToDate(first),
   channel: handler.channel,
   handler: handler.name,
   destination: handler.destination,
 });
 
 /** Builds the mismatch for a handler that seems to have been renamed, with advice on keeping either name. */
-function renamed({ application, channel, abandoned, successors, isSubscribed, isUndone, since }: Rename): Mismatch {
-  const old = quoted(abandoned);
-  const next = successors.map(quoted).join(' or ');
-  const retire =
+function describeRename({
+  application,
+  channel,
+  oldName: abandoned,
+  successors,
+  isSubscribed,
+  isUndone,
+  since,
+}: Rename): Mismatch {
+  const oldName = quoteName(abandoned);
+  const newNames = successors.map(quoteName).join(' or ');
+  const retireAdvice =
     `${isSubscribed ? `run "npx nest-deliveries unsubscribe ${abandoned}" and ` : ''}cancel its deliveries. ` +
-    `That drops the work that only ${old} has, such as reminders, so check what waits first.`;
-  const repeats = isSubscribed ? `If ${old} returns, it repeats every event that ${next} has handled meanwhile. ` : '';
+    `That drops the work that only ${oldName} has, such as reminders, so check what waits first.`;
+  const repeatWarning = isSubscribed
+    ? `If ${oldName} returns, it repeats every event that ${newNames} has handled meanwhile. `
+    : '';
   return {
     kind: 'renamed_handler',
     key: `renamed:${channel} ${abandoned}`,
     problem:
-      `Handler ${next} seems to replace ${old} in ${quoted(application)}. Each name is a separate handler: ` +
-      `waiting deliveries stay with ${old}${isSubscribed ? ', and both get every event, even while one is stopped' : ''}.`,
+      `Handler ${newNames} seems to replace ${oldName} in ${quoteName(application)}. Each name is a separate handler: ` +
+      `waiting deliveries stay with ${oldName}${isSubscribed ? ', and both get every event, even while one is stopped' : ''}.`,
     action: isUndone
-      ? `Keep ${next}, which is the earlier name. To retire ${old}, ${retire}`
-      : `${repeats}To go back to ${old} safely, follow docs/several-applications.md#undo-a-rename. If ${old} is meant to end, ${retire}`,
-    since: dateOf(since),
+      ? `Keep ${newNames}, which is the earlier name. To retire ${oldName}, ${retireAdvice}`
+      : `${repeatWarning}To go back to ${oldName} safely, follow docs/several-applications.md#undo-a-rename. If ${oldName} is meant to end, ${retireAdvice}`,
+    since: epochSecondsToDate(since),
     channel,
     handler: abandoned,
     successors,
@@ -307,16 +330,16 @@ function renamed({ application, channel, abandoned, successors, isSubscribed, is
  * Finds live applications with different schemas of their own that run the same handler or channel. They are probably
  * two environments that share the queue's tables by mistake.
  */
-function sharedTables({ processes, builds }: Facts, tables: string): Mismatch[] {
+function findSharedTables({ processes, builds }: MismatchFacts, tables: string): Mismatch[] {
   const found = new Map<string, Mismatch>();
   /** The first process that runs each handler or channel. */
   const runners = new Map<string, ReportedProcess>();
-  const inWords = ({ application, schema }: ReportedProcess): string =>
-    `${quoted(application)} with the schema ${quoted(schema)}`;
+  const describeApplication = ({ application, schema }: ReportedProcess): string =>
+    `${quoteName(application)} with the schema ${quoteName(schema)}`;
   for (const process of processes.filter(({ isLive, schema }) => isLive && schema !== null)) {
     const work = [
-      ...builds[process.build]!.filter(({ runs }) => runs).map(({ name }) => `handler ${quoted(name)}`),
-      ...process.channels.filter((name) => !handlerChannels.includes(name)).map((name) => `channel ${quoted(name)}`),
+      ...builds[process.build]!.filter(({ runs }) => runs).map(({ name }) => `handler ${quoteName(name)}`),
+      ...process.channels.filter((name) => !handlerChannels.includes(name)).map((name) => `channel ${quoteName(name)}`),
     ];
     for (const description of work) {
       const other = runners.get(description) ?? process;
@@ -326,9 +349,9 @@ function sharedTables({ processes, builds }: Facts, tables: string): Mismatch[] 
       found.set(key, {
         kind: 'shared_tables',
         key,
-        problem: `${inWords(other)} and ${inWords(process)} both run the ${description} on the tables in ${tables}, so they take each other's deliveries.`,
+        problem: `${describeApplication(other)} and ${describeApplication(process)} both run the ${description} on the tables in ${tables}, so they take each other's deliveries.`,
         action: 'Give each environment its own tables with the option schema of DeliveriesModule.',
-        since: dateOf(process.startedAt),
+        since: epochSecondsToDate(process.startedAt),
       });
     }
   }
@@ -339,23 +362,23 @@ function sharedTables({ processes, builds }: Facts, tables: string): Mismatch[] 
  * Returns a mismatch for each handler that has waiting deliveries but no live process. Its prepared and unprepared
  * deliveries count together.
  */
-function missingHandlers({ unattended, subscribed }: Facts): Mismatch[] {
-  const subscriptions = new Set(subscribed.map(keyOf));
+function findMissingHandlers({ unattended, subscribed }: MismatchFacts): Mismatch[] {
+  const subscriptions = new Set(subscribed.map(destinationKey));
   const found = new Map<string, Mismatch>();
   for (const { channel: stored, destination, waiting, since } of unattended) {
     const channel = preparedOf(stored);
     const handler = handlerNameOf(destination);
-    const key = keyOf({ channel, destination });
-    const ending = subscriptions.has(key) ? `, run "npx nest-deliveries unsubscribe ${handler}" and` : '';
+    const key = destinationKey({ channel, destination });
+    const unsubscribeAdvice = subscriptions.has(key) ? `, run "npx nest-deliveries unsubscribe ${handler}" and` : '';
     const older = found.get(key);
     const isUnprepared = isIncoming(stored) || older?.isIncoming === true;
-    const release = isUnprepared ? ` ${tooOldToPrepare}` : '';
+    const releaseHint = isUnprepared ? ` ${tooOldToPrepare}` : '';
     found.set(key, {
       kind: 'missing_handler',
       key: `missing:${key}`,
-      problem: `Deliveries wait for the handler ${quoted(destination)}, which no running process has.`,
-      action: `Start a worker that has it.${release} If it was removed or renamed${ending || ', restore it or'} cancel its deliveries.`,
-      since: older?.since ?? dateOf(since),
+      problem: `Deliveries wait for the handler ${quoteName(destination)}, which no running process has.`,
+      action: `Start a worker that has it.${releaseHint} If it was removed or renamed${unsubscribeAdvice || ', restore it or'} cancel its deliveries.`,
+      since: older?.since ?? epochSecondsToDate(since),
       channel,
       handler,
       destination,

@@ -22,38 +22,38 @@ import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
  * The time between two reports of a process in ms, unless `pollInterval` is longer. A process counts as live for three
  * intervals.
  */
-const reportEvery = 60_000;
+const reportIntervalMs = 60_000;
 /** After this many report intervals, a report is sent by itself instead of waiting to share a poll's transaction. */
 const overdueFactor = 1.5;
 /** The delay before a failed report is repeated, in ms. */
-const retryAfter = 5_000;
+const retryDelayMs = 5_000;
 /** The timeout of each statement of a report, in ms. */
-const timeout = 3_000;
+const statementTimeoutMs = 3_000;
 /** How long shutdown waits for the last report, in ms. */
-const stopPatience = 1_000;
+const shutdownTimeoutMs = 1_000;
 /**
  * How long after its start a process checks again for shutdown hooks, in ms. An application context can enable them
  * only after it has started.
  */
-const hooksAfter = 250;
+const hooksRecheckDelayMs = 250;
 /** The delay before a changed setting is reported, in ms. Changes in quick succession share a report. */
-const afterChange = 1_000;
+const changeReportDelayMs = 1_000;
 /**
  * How many recorded event types a process tracks. This bounds its memory and its row if an application generates event
  * types dynamically.
  */
-const mostTypes = 500;
+const maxTrackedEventTypes = 500;
 
 /** What one report does besides storing the state of the process. */
-interface Occasion {
+interface ReportOptions {
   /** Whether this is the report at startup, which also looks for attempts that a crash has interrupted. */
   readonly isStart?: boolean;
   /** Whether the process is draining its channels. */
   readonly drains?: boolean;
   /** Whether to look for mismatches too. An idle process does so at every second report. */
-  readonly compares?: boolean;
+  readonly findsMismatches?: boolean;
   /** Further work for the report's transaction. */
-  readonly also?: (run: WorkerStatement) => Promise<unknown>;
+  readonly extraWork?: (run: WorkerStatement) => Promise<unknown>;
 }
 
 /**
@@ -67,12 +67,12 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
    * Sends the reports that can't share a poll's transaction: after recording, during a long operation, and with a role
    * that can't poll.
    */
-  private readonly loop = new Loop(() => this.catchUp());
+  private readonly loop = new Loop(() => this.reportIfOverdue());
   readonly application = thisApplication();
   /** The id of this process in `delivery_processes`. */
   readonly id = randomUUID();
   /** The time between two regular reports, in ms. */
-  private readonly interval: number;
+  private readonly intervalMs: number;
   /** When this process started, by `performance.now()`. */
   private readonly startedAt = performance.now();
   /** When the last report began, by `performance.now()`. */
@@ -80,22 +80,22 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   /** When the next report must be sent even without a poll, by `performance.now()`. */
   private overdueAt = Infinity;
   /** When this process last recorded each event type, by `performance.now()`. */
-  private readonly recorded = new Map<string, number>();
+  private readonly lastRecordedAt = new Map<string, number>();
   /** The channels that this process has drained. Reports list them as sent, even without workers. */
-  private readonly drained = new Set<string>();
+  private readonly drainedChannels = new Set<string>();
   /** The end of the chain of reports, which the next report waits for. */
-  private last: Promise<unknown> = Promise.resolve();
+  private lastReport: Promise<unknown> = Promise.resolve();
   /** The keys of the current mismatches that have been logged, so that each is logged once. */
-  private warned = new Set<string>();
+  private loggedMismatchKeys = new Set<string>();
   /** How many reports have shared a poll's transaction. Every second one looks for mismatches. */
-  private polled = 0;
+  private pollReportCount = 0;
   /** Whether the last report failed. */
   private isFailing = false;
   /**
    * Whether this process had shutdown hooks at its last report. Null if it may still enable them, and so has to report
    * again.
    */
-  private hadHooks: boolean | null = false;
+  private hadShutdownHooks: boolean | null = false;
   /** Whether timers may send reports; see {@link continueInBackground}. */
   private isInBackground = false;
 
@@ -106,8 +106,8 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     private readonly unwanted: UnwantedEvents,
     private readonly queue: Queue,
   ) {
-    this.interval = Math.max(reportEvery, queue.options.pollInterval);
-    handlers.onChange = () => this.reportWithin(afterChange);
+    this.intervalMs = Math.max(reportIntervalMs, queue.options.pollInterval);
+    handlers.onChange = () => this.reportWithin(changeReportDelayMs);
   }
 
   /** Time since the start of this process, in ms. */
@@ -120,8 +120,8 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     if (this.queue.options.passive) return;
     this.queue.start.afterwards(async () => {
       const sends = this.sentChannels().length > 0;
-      await this.send({ compares: sends, isStart: true });
-      if (sends && this.isInBackground) this.loop.wake(hooksAfter);
+      await this.queueReport({ findsMismatches: sends, isStart: true });
+      if (sends && this.isInBackground) this.loop.wake(hooksRecheckDelayMs);
     });
   }
 
@@ -129,7 +129,8 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   async beforeApplicationShutdown(): Promise<void> {
     if (this.loop.isStopped) return;
     void this.loop.stop();
-    if (this.reportedAt > -Infinity || this.recorded.size > 0) await withTimeout(stopPatience, this.send());
+    if (this.reportedAt > -Infinity || this.lastRecordedAt.size > 0)
+      await withTimeout(shutdownTimeoutMs, this.queueReport());
   }
 
   /** Lets the process report between its start and its shutdown. Called by the poll that uses {@link alongWith}. */
@@ -139,7 +140,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
 
   /** Reports the state of this process now. Never rejects. */
   async report(): Promise<void> {
-    await this.send();
+    await this.queueReport();
   }
 
   /**
@@ -147,8 +148,8 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
    * stopped.
    */
   async reportDrain(channels: readonly string[]): Promise<void> {
-    for (const channel of channels) this.drained.add(channel);
-    await this.send({ drains: true });
+    for (const channel of channels) this.drainedChannels.add(channel);
+    await this.queueReport({ drains: true });
   }
 
   /**
@@ -158,13 +159,13 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   async alongWith<T>(read: (run: WorkerStatement) => Promise<T>): Promise<T> {
     let result: [T] | undefined;
     const age = performance.now() - this.reportedAt;
-    const isDue = age >= reportEvery || age + this.queue.options.pollInterval >= overdueFactor * this.interval;
+    const isDue = age >= reportIntervalMs || age + this.queue.options.pollInterval >= overdueFactor * this.intervalMs;
     if (isDue) {
-      this.polled += 1;
+      this.pollReportCount += 1;
       const also = async (run: WorkerStatement): Promise<void> => {
         result = [await read(run)];
       };
-      await this.send({ compares: this.polled % 2 === 0, also });
+      await this.queueReport({ findsMismatches: this.pollReportCount % 2 === 0, extraWork: also });
     }
     return result ? result[0] : this.database.read(read);
   }
@@ -177,10 +178,10 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   noteRecorded(events: readonly { readonly type: string }[]): DueWork[] {
     const now = performance.now();
     for (const { type } of events) {
-      const isNew = !this.recorded.has(type);
-      if (isNew && this.recorded.size >= mostTypes) continue;
-      this.recorded.set(type, now);
-      if (isNew || now - this.reportedAt > overdueFactor * reportEvery) this.reportWithin(0);
+      const isNew = !this.lastRecordedAt.has(type);
+      if (isNew && this.lastRecordedAt.size >= maxTrackedEventTypes) continue;
+      this.lastRecordedAt.set(type, now);
+      if (isNew || now - this.reportedAt > overdueFactor * reportIntervalMs) this.reportWithin(0);
     }
     return events.flatMap(({ type }) => this.handlers.incomingFor(type));
   }
@@ -192,41 +193,50 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   }
 
   /** Sends a report if one is overdue or the shutdown hooks have changed, and otherwise sets the timer again. */
-  private async catchUp(): Promise<void> {
-    const left = this.overdueAt - performance.now();
-    if (left <= 0 || this.hadHooks !== hasShutdownHooks()) await this.send();
-    else this.loop.wake(Math.min(left, this.interval));
+  private async reportIfOverdue(): Promise<void> {
+    const remainingMs = this.overdueAt - performance.now();
+    if (remainingMs <= 0 || this.hadShutdownHooks !== hasShutdownHooks()) await this.queueReport();
+    else this.loop.wake(Math.min(remainingMs, this.intervalMs));
   }
 
   /** Queues a report behind the earlier ones, so that a late report can't overwrite that of the shutdown. */
-  private send(occasion: Occasion = {}): Promise<unknown> {
-    this.last = this.last.then(() => this.unwanted.logAfter(() => this.sendNow(occasion)));
-    return this.last;
+  private queueReport(reportOptions: ReportOptions = {}): Promise<unknown> {
+    this.lastReport = this.lastReport.then(() => this.unwanted.logAfter(() => this.sendReport(reportOptions)));
+    return this.lastReport;
   }
 
   /** Stores one report in its own transaction, and schedules the next one. A failure is logged, not thrown. */
-  private async sendNow({ isStart = false, drains = false, compares = true, also }: Occasion): Promise<void> {
+  private async sendReport({
+    isStart = false,
+    drains = false,
+    findsMismatches = true,
+    extraWork,
+  }: ReportOptions): Promise<void> {
     const since = this.isFailing ? -Infinity : this.reportedAt;
     this.reportedAt = performance.now();
     this.overdueAt = Infinity;
-    this.hadHooks = hasShutdownHooks();
+    this.hadShutdownHooks = hasShutdownHooks();
     try {
       await this.database.transaction(async (run) => {
-        await this.store(run, this.contents(since, drains), { compares, isStart });
-        await also?.(run);
-      }, timeout);
+        await this.storeReport(run, this.buildReport(since, drains), { findsMismatches, isStart });
+        await extraWork?.(run);
+      }, statementTimeoutMs);
       this.isFailing = false;
-      this.reportWithin(overdueFactor * this.interval);
+      this.reportWithin(overdueFactor * this.intervalMs);
     } catch (error) {
       // An outage needs no warning here, because claims report it.
       if (!this.isFailing && !isOutage(error) && !this.loop.isStopped) this.warnOfFailure(error);
-      this.reportWithin(this.isFailing ? this.interval : retryAfter);
+      this.reportWithin(this.isFailing ? this.intervalMs : retryDelayMs);
       this.isFailing = true;
     }
   }
 
   /** Runs the statements of a report, updates the known handlers from the reply, and warns of mismatches if asked to. */
-  private async store(run: WorkerStatement, contents: object, { compares, isStart }: Occasion): Promise<void> {
+  private async storeReport(
+    run: WorkerStatement,
+    contents: object,
+    { findsMismatches, isStart }: ReportOptions,
+  ): Promise<void> {
     const { schema, options } = this.queue;
     const rows = await run<{ may_read: boolean; has_hooks: boolean | null; stored: StoredHandler[] }>(
       `SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may_read, ${schema}.report_event_retention($2, $3),
@@ -238,25 +248,27 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
         JSON.stringify(contents),
         this.id,
         options.passive ? null : options.eventRetention,
-        isStart && !this.hadHooks ? null : this.hadHooks,
+        isStart && !this.hadShutdownHooks ? null : this.hadShutdownHooks,
       ],
     );
-    const off = this.handlers.local.flatMap(({ channel, name, offBy }) => (offBy ? { channel, name, offBy } : []));
-    if (off.length > 0) {
-      await run(`SELECT ${schema}.report_off_schedules($1, $2::text::jsonb)`, [this.id, JSON.stringify(off)]);
+    const offSchedules = this.handlers.local.flatMap(({ channel, name, offBy }) =>
+      offBy ? { channel, name, offBy } : [],
+    );
+    if (offSchedules.length > 0) {
+      await run(`SELECT ${schema}.report_off_schedules($1, $2::text::jsonb)`, [this.id, JSON.stringify(offSchedules)]);
     }
     const row = rows[0]!;
-    this.hadHooks = row.has_hooks;
-    this.handlers.learn(row.stored);
+    this.hadShutdownHooks = row.has_hooks;
+    this.handlers.updateStored(row.stored);
     // After a failure, the report skips the comparison, in case that read was the cause.
-    if (compares && row.may_read && !this.isFailing && !this.loop.isStopped && !options.passive) {
-      this.warnOf(await findMismatches(run, schema));
-      if (isStart) await this.warnOfInterrupted(run);
+    if (findsMismatches && row.may_read && !this.isFailing && !this.loop.isStopped && !options.passive) {
+      this.warnOfMismatches(await findMismatches(run, schema));
+      if (isStart) await this.warnOfInterruptedWork(run);
     }
   }
 
   /** Logs a warning if an earlier process on this host ended in the middle of attempts. */
-  private async warnOfInterrupted(run: WorkerStatement): Promise<void> {
+  private async warnOfInterruptedWork(run: WorkerStatement): Promise<void> {
     const warning = await describeInterruptedWork(run, this.queue.schema, this.id, this.sentChannels());
     if (warning) this.logger.warn(warning);
   }
@@ -268,7 +280,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
       .all()
       .filter(
         ({ name, workers, opened }) =>
-          this.drained.has(name) || (workers > 0 && (opened || (options.run?.includes(name) ?? true))),
+          this.drainedChannels.has(name) || (workers > 0 && (opened || (options.run?.includes(name) ?? true))),
       );
   }
 
@@ -277,15 +289,16 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
    *
    * @param since the time up to which recorded events were reported
    */
-  private contents(since: number, drains: boolean): object {
+  private buildReport(since: number, drains: boolean): object {
     const { application } = this;
     const { options } = this.queue;
     const now = performance.now();
     const channels = this.sentChannels().map(({ name }) => name);
     const handlers = this.handlers.local.flatMap(({ channel, name, sources, ...handler }) => {
       const { transactional, latestOnly, timing, perSecond, globalConcurrency, lateAfter } = handler;
-      const ofChannel = this.channels.get(channel)!;
-      const { retention, maxAge, sendTimeout, maxAttempts, retry } = ofChannel.lanes?.get(name) ?? ofChannel;
+      const channelSettings = this.channels.get(channel)!;
+      const { retention, maxAge, sendTimeout, maxAttempts, retry } =
+        channelSettings.lanes?.get(name) ?? channelSettings;
       return sources.map(({ destination, type }) => ({
         channel,
         destination,
@@ -305,7 +318,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
           globalConcurrency,
           lateAfter,
           ...(channel === emailHandlersChannel && { storesLane: true }),
-          shown: { ...handler.shown, concurrency: ofChannel.caps?.get(name), maxAttempts, retry },
+          shown: { ...handler.shown, concurrency: channelSettings.caps?.get(name), maxAttempts, retry },
           reactions: this.handlers.localReactionsTo(destination),
         },
       }));
@@ -317,27 +330,27 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
       libraryVersion,
       host: hostname(),
       pid: process.pid,
-      schema: applicationSchemaOf(this.queue),
+      schema: getApplicationSchema(this.queue),
       isProduction: process.env.NODE_ENV === 'production',
       channels,
       handlers,
       // Times are sent as ages, because the clocks of process and database may differ.
       recorded: Object.fromEntries(
-        [...this.recorded].filter(([, at]) => at >= since).map(([type, at]) => [type, now - at]),
+        [...this.lastRecordedAt].filter(([, at]) => at >= since).map(([type, at]) => [type, now - at]),
       ),
       age: now - this.startedAt,
-      livesFor: 3 * this.interval,
+      livesFor: 3 * this.intervalMs,
       drains,
       stops: this.loop.isStopped,
     };
   }
 
   /** Logs each mismatch that the previous comparison didn't find. */
-  private warnOf(mismatches: readonly Mismatch[]): void {
+  private warnOfMismatches(mismatches: readonly Mismatch[]): void {
     for (const { key, problem, action } of mismatches) {
-      if (!this.warned.has(key)) this.logger.warn(`${problem} ${action}`);
+      if (!this.loggedMismatchKeys.has(key)) this.logger.warn(`${problem} ${action}`);
     }
-    this.warned = new Set(mismatches.map(({ key }) => key));
+    this.loggedMismatchKeys = new Set(mismatches.map(({ key }) => key));
   }
 
   /** Logs that a report has failed: as a warning if subscriptions depend on it, otherwise at level `debug`. */
@@ -356,7 +369,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
  * Returns the schema of the application's own tables: TypeORM's option, or the parameter `schema` of the URL, which
  * Prisma uses.
  */
-function applicationSchemaOf({ dataSource, options }: Queue): string | null {
+function getApplicationSchema({ dataSource, options }: Queue): string | null {
   if (dataSource) return dataSource.driver.schema ?? null;
   const url = options.connection?.connectionString ?? '';
   return URL.canParse(url) ? new URL(url).searchParams.get('schema') : null;

@@ -1,12 +1,12 @@
 import { inboxSenderOf, preparedOf } from '../delivery/handler-rows';
-import type { Destination, Facts } from './mismatches.sql';
+import type { HandlerDestination, MismatchFacts } from './mismatches.sql';
 
 /** A handler that seems to have been renamed, and whose old name still has a subscription or pending deliveries. */
 export interface Rename {
   readonly application: string;
   readonly channel: string;
   /** The handler's old name. */
-  readonly abandoned: string;
+  readonly oldName: string;
   /** The names that have replaced the old one. */
   readonly successors: readonly string[];
   readonly isSubscribed: boolean;
@@ -17,7 +17,7 @@ export interface Rename {
 }
 
 /** The period in which the processes of one application had a handler for one event type or sender. */
-interface Tenure extends Destination {
+interface HandlerLifetime extends HandlerDestination {
   readonly application: string;
   readonly name: string;
   /** The builds that contained the handler. */
@@ -32,19 +32,19 @@ interface Tenure extends Destination {
  * Finds handlers that seem to have been renamed: names that follow each other for the same event within an application,
  * and that no process had together.
  *
- * @param deployment how long old and new processes may run side by side, in seconds
+ * @param overlapSeconds how long old and new processes may run side by side, in seconds
  */
-export function findRenames(facts: Facts, deployment: number): Rename[] {
-  const groups = tenuresBySource(facts);
+export function findRenames(facts: MismatchFacts, overlapSeconds: number): Rename[] {
+  const groups = groupLifetimesBySource(facts);
   const live = groups.flat().filter(({ until }) => until === facts.now);
   const found = new Map<string, Rename>();
   for (const group of groups) {
     for (const old of group) {
-      const successors = group.filter((next) => follows(next, old) && !areRoles(next, old, deployment));
+      const successors = group.filter((next) => isSuccessor(next, old) && !areSeparateRoles(next, old, overlapSeconds));
       const [firstSuccessor] = successors;
       if (!firstSuccessor) continue;
       const { application, channel, name, destination } = old;
-      const isOldHandler = (other: Destination): boolean =>
+      const isOldHandler = (other: HandlerDestination): boolean =>
         preparedOf(other.channel) === channel && other.destination === destination;
       const hasMoved = live.some((other) => isOldHandler(other) && other.application !== application);
       const isSubscribed = facts.subscribed.some(isOldHandler);
@@ -52,7 +52,7 @@ export function findRenames(facts: Facts, deployment: number): Rename[] {
       found.set(`${channel} ${name}`, {
         application,
         channel,
-        abandoned: name,
+        oldName: name,
         successors: successors.map((successor) => successor.name),
         isSubscribed,
         isUndone: successors.every(({ from }) => from < old.from),
@@ -67,7 +67,7 @@ export function findRenames(facts: Facts, deployment: number): Rename[] {
  * Whether the handler `next` came after `old`, and no build had both. After a rollback, the earlier name follows the
  * later one.
  */
-const follows = (next: Tenure, old: Tenure): boolean =>
+const isSuccessor = (next: HandlerLifetime, old: HandlerLifetime): boolean =>
   (next.until === old.until ? next.from > old.from : next.until > old.until) &&
   ![...next.builds].some((build) => old.builds.has(build));
 
@@ -75,18 +75,18 @@ const follows = (next: Tenure, old: Tenure): boolean =>
  * Whether two handlers belong to different roles of one application, and so are no rename. One entry script can start
  * different modules. Those run side by side for long, and either still do or were deployed together.
  */
-const areRoles = (a: Tenure, b: Tenure, deployment: number): boolean =>
-  Math.min(a.until, b.until) - Math.max(a.from, b.from) >= deployment &&
-  (a.until === b.until || Math.abs(a.from - b.from) < deployment);
+const areSeparateRoles = (a: HandlerLifetime, b: HandlerLifetime, overlapSeconds: number): boolean =>
+  Math.min(a.until, b.until) - Math.max(a.from, b.from) >= overlapSeconds &&
+  (a.until === b.until || Math.abs(a.from - b.from) < overlapSeconds);
 
 /** Returns the period in which each handler was deployed, grouped by application, channel and event type or sender. */
-function tenuresBySource({ now, processes, builds }: Facts): Tenure[][] {
-  const groups = new Map<string, Map<string, Tenure>>();
+function groupLifetimesBySource({ now, processes, builds }: MismatchFacts): HandlerLifetime[][] {
+  const groups = new Map<string, Map<string, HandlerLifetime>>();
   for (const { application, build, startedAt, seenAt, isLive } of processes) {
     for (const { channel, name, type, destination } of builds[build]!) {
       const source = JSON.stringify([application, channel, type, inboxSenderOf(destination)]);
-      const group = groups.get(source) ?? new Map<string, Tenure>();
-      const tenure = group.get(name) ?? {
+      const group = groups.get(source) ?? new Map<string, HandlerLifetime>();
+      const lifetime = group.get(name) ?? {
         application,
         channel,
         name,
@@ -95,9 +95,9 @@ function tenuresBySource({ now, processes, builds }: Facts): Tenure[][] {
         from: startedAt,
         until: 0,
       };
-      tenure.builds.add(build);
-      tenure.until = Math.min(now, Math.max(tenure.until, isLive ? now : seenAt));
-      groups.set(source, group.set(name, tenure));
+      lifetime.builds.add(build);
+      lifetime.until = Math.min(now, Math.max(lifetime.until, isLive ? now : seenAt));
+      groups.set(source, group.set(name, lifetime));
     }
   }
   return [...groups.values()].map((group) => [...group.values()]);

@@ -1,6 +1,6 @@
 import type * as Cron from 'cron';
 import { dayMs, hourMs, secondMs } from '../../../utils/src';
-import { firstSecond, type TimeZone } from './time-zone';
+import { findFirstSecond, type TimeZone } from './time-zone';
 
 /** The length of the calendar's cycle in ms: dates and weekdays repeat after 400 years. */
 const calendarCycleMs = 146_097 * dayMs;
@@ -59,7 +59,7 @@ export class Schedule {
   /** Returns the latest tick from `first` up to `now`, without computing the ticks between them. */
   newest(first: number, now: number): number {
     const isLast = (time: number): boolean => this.after(time) > now;
-    return isLast(first) ? first : firstSecond(floorToSecond(first), floorToSecond(now), isLast);
+    return isLast(first) ? first : findFirstSecond(floorToSecond(first), floorToSecond(now), isLast);
   }
 
   /** Returns what the zone's clocks show at `time`, read as UTC. */

@@ -24,7 +24,7 @@ export class TimeZone {
     const hasChanged = (time: number): boolean => this.offsetAt(time) !== offset;
     for (let start = from; start < until; start += offsetSearchStepMs) {
       const end = Math.min(until, start + offsetSearchStepMs);
-      if (hasChanged(end)) return firstSecond(start, end, hasChanged);
+      if (hasChanged(end)) return findFirstSecond(start, end, hasChanged);
     }
     return undefined;
   }
@@ -34,8 +34,8 @@ export class TimeZone {
  * Finds by binary search the first whole second at which a condition holds. The condition must be false at `low`, and
  * true at `high`.
  */
-export function firstSecond(low: number, high: number, holds: (time: number) => boolean): number {
+export function findFirstSecond(low: number, high: number, holds: (time: number) => boolean): number {
   if (high - low <= secondMs) return high;
   const middle = low + Math.ceil((high - low) / 2 / secondMs) * secondMs;
-  return holds(middle) ? firstSecond(low, middle, holds) : firstSecond(middle, high, holds);
+  return holds(middle) ? findFirstSecond(low, middle, holds) : findFirstSecond(middle, high, holds);
 }

@@ -5,12 +5,17 @@ import { channelSettings, requireLeaseOverTimeout, type ResolvedSettings } from 
 import { handlersChannel } from '../delivery/handler-rows';
 import { retry } from '../delivery/outcome';
 import { ChannelDefinitionError, DeliveriesOptionsError, UnknownChannelError } from '../errors';
-import { adminPathToken, moduleNameToken, requireOneOfAName, requirePathsApart } from '../options/module-name';
+import {
+  adminPathToken,
+  moduleNameToken,
+  requireUniqueModuleName,
+  requireUniqueAdminPaths,
+} from '../options/module-name';
 import { Queue } from '../queue';
 import type { ResolvedOptions } from '../options/resolved-options';
 import type { ChannelDescriber } from './channel-describer';
-import { type DeclaredLane, knownWorkOf, settingsOfLane } from './declared-lanes';
-import { EarlyEvents, isCreated, type Provided } from './early-events';
+import { type DeclaredLane, serializeKnownWork, resolveLaneSettings } from './declared-lanes';
+import { EarlyEvents, isCreated, type ProviderWrapper } from './early-events';
 import { tuning } from './tuning';
 import { type ChannelHandler, channelOptionsOf, type DeliveryChannelOptions } from './channel.decorator';
 
@@ -37,20 +42,20 @@ export interface Channel extends ResolvedSettings {
 }
 
 /** Describes a module in an error message. */
-const called = (name: string | undefined): string =>
+const describeModule = (name: string | undefined): string =>
   name === undefined ? 'the DeliveriesModule without a name' : `the DeliveriesModule named ${shown(name)}`;
 
 /** A placeholder for a channel that Nest has not created yet, so that its name and settings are already known. */
-const notCreated: ChannelHandler = { deliveries: () => [], send: () => Promise.resolve(retry('not_started')) };
+const placeholderHandler: ChannelHandler = { deliveries: () => [], send: () => Promise.resolve(retry('not_started')) };
 
 /** A channel that a library adds without a decorated class. */
-interface Declaration extends Pick<Channel, 'instance' | 'onUnknown'> {
+interface ChannelDeclaration extends Pick<Channel, 'instance' | 'onUnknown'> {
   readonly options: DeliveryChannelOptions;
   readonly lanes?: readonly DeclaredLane[];
 }
 
 /** Returns a library's channel, or undefined if the application doesn't need it. */
-type DeclareChannel = () => Declaration | undefined;
+type DeclareChannel = () => ChannelDeclaration | undefined;
 
 /** The members of a channel that describe its deliveries and receivers to operators. */
 export type OperatorHooks = Pick<ChannelHandler, 'forOperators' | 'receiverNames'>;
@@ -67,27 +72,30 @@ export class ChannelRegistry {
   /** The functions with which libraries declare their channels. Each discovery calls them again. */
   private readonly declarations: DeclareChannel[] = [];
   /** The names of the channels that were opened at run time and then closed. */
-  private readonly closed = new Set<string>();
+  private readonly closedNames = new Set<string>();
   /** The operator hooks of channels that this process doesn't have, by name. */
-  private readonly absent = new Map<string, OperatorHooks>();
+  private readonly absentChannelHooks = new Map<string, OperatorHooks>();
   /** The callbacks that run in {@link complete}. */
-  private readonly waiting: (() => void)[] = [];
+  private readonly onCompleteCallbacks: (() => void)[] = [];
   /** Whether all providers exist, so that the list of declared channels is final. */
   private isComplete = false;
   /** How many providers and controllers Nest had created at the last discovery. */
-  private foundAmong: number | undefined;
+  private discoveredProviderCount: number | undefined;
   /** The names of the channel classes that Nest had not created at the last discovery. */
-  private missing: string[] = [];
-  private readonly early = new EarlyEvents();
+  private uncreatedClassNames: string[] = [];
+  private readonly earlyEvents = new EarlyEvents();
   /** The cached result of {@link lateClasses}, with the number of providers for which it was computed. */
-  private late: { readonly among: number; readonly names: readonly string[] } = { among: 0, names: [] };
+  private lateClassCache: { readonly providerCount: number; readonly names: readonly string[] } = {
+    providerCount: 0,
+    names: [],
+  };
 
   constructor(
     private readonly discovery: DiscoveryService,
     { options }: Queue,
   ) {
     this.options = options;
-    this.early.require(() => this.missing[0]);
+    this.earlyEvents.require(() => this.uncreatedClassNames[0]);
   }
 
   /**
@@ -99,7 +107,7 @@ export class ChannelRegistry {
    */
   declare(channel: DeclareChannel, findMissing?: () => string | undefined): void {
     this.declarations.push(channel);
-    if (findMissing) this.early.require(findMissing);
+    if (findMissing) this.earlyEvents.require(findMissing);
   }
 
   /**
@@ -111,17 +119,17 @@ export class ChannelRegistry {
     this.discover();
     this.isComplete = true;
     // Nest will never create the classes that are still missing. Another search throws the error that says why.
-    if (this.missing.length > 0) this.find(this.discovery.getProviders());
-    this.requireKnown('run', this.options.run ?? []);
-    this.requireKnown('channels', Object.keys(this.options.channels));
-    this.early.report(this.receivers());
-    for (const work of this.waiting.splice(0)) work();
+    if (this.uncreatedClassNames.length > 0) this.scanProviders(this.discovery.getProviders());
+    this.requireKnownChannels('run', this.options.run ?? []);
+    this.requireKnownChannels('channels', Object.keys(this.options.channels));
+    this.earlyEvents.warnOfMissedReceivers(this.eventReceiverNames());
+    for (const work of this.onCompleteCallbacks.splice(0)) work();
   }
 
   /** Runs `work` once the list of channels is final: now, or else in {@link complete}, where an error stops the start. */
   whenComplete(work: () => void): void {
     if (this.isComplete) work();
-    else this.waiting.push(work);
+    else this.onCompleteCallbacks.push(work);
   }
 
   /**
@@ -129,8 +137,8 @@ export class ChannelRegistry {
    *
    * @throws ChannelDefinitionError if a channel or handler that doesn't exist yet would miss an event of this type
    */
-  admit(type: string): void {
-    if (!this.isComplete) this.early.admit(type, this.receivers());
+  checkEarlyEvent(type: string): void {
+    if (!this.isComplete) this.earlyEvents.admit(type, this.eventReceiverNames());
   }
 
   /**
@@ -143,20 +151,20 @@ export class ChannelRegistry {
     if (this.isComplete) return;
     const providers = this.discovery.getProviders();
     const created = [...providers, ...this.discovery.getControllers()].filter(isCreated).length;
-    if (created === this.foundAmong) return;
+    if (created === this.discoveredProviderCount) return;
     // This is set before the search, because declarations ask for the channels found so far.
-    this.foundAmong = created;
+    this.discoveredProviderCount = created;
     try {
-      this.find(providers);
+      this.scanProviders(providers);
     } catch (error) {
       // The caller may catch the error, so the next call must throw it again and stop the start.
-      this.foundAmong = undefined;
+      this.discoveredProviderCount = undefined;
       throw error;
     }
   }
 
   /** Returns the names of the handlers, and of the other channels that get events. */
-  private receivers(): string[] {
+  private eventReceiverNames(): string[] {
     const declared = [...this.byName.values()].filter(
       ({ opened, instance }) => !opened && !instance[tuning]?.ignoresEvents,
     );
@@ -164,10 +172,10 @@ export class ChannelRegistry {
   }
 
   /** Rebuilds the list of declared channels from Nest's providers. Channels that were opened at run time stay. */
-  private find(providers: readonly Provided[]): void {
+  private scanProviders(providers: readonly ProviderWrapper[]): void {
     this.byClass.clear();
     for (const { name, opened } of this.byName.values()) if (!opened) this.byName.delete(name);
-    this.missing = providers
+    this.uncreatedClassNames = providers
       .filter((wrapper) => Object(wrapper.metatype).declaresChannels && !isCreated(wrapper))
       .filter(({ host }) => host?.providers.get(moduleNameToken)?.instance === this.options.name)
       .flatMap(({ metatype }) => metatype?.name ?? []);
@@ -175,22 +183,22 @@ export class ChannelRegistry {
     const modules = providers
       .filter(({ token }) => token === moduleNameToken)
       .map(({ instance }) => instance as string | undefined);
-    requireOneOfAName(modules, this.options.name);
+    requireUniqueModuleName(modules, this.options.name);
     const paths = providers.filter(({ token }) => token === adminPathToken).map(({ instance }) => instance as string);
-    requirePathsApart(paths);
+    requireUniqueAdminPaths(paths);
 
     for (const wrapper of providers) this.addProvider(wrapper, modules);
     for (const declaration of this.declarations.flatMap((declare) => declare() ?? [])) this.addDeclared(declaration);
   }
 
   /** Registers a provider, if it is a channel of this module that is not registered yet. */
-  private addProvider(wrapper: Provided, modules: readonly (string | undefined)[]): void {
+  private addProvider(wrapper: ProviderWrapper, modules: readonly (string | undefined)[]): void {
     const decorated = findChannelClass(wrapper);
-    if (!decorated || this.byClass.has(decorated.target) || !this.isOurs(decorated, modules)) return;
+    if (!decorated || this.byClass.has(decorated.target) || !this.belongsToThisModule(decorated, modules)) return;
     const { target } = decorated;
     if (!this.isComplete && !isCreated(wrapper)) {
-      this.missing.push(target.name);
-      this.add(decorated, notCreated);
+      this.uncreatedClassNames.push(target.name);
+      this.addDecorated(decorated, placeholderHandler);
       return;
     }
     if (wrapper.isTransient || !wrapper.isDependencyTreeStatic()) {
@@ -199,7 +207,7 @@ export class ChannelRegistry {
           'lives as long as the application. Make it and its dependencies singletons, and put data of a request into the draft.',
       );
     }
-    this.add(decorated, wrapper.instance as ChannelHandler);
+    this.addDecorated(decorated, wrapper.instance as ChannelHandler);
   }
 
   /** Returns all channels of this process, including those that were opened at run time. */
@@ -225,12 +233,12 @@ export class ChannelRegistry {
    * deliveries.
    */
   describeAbsent(name: string, hooks: OperatorHooks): void {
-    this.absent.set(name, hooks);
+    this.absentChannelHooks.set(name, hooks);
   }
 
   /** Returns the hooks that describe a channel to operators, even if this process doesn't have the channel. */
   hooksOf(name: string): OperatorHooks | undefined {
-    return this.get(name)?.instance ?? this.absent.get(name);
+    return this.get(name)?.instance ?? this.absentChannelHooks.get(name);
   }
 
   /** Returns the object that describes and finds a channel's messages for operators, if the channel has one. */
@@ -240,7 +248,7 @@ export class ChannelRegistry {
 
   /** Names of the channels that describe their deliveries or name their receivers. */
   described(): string[] {
-    return [...new Set([...this.names(), ...this.absent.keys()])].filter(
+    return [...new Set([...this.names(), ...this.absentChannelHooks.keys()])].filter(
       (name) => this.describerOf(name) !== undefined || this.hooksOf(name)?.receiverNames !== undefined,
     );
   }
@@ -260,9 +268,9 @@ export class ChannelRegistry {
    */
   named(name: string): Channel {
     const declared = this.all().filter(({ opened }) => !opened);
-    const channel = declared.find((each) => each.name === name);
+    const channel = declared.find((candidate) => candidate.name === name);
     if (channel) return channel;
-    const known = declared.map((each) => each.name).join(', ') || 'none';
+    const known = declared.map((candidate) => candidate.name).join(', ') || 'none';
     throw new UnknownChannelError(`${shown(name)} is not a channel of this application. Known channels: ${known}.`);
   }
 
@@ -278,7 +286,7 @@ export class ChannelRegistry {
     const declared = typeof channelClass === 'function' ? channelOptionsOf(channelClass) : undefined;
     if (declared && declared.module !== this.options.name) {
       throw new UnknownChannelError(
-        `${channelClass.name} is a channel of ${called(declared.module)}, and this recorder is that of ${called(this.options.name)}. Inject the ` +
+        `${channelClass.name} is a channel of ${describeModule(declared.module)}, and this recorder is that of ${describeModule(this.options.name)}. Inject the ` +
           "other one, with deliveriesToken(DeliveryRecorder, 'name'), and pass it a transaction of that database.",
       );
     }
@@ -294,13 +302,16 @@ export class ChannelRegistry {
    */
   lateClasses(): readonly string[] {
     const providers = this.discovery.getProviders();
-    if (providers.length !== this.late.among) {
+    if (providers.length !== this.lateClassCache.providerCount) {
       const late = providers
         .flatMap((wrapper) => findChannelClass(wrapper) ?? [])
         .filter(({ target, options }) => !this.byClass.has(target) && options.module === this.options.name);
-      this.late = { among: providers.length, names: [...new Set(late.map(({ target }) => target.name))] };
+      this.lateClassCache = {
+        providerCount: providers.length,
+        names: [...new Set(late.map(({ target }) => target.name))],
+      };
     }
-    return this.late.names;
+    return this.lateClassCache.names;
   }
 
   /**
@@ -314,25 +325,25 @@ export class ChannelRegistry {
     const { workers, module: home } = declared;
     if (home !== undefined && home !== this.options.name) {
       throw new ChannelDefinitionError(
-        `${className} opens a channel of ${called(home)} in ${called(this.options.name)}. Open it with the RuntimeChannels of the other module.`,
+        `${className} opens a channel of ${describeModule(home)} in ${describeModule(this.options.name)}. Open it with the RuntimeChannels of the other module.`,
       );
     }
     // The option `run` can't name a channel that is opened later. Such a channel only runs here if it sets `workers`
     // itself.
-    const elsewhere = this.options.passive || (this.options.run !== undefined && workers === undefined);
-    return this.define(elsewhere ? { ...declared, workers: 0 } : declared, instance, className, true);
+    const runsElsewhere = this.options.passive || (this.options.run !== undefined && workers === undefined);
+    return this.define(runsElsewhere ? { ...declared, workers: 0 } : declared, instance, className, true);
   }
 
   /** Removes a channel that was opened at run time. */
   close(name: string): void {
     if (!this.byName.get(name)?.opened) return;
     this.byName.delete(name);
-    this.closed.add(name);
+    this.closedNames.add(name);
   }
 
   /** Whether this process has closed the channel, and not opened it again. */
   isClosed(name: string): boolean {
-    return this.closed.has(name) && !this.byName.has(name);
+    return this.closedNames.has(name) && !this.byName.has(name);
   }
 
   /**
@@ -341,32 +352,32 @@ export class ChannelRegistry {
    * @throws ChannelDefinitionError if the channel belongs to a module that doesn't exist, since its deliveries would
    *   never be sent
    */
-  private isOurs({ target, options }: DecoratedClass, modules: readonly (string | undefined)[]): boolean {
+  private belongsToThisModule({ target, options }: DecoratedClass, modules: readonly (string | undefined)[]): boolean {
     const { module: home } = options;
     if (modules.includes(home)) return home === this.options.name;
     throw new ChannelDefinitionError(
-      `${target.name} is a channel of ${called(home)}, which does not exist. Known modules: ` +
-        `${modules.map(called).join(', ')}. Correct the module in @DeliveryChannel, or give a DeliveriesModule that name.`,
+      `${target.name} is a channel of ${describeModule(home)}, which does not exist. Known modules: ` +
+        `${modules.map(describeModule).join(', ')}. Correct the module in @DeliveryChannel, or give a DeliveriesModule that name.`,
     );
   }
 
   /** Registers the channel of a class that is decorated with `@DeliveryChannel`. */
-  private add({ target, options }: DecoratedClass, instance: ChannelHandler): void {
+  private addDecorated({ target, options }: DecoratedClass, instance: ChannelHandler): void {
     this.byClass.set(target, this.define(options, instance, target.name, false));
   }
 
   /** Registers a channel that a library has declared, with the settings of its lanes. */
-  private addDeclared({ options, instance, lanes, onUnknown }: Declaration): void {
+  private addDeclared({ options, instance, lanes, onUnknown }: ChannelDeclaration): void {
     const defined = this.define(options, instance, instance.constructor.name, false, lanes !== undefined);
     if (!lanes) {
       this.byClass.set(instance.constructor, defined);
       return;
     }
-    const resolved = lanes.map((declared) => ({ ...settingsOfLane(declared, defined, defined.name), declared }));
+    const resolved = lanes.map((declared) => ({ ...resolveLaneSettings(declared, defined, defined.name), declared }));
     const byName = new Map(resolved.map((lane) => [lane.declared.name, lane]));
     const caps = new Map<string, number>();
     for (const { declared, cap } of resolved) if (cap !== undefined) caps.set(declared.name, cap);
-    const channel = { ...defined, lanes: byName, caps, knownWork: knownWorkOf(defined, resolved), onUnknown };
+    const channel = { ...defined, lanes: byName, caps, knownWork: serializeKnownWork(defined, resolved), onUnknown };
     this.byName.set(channel.name, channel);
     this.byClass.set(instance.constructor, channel);
   }
@@ -398,7 +409,7 @@ export class ChannelRegistry {
         `${className} and ${other.className} are both channels named "${name}". Rename one, because each would send the deliveries of the other.`,
       );
     }
-    const channel = { ...this.settingsOf(subject, name, settings), name, instance, className, opened };
+    const channel = { ...this.resolveSettings(subject, name, settings), name, instance, className, opened };
     if (!renewsLease) requireLeaseOverTimeout(new OptionPath(subject, DeliveriesOptionsError), channel);
     this.byName.set(name, channel);
     return channel;
@@ -408,22 +419,33 @@ export class ChannelRegistry {
    * Merges the settings of a channel. The option `channels.<name>` overrides the declaration, which overrides the
    * module's defaults.
    */
-  private settingsOf(subject: string, name: string, declared: object): ResolvedSettings & { readonly maxAge: number } {
+  private resolveSettings(
+    subject: string,
+    name: string,
+    declared: object,
+  ): ResolvedSettings & { readonly maxAge: number } {
     const { channels, channelDefaults } = this.options;
-    const ofClass = new OptionPath(subject, DeliveriesOptionsError);
-    const ofDeployment = new OptionPath(`DeliveriesModule: channels[${JSON.stringify(name)}]`, DeliveriesOptionsError);
+    const classPath = new OptionPath(subject, DeliveriesOptionsError);
+    const moduleOptionsPath = new OptionPath(
+      `DeliveriesModule: channels[${JSON.stringify(name)}]`,
+      DeliveriesOptionsError,
+    );
     // `hasOwn`, because a channel may have the name of an inherited property, such as `constructor`.
-    const deployed = Object.hasOwn(channels, name) ? channels[name] : undefined;
-    const own = channelSettings(ofClass, declared, { ...channelDefaults, maxAge: undefined }, ['name', 'module']);
-    const settings = deployed === undefined ? own : channelSettings(ofDeployment, deployed, own);
+    const overrides = Object.hasOwn(channels, name) ? channels[name] : undefined;
+    const classSettings = channelSettings(classPath, declared, { ...channelDefaults, maxAge: undefined }, [
+      'name',
+      'module',
+    ]);
+    const settings =
+      overrides === undefined ? classSettings : channelSettings(moduleOptionsPath, overrides, classSettings);
     const { maxAge } = settings;
     if (maxAge !== undefined) return { ...settings, maxAge };
     const rule = 'must be the time after which a delivery is no longer worth sending';
-    return ofClass.at('maxAge').refuse(maxAge, rule, "Write, for example, maxAge: '1d'");
+    return classPath.at('maxAge').refuse(maxAge, rule, "Write, for example, maxAge: '1d'");
   }
 
   /** Throws a `DeliveriesOptionsError` if the option `run` or `channels` names a channel that doesn't exist. */
-  private requireKnown(option: string, names: readonly string[]): void {
+  private requireKnownChannels(option: string, names: readonly string[]): void {
     const unknown = names.find((name) => !this.byName.has(name));
     if (unknown === undefined) return;
     if (this.byName.get(handlersChannel)?.lanes?.has(unknown)) {
@@ -451,7 +473,7 @@ interface DecoratedClass {
  * Returns the channel class of a provider: its own class, its token (`{ provide: TheChannel, useValue }`, as in a test
  * that replaces the channel), or the class of what a factory returned.
  */
-function findChannelClass({ metatype, token, instance }: Provided): DecoratedClass | undefined {
+function findChannelClass({ metatype, token, instance }: ProviderWrapper): DecoratedClass | undefined {
   const candidates: unknown[] = [metatype, token, (instance as object | null | undefined)?.constructor];
   for (const target of candidates.filter((candidate): candidate is Type => typeof candidate === 'function')) {
     const options = channelOptionsOf(target);

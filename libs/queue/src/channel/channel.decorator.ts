@@ -103,10 +103,10 @@ export const DeliveryChannel = (options: DeliveryChannelOptions): ClassDecorator
  */
 export function channelIn<C extends Type<object>>(channelClass: C, module: string | undefined): C {
   if (module === undefined) return channelClass;
-  const moved = class extends (channelClass as Type<object>) {};
-  Object.defineProperty(moved, 'name', { value: channelClass.name });
-  DeliveryChannel({ ...channelOptionsOf(channelClass)!, module })(moved);
-  return moved as C;
+  const subclass = class extends (channelClass as Type<object>) {};
+  Object.defineProperty(subclass, 'name', { value: channelClass.name });
+  DeliveryChannel({ ...channelOptionsOf(channelClass)!, module })(subclass);
+  return subclass as C;
 }
 
 /**

@@ -4,16 +4,16 @@ import { ChannelDefinitionError, SchemaBehindError } from '../errors';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 
 /** Nest's wrapper around a provider or controller, as `DiscoveryService` returns it. */
-export type Provided = ReturnType<DiscoveryService['getProviders']>[number];
+export type ProviderWrapper = ReturnType<DiscoveryService['getProviders']>[number];
 
 /**
  * Whether Nest has called a provider's constructor or factory. Until then, its `instance` is missing, or is a
  * placeholder that Nest discards.
  */
-export const isCreated = ({ metatype, initTime }: Provided): boolean => !metatype || initTime !== undefined;
+export const isCreated = ({ metatype, initTime }: ProviderWrapper): boolean => !metatype || initTime !== undefined;
 
 /** The last sentence of the messages about an event that was recorded too early in the start. */
-const advice = 'Record it in onApplicationBootstrap instead.';
+const recordLaterAdvice = 'Record it in onApplicationBootstrap instead.';
 
 /**
  * Guards against losing deliveries for events that are recorded while Nest is still creating providers, as by an async
@@ -21,9 +21,9 @@ const advice = 'Record it in onApplicationBootstrap instead.';
  */
 export class EarlyEvents {
   /** Functions that each return the name of a channel or handler that Nest has not created yet, if there is one. */
-  private readonly finders: (() => string | undefined)[] = [];
+  private readonly missingProviderFinders: (() => string | undefined)[] = [];
   /** The first event that was recorded during startup, with the channels and handlers that existed then. */
-  private first: { readonly type: string; readonly receivers: readonly string[] } | undefined;
+  private firstEvent: { readonly type: string; readonly receivers: readonly string[] } | undefined;
 
   /**
    * Adds a check that must pass before an event can be recorded during startup.
@@ -31,7 +31,7 @@ export class EarlyEvents {
    * @param findMissing returns the name of a provider that would get events, but that Nest has not created yet
    */
   require(findMissing: () => string | undefined): void {
-    this.finders.push(findMissing);
+    this.missingProviderFinders.push(findMissing);
   }
 
   /**
@@ -41,26 +41,26 @@ export class EarlyEvents {
    * @throws ChannelDefinitionError
    */
   admit(type: string, receivers: readonly string[]): void {
-    const [missing] = this.finders.flatMap((find) => find() ?? []);
+    const [missing] = this.missingProviderFinders.flatMap((find) => find() ?? []);
     if (missing !== undefined) {
       throw new ChannelDefinitionError(
-        `Event ${shown(type)} can't be recorded before Nest has created ${missing}, which would get no delivery for it. ${advice}`,
+        `Event ${shown(type)} can't be recorded before Nest has created ${missing}, which would get no delivery for it. ${recordLaterAdvice}`,
       );
     }
-    this.first ??= { type, receivers };
+    this.firstEvent ??= { type, receivers };
   }
 
   /**
    * Warns of channels and handlers that missed the first early event. `admit` can't foresee them all, because a factory
    * may return a channel or handler under any token.
    */
-  report(receivers: readonly string[]): void {
-    const { first } = this;
-    const missed = first && receivers.filter((name) => !first.receivers.includes(name));
-    if (!first || !missed?.length) return;
+  warnOfMissedReceivers(receivers: readonly string[]): void {
+    const { firstEvent } = this;
+    const missed = firstEvent && receivers.filter((name) => !firstEvent.receivers.includes(name));
+    if (!firstEvent || !missed?.length) return;
     new DeliveriesLogger().warn(
-      `Event ${shown(first.type)} was recorded before a factory had provided ${missed.map((name) => shown(name)).join(', ')}, ` +
-        `which got no delivery for it. ${advice}`,
+      `Event ${shown(firstEvent.type)} was recorded before a factory had provided ${missed.map((name) => shown(name)).join(', ')}, ` +
+        `which got no delivery for it. ${recordLaterAdvice}`,
     );
   }
 }

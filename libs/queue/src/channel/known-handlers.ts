@@ -96,17 +96,17 @@ export interface StoredHandler {
 @Injectable()
 export class KnownHandlers {
   /** The handlers whose code this process has. */
-  private own: readonly LocalHandler[] = [];
+  private localHandlers: readonly LocalHandler[] = [];
   /** The handlers of all applications, as last read from the database. */
-  private stored: readonly StoredHandler[] = [];
+  private storedHandlers: readonly StoredHandler[] = [];
   /** The stored handlers that have a subscription. */
-  private subscribed: readonly StoredHandler[] = [];
+  private subscribedHandlers: readonly StoredHandler[] = [];
   /** The incoming deliveries that subscriptions add for one event, by event type. */
-  private readonly incoming = new Map<string, DueWork[]>();
+  private readonly incomingByType = new Map<string, DueWork[]>();
   /** The `maxAge` in ms of the handlers that this process lacks or has switched off, by channel and name. */
-  private readonly ages = new Map<string, Map<string, number>>();
+  private readonly foreignMaxAges = new Map<string, Map<string, number>>();
   /** The cached results of {@link knownWorkOf}, by channel. */
-  private readonly work = new Map<string, string>();
+  private readonly knownWorkByChannel = new Map<string, string>();
 
   /** Called when a setting of a handler has changed while the process runs. */
   onChange: (() => void) | undefined;
@@ -118,7 +118,7 @@ export class KnownHandlers {
       mayRepeat: true,
     });
     const { stored } = rows[0]!;
-    this.learn(stored);
+    this.updateStored(stored);
     return stored;
   });
 
@@ -133,18 +133,18 @@ export class KnownHandlers {
    * declared.
    */
   declare(handlers: readonly LocalHandler[]): void {
-    this.own = [...this.own.filter(({ channel }) => channel !== handlers[0]?.channel), ...handlers];
+    this.localHandlers = [...this.localHandlers.filter(({ channel }) => channel !== handlers[0]?.channel), ...handlers];
   }
 
   /** The handlers whose code this process has. */
   get local(): readonly LocalHandler[] {
     this.channels.discover();
-    return this.own;
+    return this.localHandlers;
   }
 
   /** The names of this process's handlers, and of those of all applications as of its last report. */
   get names(): string[] {
-    return [...new Set([...this.local, ...this.stored].map(({ name }) => name))];
+    return [...new Set([...this.local, ...this.storedHandlers].map(({ name }) => name))];
   }
 
   /** Whether this process has the code of the handler. */
@@ -160,23 +160,23 @@ export class KnownHandlers {
 
   /** Returns the handler, if this process has its code. */
   find(channel: string, name: string): LocalHandler | undefined {
-    return this.local.find((each) => each.name === name && each.channel === channel);
+    return this.local.find((candidate) => candidate.name === name && candidate.channel === channel);
   }
 
   /** Whether this or another process has subscribed the handler to an event type. */
   isSubscribed({ channel, name }: LocalHandler): boolean {
     if (this.queue.options.handlers?.subscribe) return true;
-    return this.subscribed.some((each) => each.name === name && each.channel === channel);
+    return this.subscribedHandlers.some((candidate) => candidate.name === name && candidate.channel === channel);
   }
 
   /** Replaces the cached handlers of all applications, and rebuilds the subscriptions and age limits derived from them. */
-  learn(stored: readonly StoredHandler[]): void {
-    for (const cache of [this.incoming, this.ages, this.work]) cache.clear();
-    this.stored = stored;
-    this.subscribed = stored.filter((each) => each.subscribed);
+  updateStored(stored: readonly StoredHandler[]): void {
+    for (const cache of [this.incomingByType, this.foreignMaxAges, this.knownWorkByChannel]) cache.clear();
+    this.storedHandlers = stored;
+    this.subscribedHandlers = stored.filter((candidate) => candidate.subscribed);
     for (const { channel, name, type, subscribed, settings } of stored) {
       if (subscribed && type !== null) {
-        this.incoming.set(type, [
+        this.incomingByType.set(type, [
           ...this.incomingFor(type),
           { channel: incomingOf(channel), path: 'ordered', count: 1 },
         ]);
@@ -184,21 +184,21 @@ export class KnownHandlers {
       if (this.mayRun(channel, name)) continue;
       // The processes that run the handler may allow a greater age than the options of this one.
       const localMaxAge = this.channels.get(channel)?.lanes?.get(name)?.maxAge ?? 0;
-      const ages = this.ages.get(channel) ?? new Map<string, number>();
+      const ages = this.foreignMaxAges.get(channel) ?? new Map<string, number>();
       ages.set(name, Math.max(settings.maxAge, localMaxAge, ages.get(name) ?? 0));
-      this.ages.set(channel, ages);
+      this.foreignMaxAges.set(channel, ages);
     }
-    for (const [channel, ages] of this.ages) {
+    for (const [channel, ages] of this.foreignMaxAges) {
       const localWork = JSON.parse(this.channels.get(channel)?.knownWork ?? 'null') as { others: object } | null;
       if (!localWork) continue;
       const others = { ...localWork.others, ...Object.fromEntries(ages) };
-      this.work.set(channel, JSON.stringify({ ...localWork, others }));
+      this.knownWorkByChannel.set(channel, JSON.stringify({ ...localWork, others }));
     }
   }
 
   /** The deliveries that subscriptions add when an event of this type commits. */
   incomingFor(type: string): readonly DueWork[] {
-    return this.incoming.get(type) ?? [];
+    return this.incomingByType.get(type) ?? [];
   }
 
   /**
@@ -215,13 +215,14 @@ export class KnownHandlers {
    * destination, and subscribed ones, which outlast a rollback.
    */
   reactionsTo(channel: string, destination: string): Reaction[] {
-    const isIt = (each: LocalSource | StoredHandler): boolean => each.destination === destination;
-    const declared = this.find(channel, handlerNameOf(destination))?.sources.some(isIt)
+    const hasDestination = (candidate: LocalSource | StoredHandler): boolean => candidate.destination === destination;
+    const declared = this.find(channel, handlerNameOf(destination))?.sources.some(hasDestination)
       ? this.localReactionsTo(destination)
-      : this.stored.find((each) => each.channel === channel && isIt(each))?.settings.reactions;
+      : this.storedHandlers.find((candidate) => candidate.channel === channel && hasDestination(candidate))?.settings
+          .reactions;
     const type = gaveUpType(destination);
-    const all = [...(declared ?? []), ...this.subscribed.filter((each) => each.type === type)];
-    return [...new Map(all.map((each) => [`${each.channel} ${each.name}`, each])).values()];
+    const all = [...(declared ?? []), ...this.subscribedHandlers.filter((candidate) => candidate.type === type)];
+    return [...new Map(all.map((candidate) => [`${candidate.channel} ${candidate.name}`, candidate])).values()];
   }
 
   /**
@@ -229,7 +230,7 @@ export class KnownHandlers {
    * applications' handlers added.
    */
   knownWorkOf(channel: string): string | undefined {
-    return this.work.get(channel) ?? this.channels.get(channel)?.knownWork;
+    return this.knownWorkByChannel.get(channel) ?? this.channels.get(channel)?.knownWork;
   }
 
   /** Whether the delivery is for a handler that this process lacks or has switched off. */
@@ -245,7 +246,7 @@ export class KnownHandlers {
    * @param fallback the `maxAge` for a handler that no process has reported
    */
   async maxAgeOf({ channel, destination }: Delivery, age: number, fallback: number): Promise<number> {
-    const known = (): number => this.ages.get(channel)?.get(handlerNameOf(destination)) ?? fallback;
-    return age <= known() ? known() : this.refresh().then(known, () => Infinity);
+    const knownMaxAge = (): number => this.foreignMaxAges.get(channel)?.get(handlerNameOf(destination)) ?? fallback;
+    return age <= knownMaxAge() ? knownMaxAge() : this.refresh().then(knownMaxAge, () => Infinity);
   }
 }

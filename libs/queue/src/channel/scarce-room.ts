@@ -5,7 +5,7 @@ export const slowFromMs = 1_000;
  * How many times longer running work must take than a slow handler's own, before that handler may borrow a reserved
  * slot.
  */
-const farLonger = 3;
+const minDurationRatio = 3;
 
 /**
  * Decides whether slow work may borrow reserved capacity. Slots and transactions both reserve some capacity that slow
@@ -18,5 +18,5 @@ const farLonger = 3;
 export function waitsForLongerWork(startTimes: readonly number[]): (expectedMs: number) => boolean {
   const medianStart = startTimes.toSorted((a, b) => a - b)[Math.floor(startTimes.length / 2)] ?? Infinity;
   const runningMs = performance.now() - medianStart;
-  return (expectedMs) => runningMs >= Math.max(slowFromMs, farLonger * expectedMs);
+  return (expectedMs) => runningMs >= Math.max(slowFromMs, minDurationRatio * expectedMs);
 }

@@ -8,17 +8,17 @@ import { KnownHandlers } from './known-handlers';
  * How many event types are checked for causing no delivery. This bounds memory and log if an application generates
  * event types dynamically.
  */
-const mostTypes = 100;
+const maxCheckedEventTypes = 100;
 
 /** Matches the event types of the package itself, which most applications have no channel for. */
-const ownType = /^webhook_endpoint_/;
+const builtInEventPattern = /^webhook_endpoint_/;
 
 /** The event types that were defined for handlers. Outside production, one that causes no delivery gets a warning. */
 const declaredTypes = new Set<string>();
 
 /** Registers an event type as meant for handlers, so that recording it without a handler gives a warning. */
 export function declareEventType(type: string): void {
-  if (declaredTypes.size < 100 * mostTypes) declaredTypes.add(type);
+  if (declaredTypes.size < 100 * maxCheckedEventTypes) declaredTypes.add(type);
 }
 
 /**
@@ -29,9 +29,9 @@ export function declareEventType(type: string): void {
 export class UnwantedEvents {
   private readonly logger = new DeliveriesLogger();
   /** The event types that have been checked, so that each is logged at most once. */
-  private readonly seen = new Set<string>();
+  private readonly checkedTypes = new Set<string>();
   /** The event types that caused no delivery, and that are logged after the next report unless they have a subscriber. */
-  private readonly suspects: string[] = [];
+  private readonly typesToLog: string[] = [];
 
   constructor(
     private readonly channels: ChannelRegistry,
@@ -46,10 +46,10 @@ export class UnwantedEvents {
    * @throws ChannelDefinitionError during startup, if a channel could not be asked yet
    */
   note(type: string, count: number): void {
-    this.channels.admit(type);
-    if (this.seen.has(type) || this.seen.size >= mostTypes) return;
-    this.seen.add(type);
-    if (count === 0 && !ownType.test(type)) this.suspects.push(type);
+    this.channels.checkEarlyEvent(type);
+    if (this.checkedTypes.has(type) || this.checkedTypes.size >= maxCheckedEventTypes) return;
+    this.checkedTypes.add(type);
+    if (count === 0 && !builtInEventPattern.test(type)) this.typesToLog.push(type);
   }
 
   /**
@@ -57,26 +57,28 @@ export class UnwantedEvents {
    * this process may not know the newest ones.
    */
   async logAfter(refresh: () => Promise<void>): Promise<void> {
-    const types = this.suspects.splice(0);
+    const types = this.typesToLog.splice(0);
     await refresh();
-    for (const type of types) if (this.handlers.incomingFor(type).length === 0) this.log(type);
+    for (const type of types) if (this.handlers.incomingFor(type).length === 0) this.logUnwanted(type);
   }
 
   /** Logs that an event type caused no delivery: as a warning if that is probably a mistake, otherwise at level `debug`. */
-  private log(type: string): void {
+  private logUnwanted(type: string): void {
     const { run } = this.queue.options;
-    const all = this.channels.all();
-    const sends = all.some(({ name, workers }) => workers > 0 && (!run || run.includes(name)));
-    const kinds = all.some(({ lanes }) => !lanes) ? 'channels and handlers' : 'handlers';
-    const names = all.flatMap(({ name, lanes }) => [...(lanes?.keys() ?? [name])]);
+    const channels = this.channels.all();
+    const sends = channels.some(({ name, workers }) => workers > 0 && (!run || run.includes(name)));
+    const kinds = channels.some(({ lanes }) => !lanes) ? 'channels and handlers' : 'handlers';
+    const names = channels.flatMap(({ name, lanes }) => [...(lanes?.keys() ?? [name])]);
     const isDeclared = declaredTypes.has(type);
-    const ofProviders = isDeclared ? ' If you wrote a handler for it, add its class to the providers of a module.' : '';
+    const providerAdvice = isDeclared
+      ? ' If you wrote a handler for it, add its class to the providers of a module.'
+      : '';
     // A process that sends usually has all channels, and they may ignore an event. In production, a declared one may be
     // recorded for later.
-    const isSuspect = !sends || (isDeclared && process.env.NODE_ENV !== 'production');
-    this.logger[isSuspect ? 'warn' : 'debug'](
+    const isLikelyMistake = !sends || (isDeclared && process.env.NODE_ENV !== 'production');
+    this.logger[isLikelyMistake ? 'warn' : 'debug'](
       `Event ${JSON.stringify(type)} caused no delivery. record calls only the ${kinds} of this application (` +
-        `${names.join(', ') || 'none'}).${ofProviders} If another application has one for this event, import its module here too, or let its handlers subscribe.`,
+        `${names.join(', ') || 'none'}).${providerAdvice} If another application has one for this event, import its module here too, or let its handlers subscribe.`,
     );
   }
 }

@@ -35,7 +35,7 @@ export interface BacklogWait {
 export type BacklogVerdict = 'start' | 'outdated' | 'replaced' | BacklogWait;
 
 /** A claimed delivery to check against its handler's backlog. */
-interface Question {
+interface BacklogQuery {
   readonly id: string;
   /** Events that were committed up to this time must be prepared first. The unit is microseconds since 1970. */
   readonly cutOff: number;
@@ -44,7 +44,7 @@ interface Question {
 /** Keeps a claimed `latestOnly` delivery from starting while an unprepared event may replace it. See README.md. */
 export class BacklogCheck {
   /** The loaders that batch the checks. Each handler has one, so that a slow answer delays no other handler. */
-  private readonly loaders = new Map<LocalHandler, BatchLoader<Question, BacklogRow>>();
+  private readonly loaders = new Map<LocalHandler, BatchLoader<BacklogQuery, BacklogRow>>();
   /**
    * When each waiting attempt first fell due, in microseconds since 1970. Waiting moves `due_at`, and a cut-off that
    * moved with it might never be reached.
@@ -70,11 +70,11 @@ export class BacklogCheck {
     if (!handler || !(await this.preparer.mayHaveBacklog(handler))) return 'start';
 
     const attempt = `${id} ${claim.attempt}`;
-    const dueAt = this.dueTimes.get(attempt) ?? dueTimeOf(claim);
+    const dueAt = this.dueTimes.get(attempt) ?? firstDueTimeUs(claim);
     this.dueTimes.delete(attempt);
     const startedAt = (claim.claimedAt - (claim.askedAt - workingSince)) * 1_000;
     const cutOff = Math.max(dueAt, startedAt);
-    const row = await this.ask(handler, { id, cutOff });
+    const row = await this.loadBacklogRow(handler, { id, cutOff });
     if (!row) return { delay: maxBacklogWaitMs, holdsHandler: true, endsSoon: false };
     if (row.is_outdated) return 'outdated';
     if (row.is_replaced) return 'replaced';
@@ -92,16 +92,16 @@ export class BacklogCheck {
    * Reads the state of the backlog for one delivery, batched with others of its handler. Returns undefined if the
    * statement fails.
    */
-  private async ask(handler: LocalHandler, question: Question): Promise<BacklogRow | undefined> {
+  private async loadBacklogRow(handler: LocalHandler, query: BacklogQuery): Promise<BacklogRow | undefined> {
     const { obstacles } = this.database;
     const key = `backlog:${handler.channel}:${handler.name}`;
     let loader = this.loaders.get(handler);
     if (!loader) {
-      loader = new BatchLoader((questions) => this.askAll(handler, questions));
+      loader = new BatchLoader((queries) => this.queryBacklog(handler, queries));
       this.loaders.set(handler, loader);
     }
     try {
-      const row = await loader.load(question);
+      const row = await loader.load(query);
       obstacles.clear(key);
       return row;
     } catch (error) {
@@ -116,9 +116,12 @@ export class BacklogCheck {
   }
 
   /** Checks several deliveries of one handler against its backlog, in one statement. */
-  private askAll({ channel, name, sources }: LocalHandler, questions: readonly Question[]): Promise<BacklogRow[]> {
+  private queryBacklog(
+    { channel, name, sources }: LocalHandler,
+    queries: readonly BacklogQuery[],
+  ): Promise<BacklogRow[]> {
     const destinations = sources.map(({ destination }) => destination);
-    const values = [channel, name, destinations, questions.map(({ id }) => id), questions.map(({ cutOff }) => cutOff)];
+    const values = [channel, name, destinations, queries.map(({ id }) => id), queries.map(({ cutOff }) => cutOff)];
     return this.database.query('deliveries_backlog', checkBacklogSql(this.schema), values, { mayRepeat: true });
   }
 }
@@ -127,5 +130,5 @@ export class BacklogCheck {
  * Returns when a claimed attempt first fell due, in microseconds since 1970. Another process may have moved `due_at`,
  * but not `waiting_since`.
  */
-const dueTimeOf = ({ attempt, wasDueAt, waitingSince }: Claim): number =>
+const firstDueTimeUs = ({ attempt, wasDueAt, waitingSince }: Claim): number =>
   attempt === 1 ? Math.min(wasDueAt, waitingSince * 1_000) : wasDueAt;

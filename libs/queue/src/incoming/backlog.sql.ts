@@ -2,7 +2,7 @@ import { byId, unfinished } from '../delivery/row';
 import { inBacklog } from '../delivery/states.sql';
 
 /** Returns SQL that converts a timestamp to microseconds since 1970. */
-export const microseconds = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::bigint`;
+export const epochMicrosecondsSql = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::bigint`;
 
 /**
  * Checks for claimed `latestOnly` deliveries of one handler whether a newer event replaces them, or may still do so. It
@@ -24,11 +24,11 @@ WITH front AS MATERIALIZED (
             WHERE h.channel = $1 AND h."isRun")))
    ORDER BY d.ordinal LIMIT 1
 )
-SELECT ${microseconds('front.committed_at')}::float8 AS front_us, front.is_foreign,
+SELECT ${epochMicrosecondsSql('front.committed_at')}::float8 AS front_us, front.is_foreign,
        d.status IS DISTINCT FROM 'pending' OR (
          SELECT true FROM ${schema}.deliveries newer
           WHERE newer.channel = d.channel AND ${unfinished('newer')} AND newer.ordering_key = d.ordering_key AND newer.ordinal > d.ordinal
-            AND ${microseconds('newer.created_at')} <= asked.cut_off
+            AND ${epochMicrosecondsSql('newer.created_at')} <= asked.cut_off
           ORDER BY newer.ordinal LIMIT 1) AS is_outdated,
        (SELECT o.purged_ordinal > d.ordinal FROM ${schema}.delivery_orderings o WHERE o.channel = d.channel AND o.ordering_key = d.ordering_key) AS is_replaced
   FROM unnest($4::uuid[], $5::float8[]) WITH ORDINALITY AS asked (id, cut_off, place)

@@ -11,14 +11,14 @@ import { storyCall, storySql } from '../story/story.sql';
 import {
   applyPurgesSql,
   cancelOutdatedSql,
-  deleteDoublesSql,
-  failSql,
+  deleteDuplicatesSql,
+  failInvalidDraftsSql,
   frontSql,
   type IncomingRow,
   keepNewestSql,
   lockHandlerSql,
-  moveSql,
-  requeueSql,
+  moveToChannelSql,
+  requeueRetriedSql,
 } from './prepare.sql';
 
 /**
@@ -28,7 +28,7 @@ import {
 const batchSize = 100;
 
 /** The result of preparing one batch of a handler's incoming deliveries. */
-export interface Prepared {
+export interface PreparedBatch {
   readonly deliveries: readonly NewDelivery[];
   /** The deliveries for which a function of the handler, such as `orderingKey`, has thrown. */
   readonly failures: readonly { readonly id: string; readonly destination: string; readonly error: unknown }[];
@@ -38,10 +38,10 @@ export interface Prepared {
   readonly isFull: boolean;
 }
 
-const idsOf = (rows: readonly { readonly id: string }[]): string[] => rows.map(({ id }) => id);
+const toIds = (rows: readonly { readonly id: string }[]): string[] => rows.map(({ id }) => id);
 
 /** Prepares the first incoming deliveries of one handler, in the transaction of `run`. */
-export class Batch {
+export class IncomingBatch {
   constructor(
     private readonly run: WorkerStatement,
     private readonly schema: string,
@@ -56,24 +56,25 @@ export class Batch {
    * @param hasRetries whether an operator has retried deliveries, which must first return to the backlog
    * @returns undefined if another process, or a purge, has the handler's lock
    */
-  async prepare(hasRetries: boolean): Promise<Prepared | undefined> {
+  async prepare(hasRetries: boolean): Promise<PreparedBatch | undefined> {
     const { run, schema, handler } = this;
     const [lock] = await run<{ locked: boolean }>(lockHandlerSql(schema), [handler.channel, handler.name]);
     if (!lock!.locked) return undefined;
-    if (hasRetries) await run(requeueSql(schema), [handler.channel, handler.name, batchSize]);
-    const rows = await this.front();
+    if (hasRetries) await run(requeueRetriedSql(schema), [handler.channel, handler.name, batchSize]);
+    const rows = await this.lockBacklogFront();
     const duplicates = rows.filter((row) => row.is_double);
-    if (duplicates.length > 0) await run(deleteDoublesSql(schema), [idsOf(duplicates)]);
-    const { deliveries, failures } = this.draft(rows.filter((row) => !row.is_double));
-    if (failures.length > 0) await run(failSql(schema), [idsOf(failures), failures.map(({ error }) => classOf(error))]);
+    if (duplicates.length > 0) await run(deleteDuplicatesSql(schema), [toIds(duplicates)]);
+    const { deliveries, failures } = this.draftDeliveries(rows.filter((row) => !row.is_double));
+    if (failures.length > 0)
+      await run(failInvalidDraftsSql(schema), [toIds(failures), failures.map(({ error }) => classOf(error))]);
     const reacted = failures.flatMap((failure) => this.reactions.to({ ...failure, channel: handler.channel }) ?? []);
     await this.reactions.record(run, reacted);
-    if (deliveries.length > 0) await this.move(deliveries);
+    if (deliveries.length > 0) await this.moveToChannel(deliveries);
     // This comes before the purges, because a purged delivery that is still pending replaces the others of its key.
     if (deliveries.some(({ draft }) => hasLatestOnlyKey(draft))) await this.endOutdated(rows);
     if (deliveries.some(({ draft }) => draft.recipient !== null)) {
       const reacting = handler.sources.filter(({ reactsTo }) => reactsTo).map(({ destination }) => destination);
-      await run(applyPurgesSql(schema), [handler.channel, idsOf(deliveries), reacting]);
+      await run(applyPurgesSql(schema), [handler.channel, toIds(deliveries), reacting]);
     }
     return { deliveries, failures, reacted, isFull: rows.length === batchSize };
   }
@@ -85,12 +86,12 @@ export class Batch {
    * order, the batch ends there while such a process is live. Otherwise those deliveries are passed over, because they
    * would block the handler for ever.
    */
-  private async front(): Promise<IncomingRow[]> {
+  private async lockBacklogFront(): Promise<IncomingRow[]> {
     const { run, schema } = this;
     const { channel, name, sources } = this.handler;
-    const passed: string[] = [];
+    const skippedDestinations: string[] = [];
     for (;;) {
-      const rows = await run<IncomingRow>(frontSql(schema), [channel, name, batchSize, passed]);
+      const rows = await run<IncomingRow>(frontSql(schema), [channel, name, batchSize, skippedDestinations]);
       const unknown = rows.find((row) => !sources.some(({ destination }) => destination === row.destination));
       if (!unknown) return rows;
       const [result] = await run<{ stored: StoredHandler[] }>(`SELECT ${schema}.stored_handlers() AS stored`);
@@ -98,7 +99,7 @@ export class Batch {
         (stored) => stored.isRun && stored.channel === channel && stored.destination === unknown.destination,
       );
       if (isRunElsewhere) return rows.slice(0, rows.indexOf(unknown));
-      passed.push(unknown.destination);
+      skippedDestinations.push(unknown.destination);
     }
   }
 
@@ -106,10 +107,10 @@ export class Batch {
    * Calls the handler's functions, such as `orderingKey`, to draft each row. A row for which they throw becomes a
    * failure.
    */
-  private draft(rows: readonly IncomingRow[]): Pick<Prepared, 'deliveries' | 'failures'> {
+  private draftDeliveries(rows: readonly IncomingRow[]): Pick<PreparedBatch, 'deliveries' | 'failures'> {
     const { channel, handler } = this;
     const deliveries: NewDelivery[] = [];
-    const failures: Prepared['failures'][number][] = [];
+    const failures: PreparedBatch['failures'][number][] = [];
     for (const { id, event_id, destination, payload, occurred_at } of rows) {
       try {
         const source = handler.sources.find((candidate) => candidate.destination === destination)!;
@@ -131,7 +132,7 @@ export class Batch {
   }
 
   /** Gives drafted deliveries their ordinals, moves them to the handler's channel, and stores their searchable names. */
-  private async move(deliveries: readonly NewDelivery[]): Promise<void> {
+  private async moveToChannel(deliveries: readonly NewDelivery[]): Promise<void> {
     const { run, schema, channel } = this;
     const ordered = deliveries.filter(({ draft }) => draft.orderingKey !== null);
     if (ordered.length > 0) {
@@ -148,7 +149,7 @@ export class Batch {
       ordinal,
       behind: deliveries.length - index,
     }));
-    await run(moveSql(schema), [channel.name, JSON.stringify(rows)]);
+    await run(moveToChannelSql(schema), [channel.name, JSON.stringify(rows)]);
     const story = storyCall([], deliveries, undefined);
     if (story) await run(`SELECT ${storySql(schema, story.of, `''`, 0)}`, [...story.values]);
   }
@@ -160,8 +161,8 @@ export class Batch {
   private async endOutdated(rows: readonly IncomingRow[]): Promise<void> {
     const { run, schema, handler } = this;
     const commits = rows.map((row) => row.commit_ordinal);
-    await run(keepNewestSql(schema), [handler.channel, idsOf(rows), commits, handler.sources.length > 1]);
+    await run(keepNewestSql(schema), [handler.channel, toIds(rows), commits, handler.sources.length > 1]);
     const retried = rows.filter((row) => row.is_retried);
-    if (retried.length > 0) await run(cancelOutdatedSql(schema), [idsOf(retried)]);
+    if (retried.length > 0) await run(cancelOutdatedSql(schema), [toIds(retried)]);
   }
 }

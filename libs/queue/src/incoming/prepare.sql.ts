@@ -3,23 +3,23 @@ import { incomingOfSql, isLatestOnly, replacedError } from '../delivery/handler-
 import { byId } from '../delivery/row';
 import { inBacklog, waits } from '../delivery/states.sql';
 import { purgedSinceSql } from '../reactions/reactions.sql';
-import { microseconds } from './backlog.sql';
+import { epochMicrosecondsSql } from './backlog.sql';
 
 /** The `last_error` of a delivery for which a function of its handler, such as `orderingKey`, has thrown. */
-const invalidDraft = 'invalid_draft';
+const invalidDraftError = 'invalid_draft';
 
 /**
  * SQL condition: `d` is a due incoming delivery of the handler that an operator has retried, and that is not in the
  * backlog yet.
  */
-const retried = (channel: string, name: string): string =>
+const isRetriedSql = (channel: string, name: string): string =>
   `d.channel = ${incomingOfSql(channel)} AND ${waits.inLane.where} AND d.tenant = ${name} AND d.lane = ${name} AND d.due_at <= now()`;
 
 /**
  * SQL condition: `o` is the row in `delivery_orderings` of a key in `table`, which the batch has locked. It avoids a
  * join, which with outdated statistics reads all keys of the channel $1.
  */
-const rowsOfKeys = (schema: string, table: string): string => `o.ctid = ANY (ARRAY (
+const isOrderingRowSql = (schema: string, table: string): string => `o.ctid = ANY (ARRAY (
      SELECT (SELECT k.ctid FROM ${schema}.delivery_orderings k WHERE k.channel = $1 AND k.ordering_key = n.ordering_key) FROM ${table} n))`;
 
 /**
@@ -29,7 +29,7 @@ const rowsOfKeys = (schema: string, table: string): string => `o.ctid = ANY (ARR
  */
 export const waitingHandlersSql = (schema: string): string => `
 SELECT (SELECT true FROM ${schema}.deliveries d WHERE ${inBacklog('h.channel', 'h.name')} ORDER BY d.ordinal LIMIT 1) AS queued,
-       (SELECT true FROM ${schema}.deliveries d WHERE ${retried('h.channel', 'h.name')} ORDER BY d.due_at LIMIT 1) AS retried
+       (SELECT true FROM ${schema}.deliveries d WHERE ${isRetriedSql('h.channel', 'h.name')} ORDER BY d.due_at LIMIT 1) AS retried
   FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS h (channel, name, place) ORDER BY h.place`;
 
 /**
@@ -48,9 +48,9 @@ SELECT ${schema}.try_preparing($1, $2) AS locked, set_config('lock_timeout', '10
  *
  * $1 channel · $2 name · $3 maximum number
  */
-export const requeueSql = (schema: string): string => `
+export const requeueRetriedSql = (schema: string): string => `
 WITH due AS MATERIALIZED (
-  SELECT d.id FROM ${schema}.deliveries d WHERE ${retried('$1', '$2')} ORDER BY d.due_at LIMIT $3 FOR UPDATE
+  SELECT d.id FROM ${schema}.deliveries d WHERE ${isRetriedSql('$1', '$2')} ORDER BY d.due_at LIMIT $3 FOR UPDATE
 ), numbered AS MATERIALIZED (
   SELECT id, ${schema}.next_incoming_ordinal() AS ordinal FROM (SELECT id FROM due ORDER BY id) sorted
 )
@@ -67,7 +67,7 @@ UPDATE ${schema}.deliveries d SET ordering_key = d.lane, ordinal = numbered.ordi
  */
 export const frontSql = (schema: string): string => `
 SELECT d.id, d.event_id, d.destination, d.payload, d.retried_at IS NOT NULL AS is_retried, coalesce(e.occurred_at, d.created_at) AS occurred_at,
-       CASE WHEN d.retried_at IS NULL THEN d.ordinal ELSE ${microseconds('d.ready_at')} END::text AS commit_ordinal,
+       CASE WHEN d.retried_at IS NULL THEN d.ordinal ELSE ${epochMicrosecondsSql('d.ready_at')} END::text AS commit_ordinal,
        d.created_at = e.occurred_at AND EXISTS (
          SELECT FROM ${schema}.deliveries own
           WHERE own.id = ANY (e.delivery_ids[:array_position(e.delivery_ids, d.id) - 1]) AND own.channel || own.destination = $1 || d.destination) AS is_double
@@ -100,7 +100,7 @@ export interface IncomingRow {
  *
  * $1 channel · $2 checked drafts with id and ordinal
  */
-export const moveSql = (schema: string): string => `
+export const moveToChannelSql = (schema: string): string => `
 UPDATE ${schema}.deliveries d
    SET channel = $1, lane = n.lane, tenant = coalesce(nullif(n.tenant, ''), n.lane), recipient = n.recipient::jsonb,
        ordering_key = n."orderingKey", ordinal = n.ordinal, deadline = n.deadline, planned_at = NULL, ready_at = now(),
@@ -117,15 +117,15 @@ UPDATE ${schema}.deliveries d
  *
  * $1 ids · $2 classes of the errors
  */
-export const failSql = (schema: string): string => `
+export const failInvalidDraftsSql = (schema: string): string => `
 WITH failed AS (
   UPDATE ${schema}.deliveries d
-     SET status = 'failed', last_error = '${invalidDraft}', settled_at = now(), attempts = d.attempts + 1, ordering_key = NULL, ordinal = NULL
+     SET status = 'failed', last_error = '${invalidDraftError}', settled_at = now(), attempts = d.attempts + 1, ordering_key = NULL, ordinal = NULL
     FROM unnest($1::uuid[], $2::text[]) AS n (id, error_class) WHERE ${byId('d', 'n.id')}
   RETURNING d.id, d.attempts, n.error_class
 )
 INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error, error_class)
-SELECT id, attempts, now(), now(), 'failed', '${invalidDraft}', error_class FROM failed`;
+SELECT id, attempts, now(), now(), 'failed', '${invalidDraftError}', error_class FROM failed`;
 
 /**
  * Deletes incoming deliveries that the subscription's trigger inserted although the recorder added its own for the same
@@ -133,7 +133,7 @@ SELECT id, attempts, now(), now(), 'failed', '${invalidDraft}', error_class FROM
  *
  * $1 ids
  */
-export const deleteDoublesSql = (schema: string): string =>
+export const deleteDuplicatesSql = (schema: string): string =>
   `DELETE FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
 /**
@@ -153,7 +153,7 @@ WITH prepared AS MATERIALIZED (
   SELECT id, occurred_at, ${schema}.hashed_recipient(recipient) AS recipient FROM prepared WHERE EXISTS (SELECT FROM purges)
 ), ${eraseSql(schema, 'SELECT h.id FROM hashed h JOIN purges p ON p.purged_at >= h.occurred_at AND h.recipient @> p.recipient')}
 UPDATE ${schema}.delivery_orderings o SET purged_ordinal = (SELECT n.ordinal FROM newest_erased n WHERE n.ordering_key = o.ordering_key)
- WHERE ${rowsOfKeys(schema, 'newest_erased')}`;
+ WHERE ${isOrderingRowSql(schema, 'newest_erased')}`;
 
 /**
  * SQL condition: an earlier batch has prepared an event of another type for the key of `d`, which was recorded after
@@ -166,7 +166,7 @@ const wasOvertaken = (schema: string): string => `EXISTS (
        JOIN ${schema}.deliveries newer ON ${byId('newer', 's.delivery_id')}
       WHERE own.event_id = d.event_id AND own.delivery_id = d.id AND own.kind = 'ordering_key' AND s.kind = 'ordering_key' AND s.delivery_id <> ALL ($2)
         AND newer.channel || newer.ordering_key = $1 || d.ordering_key AND newer.destination <> d.destination
-        AND ${microseconds('newer.created_at')} > d.committed_us OFFSET 0)`;
+        AND ${epochMicrosecondsSql('newer.created_at')} > d.committed_us OFFSET 0)`;
 
 /**
  * Notes the newest commit of each `latestOnly` key, and skips the deliveries that an earlier batch has overtaken. The
@@ -181,7 +181,7 @@ WITH prepared AS MATERIALIZED (
   SELECT d.id, d.event_id, d.destination, d.ordering_key, d.retried_at, n.commit_ordinal, (
            SELECT o.newest_commit FROM ${schema}.delivery_orderings o
             WHERE o.channel = $1 AND o.ordering_key = d.ordering_key AND o.newest_commit < (SELECT ${schema}.next_incoming_ordinal())) AS newest_commit,
-         greatest(n.commit_ordinal, ${microseconds('d.created_at')}) AS committed_us
+         greatest(n.commit_ordinal, ${epochMicrosecondsSql('d.created_at')}) AS committed_us
     FROM unnest($2::uuid[], $3::bigint[]) AS n (id, commit_ordinal) JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}
    WHERE ${isLatestOnly('d')}
 ), overtaken AS MATERIALIZED (
@@ -192,7 +192,7 @@ WITH prepared AS MATERIALIZED (
    WHERE id NOT IN (SELECT id FROM overtaken) GROUP BY ordering_key
 ), noted AS (
   UPDATE ${schema}.delivery_orderings o SET newest_commit = (SELECT n.commit_ordinal FROM newest n WHERE n.ordering_key = o.ordering_key)
-   WHERE ${rowsOfKeys(schema, 'newest')}
+   WHERE ${isOrderingRowSql(schema, 'newest')}
 ), replaced AS (
   UPDATE ${schema}.deliveries d SET status = 'succeeded', last_error = '${replacedError}', settled_at = now()
    WHERE d.id = ANY (ARRAY (SELECT id FROM overtaken))

@@ -12,18 +12,18 @@ import { Queue } from '../queue';
 import { Reactions } from '../reactions/reactions';
 import { LoggedError } from '../send/logged-error';
 import { WakeUps } from '../wake-up/wake-ups';
-import { Batch, type Prepared } from './batch';
+import { IncomingBatch, type PreparedBatch } from './batch';
 import { waitingHandlersSql } from './prepare.sql';
 
 /** The delay before preparation tries a handler again whose lock or ordering keys another transaction held, in ms. */
-const busyPace = 200;
+const lockRetryDelayMs = 200;
 /** The timeout of each statement that prepares a batch, in ms. */
-const deadline = 10_000;
+const statementTimeoutMs = 10_000;
 /** How long shutdown waits for the batch that is being prepared, in ms. */
-const stopPatience = 1_000;
+const shutdownTimeoutMs = 1_000;
 
 /** The result of a round of preparation, which runs one batch for each handler. */
-export interface Round {
+export interface PreparationRound {
   /** Number of deliveries that were prepared or have failed. */
   count: number;
   /** Whether another round has work: a batch was full, or has recorded reactions. */
@@ -33,21 +33,21 @@ export interface Round {
 }
 
 /** Whether a handler has deliveries to prepare: in its backlog (`queued`), or after an operator's retry (`retried`). */
-type Waiting = Record<'queued' | 'retried', true | null>;
+type PendingWork = Record<'queued' | 'retried', true | null>;
 
 /** Turns incoming deliveries into those that workers claim, with the code of this process's handlers. See README.md. */
 @Injectable()
 export class Preparer {
   private readonly logger = new DeliveriesLogger();
-  private readonly loop = new Loop(() => this.pass());
+  private readonly loop = new Loop(() => this.runPass());
   /** Aborts the batch that is still running when shutdown stops waiting. */
-  private readonly cutOff = new AbortController();
+  private readonly shutdownController = new AbortController();
   /** The channels that were woken since the last pass, and that the next pass prepares. */
-  private readonly woken = new Set<string>();
+  private readonly wokenChannels = new Set<string>();
   /** Whether this process has ever found a backlog, by handler. A handler has no entry until its first check. */
   private readonly hadBacklog = new Map<LocalHandler, boolean>();
   /** The running statements that check which handlers have deliveries to prepare. */
-  private readonly looks = new Set<Promise<unknown>>();
+  private readonly runningChecks = new Set<Promise<unknown>>();
 
   constructor(
     private readonly database: WorkerDatabase,
@@ -69,46 +69,46 @@ export class Preparer {
    */
   async mayHaveBacklog(handler: LocalHandler): Promise<boolean> {
     if (this.handlers.isSubscribed(handler) || handler.sources.some(({ reactsTo }) => reactsTo)) return true;
-    if (!this.hadBacklog.has(handler)) await Promise.all(this.looks);
+    if (!this.hadBacklog.has(handler)) await Promise.all(this.runningChecks);
     return this.hadBacklog.get(handler) ?? true;
   }
 
   /** Prepares the deliveries of a channel in the background, until none is left. */
   wake(channel: string, ms = 0): void {
-    this.woken.add(channel);
+    this.wokenChannels.add(channel);
     this.loop.wake(ms);
   }
 
   /** Stops preparing. It waits up to a second for the running batch, and then aborts it. */
   async stop(): Promise<void> {
-    await withTimeout(stopPatience, this.loop.stop());
-    this.cutOff.abort();
+    await withTimeout(shutdownTimeoutMs, this.loop.stop());
+    this.shutdownController.abort();
   }
 
   /** Prepares one batch for each handler, so that the backlog of one doesn't delay the others. Never rejects. */
-  async round(channels: readonly string[]): Promise<Round> {
-    const round: Round = { count: 0, hasMore: false, isBusy: false };
+  async round(channels: readonly string[]): Promise<PreparationRound> {
+    const round: PreparationRound = { count: 0, hasMore: false, isBusy: false };
     const handlers = this.handlers.local.filter(({ channel, isOff }) => channels.includes(channel) && !isOff);
     if (handlers.length === 0 || this.loop.isStopped) return round;
-    const look = this.lookFor(handlers);
-    this.looks.add(look);
-    const waiting = await look;
-    this.looks.delete(look);
+    const check = this.findPendingWork(handlers);
+    this.runningChecks.add(check);
+    const waiting = await check;
+    this.runningChecks.delete(check);
     for (const [index, handler] of handlers.entries()) {
       const work = waiting[index];
       if (!work || this.loop.isStopped) continue;
-      if (work.queued || work.retried) await this.prepare(handler, work.retried === true, round);
+      if (work.queued || work.retried) await this.prepareBatch(handler, work.retried === true, round);
     }
     return round;
   }
 
   /** Returns for each handler whether it has deliveries to prepare, or an empty list if the statement fails. */
-  private async lookFor(handlers: readonly LocalHandler[]): Promise<Waiting[]> {
+  private async findPendingWork(handlers: readonly LocalHandler[]): Promise<PendingWork[]> {
     const values = [handlers.map(({ channel }) => channel), handlers.map(({ name }) => name)];
     const waiting = await this.database
-      .query<Waiting>('deliveries_incoming', waitingHandlersSql(this.queue.schema), values, { mayRepeat: true })
+      .query<PendingWork>('deliveries_incoming', waitingHandlersSql(this.queue.schema), values, { mayRepeat: true })
       // Claims read the same table, and report the error.
-      .catch((): Waiting[] => []);
+      .catch((): PendingWork[] => []);
     for (const [index, handler] of handlers.entries()) {
       const work = waiting[index];
       if (work && !this.hadBacklog.get(handler)) this.hadBacklog.set(handler, work.queued === true);
@@ -117,24 +117,24 @@ export class Preparer {
   }
 
   /** Runs one round for the channels that were woken, and wakes them again if work is left. */
-  private async pass(): Promise<void> {
-    const channels = [...this.woken];
-    this.woken.clear();
+  private async runPass(): Promise<void> {
+    const channels = [...this.wokenChannels];
+    this.wokenChannels.clear();
     const { hasMore, isBusy } = await this.round(channels);
-    if (hasMore || isBusy) for (const channel of channels) this.wake(channel, hasMore ? 0 : busyPace);
+    if (hasMore || isBusy) for (const channel of channels) this.wake(channel, hasMore ? 0 : lockRetryDelayMs);
   }
 
   /** Prepares one batch of a handler in a transaction, and adds the result to `round`. An error becomes an obstacle. */
-  private async prepare(handler: LocalHandler, hasRetries: boolean, round: Round): Promise<void> {
+  private async prepareBatch(handler: LocalHandler, hasRetries: boolean, round: PreparationRound): Promise<void> {
     const { obstacles } = this.database;
     const key = `prepare:${handler.channel}:${handler.name}`;
     try {
       const prepared = await this.database.transaction(
         (run) =>
-          new Batch(run, this.queue.schema, this.channels.get(handler.channel)!, handler, this.reactions)
+          new IncomingBatch(run, this.queue.schema, this.channels.get(handler.channel)!, handler, this.reactions)
             .prepare(hasRetries)
-            .catch(giveWay),
-        { deadline, signal: this.cutOff.signal },
+            .catch(ignoreLockConflict),
+        { deadline: statementTimeoutMs, signal: this.shutdownController.signal },
       );
       obstacles.clear(key);
       round.isBusy ||= !prepared;
@@ -154,7 +154,7 @@ export class Preparer {
   }
 
   /** Logs the failures of a committed batch, and wakes the workers for its prepared deliveries. */
-  private announce({ channel, name }: LocalHandler, { deliveries, failures }: Prepared): void {
+  private announce({ channel, name }: LocalHandler, { deliveries, failures }: PreparedBatch): void {
     for (const { id, error } of failures) {
       const lead = `Handler "${name}" failed on delivery ${id}, in a function of its options. Correct it, and retry the delivery`;
       const logged = new LoggedError(lead, error, { handler: name, deliveryId: id });
@@ -173,7 +173,7 @@ export class Preparer {
  * Turns `lock_not_available` and `deadlock_detected` into undefined, and throws any other error. PostgreSQL then turns
  * the COMMIT into a rollback, and the connection stays open.
  */
-function giveWay(error: unknown): undefined {
+function ignoreLockConflict(error: unknown): undefined {
   if (['55P03', '40P01'].includes(codeOf(error))) return undefined;
   throw error;
 }

@@ -19,7 +19,7 @@ export interface Unsubscribed {
  *
  * $1 name
  */
-const cancelSql = (schema: string): string => `
+const cancelIncomingSql = (schema: string): string => `
 WITH handler AS MATERIALIZED (
   SELECT * FROM jsonb_to_recordset(${schema}.stored_handlers()) AS h (channel text, destination text, name text, type text, subscribed boolean, "isRun" boolean)
    WHERE h.name = $1
@@ -43,6 +43,6 @@ export async function unsubscribe(run: WorkerStatement, schema: string, name: st
     `SELECT type FROM ${schema}.unsubscribe_handler($1) AS type ORDER BY type`,
     [name],
   );
-  const [rest] = await run<Omit<Unsubscribed, 'ended'>>(cancelSql(schema), [name]);
+  const [rest] = await run<Omit<Unsubscribed, 'ended'>>(cancelIncomingSql(schema), [name]);
   return { ended: ended.map(({ type }) => type), ...rest! };
 }

@@ -16,7 +16,7 @@ import {
 import { manual, type Retention } from '../clean-up/retention';
 
 /** The rules for the option `retry` as exponential backoff with jitter. */
-const retry = {
+const backoffRules = {
   /** Upper bound of the random wait after the first attempt. It doubles with each attempt. */
   first: byDefault('10s', duration('1ms', '1d')),
   /** The highest value that the bound reaches. */
@@ -24,33 +24,33 @@ const retry = {
 };
 
 /** The delays between attempts, in order. There is no attempt after the last one. */
-const delays = listOf(duration('1ms', '30d'), 100);
+const retryDelaysRule = listOf(duration('1ms', '30d'), 100);
 /** The rule for `retry` as an object with `first` and `max`. */
-const bounds = group(retry);
+const backoffRule = group(backoffRules);
 /** The rule for the option `retry`, which is either the bounds of an exponential backoff or a list of delays. */
-const retryRule: Rule<RetrySettings | readonly Duration[], Resolved<typeof retry> | readonly number[]> & {
+const retryRule: Rule<RetrySettings | readonly Duration[], Resolved<typeof backoffRules> | readonly number[]> & {
   readonly byDefault: RetrySettings;
 } = {
-  ...bounds,
+  ...backoffRule,
   read(value, at, lower) {
-    if (Array.isArray(value)) return delays.read(value, at);
+    if (Array.isArray(value)) return retryDelaysRule.read(value, at);
     // Bounds that are left out have their defaults if the module's setting is a list.
-    return bounds.read(value, at, lower && 'first' in lower ? lower : undefined);
+    return backoffRule.read(value, at, lower && 'first' in lower ? lower : undefined);
   },
 };
 
 /** The rule for one retention period: a duration, or `'manual'` for no automatic clean-up. */
-const kept = either(manual, duration(0, '3650d'));
+const retentionPeriodRule = either(manual, duration(0, '3650d'));
 /** The rules for how long ended deliveries are kept, by status. */
-const retention = {
-  succeeded: byDefault('7d', kept),
+const retentionRules = {
+  succeeded: byDefault('7d', retentionPeriodRule),
   /** A failed delivery with an ordering key is kept for the same time; then its key is abandoned. */
-  failed: byDefault('30d', kept),
-  cancelled: byDefault('30d', kept),
+  failed: byDefault('30d', retentionPeriodRule),
+  cancelled: byDefault('30d', retentionPeriodRule),
 };
 
 /** The rules for a channel's option `lane`, which divides slots among tenants and lanes. */
-const lane = {
+const laneRules = {
   /**
    * Largest share of a process's slots that one tenant gets while another waits, and of a tenant's slots that one of
    * its lanes gets: above 0, at most 1.
@@ -62,40 +62,45 @@ const lane = {
 };
 
 /** The bounds of the exponential backoff between attempts. */
-export interface RetrySettings extends Given<typeof retry> {}
+export interface RetrySettings extends Given<typeof backoffRules> {}
 /** How a channel's slots are shared among its tenants and lanes. */
-export interface LaneSettings extends Given<typeof lane> {}
+export interface LaneSettings extends Given<typeof laneRules> {}
 /** How long ended deliveries are kept, by status. Clean-up never deletes `'manual'` ones. */
-export type RetentionSettings = typeof manual | Given<typeof retention>;
+export type RetentionSettings = typeof manual | Given<typeof retentionRules>;
 
 /** The rule for `retention` as an object with a period for each status. */
-const ofEachEnding = group(retention);
+const retentionByStatusRule = group(retentionRules);
 /** The rule for a channel's option `retention`. `'manual'` applies to all three statuses. */
-const retentionRule: Rule<RetentionSettings, Retention> & { readonly byDefault: Given<typeof retention> } = {
-  ...ofEachEnding,
+const retentionRule: Rule<RetentionSettings, Retention> & { readonly byDefault: Given<typeof retentionRules> } = {
+  ...retentionByStatusRule,
   read: (value, at, lower) =>
-    value === manual ? { succeeded: manual, failed: manual, cancelled: manual } : ofEachEnding.read(value, at, lower),
+    value === manual
+      ? { succeeded: manual, failed: manual, cancelled: manual }
+      : retentionByStatusRule.read(value, at, lower),
 };
 
 /** The rules for the module's `retention`, which covers events as well as deliveries. */
-const ofModule = {
-  ...retention,
+const moduleRetentionRules = {
+  ...retentionRules,
   /**
    * How long an event is kept after its last delivery was deleted, or after it was recorded if it had none. A replay
    * reaches as far back. Among the applications on one schema, the longest holds. Default: `'30d'`.
    */
-  events: byDefault('30d', kept),
+  events: byDefault('30d', retentionPeriodRule),
 };
 
 /**
  * The rule for the module's option `retention`. Events belong to no channel, so `byDefault` leaves them out: programs
  * may pass `optionDefaults.retention` to a channel.
  */
-export const moduleRetention: Rule<typeof manual | Given<typeof ofModule>, Resolved<typeof ofModule>> & {
-  readonly byDefault: Given<typeof retention>;
+export const moduleRetention: Rule<
+  typeof manual | Given<typeof moduleRetentionRules>,
+  Resolved<typeof moduleRetentionRules>
+> & {
+  readonly byDefault: Given<typeof retentionRules>;
 } = {
-  byDefault: ofEachEnding.byDefault,
-  read: (value, at) => at.read(ofModule, value === manual ? retentionRule.read(value, at) : value),
+  byDefault: retentionByStatusRule.byDefault,
+  read: (value, at) => at.read(moduleRetentionRules, value === manual ? retentionRule.read(value, at) : value),
 };
 
 /**
@@ -145,7 +150,7 @@ export const settingsOfChannel = {
    * Maximum share of a process's slots that one tenant may use while another is waiting, and of a tenant's slots that
    * one of its lanes may use: above 0, at most 1.
    */
-  lane: group(lane),
+  lane: group(laneRules),
 };
 
 /** The settings of a channel, set in `@DeliveryChannel` or `channels.<name>`. The module's options are the defaults. */

@@ -4,20 +4,20 @@ import { type ChannelSettings, requireBoundsInOrder, settingsOfChannel } from '.
 import { type OverridesByName, overridesByName } from './handler-overrides';
 
 /** The rule for `handlers.around`, the function that wraps each attempt. */
-const around = like<AroundHandler>(
+const aroundRule = like<AroundHandler>(
   (value) => typeof value === 'function',
   'must be a function',
   'Write, for example, around: (attempt, run) => cls.run(run)',
 );
 const { sendTimeout, maxAttempts, retry, maxAge } = settingsOfChannel;
 /** The rules for the fields of the module's option `handlers`. */
-const shape = {
+const handlersOptionRules = {
   sendTimeout,
   maxAttempts,
   retry,
   maxAge,
   concurrency: count(1, 10_000),
-  around,
+  around: aroundRule,
   subscribe: flag,
   structuredErrors: flag,
   byName: overridesByName,
@@ -25,7 +25,7 @@ const shape = {
 };
 
 /** The module's option `handlers`: defaults and overrides for all handlers. */
-type Defaults = Pick<ChannelSettings, 'sendTimeout' | 'maxAttempts' | 'retry' | 'maxAge' | 'concurrency'> & {
+type HandlersOption = Pick<ChannelSettings, 'sendTimeout' | 'maxAttempts' | 'retry' | 'maxAge' | 'concurrency'> & {
   /** Wraps each attempt of every handler, also of email handlers, before its transaction begins. */
   readonly around?: AroundHandler | undefined;
   /**
@@ -52,11 +52,11 @@ type Defaults = Pick<ChannelSettings, 'sendTimeout' | 'maxAttempts' | 'retry' | 
 };
 
 /** Checks the option `handlers`, and keeps it as given: what it leaves out comes from the module's options. */
-export const handlerDefaults: Rule<Defaults, Defaults> = {
+export const handlerDefaults: Rule<HandlersOption, HandlersOption> = {
   read(value, at) {
-    const read = at.read(shape, value);
-    requireBoundsInOrder(at, value as Defaults, read);
+    const read = at.read(handlersOptionRules, value);
+    requireBoundsInOrder(at, value as HandlersOption, read);
     const { subscribe, structuredErrors, byName, schedules } = read;
-    return { ...(value as Defaults), subscribe, structuredErrors, byName, schedules };
+    return { ...(value as HandlersOption), subscribe, structuredErrors, byName, schedules };
   },
 };

@@ -44,12 +44,12 @@ export type OverridesByName = Readonly<Record<string, HandlerOverrides | undefin
 export const otherHandlers = '*';
 
 /** Checks that `handlers.byName` is an object, before its entries are read. */
-const entries = object<OverridesByName>('Write, for example, byName: { video: { concurrency: 2 } }');
+const byNameObjectRule = object<OverridesByName>('Write, for example, byName: { video: { concurrency: 2 } }');
 
 /** Checks `handlers.byName`. An entry keeps only what it overrides, with texts read as numbers. */
 export const overridesByName: Rule<OverridesByName, OverridesByName> = {
   read(value, at) {
-    const checked = Object.entries(entries.read(value, at)).map(([name, entry]) => {
+    const checked = Object.entries(byNameObjectRule.read(value, at)).map(([name, entry]) => {
       if (entry === undefined) return [name, undefined];
       const read = at.at(name).read(shape, entry);
       requireBoundsInOrder(at.at(name), entry, read);

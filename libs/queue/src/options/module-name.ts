@@ -23,7 +23,7 @@ export const deliveriesToken = (exported: Type, name?: string): string =>
  *
  * @throws DeliveriesOptionsError if two modules have the same name, or both have none
  */
-export function requireOneOfAName(names: readonly (string | undefined)[], name: string | undefined): void {
+export function requireUniqueModuleName(names: readonly (string | undefined)[], name: string | undefined): void {
   if (names.filter((other) => other === name).length < 2) return;
   throw new DeliveriesOptionsError(
     `DeliveriesModule is imported twice ${name === undefined ? 'without a name' : `under the name "${name}"`}. Import it once, in the ` +
@@ -36,11 +36,11 @@ export function requireOneOfAName(names: readonly (string | undefined)[], name: 
  *
  * @throws DeliveriesOptionsError if two modules have the same admin path
  */
-export function requirePathsApart(paths: readonly string[]): void {
-  const twice = paths.find((path, index) => paths.indexOf(path) !== index);
-  if (twice === undefined) return;
+export function requireUniqueAdminPaths(paths: readonly string[]): void {
+  const duplicate = paths.find((path, index) => paths.indexOf(path) !== index);
+  if (duplicate === undefined) return;
   throw new DeliveriesOptionsError(
-    `DeliveriesModule: admin.path is "${twice}" in two modules, so one of them would never be reached. Use different paths, or ` +
+    `DeliveriesModule: admin.path is "${duplicate}" in two modules, so one of them would never be reached. Use different paths, or ` +
       'leave it out.',
   );
 }

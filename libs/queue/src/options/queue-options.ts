@@ -86,7 +86,7 @@ const health = {
 export interface HealthSettings extends Given<typeof health> {}
 
 /** The rule for `listen` as an object, which names a direct connection for `LISTEN`. */
-const listen = { connection: required(connection) };
+const listenRules = { connection: required(connection) };
 
 /** The rules for the module's options, apart from {@link placeOptions} and {@link sendSettings}. */
 const moduleOptions = {
@@ -160,7 +160,7 @@ const moduleOptions = {
    * `LISTEN` needs a permanent connection: behind a pooler in transaction mode, set `{ connection: { … } }` (`pg`
    * options of a direct connection) or `false`.
    */
-  listen: byDefault(true, either(true, either(false, group(listen)))),
+  listen: byDefault(true, either(true, either(false, group(listenRules)))),
   /** Settings of individual channels, by name. They override those in `@DeliveryChannel`. */
   channels: byDefault({}, object<Readonly<Record<string, ChannelSettings>>>('Write channels: { email: { … } }')),
 };

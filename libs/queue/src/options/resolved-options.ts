@@ -5,10 +5,10 @@ import { isCommandProcess } from './command-process';
 import { modulePlace, type QueueOptions, type queueOptions } from './queue-options';
 
 /** The resolved options that apply to the whole module, without the defaults for channels. */
-type Own = Omit<Resolved<typeof queueOptions>, keyof typeof commonSettings | 'dataSource'>;
+type ModuleWideOptions = Omit<Resolved<typeof queueOptions>, keyof typeof commonSettings | 'dataSource'>;
 
 /** The queue's options with defaults applied, and durations in ms. */
-export interface ResolvedOptions extends Omit<Own, 'migrate' | 'cleanUpInterval'> {
+export interface ResolvedOptions extends Omit<ModuleWideOptions, 'migrate' | 'cleanUpInterval'> {
   /** Whether this process runs a command: it can record and operate, but runs no workers or background tasks. */
   readonly passive: boolean;
   /** Prefix of this module's timer names in Nest's `SchedulerRegistry`. */
@@ -36,23 +36,23 @@ export function resolveQueueOptions(
   requireBoundsInOrder(modulePlace, given, options);
   const { workers, concurrency, sendTimeout, lease, retry, retention: kept, ...others } = options;
   const { events, ...retention } = kept;
-  const { dataSource: _dataSource, ...own } = others;
-  const { maxAge: _none, ...ofChannels } = channelSettings(modulePlace, {});
+  const { dataSource: _dataSource, ...moduleWide } = others;
+  const { maxAge: _none, ...builtInDefaults } = channelSettings(modulePlace, {});
   const resolved: ResolvedOptions = {
-    ...own,
+    ...moduleWide,
     passive: false,
     name,
-    timers: name === undefined ? `deliveries:${own.schema}` : `deliveries/${name}:${own.schema}`,
-    migrate: own.migrate ?? process.env.NODE_ENV !== 'production',
-    cleanUpInterval: own.cleanUpInterval === false ? undefined : own.cleanUpInterval,
+    timers: name === undefined ? `deliveries:${moduleWide.schema}` : `deliveries/${name}:${moduleWide.schema}`,
+    migrate: moduleWide.migrate ?? process.env.NODE_ENV !== 'production',
+    cleanUpInterval: moduleWide.cleanUpInterval === false ? undefined : moduleWide.cleanUpInterval,
     eventRetention: events === manual ? Infinity : events,
-    channelDefaults: { ...ofChannels, workers, concurrency, sendTimeout, lease, retry, retention },
+    channelDefaults: { ...builtInDefaults, workers, concurrency, sendTimeout, lease, retry, retention },
   };
-  return isCommandProcess() ? { ...resolved, ...ofCommandProcess } : resolved;
+  return isCommandProcess() ? { ...resolved, ...commandProcessOverrides } : resolved;
 }
 
 /** The options that are forced in a process that runs a command: no workers, migrations, clean-up or metrics. */
-const ofCommandProcess = {
+const commandProcessOverrides = {
   passive: true,
   migrate: false,
   run: [],

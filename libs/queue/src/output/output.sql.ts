@@ -2,11 +2,11 @@
  * The result of writing an output. `locked` means that the row was skipped, and says nothing about the claim token.
  * `gone` means that the token no longer matches, which is final, because tokens are never reused.
  */
-export type OutputAnswer = 'stored' | 'locked' | 'gone';
+export type OutputWriteResult = 'stored' | 'locked' | 'gone';
 
 /**
- * Stores the outputs of running attempts, and returns an {@link OutputAnswer} for each. It skips locked rows, because a
- * purge in a long transaction would otherwise block the outputs of all other deliveries.
+ * Stores the outputs of running attempts, and returns an {@link OutputWriteResult} for each. It skips locked rows,
+ * because a purge in a long transaction would otherwise block the outputs of all other deliveries.
  *
  * $1 ids · $2 tokens · $3 outputs as JSON
  */

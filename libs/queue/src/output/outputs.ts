@@ -10,7 +10,7 @@ import { payloadLimit } from '../record/check-draft';
 import { strictJson } from '../record/strict-json';
 import { claimOfAttempt, endOfAttempt } from '../send/send';
 import { AttemptOutput } from './attempt-output';
-import { type OutputAnswer, storeOutputsSql } from './output.sql';
+import { type OutputWriteResult, storeOutputsSql } from './output.sql';
 
 /**
  * When a handler's output is stored. It is `never` for messages of the inbox, which are encrypted while outputs are
@@ -19,15 +19,15 @@ import { type OutputAnswer, storeOutputsSql } from './output.sql';
 export type OutputMode = 'at_once' | 'with_success' | 'never';
 
 /** An output to store, with the claim whose token the row must still have. */
-interface Write {
+interface OutputWrite {
   readonly claim: Claim;
   readonly json: string;
 }
 
 /** The state that `setOutput` keeps for one attempt of a handler. */
-interface Run {
+interface OutputState {
   readonly mode: OutputMode;
-  readonly writes: BatchLoader<Write, OutputAnswer>;
+  readonly writes: BatchLoader<OutputWrite, OutputWriteResult>;
   /** The running attempt; undefined once the handler has returned. */
   attempt: Attempt | undefined;
   output?: AttemptOutput;
@@ -39,7 +39,7 @@ interface Run {
  * The output state of each attempt, by the delivery object that its handler got. Each claim has its own object, so a
  * handler that has lost its claim can't write with the token of the next one.
  */
-const runs = new WeakMap<Delivery, Run>();
+const outputStates = new WeakMap<Delivery, OutputState>();
 
 /**
  * Stores what handlers pass to `setOutput`. All attempts share one statement at a time, so the other connections stay
@@ -48,7 +48,7 @@ const runs = new WeakMap<Delivery, Run>();
 @Injectable()
 export class Outputs {
   /** Combines the outputs of all running attempts into one statement at a time. */
-  private readonly writes: BatchLoader<Write, OutputAnswer>;
+  private readonly writes: BatchLoader<OutputWrite, OutputWriteResult>;
 
   constructor({ schema }: Queue, database: WorkerDatabase) {
     const text = storeOutputsSql(schema);
@@ -56,14 +56,14 @@ export class Outputs {
       const ids = arrayOf(writes.map(({ claim }) => claim.delivery.id));
       const tokens = arrayOf(writes.map(({ claim }) => claim.token));
       const values = [ids, tokens, writes.map(({ json }) => json)];
-      const rows = await database.query<{ answer: OutputAnswer }>('deliveries_outputs', text, values);
+      const rows = await database.query<{ answer: OutputWriteResult }>('deliveries_outputs', text, values);
       return rows.map(({ answer }) => answer);
     });
   }
 
   /** Accepts outputs for the delivery until {@link close}. */
   open(delivery: Delivery, attempt: Attempt, mode: OutputMode): void {
-    runs.set(delivery, { mode, writes: this.writes, attempt });
+    outputStates.set(delivery, { mode, writes: this.writes, attempt });
   }
 
   /**
@@ -73,26 +73,26 @@ export class Outputs {
    *   clears the claim token
    */
   close(delivery: Delivery): Promise<void> | undefined {
-    const run = runs.get(delivery)!;
-    run.attempt = undefined;
-    return run.output?.writing;
+    const state = outputStates.get(delivery)!;
+    state.attempt = undefined;
+    return state.output?.writing;
   }
 }
 
 /** Validates and stores the output of a running handler. This implements `DeliveryOperations.setOutput`. */
 export function setOutput(delivery: Delivery, value: unknown): Promise<void> {
-  const run = runs.get(delivery);
+  const state = outputStates.get(delivery);
   try {
-    if (!run) {
+    if (!state) {
       const wrong = typeof delivery === 'string' ? 'its id. Write setOutput(delivery, …)' : 'a copy';
       return refuse('delivery', `must be the object that a handler got in its second parameter, not ${wrong}`);
     }
-    if (run.mode === 'never') {
+    if (state.mode === 'never') {
       return refuse('delivery', 'must not be a message of the inbox, because outputs are not encrypted');
     }
-    return store(run, strictJson(value, 'output', jsonRules));
+    return storeOutput(state, strictJson(value, 'output', outputJsonRules));
   } catch (error) {
-    warnOnce(run, delivery, error);
+    warnOnce(state, delivery, error);
     const refused = Promise.reject(error);
     // A call that is not awaited must not end the process.
     refused.catch(() => undefined);
@@ -104,20 +104,20 @@ export function setOutput(delivery: Delivery, value: unknown): Promise<void> {
  * Writes an output now, or keeps it for the statement that stores the success. A call after the handler has returned is
  * ignored.
  */
-function store(run: Run, json: string): Promise<void> {
-  const { attempt, mode, writes } = run;
+function storeOutput(state: OutputState, json: string): Promise<void> {
+  const { attempt, mode, writes } = state;
   if (!attempt) return Promise.resolve();
   const claim = claimOfAttempt(attempt);
   if (mode === 'with_success') {
     claim.output = json;
     return Promise.resolve();
   }
-  if (!run.output) {
+  if (!state.output) {
     const output = new AttemptOutput(claim.delivery.id, (newest) => writes.load({ claim, json: newest }));
     void endOfAttempt(attempt).then(() => output.stop());
-    run.output = output;
+    state.output = output;
   }
-  return run.output.set(json);
+  return state.output.set(json);
 }
 
 /** Throws the error for an invalid argument of `setOutput`. */
@@ -126,7 +126,7 @@ function refuse(path: string, rule: string): never {
 }
 
 /** The size limit and the errors with which `strictJson` serialises an output. */
-const jsonRules = {
+const outputJsonRules = {
   limit: payloadLimit,
   refuse,
   tooLarge: (size: number | 'more') => refuse('output', `must be at most ${payloadLimit} bytes of JSON; got ${size}`),
@@ -135,19 +135,19 @@ const jsonRules = {
 };
 
 /** The state for all calls of `setOutput` with an unknown delivery, so that they log only one warning together. */
-const unknownRun: Pick<Run, 'hasWarned'> = {};
+const unknownDeliveryState: Pick<OutputState, 'hasWarned'> = {};
 
 /**
  * Logs the first refused `setOutput` of an attempt, because the caller may never see the error. The line leaves out the
  * error's path, which contains keys of the output.
  */
-function warnOnce(run = unknownRun, delivery: Delivery, error: unknown): void {
-  if (run.hasWarned) return;
-  run.hasWarned = true;
+function warnOnce(state = unknownDeliveryState, delivery: Delivery, error: unknown): void {
+  if (state.hasWarned) return;
+  state.hasWarned = true;
   let problem = 'a getter or toJSON of the value has thrown';
   if (error instanceof InvalidRequestError) {
     problem = `${error.path === 'delivery' ? 'the delivery' : 'the value'} ${error.rule}`;
   }
-  const which = run === unknownRun ? '' : ` for delivery ${delivery.id}`;
-  new DeliveriesLogger().warn(`setOutput stored nothing${which}: ${problem}.`);
+  const deliverySuffix = state === unknownDeliveryState ? '' : ` for delivery ${delivery.id}`;
+  new DeliveriesLogger().warn(`setOutput stored nothing${deliverySuffix}: ${problem}.`);
 }

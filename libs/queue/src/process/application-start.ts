@@ -1,7 +1,7 @@
 /** Holds back workers and other background work until every `onApplicationBootstrap` of the application has ended. */
 export class ApplicationStart {
   /** The work that runs at the end of the start; undefined once the application has started. */
-  private waiting: (() => unknown)[] | undefined = [];
+  private deferredWork: (() => unknown)[] | undefined = [];
   /** Whether `DeliveriesModule` has found the tables up to date. */
   hasTables = false;
   /**
@@ -12,19 +12,19 @@ export class ApplicationStart {
 
   /** Whether the application has started, so that background work may run. */
   get isComplete(): boolean {
-    return this.waiting === undefined;
+    return this.deferredWork === undefined;
   }
 
   /** Runs `work` as the last step of the start, which waits for it, or now if the application has started. */
   afterwards(work: () => unknown): void {
-    if (this.waiting) this.waiting.push(work);
+    if (this.deferredWork) this.deferredWork.push(work);
     else void work();
   }
 
   /** Marks the application as started, and runs all deferred work concurrently. */
   async complete(): Promise<void> {
-    const { waiting = [] } = this;
-    this.waiting = undefined;
-    await Promise.all(waiting.map(async (work) => work()));
+    const { deferredWork = [] } = this;
+    this.deferredWork = undefined;
+    await Promise.all(deferredWork.map(async (work) => work()));
   }
 }

@@ -20,15 +20,18 @@ export interface Application {
  */
 export function thisApplication(): Application {
   const script = entryScript();
-  const found = packageAround(script === undefined ? process.cwd() : dirname(script));
+  const found = findNearestPackage(script === undefined ? process.cwd() : dirname(script));
   const path = script && (found ? relative(found.folder, script) : basename(script));
   const entry = path?.replaceAll('\\', '/').replace(/\.[cm]?[jt]s$/, '');
   const name = found && entry ? `${found.name} (${entry})` : (found?.name ?? entry ?? 'node');
-  return { name: plain(name), version: typeof found?.version === 'string' ? plain(found.version) : null };
+  return {
+    name: sanitizeLabel(name),
+    version: typeof found?.version === 'string' ? sanitizeLabel(found.version) : null,
+  };
 }
 
 /** Shortens a name or version to 200 characters, and replaces its unprintable characters. */
-const plain = (text: string): string => text.slice(0, 200).replaceAll(/[\p{Cc}\p{Cf}\p{Cs}]/gu, '?');
+const sanitizeLabel = (text: string): string => text.slice(0, 200).replaceAll(/[\p{Cc}\p{Cf}\p{Cs}]/gu, '?');
 
 /** Returns the absolute path of the script that this process was started with, if there is one. */
 function entryScript(): string | undefined {
@@ -41,12 +44,12 @@ function entryScript(): string | undefined {
 }
 
 /** Returns the nearest package.json that has a name, in `folder` or above it. */
-function packageAround(folder: string): { folder: string; name: string; version: unknown } | undefined {
+function findNearestPackage(folder: string): { folder: string; name: string; version: unknown } | undefined {
   try {
     const { name, version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Record<string, unknown>;
     if (typeof name === 'string') return { folder, name, version };
   } catch {
     // Most folders have no package.json.
   }
-  return dirname(folder) === folder ? undefined : packageAround(dirname(folder));
+  return dirname(folder) === folder ? undefined : findNearestPackage(dirname(folder));
 }

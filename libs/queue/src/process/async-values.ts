@@ -4,11 +4,11 @@ import { AsyncLocalStorage } from 'node:async_hooks';
  * The values of the current async context, by key. One storage serves all keys, because each `AsyncLocalStorage` slows
  * down every promise of the process.
  */
-const current = new AsyncLocalStorage<ReadonlyMap<object, unknown>>();
+const asyncValueStorage = new AsyncLocalStorage<ReadonlyMap<object, unknown>>();
 
 /** Calls `work` in an async context in which {@link asyncValue} returns `value` for `key`. */
 export const withAsyncValue = <T>(key: object, value: unknown, work: () => T): T =>
-  current.run(new Map(current.getStore()).set(key, value), work);
+  asyncValueStorage.run(new Map(asyncValueStorage.getStore()).set(key, value), work);
 
 /** Returns the value that a surrounding {@link withAsyncValue} has set for `key`. */
-export const asyncValue = (key: object): unknown => current.getStore()?.get(key);
+export const asyncValue = (key: object): unknown => asyncValueStorage.getStore()?.get(key);

@@ -7,25 +7,25 @@ export class DeliveriesLogger extends Logger {
   }
 
   override log(message: unknown): void {
-    attempt(() => super.log(message));
+    tryToLog(() => super.log(message));
   }
 
   override warn(message: unknown): void {
-    attempt(() => super.warn(message));
+    tryToLog(() => super.warn(message));
   }
 
   override error(message: unknown): void {
     // A custom logger may accept only text.
-    if (!attempt(() => super.error(message)) && typeof message !== 'string') this.error(String(message));
+    if (!tryToLog(() => super.error(message)) && typeof message !== 'string') this.error(String(message));
   }
 
   override debug(message: unknown): void {
-    attempt(() => super.debug(message));
+    tryToLog(() => super.debug(message));
   }
 }
 
 /** Calls the logger, and returns false instead of throwing if it fails. */
-function attempt(write: () => void): boolean {
+function tryToLog(write: () => void): boolean {
   try {
     write();
     return true;

@@ -5,7 +5,7 @@ import type { Scheduler } from './scheduler';
 import { classNameOf } from './thrown';
 
 /** The part of `Queue` that a loop needs to register its interval: the scheduler, and the prefix of timer names. */
-interface Timers {
+interface TimerHost {
   readonly scheduler: Scheduler;
   readonly options: { readonly timers: string };
 }
@@ -39,7 +39,7 @@ export class Loop<Result = void, Arg = never> {
    * @param jitter maximum random delay of each pass in ms, because replicas often start together
    */
   start(
-    { scheduler, options }: Timers,
+    { scheduler, options }: TimerHost,
     name: string,
     ms: number,
     { jitter = 0, onlyIf = (): boolean => true } = {},

@@ -1,5 +1,5 @@
 /** The name of the Nest lifecycle hook that is postponed. */
-const hook = 'onApplicationShutdown';
+const shutdownHookName = 'onApplicationShutdown';
 
 /** A module in Nest's container. */
 interface ModuleEntry {
@@ -8,28 +8,28 @@ interface ModuleEntry {
 }
 
 /** An `onApplicationShutdown` hook, bound to its instance. */
-type Shutdown = (signal?: string) => Promise<void>;
+type ShutdownHook = (signal?: string) => Promise<void>;
 
 /**
  * Hides a module's `onApplicationShutdown` hooks from Nest. The returned function calls them as Nest would: the
  * providers' first.
  */
-export function postponeShutdown({ instance: module, providers }: ModuleEntry): Shutdown {
+export function postponeShutdown({ instance: module, providers }: ModuleEntry): ShutdownHook {
   const instances = [...providers.values()].filter(({ isAlias }) => !isAlias).map(({ instance }) => instance);
-  const ofProviders = instances.filter((instance) => instance !== module).map(hide);
-  const ofModule = hide(module);
+  const providerHooks = instances.filter((instance) => instance !== module).map(detachShutdownHook);
+  const moduleHook = detachShutdownHook(module);
   return async (signal) => {
-    await Promise.all(ofProviders.map(async (call) => call?.(signal)));
-    await ofModule?.(signal);
+    await Promise.all(providerHooks.map(async (call) => call?.(signal)));
+    await moduleHook?.(signal);
   };
 }
 
 /** Removes `onApplicationShutdown` from an instance, and returns a function that restores and calls it. */
-function hide(instance: unknown): Shutdown | undefined {
-  const method: unknown = Object(instance)[hook];
-  if (typeof method !== 'function' || !Reflect.set(instance as object, hook, undefined)) return undefined;
+function detachShutdownHook(instance: unknown): ShutdownHook | undefined {
+  const method: unknown = Object(instance)[shutdownHookName];
+  if (typeof method !== 'function' || !Reflect.set(instance as object, shutdownHookName, undefined)) return undefined;
   return async (signal) => {
-    Reflect.set(instance as object, hook, method);
+    Reflect.set(instance as object, shutdownHookName, method);
     await method.call(instance, signal);
   };
 }

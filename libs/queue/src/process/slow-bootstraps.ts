@@ -8,9 +8,9 @@ import { DeliveriesLogger } from './deliveries-logger';
  * How long an `onApplicationBootstrap` may run before a warning says that it keeps the workers from starting, in
  * seconds.
  */
-const patience = 20;
+const slowBootstrapSeconds = 20;
 /** The name of the Nest lifecycle hook whose duration is watched. */
-const hook = 'onApplicationBootstrap';
+const bootstrapHookName = 'onApplicationBootstrap';
 
 /**
  * Warns of each `onApplicationBootstrap` that keeps the workers from starting. Call it just before Nest calls them.
@@ -23,11 +23,14 @@ export function watchBootstraps(modules: ModulesContainer, starter: object): voi
     .flatMap((wrappers) => [...wrappers.values()])
     .filter((wrapper) => wrapper.isDependencyTreeStatic())
     .flatMap((wrapper): unknown[] =>
-      wrapper.isTransient ? wrapper.getStaticTransientInstances().map((each) => each?.instance) : [wrapper.instance],
+      wrapper.isTransient
+        ? wrapper.getStaticTransientInstances().map((transient) => transient?.instance)
+        : [wrapper.instance],
     );
   for (const instance of new Set(instances)) {
-    if (instance === starter || types.isProxy(instance) || typeof Object(instance)[hook] !== 'function') continue;
-    watch(instance as OnApplicationBootstrap);
+    if (instance === starter || types.isProxy(instance) || typeof Object(instance)[bootstrapHookName] !== 'function')
+      continue;
+    watchBootstrap(instance as OnApplicationBootstrap);
   }
 }
 
@@ -36,32 +39,32 @@ export function watchBootstraps(modules: ModulesContainer, starter: object): voi
  * replaced until Nest calls it. Other modules may meanwhile read the replacement's metadata, keep it as a listener or
  * wrap it, so it must look and behave like the method.
  */
-function watch(instance: OnApplicationBootstrap): void {
-  const own = Object.getOwnPropertyDescriptor(instance, hook);
-  const current = (): OnApplicationBootstrap[typeof hook] => Reflect.get(instance, hook);
+function watchBootstrap(instance: OnApplicationBootstrap): void {
+  const ownDescriptor = Object.getOwnPropertyDescriptor(instance, bootstrapHookName);
+  const current = (): OnApplicationBootstrap[typeof bootstrapHookName] => Reflect.get(instance, bootstrapHookName);
   const method = current();
   const watched = new Proxy(method, {
-    apply(_, self: unknown, given: unknown[]): unknown {
+    apply(_, self: unknown, args: unknown[]): unknown {
       // Nest passes no arguments.
-      if (given.length > 0 || current() !== watched) return Reflect.apply(method, self, given);
-      if (own) Reflect.defineProperty(instance, hook, own);
-      else Reflect.deleteProperty(instance, hook);
-      const result: unknown = instance[hook]();
+      if (args.length > 0 || current() !== watched) return Reflect.apply(method, self, args);
+      if (ownDescriptor) Reflect.defineProperty(instance, bootstrapHookName, ownDescriptor);
+      else Reflect.deleteProperty(instance, bootstrapHookName);
+      const result: unknown = instance[bootstrapHookName]();
       if (typeof Object(result).then !== 'function') return result;
-      const timer = setTimeout(() => warn(instance), patience * secondMs);
+      const timer = setTimeout(() => warnOfSlowBootstrap(instance), slowBootstrapSeconds * secondMs);
       return Promise.resolve(result).finally(() => clearTimeout(timer));
     },
   });
   for (const key of Reflect.getOwnMetadataKeys(method)) {
     Reflect.defineMetadata(key, Reflect.getOwnMetadata(key, method), watched);
   }
-  Reflect.defineProperty(instance, hook, { value: watched, configurable: true, writable: true });
+  Reflect.defineProperty(instance, bootstrapHookName, { value: watched, configurable: true, writable: true });
 }
 
 /** Logs that the `onApplicationBootstrap` of an instance is still running, and delays the workers. */
-function warn(instance: object): void {
+function warnOfSlowBootstrap(instance: object): void {
   new DeliveriesLogger().warn(
-    `${instance.constructor?.name}.${hook} has been running for ${patience} s, and this process sends nothing until it has ended. ` +
+    `${instance.constructor?.name}.${bootstrapHookName} has been running for ${slowBootstrapSeconds} s, and this process sends nothing until it has ended. ` +
       'If it runs a loop or a consumer, start that without awaiting it.',
   );
 }

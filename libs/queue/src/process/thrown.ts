@@ -60,12 +60,12 @@ function isRenamed(type: unknown, className: string, name: string): boolean {
 }
 
 /** How many errors of a chain of causes are inspected, including the outermost one. */
-const mostErrors = 4;
+const maxCauseChainLength = 4;
 
 /** Returns an error and its chain of causes. For an `AggregateError`, the chain continues with its first error. */
 export function causesOf(error: unknown): unknown[] {
   const chain = [error];
-  while (chain.length < mostErrors) {
+  while (chain.length < maxCauseChainLength) {
     const cause = propertyOf(chain.at(-1), 'cause') ?? propertyOf(propertyOf(chain.at(-1), 'errors'), '0');
     if (cause === undefined || chain.includes(cause)) break;
     chain.push(cause);

@@ -26,13 +26,13 @@ export function currentTraceparent(): string | null {
  * The context key with which `suppressTracing` of `@opentelemetry/core` turns tracing off. That package is not a
  * dependency, but equal descriptions give equal keys.
  */
-const suppressKey = api?.createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING');
+const suppressTracingKey = api?.createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING');
 
 /** Lets `work` add spans to the active trace, but start none. */
 export function withoutNewTraces<T>(work: () => T): T {
-  if (!api || !suppressKey) return work();
+  if (!api || !suppressTracingKey) return work();
   const active = api.context.active();
-  return api.trace.getSpan(active) ? work() : api.context.with(active.setValue(suppressKey, true), work);
+  return api.trace.getSpan(active) ? work() : api.context.with(active.setValue(suppressTracingKey, true), work);
 }
 
 /**
@@ -44,7 +44,7 @@ export function nameHandlerInSpan(name: string): void {
 }
 
 /** Converts a stored W3C `traceparent` into a link to that span. A missing or malformed one gives no link. */
-function linksTo(traceparent: string | null): OpenTelemetry.Link[] {
+function toSpanLinks(traceparent: string | null): OpenTelemetry.Link[] {
   const [, traceId, spanId, flags] = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/.exec(traceparent ?? '') ?? [];
   if (traceId === undefined || spanId === undefined || flags === undefined) return [];
   return [{ context: { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true } }];
@@ -66,7 +66,7 @@ export function inAttemptSpan<Result extends { readonly type: string; readonly k
   const options: OpenTelemetry.SpanOptions = {
     root: true,
     kind: SpanKind.CONSUMER,
-    links: linksTo(traceparent),
+    links: toSpanLinks(traceparent),
     attributes: {
       'messaging.system': 'nest-deliveries',
       'messaging.operation.type': 'process',
@@ -82,7 +82,7 @@ export function inAttemptSpan<Result extends { readonly type: string; readonly k
     const working = work();
     const outcome = await Promise.race([working, ending.givenUp()]);
     const thrown = span.isRecording() ? ending.thrown() : undefined;
-    if (thrown) span.addEvent('exception', exceptionOf(thrown));
+    if (thrown) span.addEvent('exception', toExceptionAttributes(thrown));
     span.setAttribute('deliveries.outcome', outcome.type);
     if (outcome.type === 'retry' || outcome.type === 'failed') {
       span.setAttribute('error.type', outcome.kind!);
@@ -94,7 +94,7 @@ export function inAttemptSpan<Result extends { readonly type: string; readonly k
 }
 
 /** Returns the attributes of a span's `exception` event. They reveal no more of the error than the tables store. */
-const exceptionOf = ({ class: type, place, details }: ThrownError): OpenTelemetry.Attributes => ({
+const toExceptionAttributes = ({ class: type, place, details }: ThrownError): OpenTelemetry.Attributes => ({
   'exception.type': type,
   'exception.stacktrace': details?.stack ?? `${type}\n    at ${place}`,
   ...(details?.message !== undefined && { 'exception.message': details.message }),

@@ -8,18 +8,18 @@ import { wholeEvent } from '../story/story.sql';
  * Sets up a transaction that stores failures with their reactions. The timeout keeps a frozen process from holding the
  * rows of its outcomes locked. Without bitmap scans, the statement that settles them is planned as usual.
  */
-export const beginSql = `
+export const configureTransactionSql = `
 SELECT set_config('idle_in_transaction_session_timeout', '10s', true), set_config('enable_bitmapscan', 'off', true)`;
 
 /** An upper bound of what a `gaveUp` event adds to the payload of the failed delivery, in bytes. */
-const envelope = 200;
+const eventOverheadBytes = 200;
 
 /**
  * SQL condition: the payload of the failed delivery `d` fits into its `gaveUp` event. The tables take twice
  * `payloadLimit`, so only extreme numbers or nesting exceed their limits. That must not stop the failure from being
  * stored.
  */
-const fits = `octet_length(d.payload::text) <= ${2 * payloadLimit - envelope} AND NOT jsonb_path_exists(d.payload, '$.**{${maxDepth}}')`;
+const payloadFitsSql = `octet_length(d.payload::text) <= ${2 * payloadLimit - eventOverheadBytes} AND NOT jsonb_path_exists(d.payload, '$.**{${maxDepth}}')`;
 
 /**
  * A failed delivery, with the `gaveUp` event and the reactions to record for it. The statements take a JSON list of
@@ -35,18 +35,18 @@ export interface FailureRow {
 }
 
 /** An SQL `FROM` item that joins each {@link FailureRow} `n` in $1 with its failed delivery `d`. */
-const failures = (schema: string): string =>
+const failedDeliveriesSql = (schema: string): string =>
   `json_to_recordset($1::json) AS n (id uuid, event_id uuid, type text, reactions json) JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}`;
 
 /**
  * Records a `gaveUp` event for each failure, with an incoming delivery for each reaction. It returns whether the role
  * may read subjects, which roles from the guide of 1.0.0 can't.
  */
-export const recordSql = (schema: string): string => `
+export const recordReactionsSql = (schema: string): string => `
 WITH failure AS MATERIALIZED (
   SELECT n.event_id, n.type, n.reactions, d.traceparent,
-         jsonb_build_object('payload', CASE WHEN ${fits} THEN d.payload END, 'error', d.last_error, 'deliveryId', d.id) AS payload
-    FROM ${failures(schema)}
+         jsonb_build_object('payload', CASE WHEN ${payloadFitsSql} THEN d.payload END, 'error', d.last_error, 'deliveryId', d.id) AS payload
+    FROM ${failedDeliveriesSql(schema)}
 ), event AS (
   INSERT INTO ${schema}.events (id, type, payload, delivery_ids, occurred_at)
   SELECT event_id, type, payload, ARRAY (SELECT r.id FROM json_to_recordset(reactions) AS r (id uuid)), now() FROM failure
@@ -64,13 +64,13 @@ SELECT has_table_privilege('${schema}.delivery_subjects', 'SELECT') AS reads_sub
  * {@link
  * recordSql}, because `record_story` must see the events.
  */
-export function linkSql(schema: string, readsSubjects: boolean): string {
+export function linkCausesSql(schema: string, readsSubjects: boolean): string {
   const subject = `(
     SELECT json_build_array(json_build_object('event_id', n.event_id, 'delivery_id', s.delivery_id, 'kind', s.kind, 'name', s.name))::text
       FROM ${schema}.delivery_subjects s WHERE s.event_id = d.event_id AND s.delivery_id = '${wholeEvent}' AND s.kind = 'subject')`;
   return `
 SELECT ${schema}.record_story('', ${readsSubjects ? subject : 'NULL'}, ARRAY[n.event_id]::text, d.event_id::text, d.id::text)
-  FROM ${failures(schema)}`;
+  FROM ${failedDeliveriesSql(schema)}`;
 }
 
 /**

@@ -8,10 +8,10 @@ import { eventDestination, gaveUpType, handlerChannels, incomingOf } from '../de
 import { Queue } from '../queue';
 import { jsonText, recipientLimit } from '../record/check-draft';
 import { WakeUps } from '../wake-up/wake-ups';
-import { beginSql, type FailureRow, linkSql, recordSql } from './reactions.sql';
+import { configureTransactionSql, type FailureRow, linkCausesSql, recordReactionsSql } from './reactions.sql';
 
 /** The timeout of each statement in a transaction that stores failures with their reactions, in ms. */
-const deadline = 10_000;
+const statementTimeoutMs = 10_000;
 
 /** A failed delivery to which at least one handler reacts. */
 export interface FinalFailure {
@@ -44,21 +44,24 @@ export class Reactions {
   /**
    * Runs a statement that may fail deliveries, and records their `gaveUp` events in the same transaction.
    *
-   * @param failuresOf returns the failures that the statement has stored
+   * @param getFailures returns the failures that the statement has stored
    */
   async along<Row extends object>(
     text: string,
     values: unknown[],
-    failuresOf: (rows: Row[]) => FinalFailure[],
+    getFailures: (rows: Row[]) => FinalFailure[],
   ): Promise<Row[]> {
     const work = async (run: WorkerStatement): Promise<Row[]> => {
-      await run(beginSql);
+      await run(configureTransactionSql);
       const rows = await run<Row>(text, values);
-      await this.record(run, failuresOf(rows));
+      await this.record(run, getFailures(rows));
       return rows;
     };
-    const committed = await this.database.transaction(work, { deadline, signal: new AbortController().signal });
-    this.announce(failuresOf(committed));
+    const committed = await this.database.transaction(work, {
+      deadline: statementTimeoutMs,
+      signal: new AbortController().signal,
+    });
+    this.announce(getFailures(committed));
     return committed;
   }
 
@@ -69,9 +72,9 @@ export class Reactions {
   async record(run: WorkerStatement, failures: readonly FinalFailure[]): Promise<void> {
     if (failures.length === 0) return;
     const { schema } = this.queue;
-    const values = [JSON.stringify(failures.map(rowOf))];
-    const [row] = await run<{ reads_subjects: boolean }>(recordSql(schema), values);
-    await run(linkSql(schema, row!.reads_subjects), values);
+    const values = [JSON.stringify(failures.map(toFailureRow))];
+    const [row] = await run<{ reads_subjects: boolean }>(recordReactionsSql(schema), values);
+    await run(linkCausesSql(schema, row!.reads_subjects), values);
   }
 
   /** Wakes the processes that prepare the reactions. */
@@ -103,7 +106,7 @@ export class Reactions {
 }
 
 /** Converts a failure into a row for the statements, with new ids for its event and for the deliveries of its reactions. */
-const rowOf = ({ id, type, reactions }: FinalFailure): FailureRow => ({
+const toFailureRow = ({ id, type, reactions }: FinalFailure): FailureRow => ({
   id,
   event_id: uuidv7(),
   type,

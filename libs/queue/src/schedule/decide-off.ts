@@ -1,10 +1,10 @@
 import { hourMs, secondMs } from '../../../utils/src';
-import { deployment } from '../applications/mismatches';
+import { deploymentOverlapSeconds } from '../applications/mismatches';
 import type { OffBy } from '../channel/known-handlers';
 import type { Peer, StoredCursor } from './schedule.sql';
 
 /** How long old and new processes may run side by side during a deployment, in ms. */
-const deploymentOverlapMs = deployment * secondMs;
+const deploymentOverlapMs = deploymentOverlapSeconds * secondMs;
 
 /** How long after a worker's end the rows of all processes that ran beside it are certain to exist, in ms. */
 const peerHistoryMs = 12 * hourMs;

@@ -1,8 +1,16 @@
 import type { ProcessReports } from '../applications/process-reports';
 import type { WorkerDatabase } from '../database/worker-database';
-import type { OwnSchedule } from './decide-move';
+import type { LocalSchedule } from './decide-move';
 import { decideOff } from './decide-off';
-import { type Clock, keyOf, type Mark, type Named, type Peer, peersSql, type StoredCursor } from './schedule.sql';
+import {
+  type DatabaseClock,
+  scheduleKey,
+  type ScheduleMark,
+  type ScheduleId,
+  type Peer,
+  peersSql,
+  type StoredCursor,
+} from './schedule.sql';
 
 /**
  * Finds out whether the schedules that this process has off are off everywhere. Without such a schedule, it sends no
@@ -21,18 +29,18 @@ export class OffSchedules {
    *
    * @param stored the cursors of the schedules, by key
    */
-  async marksFor(
-    own: readonly OwnSchedule[],
+  async decideMarks(
+    schedules: readonly LocalSchedule[],
     stored: ReadonlyMap<string, StoredCursor>,
-    clock: Clock,
-  ): Promise<Mark[]> {
-    const unmarked = own.flatMap(({ channel, name, offBy }) => {
-      const cursor = stored.get(keyOf({ channel, name }));
+    clock: DatabaseClock,
+  ): Promise<ScheduleMark[]> {
+    const unmarked = schedules.flatMap(({ channel, name, offBy }) => {
+      const cursor = stored.get(scheduleKey({ channel, name }));
       return offBy && cursor?.offAt === null ? { schedule: { channel, name, offBy }, cursor } : [];
     });
     if (unmarked.length === 0) return [];
     const values = [this.reports.id, JSON.stringify(unmarked.map(({ schedule }) => schedule)), clock.now];
-    const peers = await this.database.query<Peer & Named>('deliveries_peers', peersSql(this.schema), values, {
+    const peers = await this.database.query<Peer & ScheduleId>('deliveries_peers', peersSql(this.schema), values, {
       mayRepeat: true,
     });
     // The first report of this process may not be stored yet.
@@ -45,7 +53,7 @@ export class OffSchedules {
       hasHooks: false,
     };
     return unmarked.flatMap(({ schedule, cursor }) => {
-      const others = peers.filter((peer) => keyOf(peer) === keyOf(schedule));
+      const others = peers.filter((peer) => scheduleKey(peer) === scheduleKey(schedule));
       const mark = decideOff({ ...self, offBy: schedule.offBy }, cursor, others);
       return mark ? { ...schedule, version: cursor.version, mark } : [];
     });

@@ -11,10 +11,10 @@ export const tickType = 'delivery_tick';
  * expression if all newer ones had been gone for this long at its last report, as after an aborted deployment. It
  * records a due tick first, because an outage of the database makes the newer ones look gone too.
  */
-const abandonedAfter = `interval '5 minutes'`;
+const abandonedAfterSql = `interval '5 minutes'`;
 
 /** Returns SQL that converts a timestamp or an interval to whole milliseconds. */
-const ms = (time: string): string => `floor(extract(epoch FROM ${time}) * 1000)::float8`;
+const millisecondsSql = (time: string): string => `floor(extract(epoch FROM ${time}) * 1000)::float8`;
 
 /**
  * SQL condition: the process `p` has the handler of the schedule `s`.
@@ -44,19 +44,19 @@ const stopsTicks = (schema: string): string => `(${isUncheckedCopy(schema)} OR E
    WHERE (p.channel = '${everyChannel}' AND p.lane = '' OR p.channel = s.channel AND p.lane IN ('', s.name) AND p.reason = 'operator') AND ${inForce}))`;
 
 /** Identifies a schedule by the channel and the name of its handler. */
-export interface Named {
+export interface ScheduleId {
   readonly channel: string;
   readonly name: string;
 }
 
 /** Returns the key of a schedule in maps and sets. */
-export const keyOf = ({ channel, name }: Named): string => `${channel} ${name}`;
+export const scheduleKey = ({ channel, name }: ScheduleId): string => `${channel} ${name}`;
 
 /**
  * The position of a schedule, with its last and next tick: a row of `delivery_schedules`, as `save_schedules` takes it.
  * Times are in ms since 1970.
  */
-export interface Cursor extends Named {
+export interface ScheduleCursor extends ScheduleId {
   /** The version for optimistic locking. Each move raises it by one. */
   readonly version: number;
   readonly expression: string;
@@ -72,7 +72,7 @@ export interface Cursor extends Named {
 }
 
 /** The cursor of a schedule as it is read from the database, with its marks and whether it is paused. */
-export interface StoredCursor extends Cursor {
+export interface StoredCursor extends ScheduleCursor {
   /** How far the testing kit has moved the schedule's clock ahead, in ms. */
   readonly clockAhead: number;
   /** Whether a tick is due, but a pause keeps it from being recorded. */
@@ -93,7 +93,7 @@ export interface StoredCursor extends Cursor {
  * A mark to store on a schedule through `mark_schedules`: it is off, it may not be off everywhere, or its handler has
  * succeeded.
  */
-export interface Mark extends Named {
+export interface ScheduleMark extends ScheduleId {
   readonly mark: 'off' | 'doubted' | 'succeeded';
   readonly version?: number;
   readonly offBy?: OffBy;
@@ -114,36 +114,36 @@ export interface Peer {
 }
 
 /** The current time and the start of this process, by the database's clock, in ms since 1970. */
-export interface Clock {
+export interface DatabaseClock {
   readonly now: number;
   /** When this process started. */
   readonly startedAt: number;
 }
 
 /**
- * Selects a {@link Clock}, which needs no rights on any table.
+ * Selects a {@link DatabaseClock}, which needs no rights on any table.
  *
  * $1 the age of this process in ms
  */
-export const clockSql = `SELECT ${ms('now()')} AS now, ${ms('now()')} - $1::float8 AS "startedAt"`;
+export const clockSql = `SELECT ${millisecondsSql('now()')} AS now, ${millisecondsSql('now()')} - $1::float8 AS "startedAt"`;
 
 /**
- * Selects the stored cursors of this process's schedules, together with a {@link Clock}.
+ * Selects the stored cursors of this process's schedules, together with a {@link DatabaseClock}.
  *
  * $1 the age of this process in ms · $2 its id · $3 its schedules
  */
 export const cursorsSql = (schema: string): string => `
-SELECT ${ms('now()')} AS now, ${ms('own.started_at')} AS "startedAt", (SELECT coalesce(json_agg(c), '[]') FROM (
-  SELECT s.channel, s.name, s.version, s.expression, s.time_zone AS "timeZone", ${ms('s.declared_at')} AS "declaredAt",
-         ${ms('s.last_at')} AS "lastAt", ${ms('s.next_at')} AS "nextAt", ${ms('s.clock_ahead')} AS "clockAhead",
-         s.application, ${ms('s.off_at')} AS "offAt", ${ms('s.doubted_at')} AS "doubtedAt", s.doubted_for AS "doubtedFor",
+SELECT ${millisecondsSql('now()')} AS now, ${millisecondsSql('own.started_at')} AS "startedAt", (SELECT coalesce(json_agg(c), '[]') FROM (
+  SELECT s.channel, s.name, s.version, s.expression, s.time_zone AS "timeZone", ${millisecondsSql('s.declared_at')} AS "declaredAt",
+         ${millisecondsSql('s.last_at')} AS "lastAt", ${millisecondsSql('s.next_at')} AS "nextAt", ${millisecondsSql('s.clock_ahead')} AS "clockAhead",
+         s.application, ${millisecondsSql('s.off_at')} AS "offAt", ${millisecondsSql('s.doubted_at')} AS "doubtedAt", s.doubted_for AS "doubtedFor",
          s.skipped_at IS NOT NULL AS "isSkipped",
          s.next_at <= now() AND ${stopsTicks(schema)} AS "isPaused",
          (s.expression, s.time_zone) <> (n.expression, n.zone)
-           AND (s.declared_at < own.started_at OR s.declared_at < own.seen_at - ${abandonedAfter} AND s.next_at > now())
+           AND (s.declared_at < own.started_at OR s.declared_at < own.seen_at - ${abandonedAfterSql} AND s.next_at > now())
            AND NOT EXISTS (
              SELECT FROM ${schema}.delivery_processes p
-              WHERE p.started_at > own.started_at AND p.live_until > own.seen_at - ${abandonedAfter}
+              WHERE p.started_at > own.started_at AND p.live_until > own.seen_at - ${abandonedAfterSql}
                 AND ${runsSchedule} AND NOT ${hasScheduleOff}) AS "isOutdated"
     FROM ${schema}.stored_schedules() s
     JOIN json_to_recordset($3::text::json) AS n (channel text, name text, expression text, zone text) USING (channel, name)) c) AS cursors
@@ -154,7 +154,7 @@ SELECT ${ms('now()')} AS now, ${ms('own.started_at')} AS "startedAt", (SELECT co
  * How many other processes are read to decide whether a schedule is off, most recently live first. Serverless
  * applications start many processes a day.
  */
-const mostPeers = 500;
+const maxPeers = 500;
 
 /**
  * Selects the other processes that run the handlers of these schedules, as {@link Peer} rows with the schedule's name
@@ -163,29 +163,29 @@ const mostPeers = 500;
  * $1 the id of this process · $2 schedules · $3 `Clock.now`
  */
 export const peersSql = (schema: string): string => `
-SELECT s.channel, s.name, p.application, ${ms('p.started_at')} AS "startedAt",
-       CASE WHEN p.stopped_at IS NULL AND p.live_until > now() THEN $3::float8 ELSE ${ms('coalesce(p.stopped_at, p.live_until)')} END AS until,
+SELECT s.channel, s.name, p.application, ${millisecondsSql('p.started_at')} AS "startedAt",
+       CASE WHEN p.stopped_at IS NULL AND p.live_until > now() THEN $3::float8 ELSE ${millisecondsSql('coalesce(p.stopped_at, p.live_until)')} END AS until,
        p.live_until > now() AS "isLive", p.stopped_at IS NULL AND p.live_until <= now() AS "isSilent",
        p.has_shutdown_hooks IS TRUE AS "hasHooks",
        (SELECT o."offBy" FROM jsonb_to_recordset(p.off_schedules) AS o (channel text, name text, "offBy" text)
          WHERE o.channel = s.channel AND o.name = s.name) AS "offBy"
   FROM json_to_recordset($2::text::json) AS s (channel text, name text)
-  JOIN (SELECT * FROM ${schema}.delivery_processes p WHERE p.id <> $1::uuid AND p.may_send ORDER BY p.live_until DESC LIMIT ${mostPeers}) p
+  JOIN (SELECT * FROM ${schema}.delivery_processes p WHERE p.id <> $1::uuid AND p.may_send ORDER BY p.live_until DESC LIMIT ${maxPeers}) p
     ON ${runsSchedule}`;
 
 /**
- * Stores a list of {@link Mark}s on their schedules.
+ * Stores a list of {@link ScheduleMark}s on their schedules.
  *
  * $1 the marks as JSON
  */
-export const markSql = (schema: string): string => `SELECT ${schema}.mark_schedules($1::text::jsonb)`;
+export const markSchedulesSql = (schema: string): string => `SELECT ${schema}.mark_schedules($1::text::jsonb)`;
 
 /**
  * Stores the first cursors of new schedules, which needs no rights on other tables.
  *
  * $1 cursors · $2 application
  */
-export const declareSql = (schema: string): string =>
+export const declareSchedulesSql = (schema: string): string =>
   `SELECT count(*) FROM ${schema}.save_schedules($1::text::jsonb, $2)`;
 
 /**
@@ -211,7 +211,7 @@ export const recordTicksSql = (schema: string): string => `numbered AS MATERIALI
  *
  * $1 cursors · $2 application · $3 ticks
  */
-export const advanceSql = (schema: string): string => `
+export const advanceCursorsSql = (schema: string): string => `
 WITH saved AS MATERIALIZED (
   SELECT channel, name FROM ${schema}.save_schedules($1::text::jsonb, $2)
 ), tick AS (

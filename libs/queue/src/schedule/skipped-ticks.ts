@@ -1,5 +1,5 @@
 import { Loop } from '../process/loop';
-import { keyOf, type Mark, type Named, type StoredCursor } from './schedule.sql';
+import { scheduleKey, type ScheduleMark, type ScheduleId, type StoredCursor } from './schedule.sql';
 
 /** An attempt that has ended, with the fields that show whether a scheduled handler has succeeded. */
 interface EndedRun {
@@ -12,9 +12,9 @@ interface EndedRun {
 export class SkippedTicks {
   private readonly loop = new Loop(() => this.clear());
   /** Whether each schedule has a skipped tick, and whether its handler has succeeded since, by key. */
-  private readonly schedules = new Map<string, Named & { isSkipped: boolean; hasSucceeded: boolean }>();
+  private readonly schedules = new Map<string, ScheduleId & { isSkipped: boolean; hasSucceeded: boolean }>();
 
-  constructor(private readonly mark: (marks: readonly Mark[]) => Promise<void>) {}
+  constructor(private readonly mark: (marks: readonly ScheduleMark[]) => Promise<void>) {}
 
   /**
    * Takes note of an ended attempt. If its handler has succeeded after a skipped tick, the mark is cleared in the
@@ -22,7 +22,7 @@ export class SkippedTicks {
    */
   add({ channel, handler, outcome }: EndedRun): void {
     if (this.schedules.size === 0 || handler === undefined || outcome !== 'succeeded') return;
-    const schedule = this.schedules.get(keyOf({ channel, name: handler }));
+    const schedule = this.schedules.get(scheduleKey({ channel, name: handler }));
     if (schedule) schedule.hasSucceeded = true;
     if (schedule?.isSkipped) this.loop.wake();
   }
@@ -31,17 +31,17 @@ export class SkippedTicks {
    * Takes over the skipped marks from the stored cursors. Call it after each read, because another process may have
    * skipped a tick before the last success in this one.
    */
-  async learn(cursors: readonly StoredCursor[]): Promise<void> {
+  async syncWithCursors(cursors: readonly StoredCursor[]): Promise<void> {
     for (const { channel, name, isSkipped } of cursors) {
-      const hasSucceeded = isSkipped && this.schedules.get(keyOf({ channel, name }))?.hasSucceeded === true;
-      this.schedules.set(keyOf({ channel, name }), { channel, name, isSkipped, hasSucceeded });
+      const hasSucceeded = isSkipped && this.schedules.get(scheduleKey({ channel, name }))?.hasSucceeded === true;
+      this.schedules.set(scheduleKey({ channel, name }), { channel, name, isSkipped, hasSucceeded });
     }
     await this.clear();
   }
 
   /** Remembers that this process has skipped a tick of the schedule. */
-  note({ channel, name }: Named): void {
-    this.schedules.set(keyOf({ channel, name }), { channel, name, isSkipped: true, hasSucceeded: false });
+  markSkipped({ channel, name }: ScheduleId): void {
+    this.schedules.set(scheduleKey({ channel, name }), { channel, name, isSkipped: true, hasSucceeded: false });
   }
 
   /** Stops the background work, and clears the marks that are still due to be cleared. */

@@ -11,18 +11,18 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
 import { Queue } from '../queue';
 import { WakeUps } from '../wake-up/wake-ups';
-import { begin, decideMove, decideMoveWhileOff, type Move, type OwnSchedule } from './decide-move';
+import { beginSchedule, decideMove, decideMoveWhileOff, type CursorMove, type LocalSchedule } from './decide-move';
 import { OffSchedules } from './off-schedules';
 import {
-  advanceSql,
-  type Clock,
+  advanceCursorsSql,
+  type DatabaseClock,
   clockSql,
   cursorsSql,
-  declareSql,
-  keyOf,
-  type Mark,
-  markSql,
-  type Named,
+  declareSchedulesSql,
+  scheduleKey,
+  type ScheduleMark,
+  markSchedulesSql,
+  type ScheduleId,
   type StoredCursor,
 } from './schedule.sql';
 import { SkippedTicks } from './skipped-ticks';
@@ -31,34 +31,34 @@ import { SkippedTicks } from './skipped-ticks';
  * How often an idle process reads the cursors of its schedules, in ms. Another process may have changed one, and timers
  * stand still while a host sleeps.
  */
-const lookEvery = 60_000;
+const idleReadIntervalMs = 60_000;
 /** How often the cursors are read while a pause or an error keeps a due tick from being recorded, in ms. */
-const retryEvery = 1_000;
+const retryIntervalMs = 1_000;
 /** The delay before the cursors are read again after a move, in ms, because the move of another process may have won. */
-const afterMove = 250;
+const rereadDelayMs = 250;
 /** The longest time that the ticker sleeps before its next pass, in ms. Node's timers overflow after 24 days. */
-const longestSleep = dayMs;
+const maxSleepMs = dayMs;
 /** How long shutdown waits for the ticker's last statements, in ms. */
-const stopPatience = 1_000;
+const shutdownTimeoutMs = 1_000;
 
 /** Records the ticks of this process's scheduled handlers. Without such a handler, it sends no statement. See README.md. */
 @Injectable()
 export class Ticker {
   private readonly logger = new DeliveriesLogger();
-  private readonly loop = new Loop(() => this.pass());
+  private readonly loop = new Loop(() => this.runPass());
   /** Clears the warnings about skipped ticks. The workers pass it their ended attempts. */
-  readonly skipped = new SkippedTicks((marks) => this.mark(marks));
+  readonly skipped = new SkippedTicks((marks) => this.storeMarks(marks));
   /** Decides whether the schedules that this process has off are off everywhere. */
-  private readonly off: OffSchedules;
+  private readonly offSchedules: OffSchedules;
   /** The schedules whose handlers the workers of this process run. */
-  private running: readonly OwnSchedule[] = [];
+  private runningSchedules: readonly LocalSchedule[] = [];
   /**
    * Since when this process has watched each schedule without a pause, by the database's clock: the time of the first
    * pass, or of the last one that found it paused.
    */
-  private readonly watchedSince = new Map<OwnSchedule, number>();
+  private readonly watchedSince = new Map<LocalSchedule, number>();
   /** When the last pass began to read the cursors, by `performance.now()`. */
-  private lookedAt = -Infinity;
+  private lastReadAt = -Infinity;
   /** Whether the last pass left a due tick unrecorded, as during a pause. */
   private hasDueTick = false;
   /** Whether to read the cursors at every poll, because a test may have moved the clock. */
@@ -72,23 +72,23 @@ export class Ticker {
     private readonly wakeUps: WakeUps,
     private readonly queue: Queue,
   ) {
-    this.off = new OffSchedules(database, queue.schema, reports);
+    this.offSchedules = new OffSchedules(database, queue.schema, reports);
   }
 
   /** Records the ticks of these channels from now on. Never rejects. */
   async start(channels: readonly string[]): Promise<void> {
-    if (this.running.length > 0 || this.loop.isStopped) return;
-    this.running = this.runIn(channels);
-    if (this.running.length > 0) await this.loop.runOnce();
+    if (this.runningSchedules.length > 0 || this.loop.isStopped) return;
+    this.runningSchedules = this.runnableSchedules(channels);
+    if (this.runningSchedules.length > 0) await this.loop.runOnce();
   }
 
   /** Stops recording ticks, and checks the schedules that this process has off one last time. */
   async stop(): Promise<void> {
     // A worker may have started beside this process since the last read, and the rows that show it are deleted after a
     // day.
-    const off = this.running.filter(({ offBy }) => offBy);
-    const lastLook = (): unknown => off.length > 0 && this.advance(off, new Map()).catch(() => undefined);
-    await withTimeout(stopPatience, this.loop.stop().then(lastLook));
+    const off = this.runningSchedules.filter(({ offBy }) => offBy);
+    const checkOffSchedules = (): unknown => off.length > 0 && this.advance(off, new Map()).catch(() => undefined);
+    await withTimeout(shutdownTimeoutMs, this.loop.stop().then(checkOffSchedules));
   }
 
   /**
@@ -96,10 +96,10 @@ export class Ticker {
    * an idle database sleep.
    */
   lookIfStale(): void {
-    if (this.running.length === 0) return;
-    const age = performance.now() - this.lookedAt;
-    if (this.inTests || age >= lookEvery) this.loop.wake();
-    else if (this.hasDueTick) this.loop.wake(Math.max(0, retryEvery - age));
+    if (this.runningSchedules.length === 0) return;
+    const age = performance.now() - this.lastReadAt;
+    if (this.inTests || age >= idleReadIntervalMs) this.loop.wake();
+    else if (this.hasDueTick) this.loop.wake(Math.max(0, retryIntervalMs - age));
   }
 
   /**
@@ -107,12 +107,15 @@ export class Ticker {
    * rejects.
    */
   async declare(): Promise<void> {
-    const own = this.schedulesOf(this.channels.names());
-    if (own.length === this.running.length || this.queue.options.passive) return;
+    const schedules = this.localSchedules(this.channels.names());
+    if (schedules.length === this.runningSchedules.length || this.queue.options.passive) return;
     try {
-      const [clock] = await this.database.query<Clock>('deliveries_clock', clockSql, [this.reports.age]);
-      const values = [JSON.stringify(own.map((each) => begin(each, clock!).cursor)), this.reports.application.name];
-      await this.database.query('deliveries_declare_schedules', declareSql(this.queue.schema), values);
+      const [clock] = await this.database.query<DatabaseClock>('deliveries_clock', clockSql, [this.reports.age]);
+      const values = [
+        JSON.stringify(schedules.map((schedule) => beginSchedule(schedule, clock!).cursor)),
+        this.reports.application.name,
+      ];
+      await this.database.query('deliveries_declare_schedules', declareSchedulesSql(this.queue.schema), values);
     } catch (error) {
       // The first worker or drain stores them too, and reports its errors.
       this.logger.debug(`This process could not store its schedules (${codeOf(error)}).`);
@@ -125,39 +128,39 @@ export class Ticker {
    * @returns the ms until the next tick; Infinity without one
    */
   async recordDue(channels: readonly string[]): Promise<number> {
-    return (await this.advance(this.runIn(channels), new Map())).untilNext;
+    return (await this.advance(this.runnableSchedules(channels), new Map())).untilNext;
   }
 
   /** Whether this process has a scheduled handler in one of the channels. */
   serves(channels: readonly string[]): boolean {
-    return this.runIn(channels).length > 0;
+    return this.runnableSchedules(channels).length > 0;
   }
 
   /** Returns the schedules in these channels whose handlers this process may run. */
-  private runIn(channels: readonly string[]): OwnSchedule[] {
-    return this.schedulesOf(channels).filter(({ channel, name }) => this.handlers.mayRun(channel, name));
+  private runnableSchedules(channels: readonly string[]): LocalSchedule[] {
+    return this.localSchedules(channels).filter(({ channel, name }) => this.handlers.mayRun(channel, name));
   }
 
   /** Returns all schedules of this process in these channels, including those of handlers that it never runs. */
-  private schedulesOf(channels: readonly string[]): OwnSchedule[] {
+  private localSchedules(channels: readonly string[]): LocalSchedule[] {
     return this.handlers.local.flatMap(({ channel, name, schedule, offBy }) => {
       if (!schedule || !channels.includes(channel)) return [];
-      const ofChannel = this.channels.get(channel)!;
-      return { channel, name, schedule, offBy, maxAge: (ofChannel.lanes?.get(name) ?? ofChannel).maxAge };
+      const channelSettings = this.channels.get(channel)!;
+      return { channel, name, schedule, offBy, maxAge: (channelSettings.lanes?.get(name) ?? channelSettings).maxAge };
     });
   }
 
   /** Records the due ticks of the running schedules, and sets the timer for the next one. An error becomes an obstacle. */
-  private async pass(): Promise<void> {
+  private async runPass(): Promise<void> {
     const { obstacles } = this.database;
-    this.lookedAt = performance.now();
+    this.lastReadAt = performance.now();
     try {
-      const { untilNext, hasMoved, hasDueTick } = await this.advance(this.running, this.watchedSince);
+      const { untilNext, hasMoved, hasDueTick } = await this.advance(this.runningSchedules, this.watchedSince);
       this.hasDueTick = hasDueTick;
-      this.loop.wake(Math.min(untilNext, hasMoved ? afterMove : longestSleep));
+      this.loop.wake(Math.min(untilNext, hasMoved ? rereadDelayMs : maxSleepMs));
       obstacles.clear('schedules');
     } catch (error) {
-      this.loop.wake(retryEvery);
+      this.loop.wake(retryIntervalMs);
       if (isOutage(error) || this.loop.isStopped) return;
       obstacles.report('schedules', {
         problem: `Scheduled handlers get no ticks, because PostgreSQL refuses a statement (${codeOf(error)}).`,
@@ -169,17 +172,17 @@ export class Ticker {
 
   /** Reads the cursors of the schedules, records their due ticks, and marks those that are off everywhere. */
   private async advance(
-    own: readonly OwnSchedule[],
-    watchedSince: Map<OwnSchedule, number>,
+    schedules: readonly LocalSchedule[],
+    watchedSince: Map<LocalSchedule, number>,
   ): Promise<{ untilNext: number; hasMoved: boolean; hasDueTick: boolean }> {
-    const { cursors, ...clock } = await this.read(own);
-    const stored = new Map(cursors.map((cursor) => [keyOf(cursor), cursor]));
-    await this.skipped.learn(cursors);
+    const { cursors, ...clock } = await this.readCursors(schedules);
+    const stored = new Map(cursors.map((cursor) => [scheduleKey(cursor), cursor]));
+    await this.skipped.syncWithCursors(cursors);
 
-    const moves: Move[] = [];
+    const moves: CursorMove[] = [];
     const waitsMs: number[] = [];
-    for (const schedule of own) {
-      const cursor = stored.get(keyOf(schedule));
+    for (const schedule of schedules) {
+      const cursor = stored.get(scheduleKey(schedule));
       if (schedule.offBy) {
         const move = decideMoveWhileOff(schedule, cursor, clock);
         if (move) moves.push(move);
@@ -193,8 +196,8 @@ export class Ticker {
       if (nextCursor) waitsMs.push(nextCursor.nextAt - clock.now);
     }
 
-    if (moves.length > 0) await this.save(moves);
-    await this.mark(await this.off.marksFor(own, stored, clock));
+    if (moves.length > 0) await this.saveMoves(moves);
+    await this.storeMarks(await this.offSchedules.decideMarks(schedules, stored, clock));
     return {
       untilNext: Math.min(...waitsMs.filter((ms) => ms > 0)),
       hasMoved: moves.length > 0,
@@ -203,14 +206,14 @@ export class Ticker {
   }
 
   /** Reads the stored cursors of the schedules and the database's time, in one statement. */
-  private async read(own: readonly OwnSchedule[]): Promise<Clock & { cursors: StoredCursor[] }> {
-    const declared = own.map(({ channel, name, schedule: { expression, zone } }) => ({
+  private async readCursors(schedules: readonly LocalSchedule[]): Promise<DatabaseClock & { cursors: StoredCursor[] }> {
+    const declared = schedules.map(({ channel, name, schedule: { expression, zone } }) => ({
       channel,
       name,
       expression,
       zone: zone.name,
     }));
-    const [row] = await this.database.query<Clock & { cursors: StoredCursor[] }>(
+    const [row] = await this.database.query<DatabaseClock & { cursors: StoredCursor[] }>(
       'deliveries_schedules',
       cursorsSql(this.queue.schema),
       [this.reports.age, this.reports.id, JSON.stringify(declared)],
@@ -220,32 +223,34 @@ export class Ticker {
   }
 
   /** Stores moved cursors with their ticks, and announces the moves that no other process has made first. */
-  private async save(moves: readonly Move[]): Promise<void> {
+  private async saveMoves(moves: readonly CursorMove[]): Promise<void> {
     const rows = moves.flatMap(({ cursor: { channel, name }, ticks }) =>
       ticks.map((at) => ({ channel, name, at: new Date(at), event: uuidv7(), delivery: uuidv7() })),
     );
-    const saved = await this.database.query<Named>('deliveries_tick', advanceSql(this.queue.schema), [
+    const saved = await this.database.query<ScheduleId>('deliveries_tick', advanceCursorsSql(this.queue.schema), [
       JSON.stringify(moves.map(({ cursor }) => cursor)),
       this.reports.application.name,
       JSON.stringify(rows),
     ]);
-    const won = new Set(saved.map(keyOf));
-    for (const move of moves) if (won.has(keyOf(move.cursor))) this.announce(move);
+    const won = new Set(saved.map(scheduleKey));
+    for (const move of moves) if (won.has(scheduleKey(move.cursor))) this.announce(move);
   }
 
   /** Stores marks on schedules: off, doubted or succeeded. */
-  private async mark(marks: readonly Mark[]): Promise<void> {
+  private async storeMarks(marks: readonly ScheduleMark[]): Promise<void> {
     if (marks.length === 0) return;
-    await this.database.query('deliveries_mark_schedules', markSql(this.queue.schema), [JSON.stringify(marks)]);
+    await this.database.query('deliveries_mark_schedules', markSchedulesSql(this.queue.schema), [
+      JSON.stringify(marks),
+    ]);
   }
 
   /** Wakes the workers for the ticks of a stored move, and warns if it has skipped a tick. */
-  private announce({ cursor: { channel, name }, ticks, expired }: Move): void {
+  private announce({ cursor: { channel, name }, ticks, expired }: CursorMove): void {
     if (ticks.length > 0) {
       this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: ticks.length }]);
     }
     if (expired === undefined) return;
-    this.skipped.note({ channel, name });
+    this.skipped.markSkipped({ channel, name });
     this.logger.warn(
       `Handler "${name}" skips its missed tick of ${new Date(expired).toISOString()}, which is older than its maxAge. To run the ` +
         `handler anyway, use "npx nest-deliveries run-now ${name}".`,
