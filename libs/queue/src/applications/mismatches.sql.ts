@@ -138,7 +138,7 @@ export interface ReportedProcess {
   readonly isProduction: boolean;
   /** The channels that the process sends. */
   readonly channels: readonly string[];
-  /** A hash of the process's handlers, which replicas share. It is their key in `Facts.builds`. */
+  /** A hash of the process's handlers, which replicas share. It is their key in `MismatchFacts.builds`. */
   readonly build: string;
   /** When the process first and last recorded each event type, in seconds after its start. */
   readonly recorded: Readonly<Record<string, { readonly first: number; readonly last: number }>>;

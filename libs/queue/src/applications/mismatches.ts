@@ -117,7 +117,7 @@ const destinationKey = ({ channel, destination }: HandlerDestination): string =>
 const quoteName = (name: string | null): string => JSON.stringify(name);
 const epochSecondsToDate = (seconds: number): Date => new Date(seconds * secondMs);
 
-/** Returns the advice to replay a handler's events from a time. It asks for a dry run if timing matters to the handler. */
+/** Returns the advice to replay a handler's events from a time. It asks for a dry run if timing matters. */
 function replayAdvice(handler: ReportedHandler, from: number, timed: MismatchFacts['timed']): string {
   const command = `npx nest-deliveries replay --handler ${handler.name} --channel ${handler.channel} --from ${epochSecondsToDate(from).toISOString()}`;
   return timed.some((other) => destinationKey(other) === destinationKey(handler))
@@ -296,32 +296,32 @@ const describeSubscriptionGap = (
 function describeRename({
   application,
   channel,
-  oldName: abandoned,
+  oldName,
   successors,
   isSubscribed,
   isUndone,
   since,
 }: Rename): Mismatch {
-  const oldName = quoteName(abandoned);
-  const newNames = successors.map(quoteName).join(' or ');
+  const quotedOldName = quoteName(oldName);
+  const quotedNewNames = successors.map(quoteName).join(' or ');
   const retireAdvice =
-    `${isSubscribed ? `run "npx nest-deliveries unsubscribe ${abandoned}" and ` : ''}cancel its deliveries. ` +
-    `That drops the work that only ${oldName} has, such as reminders, so check what waits first.`;
+    `${isSubscribed ? `run "npx nest-deliveries unsubscribe ${oldName}" and ` : ''}cancel its deliveries. ` +
+    `That drops the work that only ${quotedOldName} has, such as reminders, so check what waits first.`;
   const repeatWarning = isSubscribed
-    ? `If ${oldName} returns, it repeats every event that ${newNames} has handled meanwhile. `
+    ? `If ${quotedOldName} returns, it repeats every event that ${quotedNewNames} has handled meanwhile. `
     : '';
   return {
     kind: 'renamed_handler',
-    key: `renamed:${channel} ${abandoned}`,
+    key: `renamed:${channel} ${oldName}`,
     problem:
-      `Handler ${newNames} seems to replace ${oldName} in ${quoteName(application)}. Each name is a separate handler: ` +
-      `waiting deliveries stay with ${oldName}${isSubscribed ? ', and both get every event, even while one is stopped' : ''}.`,
+      `Handler ${quotedNewNames} seems to replace ${quotedOldName} in ${quoteName(application)}. Each name is a separate handler: ` +
+      `waiting deliveries stay with ${quotedOldName}${isSubscribed ? ', and both get every event, even while one is stopped' : ''}.`,
     action: isUndone
-      ? `Keep ${newNames}, which is the earlier name. To retire ${oldName}, ${retireAdvice}`
-      : `${repeatWarning}To go back to ${oldName} safely, follow docs/several-applications.md#undo-a-rename. If ${oldName} is meant to end, ${retireAdvice}`,
+      ? `Keep ${quotedNewNames}, which is the earlier name. To retire ${quotedOldName}, ${retireAdvice}`
+      : `${repeatWarning}To go back to ${quotedOldName} safely, follow docs/several-applications.md#undo-a-rename. If ${quotedOldName} is meant to end, ${retireAdvice}`,
     since: epochSecondsToDate(since),
     channel,
-    handler: abandoned,
+    handler: oldName,
     successors,
   };
 }

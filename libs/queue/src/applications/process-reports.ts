@@ -162,10 +162,10 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     const isDue = age >= reportIntervalMs || age + this.queue.options.pollInterval >= overdueFactor * this.intervalMs;
     if (isDue) {
       this.pollReportCount += 1;
-      const also = async (run: WorkerStatement): Promise<void> => {
+      const extraWork = async (run: WorkerStatement): Promise<void> => {
         result = [await read(run)];
       };
-      await this.queueReport({ findsMismatches: this.pollReportCount % 2 === 0, extraWork: also });
+      await this.queueReport({ findsMismatches: this.pollReportCount % 2 === 0, extraWork });
     }
     return result ? result[0] : this.database.read(read);
   }
@@ -231,7 +231,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     }
   }
 
-  /** Runs the statements of a report, updates the known handlers from the reply, and warns of mismatches if asked to. */
+  /** Runs the statements of a report, updates the known handlers, and warns of mismatches if asked to. */
   private async storeReport(
     run: WorkerStatement,
     contents: object,

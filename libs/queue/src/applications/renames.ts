@@ -24,7 +24,7 @@ interface HandlerLifetime extends HandlerDestination {
   readonly builds: Set<string>;
   /** When the first process with the handler started, in seconds since 1970. */
   readonly from: number;
-  /** When a process with the handler last reported, or `Facts.now` while one is live. */
+  /** When a process with the handler last reported, or `MismatchFacts.now` while one is live. */
   until: number;
 }
 

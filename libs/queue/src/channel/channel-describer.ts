@@ -16,7 +16,7 @@ export interface MessageDescription {
   readonly content?: unknown;
   /** The exact bytes that are sent, for users who may see payloads to copy. Null if they can't be read any more. */
   readonly body?: Uint8Array | null;
-  /** All deliveries of the message, starting with its first. Default: those of the recorded event, if it has at most 100. */
+  /** The message's deliveries, starting with its first. Default: those of the recorded event, if it has at most 100. */
   readonly deliveryIds?: readonly string[];
   /** The outcomes of the deliveries that clean-up has deleted, if the channel keeps them. */
   readonly deleted?: readonly {

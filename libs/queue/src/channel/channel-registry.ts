@@ -126,7 +126,7 @@ export class ChannelRegistry {
     for (const work of this.onCompleteCallbacks.splice(0)) work();
   }
 
-  /** Runs `work` once the list of channels is final: now, or else in {@link complete}, where an error stops the start. */
+  /** Runs `work` once the list of channels is final: now, or in {@link complete}, where an error stops startup. */
   whenComplete(work: () => void): void {
     if (this.isComplete) work();
     else this.onCompleteCallbacks.push(work);

@@ -65,7 +65,7 @@ export interface LocalHandler {
   readonly recipient?: ((payload: unknown) => unknown) | undefined;
 }
 
-/** Identifies a reaction: a handler of `gaveUp`, which runs when a delivery of another handler has failed permanently. */
+/** Identifies a handler of `gaveUp`, which runs when a delivery of another handler has failed permanently. */
 export type Reaction = Pick<LocalHandler, 'channel' | 'name'>;
 
 /** A handler of any application as the table `delivery_handlers` has it, with one row for each destination. */
@@ -169,7 +169,7 @@ export class KnownHandlers {
     return this.subscribedHandlers.some((candidate) => candidate.name === name && candidate.channel === channel);
   }
 
-  /** Replaces the cached handlers of all applications, and rebuilds the subscriptions and age limits derived from them. */
+  /** Replaces the cached handlers of all applications, and rebuilds their subscriptions and age limits. */
   updateStored(stored: readonly StoredHandler[]): void {
     for (const cache of [this.incomingByType, this.foreignMaxAges, this.knownWorkByChannel]) cache.clear();
     this.storedHandlers = stored;

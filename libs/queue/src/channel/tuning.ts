@@ -61,5 +61,5 @@ export interface StartLimit {
   leave(delivery: Delivery): void;
 }
 
-/** The result of a channel's `Tuning.reads` for each delivery whose claim has read it. It saves the send a statement. */
+/** The result of a channel's `Tuning.reads` for each claimed delivery, which saves the send a statement. */
 export const readWithClaim = new WeakMap<Delivery, unknown>();

@@ -30,7 +30,7 @@ export class UnwantedEvents {
   private readonly logger = new DeliveriesLogger();
   /** The event types that have been checked, so that each is logged at most once. */
   private readonly checkedTypes = new Set<string>();
-  /** The event types that caused no delivery, and that are logged after the next report unless they have a subscriber. */
+  /** The event types that caused no delivery. Those without a subscriber are logged after the next report. */
   private readonly typesToLog: string[] = [];
 
   constructor(
@@ -62,7 +62,7 @@ export class UnwantedEvents {
     for (const type of types) if (this.handlers.incomingFor(type).length === 0) this.logUnwanted(type);
   }
 
-  /** Logs that an event type caused no delivery: as a warning if that is probably a mistake, otherwise at level `debug`. */
+  /** Logs that an event type caused no delivery: as a warning if that is probably a mistake, otherwise as `debug`. */
   private logUnwanted(type: string): void {
     const { run } = this.queue.options;
     const channels = this.channels.all();

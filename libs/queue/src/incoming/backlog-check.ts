@@ -12,7 +12,7 @@ import type { Preparer } from './preparer';
 const minBacklogWaitMs = 20;
 /** The longest time that a delivery waits for its handler's backlog before it is checked again, in ms. */
 const maxBacklogWaitMs = 500;
-/** How many due times of waiting deliveries are kept. A delivery that is replaced while it waits never removes its own. */
+/** How many due times of waiting deliveries are kept. It bounds memory, because a replaced one never comes back. */
 const maxDueTimes = 10_000;
 
 /** The verdict that a `latestOnly` delivery must wait, because an unprepared event in the backlog may replace it. */

@@ -131,7 +131,7 @@ export class IncomingBatch {
     return { deliveries, failures };
   }
 
-  /** Gives drafted deliveries their ordinals, moves them to the handler's channel, and stores their searchable names. */
+  /** Gives drafted deliveries their ordinals, moves them to the handler's channel, and stores their names. */
   private async moveToChannel(deliveries: readonly NewDelivery[]): Promise<void> {
     const { run, schema, channel } = this;
     const ordered = deliveries.filter(({ draft }) => draft.orderingKey !== null);

@@ -34,7 +34,7 @@ export const placeOptions = {
       'Choose such a name',
     ),
   ),
-  /** Injection token of the TypeORM `DataSource`, such as `getDataSourceToken('name')`. Default: the class `DataSource`. */
+  /** Token of the TypeORM `DataSource`, such as `getDataSourceToken('name')`. Default: the class `DataSource`. */
   dataSource: like<InjectionToken>(
     (token) => token !== '' && ['string', 'symbol', 'function'].includes(typeof token),
     'must be an injection token: a class, a text or a symbol',
@@ -113,7 +113,7 @@ const moduleOptions = {
   cleanUpInterval: byDefault('10m', either(false, duration('1s', '1d'))),
   /** How long shutdown waits for sends in flight before it aborts them. */
   shutdownGrace: byDefault('10s', duration(0, '1h')),
-  /** Prometheus metrics: `{ prefix, queue, registry }`, or `false` for none. Default: on, if `prom-client` is installed. */
+  /** Prometheus metrics: `{ prefix, queue, registry }`, or `false`. Default: on, if `prom-client` is installed. */
   metrics: either(false, group(metrics)),
   /** Readiness: how long a due delivery may wait for a worker, and how long PostgreSQL may take to respond. */
   health: group(health),
@@ -153,7 +153,10 @@ const moduleOptions = {
    * `maxAge: '3d'`, and `workers × concurrency` attempts at once.
    */
   handlers: handlerDefaults,
-  /** How many transactional handlers this process runs at once, 1 to 1,000. Default: half of TypeORM's pool, otherwise 5. */
+  /**
+   * How many transactional handlers this process runs at once, 1 to 1,000. Default: half of TypeORM's pool, or 5
+   * without TypeORM.
+   */
   handlerTransactions: count(1, 1_000),
   /**
    * Whether processes notify each other of due deliveries with `NOTIFY`, so that they don't wait for the next poll.

@@ -1,6 +1,6 @@
 import { Logger } from '@nestjs/common';
 
-/** Nest's logger, wrapped so that an exception of the application's custom logger doesn't stop a worker or the process. */
+/** Nest's logger, wrapped so that an exception of a custom logger doesn't stop a worker or the process. */
 export class DeliveriesLogger extends Logger {
   constructor(context = 'Deliveries') {
     super(context);

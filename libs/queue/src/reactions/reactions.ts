@@ -105,7 +105,7 @@ export class Reactions {
   }
 }
 
-/** Converts a failure into a row for the statements, with new ids for its event and for the deliveries of its reactions. */
+/** Converts a failure into a row for the statements, with new ids for its event and its reactions. */
 const toFailureRow = ({ id, type, reactions }: FinalFailure): FailureRow => ({
   id,
   event_id: uuidv7(),

@@ -36,8 +36,8 @@ export const isSchedulePaused = (schema: string): string =>
 
 /**
  * SQL condition: the schedule `s` records no ticks, because of a pause or an unchecked copy of the database. Unlike
- * {@link isSchedulePaused}, it leaves out a channel's own pause: that is an outage, during which ticks must wait instead
- * of being dropped.
+ * {@link isSchedulePaused}, it leaves out a channel's own pause: that is an outage, in which ticks must wait instead of
+ * being dropped.
  */
 const stopsTicks = (schema: string): string => `(${isUncheckedCopy(schema)} OR EXISTS (
   SELECT FROM ${schema}.delivery_pauses p
@@ -160,7 +160,7 @@ const maxPeers = 500;
  * Selects the other processes that run the handlers of these schedules, as {@link Peer} rows with the schedule's name
  * and channel.
  *
- * $1 the id of this process · $2 schedules · $3 `Clock.now`
+ * $1 the id of this process · $2 schedules · $3 `DatabaseClock.now`
  */
 export const peersSql = (schema: string): string => `
 SELECT s.channel, s.name, p.application, ${millisecondsSql('p.started_at')} AS "startedAt",

@@ -8,7 +8,7 @@ interface EndedRun {
   readonly outcome: string;
 }
 
-/** Clears the warning about a skipped tick when its handler next succeeds. Without such a tick, it sends no statement. */
+/** Clears the warning about a skipped tick when its handler succeeds. Without such a tick, it sends no statement. */
 export class SkippedTicks {
   private readonly loop = new Loop(() => this.clear());
   /** Whether each schedule has a skipped tick, and whether its handler has succeeded since, by key. */

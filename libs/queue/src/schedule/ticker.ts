@@ -34,14 +34,14 @@ import { SkippedTicks } from './skipped-ticks';
 const idleReadIntervalMs = 60_000;
 /** How often the cursors are read while a pause or an error keeps a due tick from being recorded, in ms. */
 const retryIntervalMs = 1_000;
-/** The delay before the cursors are read again after a move, in ms, because the move of another process may have won. */
+/** The delay before the cursors are read again after a move, in ms, because another process may have won. */
 const rereadDelayMs = 250;
 /** The longest time that the ticker sleeps before its next pass, in ms. Node's timers overflow after 24 days. */
 const maxSleepMs = dayMs;
 /** How long shutdown waits for the ticker's last statements, in ms. */
 const shutdownTimeoutMs = 1_000;
 
-/** Records the ticks of this process's scheduled handlers. Without such a handler, it sends no statement. See README.md. */
+/** Records the ticks of this process's scheduled handlers. Without any, it sends no statement. See README.md. */
 @Injectable()
 export class Ticker {
   private readonly logger = new DeliveriesLogger();
@@ -150,7 +150,7 @@ export class Ticker {
     });
   }
 
-  /** Records the due ticks of the running schedules, and sets the timer for the next one. An error becomes an obstacle. */
+  /** Records the ticks that are due, and sets the timer for the next one. An error becomes an obstacle. */
   private async runPass(): Promise<void> {
     const { obstacles } = this.database;
     this.lastReadAt = performance.now();
