@@ -344,7 +344,7 @@ function findSharedTables({ processes, builds }: MismatchFacts, tables: string):
     for (const description of work) {
       const other = runners.get(description) ?? process;
       runners.set(description, other);
-      const key = `shared:${[other.schema, process.schema].toSorted().join(' ')}`;
+      const key = `shared:${[other.schema!, process.schema!].toSorted().join(' ')}`;
       if (other.schema === process.schema || found.has(key)) continue;
       found.set(key, {
         kind: 'shared_tables',

@@ -129,8 +129,9 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   async beforeApplicationShutdown(): Promise<void> {
     if (this.loop.isStopped) return;
     void this.loop.stop();
-    if (this.reportedAt > -Infinity || this.lastRecordedAt.size > 0)
+    if (this.reportedAt > -Infinity || this.lastRecordedAt.size > 0) {
       await withTimeout(shutdownTimeoutMs, this.queueReport());
+    }
   }
 
   /** Lets the process report between its start and its shutdown. Called by the poll that uses {@link alongWith}. */

@@ -60,8 +60,9 @@ export function resolveLaneSettings<Settings extends ResolvedSettings>(
   const capSource = findSettingSource(lane, 'concurrency');
   const cap = capSource.settings.concurrency === undefined ? undefined : effective.concurrency;
   const slots = inherited.workers * inherited.concurrency;
-  if (cap !== undefined && slots > 0 && !lane.isOff)
+  if (cap !== undefined && slots > 0 && !lane.isOff) {
     requireEnoughSlots(capSource.place.at('concurrency'), cap, slots, channel);
+  }
   requireEnoughDelays(lane, effective);
   return { ...inherited, ...effective, concurrency: inherited.concurrency, cap };
 }
@@ -85,8 +86,9 @@ function requireEnoughDelays(lane: DeclaredLane, { maxAttempts = 0 }: ResolvedSe
   const attemptsSource = findSettingSource(lane, 'maxAttempts');
   const retrySource = findSettingSource(lane, 'retry');
   const { retry } = retrySource.settings;
-  if (attemptsSource.settings.maxAttempts === undefined || !Array.isArray(retry) || maxAttempts <= retry.length + 1)
+  if (attemptsSource.settings.maxAttempts === undefined || !Array.isArray(retry) || maxAttempts <= retry.length + 1) {
     return;
+  }
   const delays = retrySource === attemptsSource ? 'retry' : `the retry of ${lane.title} in ${whereIs(lane, 'retry')}`;
   const rule = `must be at most ${retry.length + 1}, because there is no attempt after the last delay in ${delays}`;
   attemptsSource.place

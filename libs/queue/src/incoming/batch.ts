@@ -65,8 +65,9 @@ export class IncomingBatch {
     const duplicates = rows.filter((row) => row.is_double);
     if (duplicates.length > 0) await run(deleteDuplicatesSql(schema), [toIds(duplicates)]);
     const { deliveries, failures } = this.draftDeliveries(rows.filter((row) => !row.is_double));
-    if (failures.length > 0)
+    if (failures.length > 0) {
       await run(failInvalidDraftsSql(schema), [toIds(failures), failures.map(({ error }) => classOf(error))]);
+    }
     const reacted = failures.flatMap((failure) => this.reactions.to({ ...failure, channel: handler.channel }) ?? []);
     await this.reactions.record(run, reacted);
     if (deliveries.length > 0) await this.moveToChannel(deliveries);

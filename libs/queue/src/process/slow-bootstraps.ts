@@ -28,8 +28,9 @@ export function watchBootstraps(modules: ModulesContainer, starter: object): voi
         : [wrapper.instance],
     );
   for (const instance of new Set(instances)) {
-    if (instance === starter || types.isProxy(instance) || typeof Object(instance)[bootstrapHookName] !== 'function')
+    if (instance === starter || types.isProxy(instance) || typeof Object(instance)[bootstrapHookName] !== 'function') {
       continue;
+    }
     watchBootstrap(instance as OnApplicationBootstrap);
   }
 }
