@@ -35,7 +35,7 @@ const isHead = (schema: string): string => `d.id = (
  * starts. If it claims nothing, it returns one row without a delivery. Each row has two totals:
  *
  * - `found` is the number of deliveries that this process can run, and that were claimable or already taken.
- * - `has_left` says if a scan must follow: a tenant had too little capacity, deliveries of a `latestOnly` key have to be
+ * - `has_left` says if a scan must follow: a tenant lacked capacity, some deliveries of a `latestOnly` key must be
  *   replaced, or a hold has just ended, after which older deliveries may be waiting.
  *
  * $events their ids · $closedLanes lanes that get nothing · $groupLimits and $anyGroup from `QuickLimits`
