@@ -3,29 +3,29 @@ import { incomingChannelSql, shownChannelSql } from '../find/incoming.sql';
 import { pendingRanges } from '../find/pending.sql';
 
 /** Deliveries that are read of each state. */
-export const mostRead = 2_000;
+export const maxRowsPerState = 2_000;
 /** Combinations of state, channel and error that are read, and deliveries that are read of each at least. */
-const [mostKinds, leastRead] = [100, 200];
+const [maxErrorKinds, minRowsPerKind] = [100, 200];
 
-const columns = `d.id,
+const failureColumns = `d.id,
   d.status,
   ${shownChannelSql('d.channel')} AS channel,
   d.lane,
   d.destination,
   d.last_error`;
-const handler = handlerNameSql('d.destination');
+const handlerName = handlerNameSql('d.destination');
 /** The order of `deliveries_erred_idx`. */
 const newestFirst = 'coalesce(d.settled_at, d.created_at) DESC';
 
 /** Each error has its own share, so that a flood of one doesn't hide the others. */
-function ofChannels(schema: string): string {
-  const next = (status: string, of: string, after: string): string => `
-    SELECT d.status, d.channel, d.last_error, ${of} AS asked
+function channelFailuresCtes(schema: string): string {
+  const next = (status: string, channel: string, after: string): string => `
+    SELECT d.status, d.channel, d.last_error, ${channel} AS asked
       FROM ${schema}.deliveries d
      WHERE d.status = ${status}
        AND d.last_error IS NOT NULL
        AND ${after}
-       AND ($1::text IS NULL OR d.channel = ${of})
+       AND ($1::text IS NULL OR d.channel = ${channel})
      ORDER BY d.channel, d.last_error
      LIMIT 1`;
   const first = next('s.status', 'c.asked', 'true');
@@ -39,13 +39,13 @@ function ofChannels(schema: string): string {
   SELECT n.*, kind.nth + 1
     FROM kind
    CROSS JOIN LATERAL (${following}) n
-   WHERE kind.nth < ${mostKinds}
+   WHERE kind.nth < ${maxErrorKinds}
 ), seen AS (
   SELECT d.*,
          count(*) OVER (PARTITION BY k.status, k.channel, k.last_error) = k.most AS capped
-    FROM (SELECT *, greatest(${leastRead}, ${mostRead} / count(*) OVER (PARTITION BY status)) AS most FROM kind) k
+    FROM (SELECT *, greatest(${minRowsPerKind}, ${maxRowsPerState} / count(*) OVER (PARTITION BY status)) AS most FROM kind) k
    CROSS JOIN LATERAL (
-      SELECT ${columns}
+      SELECT ${failureColumns}
         FROM ${schema}.deliveries d
        WHERE d.status = k.status
          AND d.channel = k.channel
@@ -60,36 +60,36 @@ function ofChannels(schema: string): string {
  * No index has the pending errors of a lane. A short lane is read whole; in a long one, errors may be far behind what
  * is due.
  */
-function ofLane(schema: string, isHandler: boolean): string {
-  const own = `d.channel = $1 AND d.lane = $2`;
+function laneFailuresCtes(schema: string, isHandler: boolean): string {
+  const inLane = `d.channel = $1 AND d.lane = $2`;
   const waiting = pendingRanges(schema, {
     states: undefined,
     channel: '$1',
     handler: isHandler ? '$2::text' : undefined,
   })
-    .map(({ where }) => `SELECT ${columns} FROM ${schema}.deliveries d WHERE ${where} AND ${own}`)
+    .map(({ where }) => `SELECT ${failureColumns} FROM ${schema}.deliveries d WHERE ${where} AND ${inLane}`)
     .join(' UNION ALL ');
-  const isLong = `(SELECT count(*) FROM waiting) = ${mostRead}`;
+  const isLong = `(SELECT count(*) FROM waiting) = ${maxRowsPerState}`;
   const failedIn = (channel: string): string => `
-    SELECT ${columns}
+    SELECT ${failureColumns}
       FROM ${schema}.deliveries d
      WHERE d.status = 'failed'
        AND d.channel = ${channel}
        AND d.lane = $2
      ORDER BY d.settled_at DESC
-     LIMIT ${mostRead}`;
+     LIMIT ${maxRowsPerState}`;
   const retryingInLongLane = `
-    SELECT ${columns}
+    SELECT ${failureColumns}
       FROM ${schema}.deliveries d
      WHERE ${isLong}
        AND d.status = 'pending'
        AND d.last_error IS NOT NULL
        AND d.channel = $1
        AND d.lane || '' = $2
-     LIMIT ${mostRead}`;
-  return `waiting AS MATERIALIZED (${waiting} LIMIT ${mostRead}), seen AS (
+     LIMIT ${maxRowsPerState}`;
+  return `waiting AS MATERIALIZED (${waiting} LIMIT ${maxRowsPerState}), seen AS (
   SELECT d.*,
-         count(*) OVER (PARTITION BY d.status) >= ${mostRead} AS capped
+         count(*) OVER (PARTITION BY d.status) >= ${maxRowsPerState} AS capped
     FROM ((${failedIn('$1')})
            UNION ALL
           (${failedIn(incomingChannelSql('$1'))})
@@ -110,14 +110,14 @@ function ofLane(schema: string, isHandler: boolean): string {
  * code has thrown
  */
 export const failuresSql = (schema: string, hasLane: boolean, isHandler = false): string => `
-WITH RECURSIVE ${hasLane ? ofLane(schema, isHandler) : ofChannels(schema)}, grouped AS (
+WITH RECURSIVE ${hasLane ? laneFailuresCtes(schema, isHandler) : channelFailuresCtes(schema)}, grouped AS (
   SELECT d.channel,
          d.last_error AS error,
          a.place,
          bool_or(d.capped) AS capped,
          max(a.ended_at) AS "lastAt",
          coalesce($2::text, CASE WHEN min(d.lane) = max(d.lane) THEN nullif(min(d.lane), '') END) AS lane,
-         CASE WHEN ${ofHandlers('d.channel')} AND min(${handler}) = max(${handler}) THEN min(${handler}) END AS handler,
+         CASE WHEN ${ofHandlers('d.channel')} AND min(${handlerName}) = max(${handlerName}) THEN min(${handlerName}) END AS handler,
          $5::boolean AND (${ofHandlers('d.channel')} OR a.place IS NOT NULL OR max(d.lane) = '') AS is_first,
          count(*) FILTER (WHERE d.status = 'pending')::integer AS retrying,
          count(*) FILTER (WHERE d.status = 'failed')::integer AS failed,

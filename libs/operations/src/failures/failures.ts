@@ -50,7 +50,7 @@ export interface FailureGroup {
   readonly conditions: DeliveryConditions;
 }
 
-interface Row extends Omit<FailureGroup, 'receiver' | 'conditions'> {
+interface FailureRow extends Omit<FailureGroup, 'receiver' | 'conditions'> {
   readonly channel: string;
   readonly lane: string | null;
   readonly details: Pick<FailureGroup, 'statusCode' | 'message' | 'stack'> | null;
@@ -69,20 +69,20 @@ export class Failures {
   /** @param isOwnFirst puts the application's own failures before the larger groups of its customers' receivers */
   async groups(filter: FailureFilter, isOwnFirst = false): Promise<FailureGroup[]> {
     refuseUnknownKeys(filter, ['channel', 'lane', 'limit', 'details']);
-    const of = optionalText(filter.channel, 'channel');
-    if (optionalText(filter.lane, 'lane') !== null && of === null) {
+    const requestedChannel = optionalText(filter.channel, 'channel');
+    if (optionalText(filter.lane, 'lane') !== null && requestedChannel === null) {
       throw new InvalidRequestError('channel', 'must be given with a lane');
     }
-    const { lane: only } = await this.receivers.resolved(filter);
+    const { lane: resolvedLane } = await this.receivers.resolved(filter);
     const values = [
-      of,
-      only ?? null,
+      requestedChannel,
+      resolvedLane ?? null,
       checkLimit(filter.limit, 50, 1_000),
       optionalFlag(filter.details, 'details'),
       isOwnFirst,
     ];
-    const rows = await this.database.rows<Row>(
-      failuresSql(this.queue.schema, only !== undefined, of === handlersChannel),
+    const rows = await this.database.rows<FailureRow>(
+      failuresSql(this.queue.schema, resolvedLane !== undefined, requestedChannel === handlersChannel),
       values,
     );
     const names = await this.names.of(rows);
@@ -92,7 +92,7 @@ export class Failures {
       ...details,
       conditions: {
         channel,
-        ...(only !== undefined && { lane: only }),
+        ...(resolvedLane !== undefined && { lane: resolvedLane }),
         error: group.error,
         place: group.place ?? noPlace,
       },

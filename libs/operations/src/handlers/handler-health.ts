@@ -5,14 +5,14 @@ import type { HandlerView } from './handler';
 
 export type HandlerFacts = Omit<HandlerView, 'severity' | 'label'>;
 
-const worstFirst: readonly Severity[] = ['critical', 'warning', 'note', 'ok'];
+const severitiesWorstFirst: readonly Severity[] = ['critical', 'warning', 'note', 'ok'];
 
 /** What the first line reports about a handler, and the critical problems of its whole channel. The worst comes first. */
 export const problemsOfHandler = ({ channel, name }: HandlerFacts, situation: Situation): Situation[] =>
   [situation, ...situation.further].filter(
-    (each) =>
-      each.channel === channel &&
-      (each.handler ? each.handler === name : each.severity === 'critical' && each.kind !== 'sender_fails'),
+    (finding) =>
+      finding.channel === channel &&
+      (finding.handler ? finding.handler === name : finding.severity === 'critical' && finding.kind !== 'sender_fails'),
   );
 
 /**
@@ -24,13 +24,13 @@ export function withHealth(handler: HandlerFacts, situation: Situation): Handler
   const { failed, retrying, due, pauses } = handler;
   const isNotable = failed + retrying + pauses.length > 0 || (due > 0 && lacksWorker(handler));
   const severity = problems[0]?.severity ?? (isNotable ? 'note' : 'ok');
-  return { ...handler, severity, label: labelOf(handler, problems) };
+  return { ...handler, severity, label: healthLabel(handler, problems) };
 }
 
 const lacksWorker = ({ application, hasWorker, running }: HandlerFacts): boolean =>
   application !== null && !hasWorker && running === 0;
 
-function labelOf(handler: HandlerFacts, problems: readonly Situation[]): string {
+function healthLabel(handler: HandlerFacts, problems: readonly Situation[]): string {
   const { pauses, failed, retrying, running, due, lastHour } = handler;
   const stopped = problems.find(({ kind }) => kind === 'not_sending');
   const warning = problems.find(({ severity }) => severity !== 'note');
@@ -53,14 +53,14 @@ function labelOf(handler: HandlerFacts, problems: readonly Situation[]): string 
  * last.
  */
 export const troubleFirst = (a: HandlerView, b: HandlerView): number =>
-  rankOf(a) - rankOf(b) || a.name.localeCompare(b.name, 'en') || b.channel.localeCompare(a.channel, 'en');
+  severityRank(a) - severityRank(b) || a.name.localeCompare(b.name, 'en') || b.channel.localeCompare(a.channel, 'en');
 
-const rankOf = (handler: HandlerView): number =>
-  handler.severity === 'ok' && lacksWorker(handler) ? worstFirst.length : worstFirst.indexOf(handler.severity);
+const severityRank = (handler: HandlerView): number =>
+  handler.severity === 'ok' && lacksWorker(handler) ? severitiesWorstFirst.length : severitiesWorstFirst.indexOf(handler.severity);
 
 const isIdle = ({ severity, running, due, lastHour }: HandlerView): boolean =>
   severity === 'ok' && running + due === 0 && lastHour.every(({ succeeded, failed }) => succeeded + failed === 0);
 
 /** The order for pages. It moves the idle handlers of a sorted list behind the active ones, which keep their order. */
 export const activeFirst = (handlers: readonly HandlerView[]): HandlerView[] =>
-  handlers.toSorted((a, b) => rankOf(a) - rankOf(b) || Number(isIdle(a)) - Number(isIdle(b)));
+  handlers.toSorted((a, b) => severityRank(a) - severityRank(b) || Number(isIdle(a)) - Number(isIdle(b)));

@@ -12,14 +12,14 @@ import { readPauses } from '../change/pauses';
 import { optionalText, refuseUnknownKeys } from '../find/conditions';
 import { handlersSql, lacksLane, type ListedHandler } from '../processes/handler-list';
 import { readSchedules } from '../schedule/schedules.sql';
-import { usuallyLateAfter } from '../situation/rules/finding';
+import { defaultLateAfterMs } from '../situation/rules/finding';
 import { QueueState } from '../situation/queue-state';
 import { Situations } from '../situation/situations';
 import type { HandlerFilter, HandlerSettings, HandlerView } from './handler';
 import { type HandlerFacts, troubleFirst, withHealth } from './handler-health';
 import { handlerCountsSql, handlerRunsSql } from './handlers.sql';
 
-const noDeliveries = {
+const emptyCounts = {
   running: 0,
   due: 0,
   retrying: 0,
@@ -32,10 +32,10 @@ const noDeliveries = {
   nextScheduledAt: null,
 };
 
-type Key = Pick<HandlerView, 'channel' | 'name'>;
-type Counts = Key & Pick<HandlerView, keyof typeof noDeliveries>;
-type Runs = Pick<HandlerView, 'lastHour' | 'averageMs' | 'lastRunAt'>;
-type Declaration = Pick<HandlerView, 'application' | 'events' | 'senders' | 'subscribed' | 'hasWorker' | 'settings'>;
+type HandlerKey = Pick<HandlerView, 'channel' | 'name'>;
+type HandlerCounts = HandlerKey & Pick<HandlerView, keyof typeof emptyCounts>;
+type HandlerRuns = Pick<HandlerView, 'lastHour' | 'averageMs' | 'lastRunAt'>;
+type HandlerDeclaration = Pick<HandlerView, 'application' | 'events' | 'senders' | 'subscribed' | 'hasWorker' | 'settings'>;
 
 /** The table of all handlers: those that a process has reported, and any other with unfinished deliveries. */
 @Injectable()
@@ -49,50 +49,50 @@ export class HandlerTable {
 
   async list(filter: HandlerFilter = {}): Promise<HandlerView[]> {
     refuseUnknownKeys(filter, ['event']);
-    const given = optionalText(filter.event, 'event');
+    const requestedEvent = optionalText(filter.event, 'event');
     const all = await this.read();
-    if (given === null) return all;
-    const event = choiceIn(given, eventsOf(all)) ?? given;
+    if (requestedEvent === null) return all;
+    const event = choiceIn(requestedEvent, eventsOf(all)) ?? requestedEvent;
     return all.filter(({ events }) => events.includes(event));
   }
 
   /** Also for a handler that the table lacks, because finished deliveries may still name it. */
-  async one(key: Key): Promise<HandlerView> {
-    const isIt = (each: Key): boolean => keyOf(each) === keyOf(key);
-    return (await this.read()).find(isIt) ?? (await this.read([key])).find(isIt)!;
+  async one(key: HandlerKey): Promise<HandlerView> {
+    const isRequested = (entry: HandlerKey): boolean => handlerMapKey(entry) === handlerMapKey(key);
+    return (await this.read()).find(isRequested) ?? (await this.read([key])).find(isRequested)!;
   }
 
-  private async read(further: readonly Key[] = []): Promise<HandlerView[]> {
+  private async read(extraHandlers: readonly HandlerKey[] = []): Promise<HandlerView[]> {
     const [handlers, situation] = await Promise.all([
-      this.state.handlers.get(further.map(keyOf).join(), () => this.database.read((run) => this.load(run, further))),
+      this.state.handlers.get(extraHandlers.map(handlerMapKey).join(), () => this.database.read((run) => this.load(run, extraHandlers))),
       this.situations.now(),
     ]);
-    return handlers.map((each) => withHealth(each, situation)).toSorted(troubleFirst);
+    return handlers.map((entry) => withHealth(entry, situation)).toSorted(troubleFirst);
   }
 
-  private async load(run: WorkerStatement, further: readonly Key[]): Promise<HandlerFacts[]> {
+  private async load(run: WorkerStatement, extraHandlers: readonly HandlerKey[]): Promise<HandlerFacts[]> {
     const { schema } = this.queue;
-    const listed = byKey(await run<ListedHandler>(handlersSql(schema)));
-    const counts = byKey(await run<Counts>(handlerCountsSql(schema)));
-    const keys = [...byKey([...listed.values(), ...counts.values(), ...further]).values()];
+    const listed = indexByHandler(await run<ListedHandler>(handlersSql(schema)));
+    const counts = indexByHandler(await run<HandlerCounts>(handlerCountsSql(schema)));
+    const keys = [...indexByHandler([...listed.values(), ...counts.values(), ...extraHandlers]).values()];
     if (keys.length === 0) return [];
-    const runs = await run<Runs>(handlerRunsSql(schema), [
+    const runs = await run<HandlerRuns>(handlerRunsSql(schema), [
       keys.map(({ channel }) => channel),
       keys.map(({ name }) => name),
     ]);
     const schedules = await readSchedules(run, schema);
     const pauses = (await readPauses(run, schema)).filter(({ channel, lane }) => {
-      const named = lane !== null && listed.get(keyOf({ channel, name: lane }));
+      const named = lane !== null && listed.get(handlerMapKey({ channel, name: lane }));
       return !named || !lacksLane(named) || named.otherDestinations.includes(scheduleDestination(named.name));
     });
     return keys.map(({ channel, name }, nth) => ({
       name,
       channel,
-      ...declarationOf(listed.get(keyOf({ channel, name }))),
-      schedule: schedules.find((each) => each.channel === channel && each.handler === name) ?? null,
-      pauses: pauses.filter((each) => [everyChannel, channel].includes(each.channel) && (each.lane ?? name) === name),
-      ...noDeliveries,
-      ...counts.get(keyOf({ channel, name })),
+      ...handlerDeclaration(listed.get(handlerMapKey({ channel, name }))),
+      schedule: schedules.find((entry) => entry.channel === channel && entry.handler === name) ?? null,
+      pauses: pauses.filter((entry) => [everyChannel, channel].includes(entry.channel) && (entry.lane ?? name) === name),
+      ...emptyCounts,
+      ...counts.get(handlerMapKey({ channel, name })),
       ...runs[nth]!,
     }));
   }
@@ -102,11 +102,11 @@ export class HandlerTable {
 export const eventsOf = (handlers: readonly HandlerView[]): string[] =>
   [...new Set(handlers.flatMap(({ events }) => events))].toSorted();
 
-const keyOf = ({ channel, name }: Key): string => `${channel} ${name}`;
+const handlerMapKey = ({ channel, name }: HandlerKey): string => `${channel} ${name}`;
 
-const byKey = <T extends Key>(all: readonly T[]): Map<string, T> => new Map(all.map((each) => [keyOf(each), each]));
+const indexByHandler = <T extends HandlerKey>(all: readonly T[]): Map<string, T> => new Map(all.map((entry) => [handlerMapKey(entry), entry]));
 
-function declarationOf(handler: ListedHandler | undefined): Declaration {
+function handlerDeclaration(handler: ListedHandler | undefined): HandlerDeclaration {
   if (!handler) {
     return { application: null, events: [], senders: [], subscribed: false, hasWorker: false, settings: {} };
   }
@@ -117,11 +117,11 @@ function declarationOf(handler: ListedHandler | undefined): Declaration {
     senders: otherDestinations.flatMap((destination) => inboxSenderOf(destination) ?? []),
     subscribed: subscriptions.length > 0,
     hasWorker: isRun,
-    settings: settingsOf(handler),
+    settings: handlerSettings(handler),
   };
 }
 
-function settingsOf({ settings }: ListedHandler): HandlerSettings {
+function handlerSettings({ settings }: ListedHandler): HandlerSettings {
   const {
     transactional,
     latestOnly,
@@ -130,7 +130,7 @@ function settingsOf({ settings }: ListedHandler): HandlerSettings {
     globalConcurrency,
     sendTimeout,
     maxAge,
-    lateAfter = usuallyLateAfter,
+    lateAfter = defaultLateAfterMs,
     shown,
   } = settings;
   const { isOrdered: orderingKey, hasNotBefore: notBefore, delay } = timing ?? {};

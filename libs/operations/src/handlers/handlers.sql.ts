@@ -15,20 +15,20 @@ import { shownChannelSql, storedChannels } from '../find/incoming.sql';
 import { pendingRanges, withError } from '../find/pending.sql';
 
 /** Rows that are read of one index, and of one lane or key in it, so that one backlog doesn't hide what the others run. */
-const [mostRead, mostOfOne] = [30_000, 10_000];
+const [maxRowsPerIndex, maxRowsPerLane] = [30_000, 10_000];
 /** Emails that are counted of one index. Only their rows name their handler. */
-const mostEmails = 200_000;
+const maxCountedEmails = 200_000;
 /** Successes that are searched for the last run of a handler. */
-const mostNearby = 500;
+const maxSearchedSuccesses = 500;
 
-const stored = handlerChannels.flatMap(storedChannels);
-const eachChannel = `unnest('{${stored.join()}}'::text[]) c (channel)`;
-const ofHandler = `${shownChannelSql('c.channel')} AS channel, ${handlerNameSql('d.destination')} AS name`;
+const storedHandlerChannels = handlerChannels.flatMap(storedChannels);
+const handlerChannelsTable = `unnest('{${storedHandlerChannels.join()}}'::text[]) c (channel)`;
+const handlerColumns = `${shownChannelSql('c.channel')} AS channel, ${handlerNameSql('d.destination')} AS name`;
 
 /** Pending deliveries by handler. Where the lane names the handler, it reads only indexes. */
 function pendingSql(schema: string): string {
-  const parts = stored.flatMap((channel) => {
-    const [key, most] = hasLanePerHandler(channel) ? ['d.lane', mostCounted] : ['d.destination', mostEmails];
+  const parts = storedHandlerChannels.flatMap((channel) => {
+    const [key, most] = hasLanePerHandler(channel) ? ['d.lane', mostCounted] : ['d.destination', maxCountedEmails];
     return Object.values(waits).map(
       ({ where }) => `
     SELECT '${preparedOf(channel)}' AS channel, ${handlerNameSql(key)} COLLATE "default" AS name, count(*) AS total,
@@ -51,12 +51,12 @@ function waitingSql(schema: string): string {
   const parts = ranges.map(
     ({ where, bounds = 'SELECT' }) => `(
     SELECT d.* FROM (${bounds}) bound CROSS JOIN LATERAL (
-      SELECT d.* FROM ${schema}.deliveries d WHERE ${where} AND d.channel = c.channel LIMIT ${mostOfOne}) d LIMIT ${mostRead})`,
+      SELECT d.* FROM ${schema}.deliveries d WHERE ${where} AND d.channel = c.channel LIMIT ${maxRowsPerLane}) d LIMIT ${maxRowsPerIndex})`,
   );
-  return `SELECT ${ofHandler}, count(*) AS seen, count(*) FILTER (WHERE ${isScheduled}) AS early,
+  return `SELECT ${handlerColumns}, count(*) AS seen, count(*) FILTER (WHERE ${isScheduled}) AS early,
          count(*) FILTER (WHERE ${inState.running}) AS running, min(${runningSince}) AS since, count(*) FILTER (WHERE ${inState.retrying}) AS retrying,
          count(*) FILTER (WHERE d.ordering_key IS NOT NULL AND ${inState.due} AND ${isBlocked(schema)}) AS blocked
-    FROM ${eachChannel} CROSS JOIN LATERAL (${parts.join(' UNION ALL ')}) d
+    FROM ${handlerChannelsTable} CROSS JOIN LATERAL (${parts.join(' UNION ALL ')}) d
    WHERE d.status = 'pending' AND NOT ${inState.scheduled} GROUP BY 1, 2`;
 }
 
@@ -66,14 +66,14 @@ function waitingSql(schema: string): string {
  */
 export const handlerCountsSql = (schema: string): string => `
 WITH pending AS (${pendingSql(schema)}), waiting AS (${waitingSql(schema)}), retrying AS (
-  SELECT ${ofHandler}, count(*) AS total, min(d.due_at) AS next
-    FROM ${eachChannel} CROSS JOIN LATERAL (
+  SELECT ${handlerColumns}, count(*) AS total, min(d.due_at) AS next
+    FROM ${handlerChannelsTable} CROSS JOIN LATERAL (
       SELECT d.destination, d.due_at FROM ${schema}.deliveries d
-       WHERE ${withError.where} AND d.channel = c.channel AND ${inState.retrying} LIMIT ${mostRead}) d
+       WHERE ${withError.where} AND d.channel = c.channel AND ${inState.retrying} LIMIT ${maxRowsPerIndex}) d
    GROUP BY 1, 2
 ), failed AS (
-  SELECT ${ofHandler}, sum(d.total) AS total, bool_or(d.capped) AS capped
-    FROM ${eachChannel} CROSS JOIN LATERAL (
+  SELECT ${handlerColumns}, sum(d.total) AS total, bool_or(d.capped) AS capped
+    FROM ${handlerChannelsTable} CROSS JOIN LATERAL (
       SELECT d.destination, count(*) AS total, sum(count(*)) OVER () = ${mostCounted} AS capped
         FROM (SELECT d.destination FROM ${schema}.deliveries d WHERE d.status = 'failed' AND d.channel = c.channel LIMIT ${mostCounted}) d
        GROUP BY d.destination) d
@@ -101,7 +101,7 @@ SELECT hour.steps AS "lastHour", greatest(r.last_success_at, r.last_failure_at, 
          SELECT took FROM (
            SELECT d.lane, ${lastRun.took} AS took FROM ${schema}.deliveries d
             WHERE d.status <> 'pending' AND d.channel = h.channel AND d.status = 'succeeded'
-              AND d.settled_at BETWEEN r.last_success_at - interval '2 s' AND r.last_success_at + interval '2 s' LIMIT ${mostNearby}) d
+              AND d.settled_at BETWEEN r.last_success_at - interval '2 s' AND r.last_success_at + interval '2 s' LIMIT ${maxSearchedSuccesses}) d
           WHERE d.lane = h.name LIMIT 1)))::float8 AS "averageMs"
   FROM unnest($1::text[], $2::text[]) WITH ORDINALITY h (channel, name, nth)
   LEFT JOIN LATERAL (SELECT * FROM ${schema}.delivery_receivers r WHERE r.channel = h.channel AND r.lane = h.name LIMIT 1) r ON true

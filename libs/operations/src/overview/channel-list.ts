@@ -6,7 +6,7 @@ import { Cached } from '../cached';
 import { allChannelsSql } from '../find/pairs.sql';
 import { read } from '../find/read';
 import type { PauseView } from '../change/pauses';
-import { minute, sumOf } from '../situation/rules/finding';
+import { minuteMs, sumBy } from '../situation/rules/finding';
 import { channelBacklog } from '../situation/rules/handler-backlog';
 import { QueueState } from '../situation/queue-state';
 import type { Backlog } from '../situation/situation';
@@ -35,15 +35,15 @@ export interface ChannelState {
 }
 
 /** In ms. A new channel is rare. */
-const [namesFresh, namesUsable] = [60_000, 600_000];
+const [namesFreshMs, namesMaxAgeMs] = [60_000, 600_000];
 /** How long a page waits for the names only to choose its words, in ms. */
-const namesPatience = 1_000;
+const namesTimeoutMs = 1_000;
 
 /** Lists the channels of this application and all others that have deliveries. */
 @Injectable()
 export class ChannelList {
-  private readonly namesText: string;
-  private readonly found = new Cached<readonly string[]>(namesFresh, namesUsable);
+  private readonly namesSql: string;
+  private readonly storedNames = new Cached<readonly string[]>(namesFreshMs, namesMaxAgeMs);
 
   constructor(
     private readonly state: QueueState,
@@ -51,12 +51,12 @@ export class ChannelList {
     private readonly database: OwnDatabase,
     { schema }: Queue,
   ) {
-    this.namesText = `WITH RECURSIVE ${allChannelsSql(schema)} SELECT name AS channel FROM channel`;
+    this.namesSql = `WITH RECURSIVE ${allChannelsSql(schema)} SELECT name AS channel FROM channel`;
   }
 
   async names(): Promise<string[]> {
-    const found = await this.found.get('', async () =>
-      (await this.database.rows<{ channel: string }>(this.namesText, [[]])).map(({ channel }) => preparedOf(channel)),
+    const found = await this.storedNames.get('', async () =>
+      (await this.database.rows<{ channel: string }>(this.namesSql, [[]])).map(({ channel }) => preparedOf(channel)),
     );
     return [...new Set([...this.registry.names(), ...found])].toSorted();
   }
@@ -67,7 +67,7 @@ export class ChannelList {
    */
   async hasOnlyHandlers(): Promise<boolean> {
     if (!this.registry.names().every(hasHandlers)) return false;
-    const names = await withTimeout(namesPatience, this.names()).catch(() => undefined);
+    const names = await withTimeout(namesTimeoutMs, this.names()).catch(() => undefined);
     return names?.every(hasHandlers) ?? true;
   }
 
@@ -76,28 +76,28 @@ export class ChannelList {
    * stays: another application may have it.
    */
   async spelled<T>(typed: T): Promise<T> {
-    const given = withoutPasted(typed);
-    const { channel } = Object(given) as { channel?: unknown };
-    const own = this.registry.names();
-    if (typeof channel !== 'string' || own.includes(channel)) return given;
+    const filter = withoutPasted(typed);
+    const { channel } = Object(filter) as { channel?: unknown };
+    const localChannels = this.registry.names();
+    if (typeof channel !== 'string' || localChannels.includes(channel)) return filter;
     read.text(channel, 'channel');
     // Saves a statement for what can hardly be a misspelling.
-    if (channel === pasted(channel).toLowerCase() && !choiceIn(channel, own)) return given;
-    return { ...given, channel: choiceIn(channel, await this.names()) ?? channel };
+    if (channel === pasted(channel).toLowerCase() && !choiceIn(channel, localChannels)) return filter;
+    return { ...filter, channel: choiceIn(channel, await this.names()) ?? channel };
   }
 
   /** The attempts of all channels, from the same reading as their states. It lists no outages. */
   async lastHour(): Promise<Chart> {
     const { channels, now } = await this.state.read();
-    const start = (Math.floor(now.getTime() / minute) - 59) * minute;
-    const minutes = channels.flatMap((each) => each.minutes);
+    const start = (Math.floor(now.getTime() / minuteMs) - 59) * minuteMs;
+    const minutes = channels.flatMap((entry) => entry.minutes);
     const buckets = Array.from({ length: 60 }, (_, nth) => {
-      const [from, until] = [new Date(start + nth * minute), new Date(start + (nth + 1) * minute)];
+      const [from, until] = [new Date(start + nth * minuteMs), new Date(start + (nth + 1) * minuteMs)];
       const counts = minutes.filter(({ at }) => at >= from && at < until);
-      const sum = (of: 'succeeded' | 'retried' | 'failed'): number => sumOf(counts, (each) => each[of]);
+      const sum = (of: 'succeeded' | 'retried' | 'failed'): number => sumBy(counts, (entry) => entry[of]);
       return { from, until, succeeded: sum('succeeded'), retried: sum('retried'), failed: sum('failed') };
     });
-    return { from: new Date(start), until: now, bucketMs: minute, buckets, outages: [] };
+    return { from: new Date(start), until: now, bucketMs: minuteMs, buckets, outages: [] };
   }
 
   async read(): Promise<ChannelState[]> {
@@ -106,25 +106,25 @@ export class ChannelList {
     const known = this.registry.names();
     return [...new Set(channels.map(({ channel }) => preparedOf(channel)))].map((channel) => {
       // A channel of handlers includes its incoming deliveries.
-      const parts = channels.filter((each) => preparedOf(each.channel) === channel);
-      const sum = (of: 'pending' | 'waiting' | 'failed' | 'due'): number => sumOf(parts, (each) => each[of]);
+      const parts = channels.filter((entry) => preparedOf(entry.channel) === channel);
+      const sum = (of: 'pending' | 'waiting' | 'failed' | 'due'): number => sumBy(parts, (entry) => entry[of]);
       const [pending, waiting, failed, due] = [sum('pending'), sum('waiting'), sum('failed'), sum('due')];
-      const [oldest = null] = parts.flatMap((each) => each.oldest ?? []).toSorted((a, b) => a.getTime() - b.getTime());
-      const minutes = parts.flatMap((each) => each.minutes);
+      const [oldest = null] = parts.flatMap((entry) => entry.oldest ?? []).toSorted((a, b) => a.getTime() - b.getTime());
+      const minutes = parts.flatMap((entry) => entry.minutes);
       const own = pauses.filter((pause) => pause.channel === channel);
-      const disabled = facts.failing.filter((each) => each.channel === channel && each.cause === 'disabled');
+      const disabled = facts.failing.filter((entry) => entry.channel === channel && entry.cause === 'disabled');
       const failedAtDisabled = Math.min(
         failed,
-        sumOf(disabled, (each) => each.failed),
+        sumBy(disabled, (entry) => entry.failed),
       );
       // A replay refills the backlog, whose size then has no trend.
-      const isRefilled = replays.some((each) => each.channel === channel && !each.endedAt);
+      const isRefilled = replays.some((entry) => entry.channel === channel && !entry.endedAt);
       return {
         channel,
         known: known.includes(channel),
         pauses: own.filter(({ lane }) => lane === null),
         pausedLanes: own.filter(({ lane }) => lane !== null).length,
-        delivered: sumOf(minutes, ({ succeeded }) => succeeded),
+        delivered: sumBy(minutes, ({ succeeded }) => succeeded),
         waiting,
         scheduled: pending - waiting,
         oldestWaitingSince: oldest,
@@ -142,10 +142,10 @@ export class ChannelList {
 }
 
 /** The names of handlers and errors contain neither spaces nor quotes. */
-function withoutPasted<T>(given: T): T {
+function withoutPasted<T>(filter: T): T {
   const cleaned = ['handler', 'error'].flatMap((name) => {
-    const value = (Object(given) as Record<string, unknown>)[name];
+    const value = (Object(filter) as Record<string, unknown>)[name];
     return typeof value === 'string' ? [[name, pasted(read.text(value, name)) || value] as const] : [];
   });
-  return cleaned.length === 0 ? given : { ...given, ...Object.fromEntries(cleaned) };
+  return cleaned.length === 0 ? filter : { ...filter, ...Object.fromEntries(cleaned) };
 }

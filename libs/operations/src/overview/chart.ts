@@ -53,13 +53,13 @@ export interface Outage extends Receiver {
   readonly failed: number;
 }
 
-const minute = 60_000;
+const minuteMs = 60_000;
 /** Possible lengths of a bucket, in ms. Each is a whole number of minutes, the unit of the counts. */
-const steps = [1, 2, 5, 10, 20, 30, 60, 120, 180].map((minutes) => minutes * minute);
+const bucketSizesMs = [1, 2, 5, 10, 20, 30, 60, 120, 180].map((minutes) => minutes * minuteMs);
 /** The maximum number of buckets. */
-const most = 72;
+const maxBuckets = 72;
 /** How long a chart is returned without a refresh, and while it is refreshed, in ms. */
-const [fresh, usable] = [5_000, 15_000];
+const [cacheFreshMs, cacheMaxAgeMs] = [5_000, 15_000];
 
 /**
  * Sums by bucket. Without durations, which the index of charts lacks, it doesn't read the table.
@@ -109,8 +109,8 @@ type OutageRow = Omit<Outage, 'name' | 'lane'> & { readonly lane: string };
 /** Reads the counts that workers write, for charts. */
 @Injectable()
 export class Charts {
-  private readonly texts: Record<'all' | 'one' | 'outages', string>;
-  private readonly charts = new Cached<Chart>(fresh, usable);
+  private readonly statements: Record<'all' | 'one' | 'outages', string>;
+  private readonly cache = new Cached<Chart>(cacheFreshMs, cacheMaxAgeMs);
 
   constructor(
     private readonly database: OwnDatabase,
@@ -118,36 +118,36 @@ export class Charts {
     private readonly receivers: ReceiverFinder,
     { schema }: Queue,
   ) {
-    this.texts = { all: bucketsSql(schema, false), one: bucketsSql(schema, true), outages: outagesSql(schema) };
+    this.statements = { all: bucketsSql(schema, false), one: bucketsSql(schema, true), outages: outagesSql(schema) };
   }
 
   async read(options: ChartOptions): Promise<Chart> {
     refuseUnknownKeys(options, ['window', 'channel', 'lane']);
-    const window = milliseconds(options.window ?? '1h');
-    if (window === undefined || window < 10 * minute || window > 7 * 24 * 60 * minute) {
+    const windowMs = milliseconds(options.window ?? '1h');
+    if (windowMs === undefined || windowMs < 10 * minuteMs || windowMs > 7 * 24 * 60 * minuteMs) {
       throw new InvalidRequestError('window', "must be a duration from '10m' to '7d'");
     }
     const channel = optionalText(options.channel, 'channel');
-    const given = optionalText(options.lane, 'lane');
-    if (given !== null && channel === null) throw new InvalidRequestError('lane', 'needs its channel');
-    const lane = given && ((await this.receivers.laneOf(channel!, given)) ?? given);
-    return this.charts.get(JSON.stringify([window, channel, lane]), () => this.load(window, channel, lane));
+    const requestedLane = optionalText(options.lane, 'lane');
+    if (requestedLane !== null && channel === null) throw new InvalidRequestError('lane', 'needs its channel');
+    const lane = requestedLane && ((await this.receivers.laneOf(channel!, requestedLane)) ?? requestedLane);
+    return this.cache.get(JSON.stringify([windowMs, channel, lane]), () => this.load(windowMs, channel, lane));
   }
 
-  private async load(window: number, channel: string | null, lane: string | null): Promise<Chart> {
-    const shortest = lane === null ? minute : 10 * minute;
-    const bucketMs = steps.find((step) => step >= shortest && window / step <= most)!;
+  private async load(windowMs: number, channel: string | null, lane: string | null): Promise<Chart> {
+    const minBucketMs = lane === null ? minuteMs : 10 * minuteMs;
+    const bucketMs = bucketSizesMs.find((step) => step >= minBucketMs && windowMs / step <= maxBuckets)!;
     const { now, buckets, outages } = await this.database.read(async (run) => {
       const [clock] = await run<{ now: Date }>('SELECT clock_timestamp() AS now');
-      const start = startOf(clock!.now, window, bucketMs);
+      const start = firstBucketStart(clock!.now, windowMs, bucketMs);
       return {
         now: clock!.now,
-        buckets: await run<BucketRow>(this.texts[channel === null ? 'all' : 'one'], [channel, lane, start, bucketMs]),
-        outages: await run<OutageRow>(this.texts.outages, [channel, lane, start]),
+        buckets: await run<BucketRow>(this.statements[channel === null ? 'all' : 'one'], [channel, lane, start, bucketMs]),
+        outages: await run<OutageRow>(this.statements.outages, [channel, lane, start]),
       };
     });
-    const start = startOf(now, window, bucketMs);
-    const named = outages.map((each) => ({ ...each, lane: each.lane || null }));
+    const start = firstBucketStart(now, windowMs, bucketMs);
+    const named = outages.map((outage) => ({ ...outage, lane: outage.lane || null }));
     const names = await this.names.of(named);
     return {
       from: new Date(start),
@@ -165,10 +165,10 @@ export class Charts {
         const average = took !== null && attempts > 0 && { averageMs: Math.round(took / attempts) };
         return { from: new Date(from), until: new Date(from + bucketMs), succeeded, retried, failed, ...average };
       }),
-      outages: named.map((each) => names.named(each)),
+      outages: named.map((outage) => names.named(outage)),
     };
   }
 }
 
-const startOf = (now: Date, window: number, bucketMs: number): number =>
-  Math.floor((now.getTime() - window) / bucketMs + 1) * bucketMs;
+const firstBucketStart = (now: Date, windowMs: number, bucketMs: number): number =>
+  Math.floor((now.getTime() - windowMs) / bucketMs + 1) * bucketMs;

@@ -12,12 +12,12 @@ import { ReceiverNames } from '../situation/facts/receiver-names';
 
 /** The incoming deliveries of the receiver `r`. Their ordering key is the name of their handler. */
 function incomingSql(schema: string): string {
-  const own = `d.channel = ${incomingChannelSql('r.channel')} AND d.lane = r.lane`;
+  const ofReceiver = `d.channel = ${incomingChannelSql('r.channel')} AND d.lane = r.lane`;
   return `
    SELECT count(*)::integer AS waiting, min(d.waiting_since) AS oldest,
-          (SELECT count(*)::integer FROM ${schema}.deliveries d WHERE d.status = 'failed' AND ${own}) AS failed
+          (SELECT count(*)::integer FROM ${schema}.deliveries d WHERE d.status = 'failed' AND ${ofReceiver}) AS failed
      FROM (SELECT d.waiting_since FROM ${schema}.deliveries d
-            WHERE ${waits.ordered.where} AND ${own} AND d.ordering_key = r.lane
+            WHERE ${waits.ordered.where} AND ${ofReceiver} AND d.ordering_key = r.lane
             LIMIT ${mostCounted}) d`;
 }
 
@@ -101,6 +101,6 @@ export class ReceiverList {
       };
     });
     const names = await this.names.of(found);
-    return found.map((each) => names.named(each));
+    return found.map((receiver) => names.named(receiver));
   }
 }

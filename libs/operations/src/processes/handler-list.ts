@@ -54,7 +54,7 @@ SELECT h.channel, h.name, min(h.application) AS application, bool_or(h."isRun") 
  ORDER BY h.name, h.channel`;
 
 /** Names that an error lists. */
-const mostListed = 30;
+const maxNamesInError = 30;
 
 /** The handlers of all applications on this database. */
 @Injectable()
@@ -85,8 +85,8 @@ export class HandlerList {
   }
 
   async one(channel: string, name: string): Promise<ListedHandler | undefined> {
-    await this.introduce((each) => each.name === name);
-    return (await this.all()).find((each) => each.channel === channel && each.name === name);
+    await this.introduce((handler) => handler.name === name);
+    return (await this.all()).find((handler) => handler.channel === channel && handler.name === name);
   }
 
   /**
@@ -94,14 +94,14 @@ export class HandlerList {
    *
    * @throws InvalidRequestError that lists the known handlers
    */
-  async named(given: unknown): Promise<ListedHandler[]> {
-    await this.introduce(({ name }) => choiceIn(given, [name]) !== undefined);
+  async named(requestedName: unknown): Promise<ListedHandler[]> {
+    await this.introduce(({ name }) => choiceIn(requestedName, [name]) !== undefined);
     const all = await this.all();
     const names = [...new Set(all.map(({ name }) => name))];
-    const found = choiceIn(given, names);
+    const found = choiceIn(requestedName, names);
     if (found !== undefined) return all.filter(({ name }) => name === found);
-    const listed = names.slice(0, mostListed).join(', ') + (names.length > mostListed ? ', …' : '');
-    const known = names.length > 0 ? `one of ${listed}${didYouMean(given, names)}` : 'known, and none is yet';
+    const listed = names.slice(0, maxNamesInError).join(', ') + (names.length > maxNamesInError ? ', …' : '');
+    const known = names.length > 0 ? `one of ${listed}${didYouMean(requestedName, names)}` : 'known, and none is yet';
     return read.refuse('handler', `must be ${known}. A handler is known once its application has started`);
   }
 }

@@ -7,9 +7,9 @@ import { HandlerList } from './handler-list';
 import type { ProcessView } from './process';
 
 /** A serverless host starts thousands in a day. */
-const mostProcesses = 1_000;
+const maxProcesses = 1_000;
 /** Timeout for cancelling what has piled up, in ms. */
-const unsubscribeTimeout = 120_000;
+const unsubscribeTimeoutMs = 120_000;
 
 const processesSql = (schema: string): string => `
 SELECT p.id, p.application, p.host, p.pid, p.version, p.library_version AS "libraryVersion", p.application_schema AS "applicationSchema",
@@ -24,10 +24,10 @@ SELECT p.id, p.application, p.host, p.pid, p.version, p.library_version AS "libr
  CROSS JOIN LATERAL (
     SELECT CASE WHEN p.stopped_at IS NOT NULL THEN 'stopped' WHEN p.live_until > now() THEN 'live' ELSE 'silent' END AS status) state
  ORDER BY CASE state.status WHEN 'live' THEN 'infinity' ELSE p.seen_at END DESC, p.application, p.started_at DESC
- LIMIT ${mostProcesses}`;
+ LIMIT ${maxProcesses}`;
 
 /** $1 id · $2 payload · $3 actor */
-const rememberSql = (schema: string): string => `
+const auditUnsubscribeSql = (schema: string): string => `
 INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at) VALUES ($1, 'handler_unsubscribed', $2, $3, true, clock_timestamp())`;
 
 /** Lists what processes have reported, and ends the subscriptions that they left behind. */
@@ -43,9 +43,9 @@ export class Processes {
     return this.database.rows<ProcessView>(processesSql(this.queue.schema));
   }
 
-  async unsubscribe(given: string, options: { readonly actor: string }): Promise<Unsubscribed> {
+  async unsubscribe(handlerName: string, options: { readonly actor: string }): Promise<Unsubscribed> {
     const actor = actorOf(options);
-    const { name: handler, channel } = (await this.handlers.named(given))[0]!;
+    const { name: handler, channel } = (await this.handlers.named(handlerName))[0]!;
     return this.database.transaction(async (run) => {
       const result = await unsubscribe(run, this.queue.schema, handler);
       if (result.ended.length === 0 && result.cancelled === 0) {
@@ -53,8 +53,8 @@ export class Processes {
           'is still subscribed by a live process. Stop that process, or deploy it without the handler first';
         read.refuse('handler', `"${handler}" ${result.kept.length > 0 ? stillLive : 'has no subscription'}`);
       }
-      await run(rememberSql(this.queue.schema), [uuidv7(), JSON.stringify({ channel, handler, ...result }), actor]);
+      await run(auditUnsubscribeSql(this.queue.schema), [uuidv7(), JSON.stringify({ channel, handler, ...result }), actor]);
       return result;
-    }, unsubscribeTimeout);
+    }, unsubscribeTimeoutMs);
   }
 }

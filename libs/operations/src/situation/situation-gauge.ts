@@ -2,13 +2,13 @@ import { type BeforeApplicationShutdown, Injectable, type OnModuleInit } from '@
 import { DeliveriesMetrics, type MetricDefinition, QueueCounter } from '../../../monitoring/src';
 import { ChannelRegistry, Loop } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
-import { sumOf } from './rules/finding';
+import { sumBy } from './rules/finding';
 import { judge } from './rules/judge';
 import { QueueState } from './queue-state';
 import type { Situation } from './situation';
 
 /** How long shutdown waits for a judgement in progress, in ms. */
-const stopPatience = 1_000;
+const stopTimeoutMs = 1_000;
 
 /** Exports the findings of the first line, so that alerts and pages can't disagree. */
 @Injectable()
@@ -17,27 +17,27 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
   readonly help = "1 for each kind of finding in the dashboard's first line. Use the maximum.";
   readonly type = 'gauge';
   readonly aggregator = 'max';
-  private readonly loop = new Loop(() => this.look());
+  private readonly loop = new Loop(() => this.refresh());
   private findings: readonly Situation[] = [];
   /** The number of checks that the last judgement lacks; undefined without a judgement. */
-  private omitted: number | undefined;
-  private readonly omissions: MetricDefinition = {
+  private omittedCount: number | undefined;
+  private readonly omittedChecksGauge: MetricDefinition = {
     name: 'deliveries_checks_omitted',
     help: 'Checks of the first line that took too long, so that findings may be missing.',
     type: 'gauge',
     aggregator: 'max',
-    read: () => (this.omitted === undefined ? [] : [{ labels: {}, value: this.omitted }]),
+    read: () => (this.omittedCount === undefined ? [] : [{ labels: {}, value: this.omittedCount }]),
   };
-  private readonly unhandled: MetricDefinition = {
+  private readonly unhandledGauge: MetricDefinition = {
     name: 'deliveries_unhandled',
     help: 'Deliveries that wait for a handler that no process runs. Use the maximum.',
     type: 'gauge',
     aggregator: 'max',
     read: () => {
       const missing = this.findings.filter(({ kind, error }) => kind === 'not_sending' && error === 'missing_handler');
-      return missing.length === 0 && this.omitted !== 0
+      return missing.length === 0 && this.omittedCount !== 0
         ? []
-        : [{ labels: {}, value: sumOf(missing, ({ waiting }) => waiting) }];
+        : [{ labels: {}, value: sumBy(missing, ({ waiting }) => waiting) }];
     },
   };
 
@@ -49,19 +49,19 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
   ) {}
 
   onModuleInit(): void {
-    if ([this, this.unhandled, this.omissions].every((each) => this.metrics.add(each))) {
+    if ([this, this.unhandledGauge, this.omittedChecksGauge].every((metric) => this.metrics.add(metric))) {
       this.counter.follower = this.loop;
     }
   }
 
   async beforeApplicationShutdown(): Promise<void> {
-    await withTimeout(stopPatience, this.loop.stop());
+    await withTimeout(stopTimeoutMs, this.loop.stop());
   }
 
   /** Receivers may be customers, so they are no label. A channel that this process has closed has no metrics here. */
   read(): ReturnType<MetricDefinition['read']> {
-    const shown = this.findings.filter(({ channel }) => channel === null || !this.channels.isClosed(channel));
-    return shown.map(({ kind, severity, harm, channel, handler, title }) => ({
+    const exported = this.findings.filter(({ channel }) => channel === null || !this.channels.isClosed(channel));
+    return exported.map(({ kind, severity, harm, channel, handler, title }) => ({
       labels: {
         kind,
         severity,
@@ -75,11 +75,11 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
   }
 
   /** Like the other gauges, it is missing if the tables can't be read. An alert rule watches for that. */
-  private async look(): Promise<void> {
+  private async refresh(): Promise<void> {
     const { isComplete, stuck, troubles } = this.counter;
     const facts = isComplete ? await this.state.load({ stuck, troubles }).catch(() => undefined) : undefined;
     const situation = facts && judge(facts);
-    this.omitted = facts?.omitted.length;
+    this.omittedCount = facts?.omitted.length;
     this.findings = situation ? [situation, ...situation.further] : [];
   }
 }

@@ -9,9 +9,9 @@ import type { Situation } from './situation';
 @Injectable()
 export class Situations {
   /** When the database last responded. */
-  private knownAt: Date | undefined;
+  private lastReadAt: Date | undefined;
   /** Several parts of a page ask about the same reading. */
-  private readonly judged = new WeakMap<object, Situation>();
+  private readonly situationByFacts = new WeakMap<object, Situation>();
 
   constructor(
     private readonly state: QueueState,
@@ -21,26 +21,26 @@ export class Situations {
   async now(): Promise<Situation> {
     try {
       const facts = await this.state.read();
-      const situation = this.judged.get(facts) ?? judge(facts);
-      this.judged.set(facts, situation);
-      this.knownAt = situation.at;
-      return await this.named(situation);
+      const situation = this.situationByFacts.get(facts) ?? judge(facts);
+      this.situationByFacts.set(facts, situation);
+      this.lastReadAt = situation.at;
+      return await this.withReceiverNames(situation);
     } catch (error) {
-      if (!isSilence(error)) throw error;
-      return this.unknown(error);
+      if (!isDatabaseUnavailable(error)) throw error;
+      return this.databaseDownSituation(error);
     }
   }
 
-  private async named(situation: Situation): Promise<Situation> {
+  private async withReceiverNames(situation: Situation): Promise<Situation> {
     const all = [situation, ...situation.further];
     const names = await this.names.of(all.flatMap(({ receiver }) => receiver ?? []));
-    const withName = (each: Situation): Situation =>
-      each.receiver ? { ...each, receiver: names.named(each.receiver) } : each;
+    const withName = (finding: Situation): Situation =>
+      finding.receiver ? { ...finding, receiver: names.named(finding.receiver) } : finding;
     return { ...withName(situation), further: situation.further.map(withName) };
   }
 
-  private unknown(error: unknown): Situation {
-    const cause = error instanceof RequestTimeoutError ? slowQuery : shortageOf(error);
+  private databaseDownSituation(error: unknown): Situation {
+    const cause = error instanceof RequestTimeoutError ? slowQueryText : shortageOf(error);
     return {
       ...nothing,
       at: new Date(),
@@ -48,7 +48,7 @@ export class Situations {
       further: [],
       kind: 'database_down',
       severity: 'critical',
-      since: this.knownAt ?? null,
+      since: this.lastReadAt ?? null,
       error: shortageOf(error) ? codeOf(error) : null,
       problem: cause?.problem ?? null,
       advice: cause?.action ?? null,
@@ -58,6 +58,6 @@ export class Situations {
 }
 
 /** A lock on a table or a busy disk, for example. */
-const slowQuery = { problem: 'A query took too long.', action: 'Look for locks and long queries in pg_stat_activity.' };
+const slowQueryText = { problem: 'A query took too long.', action: 'Look for locks and long queries in pg_stat_activity.' };
 
-const isSilence = (error: unknown): boolean => isUnreachable(error) || error instanceof RequestTimeoutError;
+const isDatabaseUnavailable = (error: unknown): boolean => isUnreachable(error) || error instanceof RequestTimeoutError;

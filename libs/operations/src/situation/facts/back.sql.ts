@@ -7,7 +7,7 @@ import { isLatestOnly, isOutdated, isWaiting, waits } from '../../../../queue/sr
  */
 const awaitsRetry = `${isWaiting} AND d.due_at > now() AND (d.last_error || '') IS NOT NULL`;
 
-const plainRetries = (schema: string): string =>
+const unorderedRetriesSql = (schema: string): string =>
   pendingOfReceiver
     .map((where) => `SELECT d.due_at, d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND ${awaitsRetry}`)
     .join(' UNION ALL ');
@@ -16,7 +16,7 @@ const plainRetries = (schema: string): string =>
  * The index of keys has no due time, so these are read from the index of errors, and only if one of the receivers uses
  * keys.
  */
-const retriesInKeys = (schema: string): string => `
+const orderedRetriesSql = (schema: string): string => `
   SELECT d.*
     FROM (SELECT channel, array_agg(lane) AS lanes FROM back GROUP BY channel) c
    CROSS JOIN LATERAL (
@@ -29,14 +29,14 @@ const retriesInKeys = (schema: string): string => `
         AND ${awaitsRetry} AND NOT ${isOutdated(schema)}
       LIMIT ${mostCounted}) d`;
 
-const keysWithRetry = 'SELECT ordering_key FROM in_keys WHERE NOT is_alone AND channel = c.channel';
+const keysWithRetrySql = 'SELECT ordering_key FROM in_keys WHERE NOT is_alone AND channel = c.channel';
 
 /**
  * Receivers whose outage has ended in the last day, and for which a message of that time still waits for its retry. It
  * counts only what "Send all" would bring forward: retries that are not due yet, and the deliveries `behind` them in
  * their ordering keys.
  */
-export const backSql = (schema: string): string => `
+export const leftoverRetriesSql = (schema: string): string => `
 WITH back AS MATERIALIZED (
   SELECT DISTINCT ON (o.channel, o.lane) o.channel, o.lane, o.since, o.until, o.error, r.tenant
     FROM (SELECT *
@@ -46,12 +46,12 @@ WITH back AS MATERIALIZED (
            LIMIT 1000) o
     JOIN ${schema}.delivery_receivers r ON r.channel = o.channel AND r.lane = o.lane AND r.failing_since IS NULL
    ORDER BY o.channel, o.lane, o.until DESC
-), in_keys AS MATERIALIZED (${retriesInKeys(schema)}
+), in_keys AS MATERIALIZED (${orderedRetriesSql(schema)}
 ), keyed AS MATERIALIZED (
   SELECT channel, lane, count(*) AS retries, count(*) FILTER (WHERE NOT is_alone) AS heads, min(waiting_since) AS oldest
     FROM in_keys
    GROUP BY channel, lane
-), in_order AS MATERIALIZED (${inOrderSql(schema, 'SELECT DISTINCT channel FROM keyed WHERE heads > 0', hasKeyOf(keysWithRetry))}
+), in_order AS MATERIALIZED (${inOrderSql(schema, 'SELECT DISTINCT channel FROM keyed WHERE heads > 0', hasKeyOf(keysWithRetrySql))}
 )
 SELECT r.channel, nullif(r.lane, '') AS lane, r.since, r.until, r.error, plain.next, blocked.behind,
        (plain.retries + coalesce(k.retries, 0) + blocked.behind)::integer AS waiting
@@ -60,5 +60,5 @@ SELECT r.channel, nullif(r.lane, '') AS lane, r.since, r.until, r.error, plain.n
   LEFT JOIN in_order o ON o.channel = r.channel AND o.lane = r.lane
  CROSS JOIN LATERAL (SELECT greatest(0, o.waiting - k.heads)::integer AS behind) blocked
  CROSS JOIN LATERAL (
-   SELECT count(*) AS retries, min(waiting_since) AS oldest, min(due_at) AS next FROM (${plainRetries(schema)}) d) plain
+   SELECT count(*) AS retries, min(waiting_since) AS oldest, min(due_at) AS next FROM (${unorderedRetriesSql(schema)}) d) plain
  WHERE least(plain.oldest, k.oldest) < r.until`;

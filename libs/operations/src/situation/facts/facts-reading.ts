@@ -25,7 +25,7 @@ import { readPauses } from '../../change/pauses';
 import { overdueTicksSql } from '../../schedule/schedules.sql';
 import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } from './facts';
 import {
-  activeSql,
+  receiverActivitySql,
   blockedInChannelsSql,
   dyingProcessesSql,
   failingSql,
@@ -35,29 +35,29 @@ import {
   ownPausesSql,
   recoveredSql,
   runnersSql,
-  stumblingSql,
+  newlyFailingSql,
   waitingInLanesSql,
   withoutHooksSql,
 } from './facts.sql';
-import { earliest, many, minute } from '../rules/finding';
+import { earliest, many, minuteMs } from '../rules/finding';
 import { loopsSql } from './loops.sql';
 import { readLostWork, readWaitingWork } from './own-work';
 import { replaysSql } from './own-work.sql';
-import { placesSql } from './places.sql';
-import { backSql } from './back.sql';
+import { errorPlacesSql } from './places.sql';
+import { leftoverRetriesSql } from './back.sql';
 import { laggingSql } from './working-receivers.sql';
 
 /** How long a delivery may be due before workers count as late, in ms. */
-const overdueAfter = 30_000;
+const overdueAfterMs = 30_000;
 /** Maximum number of paused lanes whose deliveries are counted. */
-const pausedLanes = 50;
+const maxCountedPausedLanes = 50;
 /** From this many pending deliveries, counts may read them in bulk. */
-const large = 1_000;
+const bulkReadThreshold = 1_000;
 /** Timeout of a statement in ms, and the same after one has run into it. */
-const [timeout, hurried] = [3_000, 1_000];
+const [statementTimeoutMs, reducedTimeoutMs] = [3_000, 1_000];
 
 /** What the counter of the metrics has just read. */
-export type Counted = Pick<QueueCounter, 'stuck' | 'troubles'>;
+export type CounterResults = Pick<QueueCounter, 'stuck' | 'troubles'>;
 
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
@@ -73,8 +73,8 @@ export interface StoredFacts extends Writable<Omit<Facts, 'channels' | 'stuck' |
  * takes few statements. A check that takes too long is listed in `omitted`.
  */
 export class FactsReading {
-  private overview!: Overview;
-  private isLarge = false;
+  private overview!: OverviewRow;
+  private hasLargeBacklog = false;
   private readonly facts: StoredFacts = {
     now: new Date(),
     channels: [],
@@ -101,15 +101,15 @@ export class FactsReading {
     omitted: [],
   };
 
-  /** @param counted only for the gauge, which also does without the last hour */
+  /** @param counterResults only for the gauge, which also does without the last hour */
   constructor(
     private readonly schema: string,
     private readonly registry: ChannelRegistry,
-    private readonly counted?: Counted,
+    private readonly counterResults?: CounterResults,
   ) {}
 
-  async from(database: OwnDatabase): Promise<StoredFacts> {
-    await readInParts(database, [{ read: (run) => this.readCounts(run) }, ...this.checks()], timeout, hurried);
+  async read(database: OwnDatabase): Promise<StoredFacts> {
+    await readInParts(database, [{ read: (run) => this.readCounts(run) }, ...this.checks()], statementTimeoutMs, reducedTimeoutMs);
     return this.facts;
   }
 
@@ -122,7 +122,7 @@ export class FactsReading {
         facts.lost = await readLostWork(run, schema, facts.channels);
       }),
       this.check('late work', async (run) => {
-        facts.waiting = await readWaitingWork(run, this.counting(run), schema, facts.channels, facts.now);
+        facts.waiting = await readWaitingWork(run, this.backlogRunner(run), schema, facts.channels, facts.now);
       }),
       this.check('overdue ticks', async (run) => {
         const { hasDueTicks, mayReadProcesses } = this.overview;
@@ -132,13 +132,13 @@ export class FactsReading {
       this.check('failing receivers', async (run) => {
         if (!this.overview.hasFailing) return;
         await this.readFailing(run);
-        if (has('failed') || has('waiting')) facts.stumbling = await run(stumblingSql(schema));
+        if (has('failed') || has('waiting')) facts.stumbling = await run(newlyFailingSql(schema));
       }),
       this.check('missing handlers', async (run) => {
         if (this.overview.mayReadProcesses) facts.mismatches = await findMismatches(run, schema);
       }),
       this.check('refused senders', async (run) => {
-        if (this.overview.mayReadSenders && !this.counted?.troubles?.areSendersFine) {
+        if (this.overview.mayReadSenders && !this.counterResults?.troubles?.areSendersFine) {
           facts.senders = await run(senderTroubleSql(schema));
         }
       }),
@@ -146,28 +146,28 @@ export class FactsReading {
       this.check('slow receivers', (run) => this.readLagging(run)),
       this.check('past outages', async (run) => {
         if (has('failed')) facts.recovered = await run(recoveredSql(schema));
-        if (has('waiting')) facts.back = await this.counting(run)(backSql(schema));
+        if (has('waiting')) facts.back = await this.backlogRunner(run)(leftoverRetriesSql(schema));
       }),
-      this.explanation('endless loops', async (run) => {
+      this.optionalCheck('endless loops', async (run) => {
         const mayLoop = facts.channels.some((each) => preparedOf(each.channel) === handlersChannel && each.waiting > 0);
         if (mayLoop) facts.loops = await run(loopsSql(schema));
       }),
-      this.explanation('stopped processes', async (run) => {
+      this.optionalCheck('stopped processes', async (run) => {
         if (facts.waiting.some(({ handler }) => handler)) facts.runners = await run(runnersSql(schema));
         if (facts.waiting.some(({ crashes }) => crashes > 0)) {
           facts.areProcessesDying = (await run(dyingProcessesSql(schema))).length > 0;
           facts.withoutHooks = await run(withoutHooksSql(schema));
         }
       }),
-      this.explanation('replays', async (run) => {
-        const queues = facts.waiting.filter(({ handler, queuedSince }) => handler && this.ageOf(queuedSince) > 0);
+      this.optionalCheck('replays', async (run) => {
+        const queues = facts.waiting.filter(({ handler, queuedSince }) => handler && this.ageMs(queuedSince) > 0);
         if (queues.length > 0) {
           facts.replays = await run(replaysSql(schema), [earliest(queues.map(({ since }) => since))]);
         }
       }),
-      this.check('blocked keys', (run) => this.readBlocked(run)),
-      this.explanation(stuckCheck, (run) => this.readStuck(run)),
-      this.explanation('places of errors', (run) => this.readPlaces(run)),
+      this.check('blocked keys', (run) => this.subtractBlocked(run)),
+      this.optionalCheck(stuckCheckName, (run) => this.readStuck(run)),
+      this.optionalCheck('places of errors', (run) => this.readPlaces(run)),
     ];
   }
 
@@ -180,26 +180,26 @@ export class FactsReading {
   }
 
   /** A check that roles with the grants of an earlier release do without (42501, insufficient_privilege). */
-  private explanation(name: string, read: Part['read']): Part {
+  private optionalCheck(name: string, read: Part['read']): Part {
     const { onError } = this.check(name, read);
     return { read, onError: (error) => (codeOf(error) === '42501' ? undefined : onError(error)) };
   }
 
   /** For statements that count a backlog. Until a vacuum, its index alone can't tell which of its rows are visible. */
-  private counting(run: WorkerStatement): WorkerStatement {
-    return this.isLarge ? (text, values = []) => readInBulk(run, text, values) : run;
+  private backlogRunner(run: WorkerStatement): WorkerStatement {
+    return this.hasLargeBacklog ? (text, values = []) => readInBulk(run, text, values) : run;
   }
 
   private async readCounts(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
     const known = this.registry.all();
     const values = [known.map(({ name }) => name), `${schema}.webhook_senders`];
-    let all = await run<Overview & ChannelRow>(overviewSql(schema, large), values);
-    this.isLarge = all[0]!.isLarge;
-    if (this.isLarge) all = await readInBulk(run, overviewSql(schema), values);
+    let all = await run<OverviewRow & ChannelRow>(overviewSql(schema, bulkReadThreshold), values);
+    this.hasLargeBacklog = all[0]!.isLarge;
+    if (this.hasLargeBacklog) all = await readInBulk(run, overviewSql(schema), values);
     const rows = all.filter(({ channel }) => channel);
     this.overview = all[0]!;
-    const minutes = this.counted ? [] : await run<MinuteRow>(lastHourSql(schema), [namesOf(rows)]);
+    const minutes = this.counterResults ? [] : await run<MinuteRow>(lastHourSql(schema), [channelNames(rows)]);
     facts.now = this.overview.at;
     facts.channels = rows.map((row) => ({
       ...row,
@@ -217,9 +217,9 @@ export class FactsReading {
 
   /** This reads the first delivery of each lane, which is only worth it if something may be late. */
   private async readOverdue(run: WorkerStatement): Promise<void> {
-    for (const each of this.facts.channels.filter(({ dueSince }) => this.ageOf(dueSince) > overdueAfter)) {
+    for (const each of this.facts.channels.filter(({ dueSince }) => this.ageMs(dueSince) > overdueAfterMs)) {
       const [late] = await run<{ overdue: number | null }>(overdueSql(this.schema), [each.channel]);
-      const lately = Math.max(overdueAfter, each.limits?.lease ?? 60_000);
+      const lately = Math.max(overdueAfterMs, each.limits?.lease ?? 60_000);
       const [sends] = await run<{ sending: boolean }>(isSendingSql(this.schema), [each.channel, lately]);
       each.overdue = Math.max(0, late!.overdue ?? 0) * 1_000;
       each.isSending = sends!.sending;
@@ -228,7 +228,7 @@ export class FactsReading {
 
   private async readFailing(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
-    const erring = (await this.counting(run)<FailingRow>(failingSql(schema))).map((row) => ({
+    const erring = (await this.backlogRunner(run)<FailingRow>(failingSql(schema))).map((row) => ({
       ...row,
       cause: causeOf(row.error ?? '', this.registry.describerOf(row.channel)?.disabledErrors),
     }));
@@ -239,7 +239,7 @@ export class FactsReading {
       ({ channel }) => failing.filter((it) => it.channel === channel).length >= many,
     );
     const active =
-      crowded.length === 0 ? [] : await run<ActiveRow>(activeSql(schema), [namesOf(crowded), failing.length]);
+      crowded.length === 0 ? [] : await run<ReceiverActivityRow>(receiverActivitySql(schema), [channelNames(crowded), failing.length]);
     for (const each of crowded) {
       const receivers = active.find(({ channel }) => channel === each.channel);
       each.knownReceivers = receivers?.known ?? 0;
@@ -251,10 +251,10 @@ export class FactsReading {
 
   private async readPaused(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
-    const lanes = facts.pauses.filter(({ lane, reason }) => lane !== null && !isHold(reason)).slice(0, pausedLanes);
+    const lanes = facts.pauses.filter(({ lane, reason }) => lane !== null && !isHold(reason)).slice(0, maxCountedPausedLanes);
     if (lanes.length === 0) return;
-    const rows = await this.counting(run)<WaitingRow>(waitingInLanesSql(schema), [
-      namesOf(lanes),
+    const rows = await this.backlogRunner(run)<PausedLaneRow>(waitingInLanesSql(schema), [
+      channelNames(lanes),
       lanes.map(({ lane }) => lane),
     ]);
     facts.pauses = facts.pauses.map((pause) => {
@@ -267,25 +267,25 @@ export class FactsReading {
     const { facts, schema } = this;
     const mayLag = ({ channel, oldest, waiting }: ChannelFacts): boolean => {
       const withoutLane = facts.waiting.find((each) => each.channel === channel && each.key === '');
-      return this.ageOf(oldest) > minute && withoutLane?.waiting !== waiting;
+      return this.ageMs(oldest) > minuteMs && withoutLane?.waiting !== waiting;
     };
     for (const { channel } of facts.channels.filter(mayLag)) {
-      facts.lagging = [...facts.lagging, ...(await this.counting(run)<LaggingFacts>(laggingSql(schema), [channel]))];
+      facts.lagging = [...facts.lagging, ...(await this.backlogRunner(run)<LaggingFacts>(laggingSql(schema), [channel]))];
     }
   }
 
   /** Until now, `due` has included what waits in blocked keys. */
-  private async readBlocked(run: WorkerStatement): Promise<void> {
+  private async subtractBlocked(run: WorkerStatement): Promise<void> {
     const some = this.facts.channels.filter(({ hasOrdered }) => hasOrdered);
     if (some.length === 0) return;
-    const rows = await readInBulk<{ count: number }>(run, blockedInChannelsSql(this.schema), [namesOf(some)]);
+    const rows = await readInBulk<{ count: number }>(run, blockedInChannelsSql(this.schema), [channelNames(some)]);
     for (const [nth, each] of some.entries()) each.due = Math.max(0, each.due - rows[nth]!.count);
   }
 
   private async readStuck(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
-    const counted = this.counted?.stuck;
-    if (counted && !counted.rows) return void facts.omitted.push(stuckCheck);
+    const counted = this.counterResults?.stuck;
+    if (counted && !counted.rows) return void facts.omitted.push(stuckCheckName);
     facts.stuck = [...(counted?.rows ?? [])];
     const others = facts.channels.filter(
       ({ channel, pending, failed, waiting, failedLately, hasStreaks }) =>
@@ -293,7 +293,7 @@ export class FactsReading {
         !counted?.channels.includes(channel),
     );
     if (others.length > 0) {
-      facts.stuck = facts.stuck.concat(await readInBulk<StuckRow>(run, stuckSql(schema), [namesOf(others)]));
+      facts.stuck = facts.stuck.concat(await readInBulk<StuckRow>(run, stuckSql(schema), [channelNames(others)]));
     }
   }
 
@@ -302,21 +302,21 @@ export class FactsReading {
     const erring = [...facts.lost, ...facts.failing, ...facts.stuck].filter(({ channel }) =>
       handlerChannels.includes(channel),
     );
-    if (erring.length > 0 && !this.counted) {
-      facts.places = await run(placesSql(schema), [namesOf(erring), erring.map(({ error }) => error)]);
+    if (erring.length > 0 && !this.counterResults) {
+      facts.places = await run(errorPlacesSql(schema), [channelNames(erring), erring.map(({ error }) => error)]);
     }
   }
 
-  private ageOf(time: Date | null): number {
+  private ageMs(time: Date | null): number {
     return time === null ? 0 : this.facts.now.getTime() - time.getTime();
   }
 }
 
-const stuckCheck = 'stuck deliveries';
+const stuckCheckName = 'stuck deliveries';
 
-const namesOf = (list: readonly { readonly channel: string }[]): string[] => list.map(({ channel }) => channel);
+const channelNames = (list: readonly { readonly channel: string }[]): string[] => list.map(({ channel }) => channel);
 
-interface Overview {
+interface OverviewRow {
   readonly at: Date;
   readonly isLarge: boolean;
   readonly hasPauses: boolean;
@@ -343,13 +343,13 @@ interface FailingRow extends Omit<FailingFacts, 'cause'> {
   readonly isDown: boolean;
 }
 
-interface ActiveRow {
+interface ReceiverActivityRow {
   readonly channel: string;
   readonly known: number;
   readonly successes: readonly number[] | null;
 }
 
-interface WaitingRow {
+interface PausedLaneRow {
   readonly channel: string;
   readonly lane: string;
   readonly waiting: number;

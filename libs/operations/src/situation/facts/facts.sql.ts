@@ -21,9 +21,9 @@ import { pausesSql } from '../../change/pauses';
 import { allChannelsSql, tenantOfLaneSql } from '../../find/pairs.sql';
 import { hasDueTicks } from '../../schedule/schedules.sql';
 
-const withHandlers = `'{${[...handlerChannels, ...handlerChannels.map(incomingOf)].join()}}'`;
+const handlerChannelsArray = `'{${[...handlerChannels, ...handlerChannels.map(incomingOf)].join()}}'`;
 
-const failedLately = `(count(*) FILTER (WHERE d.settled_at >= now() - interval '1 day'))::integer`;
+const failedInLastDayCount = `(count(*) FILTER (WHERE d.settled_at >= now() - interval '1 day'))::integer`;
 
 // In the next three fragments, `channel` is a row of `allChannelsSql`.
 
@@ -39,14 +39,14 @@ const pendingRowsSql = (schema: string): string =>
        LIMIT ${mostCounted}`,
   );
 
-const firstLookSql = (schema: string): string =>
+const nextLaneCheckSql = (schema: string): string =>
   `SELECT min(h.look_at) FROM ${schema}.delivery_lanes h WHERE h.channel = channel.name`;
 
-const plansSql = (schema: string): string => `
+const channelHandlerPlansSql = (schema: string): string => `
   SELECT coalesce(jsonb_agg(h), '[]')
     FROM (${handlerPlansSql(schema, 'channel.name')}) h
    WHERE p.pending > 0
-     AND channel.name = ANY (${withHandlers})`;
+     AND channel.name = ANY (${handlerChannelsArray})`;
 
 /**
  * The pending and failed deliveries of the given channels and of all channels that have some. `waiting` leaves out what
@@ -65,7 +65,7 @@ SELECT channel.name AS channel,
        p.has_ordered AS "hasOrdered",
        failed.*,
        p.pending > 0 AND EXISTS (SELECT FROM ${schema}.failure_streaks(channel.name, 1)) AS "hasStreaks",
-       (${plansSql(schema)}) AS plans,
+       (${channelHandlerPlansSql(schema)}) AS plans,
        p.pending = 0 AND channel.name NOT IN (SELECT channel FROM ended WHERE channel IS NOT NULL) AS "isEmpty"
   FROM channel
  CROSS JOIN LATERAL (
@@ -74,16 +74,16 @@ SELECT channel.name AS channel,
           min(waiting_since) FILTER (WHERE ${isWaiting}) AS oldest,
           count(*) FILTER (WHERE due_since <= now())::integer AS due,
           bool_or(is_ordered AND ${isWaiting}) IS TRUE AS has_ordered,
-          least(min(due_since) FILTER (WHERE due_since <= now()), (${firstLookSql(schema)})) AS due_since
+          least(min(due_since) FILTER (WHERE due_since <= now()), (${nextLaneCheckSql(schema)})) AS due_since
      FROM (${pendingRowsSql(schema)}) d) p
  CROSS JOIN LATERAL (
    SELECT count(*)::integer AS failed,
-          ${failedLately} AS "failedLately"
+          ${failedInLastDayCount} AS "failedLately"
      FROM ${schema}.deliveries d
     WHERE d.status = 'failed'
       AND d.channel = channel.name) failed`;
 
-function hasPending(schema: string, count: number): string {
+function hasAtLeastPending(schema: string, count: number): string {
   const pending = inEachIndex(({ where }) => `SELECT FROM ${schema}.deliveries d WHERE ${where}`);
   return `EXISTS (${pending} OFFSET ${count - 1})`;
 }
@@ -94,10 +94,10 @@ function hasPending(schema: string, count: number): string {
  *
  * $1 channels of this process · $2 the table of senders
  *
- * @param large with this many pending deliveries, it says `isLarge` and leaves out the channels
+ * @param bulkReadThreshold with this many pending deliveries, it says `isLarge` and leaves out the channels
  */
-export const overviewSql = (schema: string, large?: number): string => `
-WITH backlog AS MATERIALIZED (SELECT ${large === undefined ? 'false' : hasPending(schema, large)} AS is_large)
+export const overviewSql = (schema: string, bulkReadThreshold?: number): string => `
+WITH backlog AS MATERIALIZED (SELECT ${bulkReadThreshold === undefined ? 'false' : hasAtLeastPending(schema, bulkReadThreshold)} AS is_large)
 SELECT c.*,
        backlog.is_large AS "isLarge",
        statement_timestamp() AS at,
@@ -144,7 +144,7 @@ SELECT ${ended('succeeded')}
 }
 
 /** Workers report times as ages, which arrive a little later than they were computed. */
-const slack = `interval '1 s'`;
+const reportDelayMargin = `interval '1 s'`;
 
 /**
  * Receivers that are down, or have begun to fail in a way that won't end by itself, with what waits for them. Reads
@@ -176,19 +176,19 @@ SELECT ${isDown('r')} AS "isDown",
   FROM ${withWaiting(schema, 'failing')} r
  CROSS JOIN LATERAL (
    SELECT count(*)::integer AS failed,
-          ${failedLately} AS lately
+          ${failedInLastDayCount} AS lately
      FROM ${schema}.deliveries d
     WHERE d.status = 'failed'
       AND d.channel = r.channel
       AND d.lane = r.lane
-      AND d.settled_at >= r.failing_since - ${slack}) f
+      AND d.settled_at >= r.failing_since - ${reportDelayMargin}) f
  ORDER BY waiting DESC, r.failing_since`;
 
 /**
  * Receivers whose last attempt failed, although they aren't down yet. Two, since the first line may be about one of
  * them.
  */
-export const stumblingSql = (schema: string): string => `
+export const newlyFailingSql = (schema: string): string => `
 SELECT r.channel,
        nullif(r.lane, '') AS lane
   FROM ${schema}.delivery_receivers r
@@ -285,7 +285,7 @@ const lastSuccesses = `array_agg(date_part('epoch', r.last_success_at) * 1000 OR
  * The number of receivers, and the newest last successes of those that don't fail, by channel. $1 channels · $2 number
  * of successes
  */
-export const activeSql = (schema: string): string => `
+export const receiverActivitySql = (schema: string): string => `
 SELECT r.channel,
        count(*)::integer AS known,
        to_jsonb((${lastSuccesses})[1:$2::integer]) AS successes
@@ -293,7 +293,7 @@ SELECT r.channel,
  WHERE r.channel = ANY ($1::text[])
  GROUP BY r.channel`;
 
-const earlierOutages = 'PARTITION BY o.channel ORDER BY o.since ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING';
+const earlierOutagesWindow = 'PARTITION BY o.channel ORDER BY o.since ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING';
 
 /**
  * Outages that ended in the last day. Those of a channel that overlap are one: its receivers were down together.
@@ -302,7 +302,7 @@ const earlierOutages = 'PARTITION BY o.channel ORDER BY o.since ROWS BETWEEN UNB
 export const recoveredSql = (schema: string): string => `
 WITH outage AS (
   SELECT o.*,
-         max(o.until) OVER (${earlierOutages}) AS before
+         max(o.until) OVER (${earlierOutagesWindow}) AS before
     FROM ${schema}.delivery_outages o
     JOIN ${schema}.delivery_receivers r ON r.channel = o.channel AND r.lane = o.lane AND r.failing_since IS NULL
    WHERE o.until > now() - interval '1 day'
@@ -328,7 +328,7 @@ SELECT t.*, f.failed
      FROM ${schema}.deliveries d
     WHERE d.channel = t.channel
       AND d.status = 'failed'
-      AND d.settled_at >= t.since - ${slack}
+      AND d.settled_at >= t.since - ${reportDelayMargin}
       AND d.settled_at <= t.until
       AND (t.receivers > 1 OR d.lane = coalesce(t.lane, ''))) f
  WHERE f.failed > 0

@@ -123,7 +123,7 @@ export interface LaggingFacts {
 }
 
 /** A receiver whose outage has ended, and for which messages of that time still wait for a retry. */
-export interface BackFacts {
+export interface LeftoverRetryFacts {
   readonly channel: string;
   readonly lane: string | null;
   readonly since: Date;
@@ -224,7 +224,7 @@ export interface ReplayFacts {
 }
 
 /** Where a handler throws an error, if its newest deliveries with that error and status agree. */
-export interface PlaceFacts {
+export interface ErrorPlaceFacts {
   readonly channel: string;
   readonly handler: string;
   readonly error: string;
@@ -260,7 +260,7 @@ export interface Facts {
   readonly lost: readonly LostWork[];
   readonly waiting: readonly WaitingWork[];
   readonly replays: readonly ReplayFacts[];
-  readonly places: readonly PlaceFacts[];
+  readonly places: readonly ErrorPlaceFacts[];
   readonly overdueTicks: readonly OverdueTick[];
   readonly loops: readonly LoopFacts[];
   /** Whether workers have ended repeatedly, soon after their start and without shutting down. */
@@ -277,7 +277,7 @@ export interface Facts {
   readonly senders: readonly SenderTrouble[];
   readonly ownPauses: readonly OwnPauseFacts[];
   readonly lagging: readonly LaggingFacts[];
-  readonly back: readonly BackFacts[];
+  readonly back: readonly LeftoverRetryFacts[];
   readonly pauses: readonly PauseFacts[];
   readonly obstacles: readonly CurrentObstacle[];
   /** The checks that took too long, in words. Their lists are empty, although there may be something to find. */

@@ -1,9 +1,9 @@
 /** A chain of events, each recorded by a handler of the one before, counts as a loop from this length on. */
-export const loopLength = 1_000;
+export const minLoopLength = 1_000;
 /** The newest events with a cause, among which chains are looked for. */
-const mostStarts = 300;
+const maxChainStarts = 300;
 /** Every chain is followed this far, and only three of them further. */
-const glance = 20;
+const firstPassDepth = 20;
 
 /**
  * Rows of `LoopFacts`: chains that still go on. A chain in which a delivery was scheduled for later is a timer, and is
@@ -18,14 +18,14 @@ export function loopsSql(schema: string): string {
         SELECT c.cause_event_id, c.cause_delivery_id FROM ${schema}.delivery_causes c WHERE c.event_id = chain.cause_event_id LIMIT 1) c
        WHERE chain.length < ${length})`;
   return `
-WITH newest AS MATERIALIZED (SELECT * FROM ${schema}.delivery_causes ORDER BY event_id DESC LIMIT ${mostStarts}
+WITH newest AS MATERIALIZED (SELECT * FROM ${schema}.delivery_causes ORDER BY event_id DESC LIMIT ${maxChainStarts}
 ), long AS MATERIALIZED (
   SELECT * FROM newest tip
-   WHERE CASE WHEN tip.event_id NOT IN (SELECT cause_event_id FROM newest) THEN (${chain(glance)} SELECT count(*) FROM chain) = ${glance} END
+   WHERE CASE WHEN tip.event_id NOT IN (SELECT cause_event_id FROM newest) THEN (${chain(firstPassDepth)} SELECT count(*) FROM chain) = ${firstPassDepth} END
 ), running AS MATERIALIZED (
   SELECT DISTINCT ON (seen.handlers) tip.*, seen.handlers, next.type
     FROM long tip
-   CROSS JOIN LATERAL (${chain(glance)}
+   CROSS JOIN LATERAL (${chain(firstPassDepth)}
       SELECT array_agg(DISTINCT d.lane) AS handlers, bool_or(d.retried_at IS NULL AND d.waiting_since > d.created_at + interval '0.5 s') AS is_timer
         FROM chain CROSS JOIN LATERAL (SELECT * FROM ${schema}.deliveries d WHERE d.id = chain.cause_delivery_id LIMIT 1) d) seen
    CROSS JOIN LATERAL (
@@ -36,5 +36,5 @@ WITH newest AS MATERIALIZED (SELECT * FROM ${schema}.delivery_causes ORDER BY ev
    ORDER BY seen.handlers, tip.event_id DESC
    LIMIT 3
 )
-SELECT to_jsonb(tip.handlers) AS handlers, tip.type FROM running tip WHERE (${chain(loopLength)} SELECT count(*) FROM chain) = ${loopLength}`;
+SELECT to_jsonb(tip.handlers) AS handlers, tip.type FROM running tip WHERE (${chain(minLoopLength)} SELECT count(*) FROM chain) = ${minLoopLength}`;
 }

@@ -9,32 +9,32 @@ import {
   shutdownKind,
   waits,
 } from '../../../../queue/src';
-import { usuallyLateAfter } from '../rules/finding';
+import { defaultLateAfterMs } from '../rules/finding';
 import { averageMsSql } from './working-receivers.sql';
 
 /** What tells the handlers of a channel apart. A channel without handlers owns only what it sends without a lane. */
-export type Grouping = 'lane' | 'destination' | 'none';
+export type HandlerGrouping = 'lane' | 'destination' | 'none';
 
 /** No index of pending deliveries has the destination, so fewer of them are counted by it. */
-const mostByDestination = 50_000;
+const maxCountedByDestination = 50_000;
 /** Deliveries of each handler and index that are searched for a cause. Workers claim these first. */
-const mostExamined = 500;
+const maxExaminedRows = 500;
 
-const usualPatience = `interval '${usuallyLateAfter} ms'`;
-const isOld = `waiting_since <= now() - ${usualPatience}`;
+const defaultLateInterval = `interval '${defaultLateAfterMs} ms'`;
+const isOld = `waiting_since <= now() - ${defaultLateInterval}`;
 /** Failures and repeated crashes count against a running delivery, but a deployment doesn't. */
 const runsInTime = `is_in_flight
   AND crashes < 2
   AND last_error IS DISTINCT FROM 'no_answer'
-  AND (due_at < waiting_since + ${usualPatience} OR last_error = '${shutdownKind}')`;
+  AND (due_at < waiting_since + ${defaultLateInterval} OR last_error = '${shutdownKind}')`;
 
-const keyOf = (by: Grouping): string => (by === 'destination' ? 'd.destination' : 'd.lane');
+const handlerKeyColumn = (grouping: HandlerGrouping): string => (grouping === 'destination' ? 'd.destination' : 'd.lane');
 
 /** Rows of `LostWork`. $1 channels */
-export function lostWorkSql(schema: string, by: Grouping): string {
-  const ownOnly = by === 'none' ? `AND d.lane = ''` : '';
+export function lostWorkSql(schema: string, grouping: HandlerGrouping): string {
+  const ownOnly = grouping === 'none' ? `AND d.lane = ''` : '';
   const failed = `
-    SELECT ${keyOf(by)} AS key, d.settled_at
+    SELECT ${handlerKeyColumn(grouping)} AS key, d.settled_at
       FROM ${schema}.deliveries d
      WHERE d.status = 'failed'
        AND d.channel = c.channel
@@ -45,7 +45,7 @@ export function lostWorkSql(schema: string, by: Grouping): string {
       FROM ${schema}.deliveries d
      WHERE d.status = 'failed'
        AND d.channel = c.channel
-       AND ${keyOf(by)} = w.key
+       AND ${handlerKeyColumn(grouping)} = w.key
      ORDER BY d.settled_at DESC
      LIMIT 50`;
   return `
@@ -64,17 +64,17 @@ SELECT c.channel, w.*, e.*
      FROM (${newest}) d) e`;
 }
 
-const isOwnIndex = (by: Grouping, index: object): boolean =>
-  by !== 'none' || index === waits.plain || index === waits.ordered;
+const canHoldApplicationWork = (grouping: HandlerGrouping, index: object): boolean =>
+  grouping !== 'none' || index === waits.plain || index === waits.ordered;
 
 /**
  * What waits for each handler, as the JSON text `counts`. A failing `latestOnly` key has waited since its first
  * failure. $1 channels
  */
-export function waitingCountsSql(schema: string, by: Grouping): string {
-  const most = by === 'destination' ? mostByDestination : mostCounted;
+export function waitingCountsSql(schema: string, grouping: HandlerGrouping): string {
+  const maxCounted = grouping === 'destination' ? maxCountedByDestination : mostCounted;
   const counted = inEachIndex((index) => {
-    const key = index === waits.plain && by !== 'destination' ? `''` : keyOf(by);
+    const key = index === waits.plain && grouping !== 'destination' ? `''` : handlerKeyColumn(grouping);
     const orderingKey = index === waits.ordered ? 'd.ordering_key' : 'NULL::text';
     return `
       SELECT ${key} AS key,
@@ -82,14 +82,14 @@ export function waitingCountsSql(schema: string, by: Grouping): string {
              ${orderingKey} AS ordering_key,
              true AS counts
         FROM ${schema}.deliveries d
-       WHERE ${isOwnIndex(by, index)}
+       WHERE ${canHoldApplicationWork(grouping, index)}
          AND ${index.where}
          AND d.channel = c.channel
          AND ${isWaiting}
-       LIMIT ${most}`;
+       LIMIT ${maxCounted}`;
   });
-  const failingKeys = `SELECT ${keyOf(by)}, s.since, d.ordering_key, false ${fromFailingKeys(schema, 'c.channel')}`;
-  const ownOnly = by === 'none' ? `WHERE key = ''` : '';
+  const failingKeys = `SELECT ${handlerKeyColumn(grouping)}, s.since, d.ordering_key, false ${fromFailingKeys(schema, 'c.channel')}`;
+  const ownOnly = grouping === 'none' ? `WHERE key = ''` : '';
   return `
 SELECT jsonb_agg(w)::text AS counts
   FROM unnest($1::text[]) AS c (channel)
@@ -111,7 +111,7 @@ SELECT jsonb_agg(w)::text AS counts
 const handlerName = handlerNameSql('w.key');
 
 /** The first deliveries of each index, from where those of the handler begin. */
-function frontSql(schema: string, by: Grouping): string {
+function queueFrontSql(schema: string, grouping: HandlerGrouping): string {
   const starts = new Map<object, string>([
     [waits.inLane, inTenantsOfHandler(handlerName)],
     [waits.parked, `d.lane = ${handlerName}`],
@@ -120,7 +120,7 @@ function frontSql(schema: string, by: Grouping): string {
   return inEachIndex(
     (index) => `
       SELECT d.id,
-             ${keyOf(by)} AS key,
+             ${handlerKeyColumn(grouping)} AS key,
              d.waiting_since,
              d.due_at,
              d.last_error,
@@ -130,12 +130,12 @@ function frontSql(schema: string, by: Grouping): string {
              ${isInFlight} AS is_in_flight,
              ${runningSince} AS running_since
         FROM ${schema}.deliveries d
-       WHERE ${isOwnIndex(by, index)}
+       WHERE ${canHoldApplicationWork(grouping, index)}
          AND ${index.where}
          AND d.channel = w.channel
          AND ${starts.get(index) ?? true}
        ORDER BY ${index.order}
-       LIMIT ${mostExamined}`,
+       LIMIT ${maxExaminedRows}`,
   );
 }
 
@@ -145,15 +145,15 @@ const hasEndedLately = (schema: string): string => `EXISTS (
      AND r.lane IN (${handlerName}, '')
      AND greatest(r.last_success_at, r.last_failure_at) > now() - interval '90 s')`;
 
-const hasSucceededAfterCrash = (schema: string, by: Grouping): string => `w.key IN (
+const hasSucceededAfterCrash = (schema: string, grouping: HandlerGrouping): string => `w.key IN (
   SELECT key
-    FROM (SELECT ${keyOf(by)} AS key, d.crashes
+    FROM (SELECT ${handlerKeyColumn(grouping)} AS key, d.crashes
             FROM ${schema}.deliveries d
            WHERE d.channel = w.channel
              AND d.status = 'succeeded'
              AND d.settled_at > now() - interval '1 hour'
            ORDER BY d.settled_at DESC
-           LIMIT ${mostExamined}) s
+           LIMIT ${maxExaminedRows}) s
    WHERE s.crashes > 0)`;
 
 const lastAttemptIfCrashed = (schema: string): string => `
@@ -170,7 +170,7 @@ const lastAttemptIfCrashed = (schema: string): string => `
  *
  * $1 the result of {@link waitingCountsSql}
  */
-export const waitingWorkSql = (schema: string, by: Grouping): string => `
+export const waitingWorkSql = (schema: string, grouping: HandlerGrouping): string => `
 SELECT w.channel,
        w.key,
        w.waiting,
@@ -196,8 +196,8 @@ SELECT w.channel,
           max(CASE WHEN is_dropped THEN lease_expires_at WHEN last.outcome = 'crashed' THEN last.ended_at END)
             AS "crashedAt",
           bool_or(is_dropped OR is_in_flight AND last.outcome = 'crashed') IS TRUE AS "isInterrupted",
-          CASE WHEN max(crashes) > 0 THEN ${hasSucceededAfterCrash(schema, by)} ELSE false END AS "hasSurvived"
-     FROM (${frontSql(schema, by)}) d
+          CASE WHEN max(crashes) > 0 THEN ${hasSucceededAfterCrash(schema, grouping)} ELSE false END AS "hasSurvived"
+     FROM (${queueFrontSql(schema, grouping)}) d
      LEFT JOIN LATERAL (${lastAttemptIfCrashed(schema)}) last ON true
     WHERE d.key = w.key) f`;
 
@@ -215,7 +215,7 @@ SELECT DISTINCT ON (r.channel, r.handler)
        r.ended_at AS "endedAt",
        CASE WHEN r.ended_at IS NULL THEN greatest(0, r.expected - r.queued) ELSE 0 END AS "left",
        r.capped AND r.ended_at IS NULL AS capped
-  FROM (SELECT * FROM ${schema}.delivery_replays r ORDER BY r.id DESC LIMIT ${mostExamined}) r
+  FROM (SELECT * FROM ${schema}.delivery_replays r ORDER BY r.id DESC LIMIT ${maxExaminedRows}) r
  WHERE r.ended_at IS NULL
     OR r.ended_at > $1::timestamptz - interval '1 minute'
  ORDER BY r.channel, r.handler, r.ended_at IS NULL DESC, r.expected DESC`;

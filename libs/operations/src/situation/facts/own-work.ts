@@ -1,10 +1,10 @@
 import { handlerNameOf, hasHandlers, hasLanePerHandler, preparedOf, type WorkerStatement } from '../../../../queue/src';
 import type { DeliveryConditions } from '../../find/conditions';
 import type { ChannelFacts, LostWork, WaitingWork, Work } from './facts';
-import { about, earliest, type Finding, minute, sumOf, usuallyLateAfter } from '../rules/finding';
-import { type Grouping, lostWorkSql, waitingCountsSql, waitingWorkSql } from './own-work.sql';
+import { receiverFields, earliest, type Finding, minuteMs, sumBy, defaultLateAfterMs } from '../rules/finding';
+import { type HandlerGrouping, lostWorkSql, waitingCountsSql, waitingWorkSql } from './own-work.sql';
 
-const groupingOf = (channel: string): Grouping =>
+const handlerGrouping = (channel: string): HandlerGrouping =>
   hasLanePerHandler(channel) ? 'lane' : hasHandlers(channel) ? 'destination' : 'none';
 
 /** Reads what each handler, and each channel without lanes, has given up. A healthy queue needs no statement. */
@@ -14,7 +14,7 @@ export function readLostWork(
   channels: readonly ChannelFacts[],
 ): Promise<LostWork[]> {
   const withFailed = channels.filter(({ failed }) => failed > 0);
-  return readWork(withFailed, (by, names) => run<LostWork>(lostWorkSql(schema, by), [names]));
+  return readByGrouping(withFailed, (grouping, names) => run<LostWork>(lostWorkSql(schema, grouping), [names]));
 }
 
 /**
@@ -30,12 +30,12 @@ export async function readWaitingWork(
   now: Date,
 ): Promise<WaitingWork[]> {
   const hasOld = ({ oldest, hasStreaks, plans }: ChannelFacts): boolean =>
-    hasStreaks || now.getTime() - (oldest ?? now).getTime() > Math.min(minute / 2, ...plans.map(lateAfterOf));
+    hasStreaks || now.getTime() - (oldest ?? now).getTime() > Math.min(minuteMs / 2, ...plans.map(lateAfterMs));
   const withOld = channels.filter(hasOld).map(({ channel }) => preparedOf(channel));
   const wanted = channels.filter(({ channel, pending }) => pending > 0 && withOld.includes(preparedOf(channel)));
-  const works = await readWork(wanted, async (by, names) => {
-    const [row] = await count<{ counts: string | null }>(waitingCountsSql(schema, by), [names]);
-    return row?.counts ? run<WaitingWork>(waitingWorkSql(schema, by), [row.counts]) : [];
+  const works = await readByGrouping(wanted, async (grouping, names) => {
+    const [row] = await count<{ counts: string | null }>(waitingCountsSql(schema, grouping), [names]);
+    return row?.counts ? run<WaitingWork>(waitingWorkSql(schema, grouping), [row.counts]) : [];
   });
   return works.map((work) => {
     const { plans } = wanted.find(({ channel }) => channel === work.channel)!;
@@ -44,26 +44,26 @@ export async function readWaitingWork(
 }
 
 /** In ms. */
-export const lateAfterOf = (plan: WaitingWork['plan']): number => plan?.lateAfter ?? usuallyLateAfter;
+export const lateAfterMs = (plan: WaitingWork['plan']): number => plan?.lateAfter ?? defaultLateAfterMs;
 
 /** Without `lateAfter`, a running attempt doesn't count, for as long as its `sendTimeout` allows. */
 export function isLate({ since, plan, areOldOnesRunning }: WaitingWork, now: Date): boolean {
   const allowed = plan?.lateAfter === null && areOldOnesRunning ? (plan.sendTimeout ?? 0) : 0;
-  return now.getTime() - since.getTime() >= lateAfterOf(plan) + allowed;
+  return now.getTime() - since.getTime() >= lateAfterMs(plan) + allowed;
 }
 
 /** Between attempts that are shorter than this, seats are often free for a moment, in ms. */
-export const briefAttempt = 1_000;
+export const briefAttemptMs = 1_000;
 
 /** Whether a handler runs as many attempts as its `globalConcurrency` allows, so that more workers wouldn't help. */
 export function usesAllSeats({ plan, averageMs, running }: WaitingWork): boolean {
   if (!plan?.globalConcurrency) return false;
-  const isBrisk = plan.makesProgress && (averageMs ?? Infinity) < briefAttempt;
+  const isBrisk = plan.makesProgress && (averageMs ?? Infinity) < briefAttemptMs;
   return isBrisk ? Math.max(1, running) >= plan.globalConcurrency / 2 : plan.takenSeats >= plan.globalConcurrency;
 }
 
 /** The work of each handler, which may be in its incoming channel too. The largest part comes first. */
-export function byHandler(works: readonly WaitingWork[]): WaitingWork[][] {
+export function groupByHandler(works: readonly WaitingWork[]): WaitingWork[][] {
   const groups = new Map<string, WaitingWork[]>();
   for (const work of works.toSorted((a, b) => b.waiting - a.waiting)) {
     const key = `${preparedOf(work.channel)} ${work.handler}`;
@@ -72,22 +72,22 @@ export function byHandler(works: readonly WaitingWork[]): WaitingWork[][] {
   return [...groups.values()];
 }
 
-/** The parts that {@link aboutWork} selects together with this one. */
+/** The parts that {@link workFields} selects together with this one. */
 export const selectedWith = <Part extends Work>(work: Part, all: readonly Part[]): Part[] =>
   hasLanePerHandler(preparedOf(work.channel))
     ? all.filter(({ channel, key }) => key === work.key && preparedOf(channel) === preparedOf(work.channel))
     : [work];
 
-async function readWork<Row extends Work>(
+async function readByGrouping<Row extends Work>(
   channels: readonly ChannelFacts[],
-  read: (by: Grouping, names: string[]) => Promise<Row[]>,
+  read: (grouping: HandlerGrouping, names: string[]) => Promise<Row[]>,
 ): Promise<Row[]> {
   const names = channels.map(({ channel }) => channel);
   const found: Row[] = [];
-  for (const by of new Set(names.map(groupingOf))) {
+  for (const grouping of new Set(names.map(handlerGrouping))) {
     const rows = await read(
-      by,
-      names.filter((name) => groupingOf(name) === by),
+      grouping,
+      names.filter((name) => handlerGrouping(name) === grouping),
     );
     found.push(...rows.map((row) => ({ ...row, handler: handlerNameOf(row.key) || null })));
   }
@@ -95,27 +95,27 @@ async function readWork<Row extends Work>(
 }
 
 /** The fields of a finding that say whose work it is, and select its deliveries. */
-export function aboutWork({ channel, key, handler }: Work, status: 'pending' | 'failed'): Partial<Finding> {
-  const by = groupingOf(channel);
+export function workFields({ channel, key, handler }: Work, status: 'pending' | 'failed'): Partial<Finding> {
+  const grouping = handlerGrouping(channel);
   const shown = preparedOf(channel);
   // A lane of handlers includes its incoming deliveries. The emails of older releases may have no lane.
   const isReceiver = hasLanePerHandler(shown);
   const messages: DeliveryConditions = {
     channel: isReceiver ? shown : channel,
     status,
-    ...(key !== '' && { [by]: key }),
+    ...(key !== '' && { [grouping]: key }),
   };
-  return { channel: shown, handler, messages, ...(isReceiver && about({ channel: shown, lane: handler })) };
+  return { channel: shown, handler, messages, ...(isReceiver && receiverFields({ channel: shown, lane: handler })) };
 }
 
-/** {@link aboutWork} for all that waits for a handler. An email handler has a part for each event type. */
-export function aboutHandler(works: readonly WaitingWork[]): Partial<Finding> {
+/** {@link workFields} for all that waits for a handler. An email handler has a part for each event type. */
+export function handlerFields(works: readonly WaitingWork[]): Partial<Finding> {
   const [first] = works as [WaitingWork];
   const whole = { channel: preparedOf(first.channel), handler: first.handler!, status: 'pending' } as const;
   return {
-    ...aboutWork(first, 'pending'),
+    ...workFields(first, 'pending'),
     ...(selectedWith(first, works).length < works.length && { messages: whole }),
     since: earliest(works.map(({ since }) => since)),
-    waiting: sumOf(works, ({ waiting }) => waiting),
+    waiting: sumBy(works, ({ waiting }) => waiting),
   };
 }

@@ -24,16 +24,16 @@ import { waitingChannelsSql } from '../../find/pairs.sql';
  * How often the tables are checked, in ms. With a longer `pollInterval`, only after polls, so that an idle database can
  * sleep.
  */
-const interval = 2_000;
+const checkIntervalMs = 2_000;
 /** How often unknown channels are checked at most, in ms. */
-const unknownEvery = 30_000;
+const unknownCheckIntervalMs = 30_000;
 /**
  * How long a delivery of an unknown channel must be overdue before it is reported, in seconds. Longer than a
  * deployment.
  */
 export const unknownAfter = 60;
 /** How long shutdown waits for a check in progress, in ms. */
-const stopPatience = 1_000;
+const stopTimeoutMs = 1_000;
 
 export interface PauseRow {
   readonly channel: string;
@@ -44,10 +44,10 @@ export interface PauseRow {
 /** Reports paused channels and channels that no process handles as obstacles. */
 @Injectable()
 export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShutdown {
-  private readonly loop = new Loop(() => this.look());
+  private readonly loop = new Loop(() => this.checkIfDue());
   /** By `performance.now()`. */
-  private lookedAt = -Infinity;
-  private unknownLookedAt = -Infinity;
+  private checkedAt = -Infinity;
+  private unknownCheckedAt = -Infinity;
   /** Keys of the obstacles last reported by each check. */
   private readonly reported = { pauses: [] as string[], unknown: [] as string[], late: [] as string[] };
 
@@ -61,22 +61,22 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
 
   onApplicationBootstrap(): void {
     if (this.queue.options.passive) return;
-    this.queue.start.afterwards(() => this.loop.start(this.queue, 'watch', interval));
+    this.queue.start.afterwards(() => this.loop.start(this.queue, 'watch', checkIntervalMs));
   }
 
   async beforeApplicationShutdown(): Promise<void> {
-    await withTimeout(stopPatience, this.loop.stop());
+    await withTimeout(stopTimeoutMs, this.loop.stop());
   }
 
-  private async look(): Promise<void> {
-    this.report('late', this.channels.lateClasses().map(lateObstacle));
+  private async checkIfDue(): Promise<void> {
+    this.report('late', this.channels.lateClasses().map(lateClassObstacle));
     const pulses = this.workers.pulses();
     const now = performance.now();
-    const pollsOften = this.queue.options.pollInterval <= interval;
-    if (!pulses.some(({ sincePoll }) => pollsOften || now - sincePoll > this.lookedAt)) return;
+    const pollsOften = this.queue.options.pollInterval <= checkIntervalMs;
+    if (!pulses.some(({ sincePoll }) => pollsOften || now - sincePoll > this.checkedAt)) return;
     const sending = pulses.map(({ channel }) => channel);
-    const isUnpaused = this.workers.sawNoPause(sending, this.lookedAt);
-    this.lookedAt = now;
+    const isUnpaused = this.workers.sawNoPause(sending, this.checkedAt);
+    this.checkedAt = now;
     await this.lookAt(sending, isUnpaused);
   }
 
@@ -90,9 +90,9 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
         ? []
         : await this.database.query<PauseRow>('deliveries_watch_pauses', pausesOfSql(this.queue.schema), [sending]);
       this.report('pauses', pauses.map(pausedObstacle));
-      if (performance.now() - this.unknownLookedAt < unknownEvery) return;
-      this.unknownLookedAt = performance.now();
-      this.report('unknown', (await this.abandonedChannels()).map(unknownObstacle));
+      if (performance.now() - this.unknownCheckedAt < unknownCheckIntervalMs) return;
+      this.unknownCheckedAt = performance.now();
+      this.report('unknown', (await this.abandonedChannels()).map(unknownChannelObstacle));
     } catch {
       // The workers' claims fail as well, and report the error.
     }
@@ -119,15 +119,15 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
     return abandoned;
   }
 
-  private report(look: keyof QueueWatch['reported'], found: readonly (readonly [key: string, Obstacle])[]): void {
+  private report(check: keyof QueueWatch['reported'], found: readonly (readonly [key: string, Obstacle])[]): void {
     const keys = found.map(([key]) => key);
-    for (const key of this.reported[look]) if (!keys.includes(key)) this.obstacles.clear(key);
+    for (const key of this.reported[check]) if (!keys.includes(key)) this.obstacles.clear(key);
     for (const [key, obstacle] of found) this.obstacles.report(key, obstacle);
-    this.reported[look] = keys;
+    this.reported[check] = keys;
   }
 }
 
-const lateObstacle = (name: string): readonly [string, Obstacle] => [
+const lateClassObstacle = (name: string): readonly [string, Obstacle] => [
   `late:${name}`,
   {
     problem: `Channel class ${name} was loaded after startup and is not used.`,
@@ -135,7 +135,7 @@ const lateObstacle = (name: string): readonly [string, Obstacle] => [
   },
 ];
 
-const unknownObstacle = (channel: string): readonly [string, Obstacle] => [
+const unknownChannelObstacle = (channel: string): readonly [string, Obstacle] => [
   `unknown:${channel}`,
   {
     problem: `Deliveries of ${channelInWords(channel)} are waiting, but no process ${channel === handlersChannel ? 'runs' : 'sends'} them.`,
@@ -152,13 +152,13 @@ const unknownObstacle = (channel: string): readonly [string, Obstacle] => [
 
 export const pausedObstacle = (pause: PauseRow): readonly [string, Obstacle] => [
   `pause:${pause.channel}:${pause.reason}`,
-  inWords(pause),
+  describePause(pause),
 ];
 
-function inWords({ channel, reason, actor }: PauseRow): Obstacle {
+function describePause({ channel, reason, actor }: PauseRow): Obstacle {
   if (channel === everyChannel) {
     return {
-      problem: `Nothing is sent: ${whyAll[reason] ?? `all channels are paused by ${actor ?? 'an operator'}`}.`,
+      problem: `Nothing is sent: ${globalPauseReasons[reason] ?? `all channels are paused by ${actor ?? 'an operator'}`}.`,
       action:
         reason === 'operator'
           ? 'Resume them on the dashboard, or with "npx nest-deliveries resume --all".'
@@ -179,7 +179,7 @@ function inWords({ channel, reason, actor }: PauseRow): Obstacle {
   };
 }
 
-const whyAll: Readonly<Record<string, string>> = {
+const globalPauseReasons: Readonly<Record<string, string>> = {
   [pausedAsCopy]: 'this database is a copy, such as a restored dump',
   [pausedByOption]: 'the option paused is on for this database',
 };

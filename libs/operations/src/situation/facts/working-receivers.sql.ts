@@ -1,10 +1,10 @@
 import { hasKeyOf, inOrderSql, isDown, mostCounted, postponedInKeysSql, withWaiting } from '../../../../monitoring/src';
 import { awaitsItsTime, inHeldHandler, isPostponed, isWaiting, ofHandlers, waits } from '../../../../queue/src';
 import { tenantOfLaneSql } from '../../find/pairs.sql';
-import { smallestBacklog } from '../rules/finding';
+import { minBacklog } from '../rules/finding';
 
-const attempts = 'sum(c.succeeded + c.retried + c.failed)';
-const averageMs = `round(sum(c.took_ms) / nullif(${attempts}, 0))::float8`;
+const attemptCount = 'sum(c.succeeded + c.retried + c.failed)';
+const averageAttemptMs = `round(sum(c.took_ms) / nullif(${attemptCount}, 0))::float8`;
 
 const fromRecentCounts = (schema: string, channel: string, lane: string): string => `
   FROM ${schema}.delivery_counts c
@@ -14,7 +14,7 @@ const fromRecentCounts = (schema: string, channel: string, lane: string): string
 
 /** SQL for the mean duration of a lane's recent attempts, in ms. */
 export const averageMsSql = (schema: string, channel: string, lane: string): string =>
-  `(SELECT ${averageMs} ${fromRecentCounts(schema, channel, lane)})`;
+  `(SELECT ${averageAttemptMs} ${fromRecentCounts(schema, channel, lane)})`;
 
 // The next three fragments return lanes of the channel $1, with how many deliveries could be sent, and since when.
 
@@ -45,7 +45,7 @@ const parkedForRate = (schema: string): string => `
      AND l.reason = 'postponed'`;
 
 /** For this long after a failure in a lane, its new ordered deliveries may be waiting behind a retry. */
-const afterFailure = `interval '1 hour'`;
+const retryWindow = `interval '1 hour'`;
 
 /**
  * Handlers that have just failed are left out in the end. Skipping them here spares the search for postponed keys
@@ -56,10 +56,10 @@ const mayLag = (schema: string): string => `${isWaiting} AND d.lane <> ALL (ARRA
     FROM ${schema}.delivery_receivers f
    WHERE ${ofHandlers('$1')}
      AND f.channel = $1
-     AND f.last_failure_at >= now() - ${afterFailure}))`;
+     AND f.last_failure_at >= now() - ${retryWindow}))`;
 
 /** Below this many waiting deliveries with a key, their own rows say which are postponed. */
-const fewInKeys = 1_000;
+const directLookupLimit = 1_000;
 
 /** The index of due times also leads to postponed deliveries, but only by way of the rows of all that are scheduled. */
 const postponedKeys = (schema: string): string => `
@@ -70,10 +70,10 @@ const postponedKeys = (schema: string): string => `
        AND ${waits.ordered.where}
        AND d.channel = $1
        AND ${mayLag(schema)}
-     LIMIT ${fewInKeys})
+     LIMIT ${directLookupLimit})
   SELECT few.ordering_key
     FROM few
-   WHERE (SELECT count(*) FROM few) < ${fewInKeys}
+   WHERE (SELECT count(*) FROM few) < ${directLookupLimit}
      AND (SELECT bool_or(${awaitsItsTime} AND ${isPostponed})
             FROM ${schema}.deliveries d
            WHERE ${waits.ordered.where}
@@ -83,7 +83,7 @@ const postponedKeys = (schema: string): string => `
    UNION ALL
   SELECT ordering_key
     FROM (${postponedInKeysSql(schema, '$1', '3650 days')}) postponed
-   WHERE (SELECT count(*) FROM few) = ${fewInKeys}`;
+   WHERE (SELECT count(*) FROM few) = ${directLookupLimit}`;
 
 /** `CASE` keeps PostgreSQL from looking for the keys unless a delivery may lag. */
 const isNotPostponed = (schema: string): string =>
@@ -97,7 +97,7 @@ const orderedWithoutFailure = (schema: string): string => `
        SELECT FROM ${schema}.delivery_receivers f
         WHERE f.channel = $1
           AND f.lane = o.lane
-          AND f.last_failure_at >= o.oldest - ${afterFailure})`;
+          AND f.last_failure_at >= o.oldest - ${retryWindow})`;
 
 /**
  * The lanes of a channel in which at least ten deliveries could be sent, the first one for over a minute, and whose
@@ -122,7 +122,7 @@ WITH due AS (
         AND f.lane = due.lane
         AND ${isDown('f')})
    GROUP BY lane
-  HAVING sum(due) >= ${smallestBacklog}
+  HAVING sum(due) >= ${minBacklog}
      AND min(since) < now() - interval '1 minute'
    ORDER BY sum(due) DESC
    LIMIT 20
@@ -132,6 +132,6 @@ WITH due AS (
 SELECT r.channel, r.lane, r.since, r.waiting, recent.*
   FROM ${withWaiting(schema, 'lagging')} r
  CROSS JOIN LATERAL (
-   SELECT ${averageMs} AS "averageMs",
-          coalesce(${attempts}, 0)::float8 AS attempts
+   SELECT ${averageAttemptMs} AS "averageMs",
+          coalesce(${attemptCount}, 0)::float8 AS attempts
      ${fromRecentCounts(schema, 'r.channel', 'r.lane')}) recent`;

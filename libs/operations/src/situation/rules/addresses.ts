@@ -1,7 +1,7 @@
 import { isRefusedAddress } from '../../../../monitoring/src';
 import { preparedOf } from '../../../../queue/src';
 import type { Facts } from '../facts/facts';
-import { earliest, type Finding, largeBacklog, sumOf } from './finding';
+import { earliest, type Finding, largeBacklog, sumBy } from './finding';
 
 /**
  * A mistyped email address concerns one person, and often fails in several handlers. So the warnings about such
@@ -11,20 +11,20 @@ import { earliest, type Finding, largeBacklog, sumOf } from './finding';
  */
 export function withRefusedAddressesLast(sorted: readonly Finding[], facts: Facts): Finding[] {
   const groups = new Map<string, Finding[]>();
-  for (const finding of sorted.filter((each) => isAboutAddresses(each, facts))) {
-    const key = mergeKeyOf(finding);
+  for (const finding of sorted.filter((each) => isAboutRefusedAddresses(each, facts))) {
+    const key = mergeKey(finding);
     groups.set(key, [...(groups.get(key) ?? []), finding]);
   }
-  const small = [...groups.values()].filter((group) => sumOf(group, sizeOf) < largeBacklog);
+  const small = [...groups.values()].filter((group) => sumBy(group, deliveryCount) < largeBacklog);
   const others = sorted.filter((finding) => !small.some((group) => group.includes(finding)));
   const urgent = others.filter(({ severity }) => severity === 'critical' || severity === 'warning');
-  return [...urgent, ...small.map(merged), ...others.slice(urgent.length)];
+  return [...urgent, ...small.map(mergeFindings), ...others.slice(urgent.length)];
 }
 
-const sizeOf = ({ waiting = 0, failed = 0 }: Finding): number => waiting + failed;
+const deliveryCount = ({ waiting = 0, failed = 0 }: Finding): number => waiting + failed;
 
 /** Deliveries that wait behind a failure need an operator, whatever its cause was. */
-function isAboutAddresses(finding: Finding, { lost }: Facts): boolean {
+function isAboutRefusedAddresses(finding: Finding, { lost }: Facts): boolean {
   const { severity, kind, channel, handler, harm, error, sameError = true, blocked } = finding;
   const isOwnWork = Boolean(handler ?? harm);
   if (severity !== 'warning' || !channel || !isOwnWork || blocked || !isRefusedAddress(channel, error)) {
@@ -39,17 +39,17 @@ function isAboutAddresses(finding: Finding, { lost }: Facts): boolean {
 }
 
 /** The merged warning selects its deliveries by their error, so only warnings with the same single error are merged. */
-function mergeKeyOf({ channel, kind, error, sameError = true, messages }: Finding): string {
+function mergeKey({ channel, kind, error, sameError = true, messages }: Finding): string {
   return JSON.stringify([channel, kind, messages?.status, sameError ? error : messages]);
 }
 
-function merged(group: readonly Finding[]): Finding {
+function mergeFindings(group: readonly Finding[]): Finding {
   const [first, ...rest] = group as [Finding, ...Finding[]];
   if (rest.length === 0) {
     return first;
   }
   const { channel, error, messages } = first as Required<Finding>;
-  const handler = rest.every((each) => each.handler === first.handler) ? first.handler : null;
+  const handler = rest.every((finding) => finding.handler === first.handler) ? first.handler : null;
   return {
     ...first,
     handler,
@@ -57,9 +57,9 @@ function merged(group: readonly Finding[]): Finding {
     receivers: handler ? first.receivers : { count: group.length, of: group.length },
     since: earliest(group.map(({ since }) => since ?? null)),
     nextAttemptAt: earliest(group.map(({ nextAttemptAt }) => nextAttemptAt ?? null)),
-    waiting: sumOf(group, ({ waiting = 0 }) => waiting),
-    failed: sumOf(group, ({ failed = 0 }) => failed),
-    stuck: sumOf(group, ({ stuck = 0 }) => stuck),
+    waiting: sumBy(group, ({ waiting = 0 }) => waiting),
+    failed: sumBy(group, ({ failed = 0 }) => failed),
+    stuck: sumBy(group, ({ stuck = 0 }) => stuck),
     messages: { channel: channel!, status: messages!.status, error: error!, ...(handler && { handler }) },
   };
 }

@@ -3,12 +3,12 @@ import type { Backlog } from '../situation';
 
 const minute = 60_000;
 /** How far back the change of a backlog is measured, in ms. */
-const lookBack = 10 * minute;
+const trendWindowMs = 10 * minute;
 
-interface Sample {
+interface BacklogSample {
   readonly due: number;
   /** In ms. */
-  readonly ago: number;
+  readonly ageMs: number;
 }
 
 /**
@@ -16,17 +16,17 @@ interface Sample {
  * optimistic, since new deliveries keep coming: in simulated backlogs it was 60 % off, this 15 %.
  */
 export function backlogOf(minutes: readonly MinuteFacts[], due: number, now: Date): Backlog {
-  const trend = trendOf(samplesOf(minutes, due, now), due);
+  const trend = trendSamples(recentSamples(minutes, due, now), due);
   if (trend.length < 2) return { due, perMinute: null, goneAt: null };
   const [first, last] = [trend[0]!, trend.at(-1)!];
-  const perMinute = (last.due - first.due) / ((first.ago - last.ago) / minute);
+  const perMinute = (last.due - first.due) / ((first.ageMs - last.ageMs) / minute);
   const goneAt = perMinute < 0 ? new Date(now.getTime() + (due / -perMinute) * minute) : null;
   return { due, perMinute: Math.round(perMinute), goneAt };
 }
 
 /** By how many deliveries the backlog has fallen during the trend of {@link backlogOf}. */
-export function fallOf(minutes: readonly MinuteFacts[], due: number, now: Date): number {
-  const trend = trendOf(samplesOf(minutes, due, now), due);
+export function backlogDecrease(minutes: readonly MinuteFacts[], due: number, now: Date): number {
+  const trend = trendSamples(recentSamples(minutes, due, now), due);
   return trend.length < 2 ? 0 : trend[0]!.due - trend.at(-1)!.due;
 }
 
@@ -34,16 +34,16 @@ export function fallOf(minutes: readonly MinuteFacts[], due: number, now: Date):
  * Workers take a sample at the start of each minute. Work often arrives just then, so the present count would look like
  * a fall beside them. It only stands in if they have stopped sampling.
  */
-function samplesOf(minutes: readonly MinuteFacts[], due: number, now: Date): Sample[] {
+function recentSamples(minutes: readonly MinuteFacts[], due: number, now: Date): BacklogSample[] {
   const samples = minutes.flatMap((each) => {
     const ago = now.getTime() - each.at.getTime();
-    return each.due !== null && ago <= lookBack ? { due: each.due, ago } : [];
+    return each.due !== null && ago <= trendWindowMs ? { due: each.due, ago } : [];
   });
-  return samples.some(({ ago }) => ago < 2 * minute) ? samples : [...samples, { due, ago: 0 }];
+  return samples.some(({ ago }) => ago < 2 * minute) ? samples : [...samples, { due, ageMs: 0 }];
 }
 
 /** An import arrives once, so its jump is no trend: only what follows it counts. Growth has to last, or to repeat. */
-function trendOf(all: readonly Sample[], due: number): Sample[] {
+function trendSamples(all: readonly BacklogSample[], due: number): BacklogSample[] {
   const samples = all.slice(all.findLastIndex((each) => each.due < due / 10) + 1);
   const rises = samples.slice(1).map((each, nth) => each.due > samples[nth]!.due);
   const [from, to] = [rises.indexOf(true), rises.lastIndexOf(true)];

@@ -1,26 +1,26 @@
 import type { ErrorCause } from '../../../../monitoring/src';
 import type { ChannelFacts, FailingFacts, StuckFacts } from '../facts/facts';
 import {
-  about,
-  conditionsOf,
-  day,
+  receiverFields,
+  receiverConditions,
+  dayMs,
   earliest,
   type Finding,
-  hour,
-  isOwn,
-  isSame,
+  hourMs,
+  isApplicationWork,
+  isSameReceiver,
   justBefore,
   largeBacklog,
   many,
-  sumOf,
+  sumBy,
 } from './finding';
-import { countsOf } from './stuck';
+import { stuckCounts } from './stuck';
 import type { Situation } from '../situation';
 
 /** Attempts that ended this much before the first failures, in ms, belong to the same wave of messages. */
-const sameWave = 5_000;
+const sameWaveMs = 5_000;
 /** The process couldn't decrypt the message, so the receiver was never asked. */
-export const keyErrors: readonly (string | null)[] = [
+export const decryptionErrors: readonly (string | null)[] = [
   'storage_key_missing',
   'seal_broken',
   'unknown_key',
@@ -39,36 +39,36 @@ export function failingFindings(
   stuck: readonly StuckFacts[],
   now: Date,
 ): { findings: Finding[]; failed: number } {
-  const isFresh = ({ since }: FailingFacts): boolean => now.getTime() - since.getTime() < day;
+  const isFresh = ({ since }: FailingFacts): boolean => now.getTime() - since.getTime() < dayMs;
   const disabled = failing.filter(({ cause, failedLately }) => cause === 'disabled' && failedLately > 0);
-  const locked = failing.filter(({ error, waiting }) => waiting > 0 && keyErrors.includes(error));
-  const enabled = failing.filter((each) => each.cause !== 'disabled' && !locked.includes(each));
+  const undecryptable = failing.filter(({ error, waiting }) => waiting > 0 && decryptionErrors.includes(error));
+  const enabled = failing.filter((receiver) => receiver.cause !== 'disabled' && !undecryptable.includes(receiver));
   const common =
-    commonCause(channel, enabled.filter(isFresh)) ??
-    commonCause(
+    findCommonCause(channel, enabled.filter(isFresh)) ??
+    findCommonCause(
       channel,
       enabled.filter(({ hasWorked }) => hasWorked),
     );
   const together = new Set(common?.group);
-  const rest = enabled.filter((each) => !together.has(each) && each.waiting + (isFresh(each) ? each.failed : 0) > 0);
-  const single = new Set([...rest.filter(isOwn), ...standingOut(rest.filter(isFresh), rest)]);
+  const rest = enabled.filter((receiver) => !together.has(receiver) && receiver.waiting + (isFresh(receiver) ? receiver.failed : 0) > 0);
+  const single = new Set([...rest.filter(isApplicationWork), ...notableReceivers(rest.filter(isFresh), rest)]);
   const blockedAt = (down: FailingFacts): Partial<Finding> => {
-    const found = stuck.find((each) => each.blocked > 0 && isSame(each, down));
-    return found ? countsOf(found) : {};
+    const found = stuck.find((receiver) => receiver.blocked > 0 && isSameReceiver(receiver, down));
+    return found ? stuckCounts(found) : {};
   };
-  const usual = rest.filter((each) => !single.has(each));
+  const usual = rest.filter((receiver) => !single.has(receiver));
   return {
     findings: [
-      ...(locked.length > 0 ? [lockedFinding(channel.channel, locked)] : []),
-      ...(common ? [mostFail(channel, common.group, common.of, now)] : []),
-      ...[...single].map((each) => ({
-        ...failingFinding(each, maxAgeOf(each, channel.limits), now),
-        ...blockedAt(each),
+      ...(undecryptable.length > 0 ? [undecryptableFinding(channel.channel, undecryptable)] : []),
+      ...(common ? [commonCauseFinding(channel, common.group, common.of, now)] : []),
+      ...[...single].map((receiver) => ({
+        ...failingFinding(receiver, maxAgeMs(receiver, channel.limits), now),
+        ...blockedAt(receiver),
       })),
-      ...(usual.length > 0 ? [usualFinding(channel.channel, usual)] : []),
+      ...(usual.length > 0 ? [longFailingFinding(channel.channel, usual)] : []),
       ...(disabled.length > 0 ? [disabledFinding(channel.channel, disabled)] : []),
     ],
-    failed: sumOf([...together, ...rest, ...disabled], ({ failedLately }) => failedLately),
+    failed: sumBy([...together, ...rest, ...disabled], ({ failedLately }) => failedLately),
   };
 }
 
@@ -79,42 +79,42 @@ const median = (values: readonly number[]): number => values.toSorted((a, b) => 
  * receivers prove nothing either way. Receivers that have never worked point to a common cause only if they are most of
  * all receivers.
  */
-function commonCause(
+function findCommonCause(
   { successes, knownReceivers }: ChannelFacts,
   failing: readonly FailingFacts[],
 ): { group: FailingFacts[]; of: number } | undefined {
   const groups = new Map<string | null, FailingFacts[]>();
-  for (const each of failing) {
-    const way = each.cause === 'answer' || each.cause === 'other' ? each.error : each.cause;
-    if (!groups.get(way)?.push(each)) groups.set(way, [each]);
+  for (const receiver of failing) {
+    const way = receiver.cause === 'answer' || receiver.cause === 'other' ? receiver.error : receiver.cause;
+    if (!groups.get(way)?.push(receiver)) groups.set(way, [receiver]);
   }
   const [group = []] = [...groups.values()].toSorted((a, b) => b.length - a.length);
   if (group.length < many) return undefined;
   if (group.filter(({ hasWorked }) => hasWorked).length < many && group.length <= knownReceivers / 2) return undefined;
-  const began = median(group.map(({ since }) => since.getTime())) - sameWave;
+  const began = median(group.map(({ since }) => since.getTime())) - sameWaveMs;
   const members = new Set(group);
-  const others = failing.filter((each) => !members.has(each) && each.since.getTime() >= began).length;
+  const others = failing.filter((receiver) => !members.has(receiver) && receiver.since.getTime() >= began).length;
   const of = group.length + others + successes.filter((at) => at >= began).length;
   return group.length > of / 2 ? { group, of } : undefined;
 }
 
-function standingOut(fresh: readonly FailingFacts[], all: readonly FailingFacts[]): readonly FailingFacts[] {
+function notableReceivers(fresh: readonly FailingFacts[], all: readonly FailingFacts[]): readonly FailingFacts[] {
   if (all.length < many) return fresh;
   const large = Math.max(largeBacklog, 5 * median(all.map(({ waiting, failed }) => waiting + failed)));
   const areFew = fresh.filter(({ hasWorked }) => hasWorked).length < many;
   return fresh.filter(({ hasWorked, waiting, failed }) => (hasWorked && areFew) || waiting + failed >= large);
 }
 
-function mostFail({ channel, limits }: ChannelFacts, group: readonly FailingFacts[], of: number, now: Date): Finding {
-  const firstExpiryAt = earliest(group.map((each) => expiryOf(each, maxAgeOf(each, limits), now)));
-  const [waiting, failed] = [sumOf(group, (each) => each.waiting), sumOf(group, (each) => each.failed)];
+function commonCauseFinding({ channel, limits }: ChannelFacts, group: readonly FailingFacts[], of: number, now: Date): Finding {
+  const firstExpiryAt = earliest(group.map((receiver) => imminentExpiry(receiver, maxAgeMs(receiver, limits), now)));
+  const [waiting, failed] = [sumBy(group, (receiver) => receiver.waiting), sumBy(group, (receiver) => receiver.failed)];
   const cause: ErrorCause = group[0]!.cause;
   return {
     kind: 'most_fail',
     severity: cause === 'answer' ? 'warning' : 'critical',
     channel,
     since: earliest(group.map(({ since }) => since)),
-    ...errorsOf(group),
+    ...errorFields(group),
     cause,
     waiting,
     failed,
@@ -129,21 +129,21 @@ function mostFail({ channel, limits }: ChannelFacts, group: readonly FailingFact
 
 /** A note from the first attempt on, since on a quiet site the third may be far away. */
 export const refusingFindings = ({ limits }: ChannelFacts, refusing: readonly FailingFacts[], now: Date): Finding[] =>
-  refusing.slice(0, many).map((each) => ({ ...failingFinding(each, maxAgeOf(each, limits), now), severity: 'note' }));
+  refusing.slice(0, many).map((receiver) => ({ ...failingFinding(receiver, maxAgeMs(receiver, limits), now), severity: 'note' }));
 
-function failingFinding(each: FailingFacts, maxAge: number | undefined, now: Date): Finding {
-  const { since, error, cause, errorsDiffer, waiting, failed, refuses, next, failures } = each;
-  const common = { ...about(each), since, error, cause, sameError: !errorsDiffer, waiting, failed, failures };
+function failingFinding(receiver: FailingFacts, maxAge: number | undefined, now: Date): Finding {
+  const { since, error, cause, errorsDiffer, waiting, failed, refuses, next, failures } = receiver;
+  const common = { ...receiverFields(receiver), since, error, cause, sameError: !errorsDiffer, waiting, failed, failures };
   if (waiting === 0) {
     return {
       ...common,
       kind: refuses ? 'receiver_refuses' : 'receiver_fails',
       severity: 'warning',
-      messages: { ...conditionsOf(each), status: 'failed', from: justBefore(since) },
+      messages: { ...receiverConditions(receiver), status: 'failed', from: justBefore(since) },
       actions: ['see', 'retry_all'],
     };
   }
-  const firstExpiryAt = expiryOf(each, maxAge, now);
+  const firstExpiryAt = imminentExpiry(receiver, maxAge, now);
   return {
     ...common,
     kind: refuses && failed > 0 ? 'receiver_refuses' : 'receiver_fails',
@@ -151,48 +151,48 @@ function failingFinding(each: FailingFacts, maxAge: number | undefined, now: Dat
     nextAttemptAt: next,
     firstExpiryAt,
     isSafe: maxAge !== undefined && firstExpiryAt === null,
-    messages: { ...conditionsOf(each), status: 'pending' },
+    messages: { ...receiverConditions(receiver), status: 'pending' },
     actions: ['send_one', 'send_all', 'pause'],
   };
 }
 
 /** A handler can have its own. */
-const maxAgeOf = ({ lane }: FailingFacts, limits: ChannelFacts['limits']): number | undefined =>
+const maxAgeMs = ({ lane }: FailingFacts, limits: ChannelFacts['limits']): number | undefined =>
   (limits?.lanes?.get(lane) ?? limits)?.maxAge;
 
 /** When the first message expires, if that happens within an hour. */
-function expiryOf({ oldest, deadline }: FailingFacts, maxAge: number | undefined, now: Date): Date | null {
+function imminentExpiry({ oldest, deadline }: FailingFacts, maxAge: number | undefined, now: Date): Date | null {
   const tooOld = oldest && maxAge !== undefined ? new Date(oldest.getTime() + maxAge) : null;
   const first = earliest([tooOld, deadline]);
-  return first && first.getTime() - now.getTime() < hour ? first : null;
+  return first && first.getTime() - now.getTime() < hourMs ? first : null;
 }
 
-function errorsOf(failing: readonly FailingFacts[]): Pick<Situation, 'error' | 'sameError'> {
+function errorFields(failing: readonly FailingFacts[]): Pick<Situation, 'error' | 'sameError'> {
   const { error } = failing[0]!;
-  return { error, sameError: failing.every((each) => !each.errorsDiffer && each.error === error) };
+  return { error, sameError: failing.every((receiver) => !receiver.errorsDiffer && receiver.error === error) };
 }
 
-const usualFinding = (channel: string, failing: readonly FailingFacts[]): Finding => ({
+const longFailingFinding = (channel: string, failing: readonly FailingFacts[]): Finding => ({
   kind: 'long_failing',
   severity: 'note',
   channel,
   since: earliest(failing.map(({ since }) => since)),
-  ...errorsOf(failing),
-  waiting: sumOf(failing, ({ waiting }) => waiting),
-  failed: sumOf(failing, ({ failedLately }) => failedLately),
+  ...errorFields(failing),
+  waiting: sumBy(failing, ({ waiting }) => waiting),
+  failed: sumBy(failing, ({ failedLately }) => failedLately),
   receivers: { count: failing.length, of: failing.length },
   actions: ['see_receivers'],
 });
 
-const lockedFinding = (channel: string, locked: readonly FailingFacts[]): Finding => ({
+const undecryptableFinding = (channel: string, undecryptable: readonly FailingFacts[]): Finding => ({
   kind: 'obstacle',
   severity: 'critical',
   channel,
-  since: earliest(locked.map(({ since }) => since)),
-  ...errorsOf(locked),
+  since: earliest(undecryptable.map(({ since }) => since)),
+  ...errorFields(undecryptable),
   problem: `Deliveries of ${channel} wait, because the application can't decrypt them.`,
   advice: 'Their receivers are not at fault. Give every process the storage keys that encrypted them.',
-  waiting: sumOf(locked, ({ waiting }) => waiting),
+  waiting: sumBy(undecryptable, ({ waiting }) => waiting),
   messages: { channel, status: 'pending' },
   actions: ['see'],
 });
@@ -202,7 +202,7 @@ const disabledFinding = (channel: string, disabled: readonly FailingFacts[]): Fi
   severity: 'note',
   channel,
   cause: 'disabled',
-  failed: sumOf(disabled, ({ failedLately }) => failedLately),
+  failed: sumBy(disabled, ({ failedLately }) => failedLately),
   receivers: { count: disabled.length, of: disabled.length },
   actions: ['see_receivers'],
 });

@@ -8,15 +8,15 @@ export type Finding = Pick<Situation, 'kind' | 'severity' | 'actions'> & Partial
 /** The `error` of the finding that names the checks that took too long. */
 export const checksOmitted = 'checks_omitted';
 
-export const minute = 60_000;
-export const hour = 60 * minute;
-export const day = 24 * hour;
+export const minuteMs = 60_000;
+export const hourMs = 60 * minuteMs;
+export const dayMs = 24 * hourMs;
 
 /** The default of `lateAfter`, in ms. That is longer than a deployment or a short import. */
-export const usuallyLateAfter = 30 * minute;
+export const defaultLateAfterMs = 30 * minuteMs;
 
 /** From this number of due deliveries on, a receiver can be behind. */
-export const smallestBacklog = 10;
+export const minBacklog = 10;
 
 /** From this number on, receivers with the same problem share a line. */
 export const many = 5;
@@ -24,7 +24,7 @@ export const many = 5;
 /** Among many receivers with a problem, one can get its own line from this many deliveries on. */
 export const largeBacklog = 100;
 
-export const sumOf = <T>(list: readonly T[], of: (each: T) => number): number =>
+export const sumBy = <T>(list: readonly T[], of: (each: T) => number): number =>
   list.reduce((sum, each) => sum + of(each), 0);
 
 export function earliest(times: readonly (Date | null)[]): Date | null {
@@ -35,19 +35,19 @@ export function earliest(times: readonly (Date | null)[]): Date | null {
 /** The first failure is written a moment before it is reported. */
 export const justBefore = (time: Date): Date => new Date(time.getTime() - 1_000);
 
-export const isSame = (a: ReceiverKey, b: ReceiverKey): boolean => a.channel === b.channel && a.lane === b.lane;
+export const isSameReceiver = (a: ReceiverKey, b: ReceiverKey): boolean => a.channel === b.channel && a.lane === b.lane;
 
 /** A handler, or a whole channel. Unlike one customer's endpoint among many, it is never normal that it fails. */
-export const isOwn = ({ channel, lane }: ReceiverKey): boolean => lane === null || hasHandlers(channel);
+export const isApplicationWork = ({ channel, lane }: ReceiverKey): boolean => lane === null || hasHandlers(channel);
 
 /** The fields of a finding about one receiver. Its name is added later. */
-export const about = ({ channel, lane }: ReceiverKey): Pick<Situation, 'channel' | 'receiver'> => ({
+export const receiverFields = ({ channel, lane }: ReceiverKey): Pick<Situation, 'channel' | 'receiver'> => ({
   channel,
   receiver: { channel, lane, name: lane ?? channel },
 });
 
 /** Selects the deliveries of a receiver. */
-export const conditionsOf = ({ channel, lane }: ReceiverKey): { channel: string; lane?: string } =>
+export const receiverConditions = ({ channel, lane }: ReceiverKey): { channel: string; lane?: string } =>
   lane === null ? { channel } : { channel, lane };
 
 /** Whether the handler, its channel or all channels are paused. */

@@ -1,5 +1,5 @@
 import type { Facts } from '../facts/facts';
-import { earliest, type Finding, isSame, sumOf } from './finding';
+import { earliest, type Finding, isSameReceiver, sumBy } from './finding';
 
 const webhooksChannel = 'webhooks';
 
@@ -18,13 +18,13 @@ export function judgeFormats(facts: Facts): { readonly findings: Finding[]; read
   const stuck = facts.stuck.filter(hasBrokenFormat);
   const down = [...facts.failing, ...facts.refusing]
     .filter(hasBrokenFormat)
-    .filter((endpoint) => !stuck.some((other) => isSame(other, endpoint)));
+    .filter((endpoint) => !stuck.some((other) => isSameReceiver(other, endpoint)));
   const recovered = facts.recovered.filter(hasBrokenFormat);
   const affected = [...stuck, ...down, ...recovered];
   if (affected.length === 0) return { findings: [], otherFacts: facts };
 
-  const waiting = sumOf([...stuck, ...down], (endpoint) => endpoint.waiting);
-  const failed = sumOf(affected, (endpoint) => endpoint.failed);
+  const waiting = sumBy([...stuck, ...down], (endpoint) => endpoint.waiting);
+  const failed = sumBy(affected, (endpoint) => endpoint.failed);
   // A format that fails for single messages wakes no operator at night.
   const stopsEndpoint = facts.failing.some((endpoint) => hasBrokenFormat(endpoint) && endpoint.waiting > 0);
   const finding: Finding = {

@@ -8,24 +8,24 @@ import {
   preparedOf,
 } from '../../../../queue/src';
 import type { Facts, LostWork, WaitingWork, Work } from '../facts/facts';
-import { earliest, type Finding, sumOf } from './finding';
-import { aboutWork, isLate, selectedWith, usesAllSeats } from '../facts/own-work';
+import { earliest, type Finding, sumBy } from './finding';
+import { workFields, isLate, selectedWith, usesAllSeats } from '../facts/own-work';
 
 /**
  * The application's own work is at least a warning if it was given up or is late, regardless of the cause. It reuses
  * the text of a finding that names the cause. Without one, the harm gets a separate line.
  */
-export function withHarm(explanations: readonly Finding[], facts: Facts): Finding[] {
-  let found = explanations.map((each) => ({ handler: handlerOf(each, facts), ...each })) as Finding[];
+export function flagLostAndLateWork(explanations: readonly Finding[], facts: Facts): Finding[] {
+  let found = explanations.map((each) => ({ handler: affectedHandler(each, facts), ...each })) as Finding[];
   const replace = (old: readonly (Finding | undefined)[], by: Finding): void => {
     const severity = by.severity === 'critical' ? 'critical' : 'warning';
     found = [...found.filter((each) => !old.includes(each)), { ...by, severity }];
   };
-  for (const work of facts.lost.flatMap((each) => withIncoming(each, facts.lost))) {
+  for (const work of facts.lost.flatMap((each) => mergeWithIncoming(each, facts.lost))) {
     const told = found.filter(
       (each) =>
         !each.harm &&
-        isAbout(each, work) &&
+        concernsWork(each, work) &&
         each.messages?.status === 'failed' &&
         each.messages.channel === work.channel,
     );
@@ -37,16 +37,16 @@ export function withHarm(explanations: readonly Finding[], facts: Facts): Findin
     replace([whole, ...partial], { ...line, harm: 'lost' });
   }
   for (const work of facts.waiting.filter((each) => isLate(each, facts.now))) {
-    const causes = found.filter((each) => isAbout(each, work) && (each.messages?.status === 'pending' || each.blocked));
+    const causes = found.filter((each) => concernsWork(each, work) && (each.messages?.status === 'pending' || each.blocked));
     // A queue whose own warning says that it takes too long explains more than a few stuck deliveries beside it.
     const told = causes.find(({ kind, advice }) => kind === 'behind' && advice) ?? causes[0];
     if (told?.harm !== 'lost') replace([told], { ...(told ?? lateFinding(work, facts, found)), harm: 'late' });
   }
-  return found.map((each) => ({ ...each, advice: each.advice ?? adviceFor(each, facts) }));
+  return found.map((each) => ({ ...each, advice: each.advice ?? defaultAdvice(each, facts) }));
 }
 
 /** One for a handler's prepared and incoming deliveries, because its list has both. */
-function withIncoming(work: LostWork, all: readonly LostWork[]): LostWork[] {
+function mergeWithIncoming(work: LostWork, all: readonly LostWork[]): LostWork[] {
   const parts = selectedWith(work, all).toSorted((a, b) => b.failed - a.failed);
   if (parts[0] !== work) return [];
   const sameError = parts.every((each) => each.sameError && each.error === work.error);
@@ -54,14 +54,14 @@ function withIncoming(work: LostWork, all: readonly LostWork[]): LostWork[] {
     {
       ...work,
       sameError,
-      failed: sumOf(parts, ({ failed }) => failed),
+      failed: sumBy(parts, ({ failed }) => failed),
       since: earliest(parts.map(({ since }) => since))!,
     },
   ];
 }
 
 /** A channel's note about failures, and findings about several receivers, are about customers. */
-const isAbout = ({ kind, channel, handler, receiver, receivers }: Finding, work: Work): boolean =>
+const concernsWork = ({ kind, channel, handler, receiver, receivers }: Finding, work: Work): boolean =>
   channel === preparedOf(work.channel) &&
   handler === work.handler &&
   (handler !== null || (receiver ? receiver.lane === null : !receivers && kind !== 'failed'));
@@ -70,7 +70,7 @@ const isAbout = ({ kind, channel, handler, receiver, receivers }: Finding, work:
  * The emails that older releases record without a lane share one receiver. An error in code is about one handler if no
  * other has it.
  */
-function handlerOf({ receiver, error, cause, messages }: Finding, { lost, waiting }: Facts): string | null {
+function affectedHandler({ receiver, error, cause, messages }: Finding, { lost, waiting }: Facts): string | null {
   if (!receiver || !hasHandlers(receiver.channel)) return null;
   if (receiver.lane !== null || cause !== 'other') return receiver.lane;
   const all: readonly Work[] = messages?.status === 'failed' ? lost : waiting;
@@ -78,13 +78,13 @@ function handlerOf({ receiver, error, cause, messages }: Finding, { lost, waitin
   return only && !other ? only.handler : null;
 }
 
-const errorOf = ({ error }: Work): Partial<Finding> => ({ error, cause: error === null ? null : causeOf(error) });
+const errorFields = ({ error }: Work): Partial<Finding> => ({ error, cause: error === null ? null : causeOf(error) });
 
 const lostFinding = (work: LostWork): Finding => ({
   kind: 'failed',
   severity: 'warning',
-  ...aboutWork(work, 'failed'),
-  ...errorOf(work),
+  ...workFields(work, 'failed'),
+  ...errorFields(work),
   since: work.since,
   sameError: work.sameError,
   failed: work.failed,
@@ -96,9 +96,9 @@ function lateFinding(work: WaitingWork, { pauses, now, waiting: all }: Facts, ot
   const late: Finding = {
     kind: 'behind',
     severity: 'warning',
-    ...aboutWork(work, 'pending'),
+    ...workFields(work, 'pending'),
     since,
-    waiting: sumOf(selectedWith(work, all), ({ waiting }) => waiting),
+    waiting: sumBy(selectedWith(work, all), ({ waiting }) => waiting),
     actions: ['see'],
   };
   const pause = pauses.find(
@@ -106,7 +106,7 @@ function lateFinding(work: WaitingWork, { pauses, now, waiting: all }: Facts, ot
       lane === null && !isHold(reason) && [everyChannel, preparedOf(work.channel)].includes(channel),
   );
   if (pause) {
-    const advice = `It waits because ${pausedInWords(pause.channel)} paused.`;
+    const advice = `It waits because ${pausedSubject(pause.channel)} paused.`;
     const canResume = pause.reason === 'operator' && pause.channel !== everyChannel;
     return { ...late, advice, ...(canResume && { receiver: null, actions: ['resume', 'see'] }) };
   }
@@ -115,12 +115,12 @@ function lateFinding(work: WaitingWork, { pauses, now, waiting: all }: Facts, ot
     kind !== 'sender_fails' &&
     (error === 'crashed' || (!handler && (channel ?? work.channel) === work.channel));
   if (others.some(stopsIt)) return { ...late, advice: 'Solve the critical problem first.' };
-  if (next === null || next <= now) return { ...late, ...errorOf(work) };
+  if (next === null || next <= now) return { ...late, ...errorFields(work) };
   const advice = work.error === null ? 'It was postponed, by its own code or by a rate limit.' : null;
-  return { ...late, ...errorOf(work), nextAttemptAt: next, advice, actions: ['see', 'send_all'] };
+  return { ...late, ...errorFields(work), nextAttemptAt: next, advice, actions: ['see', 'send_all'] };
 }
 
-const pausedInWords = (channel: string): string =>
+const pausedSubject = (channel: string): string =>
   channel === everyChannel
     ? 'everything is'
     : channel === handlersChannel
@@ -128,7 +128,7 @@ const pausedInWords = (channel: string): string =>
       : `the channel ${channel} is`;
 
 /** What the errors of the queue itself mean. */
-const meanings = new Map<string | null | undefined, string>([
+const queueErrorExplanations = new Map<string | null | undefined, string>([
   [
     'pool_timeout',
     "It got no connection from the application's database pool. Find what holds the connections, or enlarge the pool.",
@@ -142,9 +142,9 @@ const meanings = new Map<string | null | undefined, string>([
   ['no_answer', 'The mailer has not answered. The emails may still be sent, so check the relay before a retry.'],
 ]);
 
-function adviceFor(finding: Finding, facts: Facts): string | null {
+function defaultAdvice(finding: Finding, facts: Facts): string | null {
   if (!finding.harm && !finding.handler) return null;
-  return [meanings.get(finding.error), nextStep(finding, facts)].filter(Boolean).join(' ') || null;
+  return [queueErrorExplanations.get(finding.error), nextStep(finding, facts)].filter(Boolean).join(' ') || null;
 }
 
 function nextStep({ kind, harm, error, blocked, channel, handler }: Finding, { waiting }: Facts): string | undefined {

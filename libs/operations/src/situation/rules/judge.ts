@@ -4,29 +4,29 @@ import type { PauseView } from '../../change/pauses';
 import type { ChannelFacts, Facts, LaggingFacts, RecoveredFacts } from '../facts/facts';
 import {
   checksOmitted,
-  day,
+  dayMs,
   earliest,
   type Finding,
-  isSame,
+  isSameReceiver,
   justBefore,
   many,
-  minute,
-  smallestBacklog,
-  sumOf,
+  minuteMs,
+  minBacklog,
+  sumBy,
 } from './finding';
 import { channelBacklog, laneBacklog } from './handler-backlog';
 import { withRefusedAddressesLast } from './addresses';
 import { crashFindings, loopFindings } from './code';
-import { failingFindings, keyErrors, refusingFindings } from './failing';
+import { failingFindings, decryptionErrors, refusingFindings } from './failing';
 import { judgeFormats } from './formats';
-import { withHarm } from './harm';
+import { flagLostAndLateWork } from './harm';
 import { plannedFindings } from './planned';
-import { mismatchFindings, stoppedAdvice, unattendedFindings } from './processes';
+import { mismatchFindings, stoppedWorkersAdvice, unattendedFindings } from './processes';
 import { senderFinding } from './senders';
 import { stuckFindings, withoutOutages } from './stuck';
 import { withOverdueTicks } from './ticks';
 import { unansweredFindings } from './unanswered';
-import { backFindings, laggingFinding } from './working';
+import { leftoverRetryFindings, laggingFinding } from './working';
 import { type ReceiverKey, type Severity, type Situation, situationKinds } from '../situation';
 
 /** A receiver whose attempts take this long, in ms, is behind because of itself, even if the whole channel is. */
@@ -34,12 +34,12 @@ const slow = 1_000;
 
 /** Finds the worst problem, and all others. Pure. */
 export function judge(facts: Facts): Situation {
-  const sorted = withOverdueTicks(withHarm(problemsOf(facts), facts), facts).toSorted(worstFirst);
+  const sorted = withOverdueTicks(flagLostAndLateWork(problemsOf(facts), facts), facts).toSorted(worstFirst);
   const found = withRefusedAddressesLast(sorted, facts);
   const [worst, ...others] = found.length > 0 ? found : [quiet(facts)];
   const { receiver } = worst!;
   const isOnly =
-    found.length === 0 || (others.length === 0 && facts.stumbling.every((each) => receiver && isSame(receiver, each)));
+    found.length === 0 || (others.length === 0 && facts.stumbling.every((each) => receiver && isSameReceiver(receiver, each)));
   const complete = (finding: Finding, further: readonly Situation[]): Situation => ({
     ...nothing,
     ...finding,
@@ -173,7 +173,7 @@ function channelFindings(
   const { now } = facts;
   const own = <T extends ReceiverKey>(list: readonly T[], ...explained: (readonly ReceiverKey[])[]): T[] =>
     list.filter(
-      (each) => each.channel === channel.channel && !explained.some((some) => some.some((it) => isSame(it, each))),
+      (each) => each.channel === channel.channel && !explained.some((some) => some.some((it) => isSameReceiver(it, each))),
     );
   const pauses = own(facts.pauses);
   const paused = pauses.filter(isDeliberate);
@@ -181,7 +181,7 @@ function channelFindings(
   const active = <T extends ReceiverKey>(list: readonly T[], ...explained: (readonly ReceiverKey[])[]): T[] =>
     isStopped ? [] : own(list, paused, ...explained);
   // Failures to decrypt have their own line.
-  const allStuck = active(facts.stuck).filter(({ error }) => !keyErrors.includes(error) || !own(facts.failing).length);
+  const allStuck = active(facts.stuck).filter(({ error }) => !decryptionErrors.includes(error) || !own(facts.failing).length);
   const stuck = withoutOutages(allStuck, own(facts.failing), now);
   const failing = failingFindings(channel, active(facts.failing, stuck), allStuck, now);
   const planned = active(
@@ -198,24 +198,24 @@ function channelFindings(
     facts.recovered,
     stuck.filter(({ failed }) => failed > 0),
   );
-  const ofPaused = own(facts.failing).filter((each) => isStopped || paused.some((it) => isSame(it, each)));
+  const ofPaused = own(facts.failing).filter((each) => isStopped || paused.some((it) => isSameReceiver(it, each)));
   const mentioned =
     failing.failed +
-    sumOf(ofPaused, ({ failedLately }) => failedLately) +
-    sumOf([...stuck, ...recovered.filter(({ since }) => now.getTime() - since.getTime() < day)], (it) => it.failed);
+    sumBy(ofPaused, ({ failedLately }) => failedLately) +
+    sumBy([...stuck, ...recovered.filter(({ since }) => now.getTime() - since.getTime() < dayMs)], (it) => it.failed);
   const lost = facts.lost.filter((each) => each.channel === channel.channel);
   const sending = isStopped ? [] : sendingFindings(channel, active(facts.lagging, pauses, back, planned), facts);
   const isAllPlanned =
-    planned.length > 0 && channel.due - sumOf(planned, ({ finding }) => finding.waiting!) < smallestBacklog;
+    planned.length > 0 && channel.due - sumBy(planned, ({ finding }) => finding.waiting!) < minBacklog;
   return [
     ...sending.filter(({ kind, receiver }) => !isAllPlanned || kind !== 'behind' || receiver),
     ...failing.findings,
     ...refusingFindings(channel, active(facts.refusing, stuck), now),
     ...stuckFindings(stuck, now),
     ...planned.map(({ finding }) => finding),
-    ...backFindings(back, now),
+    ...leftoverRetryFindings(back, now),
     ...recovered.map(recoveredFinding),
-    ...(channel.failed > sumOf(lost, ({ failed }) => failed) ? failedFinding(channel, mentioned, now) : []),
+    ...(channel.failed > sumBy(lost, ({ failed }) => failed) ? failedFinding(channel, mentioned, now) : []),
   ];
 }
 
@@ -259,7 +259,7 @@ function allPaused(pauses: readonly PauseView[], channels: readonly ChannelFacts
     pausedBy: pauses.find(({ actor }) => actor)?.actor ?? null,
     problem: why,
     advice: why && 'Resume only if it may send to real receivers.',
-    waiting: sumOf(channels, ({ waiting }) => waiting),
+    waiting: sumBy(channels, ({ waiting }) => waiting),
     messages: { status: 'pending' },
     actions: ['resume'],
   };
@@ -280,7 +280,7 @@ function ownPauseFindings({ ownPauses, channels }: Facts): Finding[] {
       error: pauses[0]!.reason,
       problem,
       advice: pauses[0]!.advice,
-      waiting: sumOf(paused, ({ waiting }) => waiting),
+      waiting: sumBy(paused, ({ waiting }) => waiting),
       messages: { ...only, status: 'pending' },
       actions: ['see'],
     };
@@ -316,8 +316,8 @@ function pausedFindings({ pauses, ownPauses, channels, failing }: Facts): Findin
 function sendingFindings(facts: ChannelFacts, lagging: readonly LaggingFacts[], all: Facts): Finding[] {
   const { channel, overdue, isSending, due, waiting } = facts;
   const common = { channel, waiting, messages: { channel, status: 'pending' } as const };
-  if (overdue >= minute / 2 && !isSending) {
-    if (overdue < minute) return [];
+  if (overdue >= minuteMs / 2 && !isSending) {
+    if (overdue < minuteMs) return [];
     const since = new Date(all.now.getTime() - overdue);
     return [
       {
@@ -325,7 +325,7 @@ function sendingFindings(facts: ChannelFacts, lagging: readonly LaggingFacts[], 
         kind: 'not_sending',
         severity: 'critical',
         since,
-        advice: stoppedAdvice(channel === handlersChannel),
+        advice: stoppedWorkersAdvice(channel === handlersChannel),
         actions: ['see'],
       },
     ];
@@ -335,7 +335,7 @@ function sendingFindings(facts: ChannelFacts, lagging: readonly LaggingFacts[], 
     ...laggingFinding(each),
     backlog: laneBacklog(each, facts, all),
   });
-  if (overdue < minute / 2 && (lagging.length < many || due === 0)) return lagging.slice(0, many).map(lags);
+  if (overdue < minuteMs / 2 && (lagging.length < many || due === 0)) return lagging.slice(0, many).map(lags);
   // If some are not due, those are mostly retries.
   const messages = { ...common.messages, ...(due < waiting && { state: ['running', 'due'] as const }) };
   const causes = lagging.filter(({ averageMs }) => (averageMs ?? 0) >= slow).slice(0, many - 1);
@@ -376,7 +376,7 @@ function recoveredFinding(facts: RecoveredFacts): Finding {
 /** Failures of the last day at customers' receivers that no other finding mentions. */
 function failedFinding({ channel, failedLately }: ChannelFacts, mentioned: number, now: Date): Finding[] {
   if (failedLately <= mentioned) return [];
-  const since = new Date(now.getTime() - day);
+  const since = new Date(now.getTime() - dayMs);
   const messages = { channel, status: 'failed', from: since } as const;
   return [
     { kind: 'failed', severity: 'note', channel, since, failed: failedLately, messages, actions: ['see', 'retry_all'] },
@@ -384,14 +384,14 @@ function failedFinding({ channel, failedLately }: ChannelFacts, mentioned: numbe
 }
 
 function quiet({ channels }: Facts): Finding {
-  const delivered = sumOf(channels, ({ minutes }) => sumOf(minutes, ({ succeeded }) => succeeded));
+  const delivered = sumBy(channels, ({ minutes }) => sumBy(minutes, ({ succeeded }) => succeeded));
   const delays = delayBounds.map((_, bucket) =>
-    sumOf(channels, ({ minutes }) => sumOf(minutes, (each) => each.delays?.[bucket] ?? 0)),
+    sumBy(channels, ({ minutes }) => sumBy(minutes, (each) => each.delays?.[bucket] ?? 0)),
   );
   let sum = 0;
   const half = delays.findIndex((count) => (sum += count) * 2 >= delivered);
-  const waiting = sumOf(channels, (each) => each.waiting);
-  const failed = sumOf(channels, (each) => each.failed);
+  const waiting = sumBy(channels, (each) => each.waiting);
+  const failed = sumBy(channels, (each) => each.failed);
   const isNew = delivered + waiting + failed === 0 && channels.every(({ isEmpty }) => isEmpty);
   return {
     kind: isNew ? 'nothing_yet' : 'fine',

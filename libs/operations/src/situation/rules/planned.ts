@@ -2,10 +2,10 @@ import { type HandlerPlan, longAttempt } from '../../../../monitoring/src';
 import { preparedOf, usedRate } from '../../../../queue/src';
 import { turnSize } from '../../replay/replay.sql';
 import type { Facts, ReplayFacts, WaitingWork } from '../facts/facts';
-import { earliest, type Finding, isPaused, minute, smallestBacklog, sumOf } from './finding';
+import { earliest, type Finding, isPaused, minuteMs, minBacklog, sumBy } from './finding';
 import { laneBacklog } from './handler-backlog';
-import { count, duration } from '../text/line-parts';
-import { aboutHandler, briefAttempt, byHandler, isLate, lateAfterOf, usesAllSeats } from '../facts/own-work';
+import { countText, formatDuration } from '../text/line-parts';
+import { handlerFields, briefAttemptMs, groupByHandler, isLate, lateAfterMs, usesAllSeats } from '../facts/own-work';
 import type { Backlog } from '../situation';
 
 // Notes about handlers whose work takes long by design. `withHarm` turns them into warnings once that work is late.
@@ -22,13 +22,13 @@ interface Load {
 type Account = Partial<Finding> | undefined;
 
 export const plannedFindings = (facts: Facts): Finding[] =>
-  byHandler(facts.waiting).flatMap((works) => {
+  groupByHandler(facts.waiting).flatMap((works) => {
     const [{ plan }, channel] = [works[0]!, preparedOf(works[0]!.channel)];
     if (!plan || isPaused(facts, channel, plan.name)) return [];
-    const [waiting, running] = [sumOf(works, (each) => each.waiting), sumOf(works, (each) => each.running)];
+    const [waiting, running] = [sumBy(works, (each) => each.waiting), sumBy(works, (each) => each.running)];
     const load = { works, channel, plan, waiting, running };
     const account = queueOf(load, facts) ?? attemptOf(load, facts);
-    return account ? { kind: 'behind', severity: 'note', actions: ['see'], ...aboutHandler(works), ...account } : [];
+    return account ? { kind: 'behind', severity: 'note', actions: ['see'], ...handlerFields(works), ...account } : [];
   });
 
 const ageOf = (time: Date | null, now: Date): number => now.getTime() - (time ?? now).getTime();
@@ -37,8 +37,8 @@ const after = (time: Date, ms: number): Date => new Date(time.getTime() + ms);
 function attemptOf({ works, plan, waiting, running }: Load, { now }: Facts): Account {
   const since = earliest(works.map((each) => each.runningSince));
   const dueFor = ageOf(earliest(works.map((each) => each.runningDueSince)), now);
-  if (!since || plan.sendTimeout === null || waiting - running >= smallestBacklog) return undefined;
-  if (Math.min(dueFor, plan.sendTimeout) <= Math.min(longAttempt, lateAfterOf(plan))) return undefined;
+  if (!since || plan.sendTimeout === null || waiting - running >= minBacklog) return undefined;
+  if (Math.min(dueFor, plan.sendTimeout) <= Math.min(longAttempt, lateAfterMs(plan))) return undefined;
   const note = { since, running, until: after(since, plan.sendTimeout) };
   if (!works.some((each) => isLate(each, now))) return note;
   return waiting > running ? undefined : { ...note, advice: 'Make it faster, or raise its lateAfter.' };
@@ -49,8 +49,8 @@ function queueOf(load: Load, facts: Facts): Account {
   const { works, plan, waiting, running } = load;
   const isFull = waitsForSeats(load);
   const [isLimited, isActive] = [!isFull && isAtItsLimit(load), works.some((each) => each.isActive)];
-  if (ageOf(earliest(works.map((each) => each.queuedSince)), facts.now) < minute / 2) return undefined;
-  if (!isLimited && !isFull && (!isActive || waiting - running < smallestBacklog)) return undefined;
+  if (ageOf(earliest(works.map((each) => each.queuedSince)), facts.now) < minuteMs / 2) return undefined;
+  if (!isLimited && !isFull && (!isActive || waiting - running < minBacklog)) return undefined;
   const gap = isLimited ? 1_000 / (plan.perSecond! * usedRate) : undefined;
   const replay = facts.replays.find((each) => isCauseOf(each, load));
   if (replay) return replayOf(load, replay, gap, facts.now);
@@ -83,9 +83,9 @@ function seatsOf(load: Load, backlog: Backlog | null, now: Date): Account {
   const left = (waiting * tookOf(load)) / plan.globalConcurrency!;
   const danger = dangerOf(load, left, 'globalConcurrency', now);
   return {
-    problem: `${plan.name} is limited to ${count(plan.globalConcurrency!, 'run', 'runs')} at once.`,
+    problem: `${plan.name} is limited to ${countText(plan.globalConcurrency!, 'run', 'runs')} at once.`,
     // Between brief attempts, the claims take too large a part of the time.
-    until: tookOf(load) < briefAttempt ? null : after(now, left),
+    until: tookOf(load) < briefAttemptMs ? null : after(now, left),
     backlog,
     ...(danger?.harm && danger),
   };
@@ -106,7 +106,7 @@ const isCauseOf = (replay: ReplayFacts, { works, channel, plan, waiting }: Load)
   replay.channel === channel &&
   replay.handler === plan.name &&
   replay.queued >= waiting / 2 &&
-  works.some(({ since }) => !replay.endedAt || since < after(replay.endedAt, minute));
+  works.some(({ since }) => !replay.endedAt || since < after(replay.endedAt, minuteMs));
 
 /** @param gap the time between two runs, in ms */
 function limitOf(load: Load, gap: number, backlog: Backlog | null, now: Date): Account {
@@ -129,7 +129,7 @@ function replayOf(load: Load, replay: ReplayFacts, limit: number | undefined, no
   const { queued, left, capped, startedAt } = replay;
   const gap = limit ?? (queued > waiting ? ageOf(startedAt, now) / (queued - waiting) : 0);
   const until = gap === 0 || capped ? null : after(now, Math.max((waiting + left) * gap, left * replay.gap));
-  const events = `${capped ? 'at least ' : ''}${count(queued + left, 'event', 'events')}`;
+  const events = `${capped ? 'at least ' : ''}${countText(queued + left, 'event', 'events')}`;
   const lastWait = ageOf(newestOf(load), now) + waiting * gap;
   const longestWait = Math.max(lastWait, Math.min(waiting + left, 2 * turnSize) * gap);
   return {
@@ -155,15 +155,15 @@ const dangerOf = (load: Load, left: number, option: string, now: Date): Account 
 function warningOf({ works, plan }: Load, expected: number, option: string, now: Date): Account {
   const wait = Math.max(expected, ...works.map(({ since }) => ageOf(since, now)));
   if (wait >= plan.maxAge) {
-    const advice = `At this pace, some will fail at its maxAge of ${duration(plan.maxAge)}. Raise ${option} or maxAge.`;
+    const advice = `At this pace, some will fail at its maxAge of ${formatDuration(plan.maxAge)}. Raise ${option} or maxAge.`;
     return { severity: 'warning', harm: 'at_risk', advice };
   }
-  if (wait < lateAfterOf(plan)) return undefined;
-  const advice = `At this pace, some wait longer than its lateAfter of ${duration(lateAfterOf(plan))}. Raise ${option}, or lateAfter if that is planned.`;
+  if (wait < lateAfterMs(plan)) return undefined;
+  const advice = `At this pace, some wait longer than its lateAfter of ${formatDuration(lateAfterMs(plan))}. Raise ${option}, or lateAfter if that is planned.`;
   return { severity: 'warning', advice };
 }
 
 function rateInWords(perSecond: number): string {
   const [unit, seconds] = perSecond >= 1 ? ['second', 1] : perSecond * 60 >= 1 ? ['minute', 60] : ['hour', 3_600];
-  return `${count(perSecond * seconds, 'run', 'runs')} per ${unit}`;
+  return `${countText(perSecond * seconds, 'run', 'runs')} per ${unit}`;
 }

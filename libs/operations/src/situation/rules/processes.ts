@@ -1,17 +1,17 @@
 import { missingHandlerAdvice } from '../../../../monitoring/src';
 import { handlersChannel, type Mismatch, preparedOf, tooOldToPrepare } from '../../../../queue/src';
 import type { Facts, RunnerFacts, WaitingWork } from '../facts/facts';
-import { type Finding, isPaused, minute } from './finding';
-import { aboutHandler, aboutWork, byHandler } from '../facts/own-work';
+import { type Finding, isPaused, minuteMs } from './finding';
+import { handlerFields, workFields, groupByHandler } from '../facts/own-work';
 
 // Findings from what the processes report about themselves.
 
-export const stoppedAdvice = (isForHandlers: boolean): string =>
+export const stoppedWorkersAdvice = (isForHandlers: boolean): string =>
   `Check that the processes are running, and that one of them ${isForHandlers ? 'runs handlers (options run, workers and handlers.byName)' : 'sends this channel (options run and workers)'}.`;
 
 export const mismatchFindings = (facts: Facts): Finding[] =>
   facts.mismatches
-    .filter((each) => each.kind !== 'missing_handler' && !isUnattendedRename(each, facts))
+    .filter((entry) => entry.kind !== 'missing_handler' && !isUnattendedRename(entry, facts))
     .map(({ kind, channel = null, handler = null, successors, since, problem, action }) => ({
       kind: 'obstacle',
       severity: 'warning',
@@ -20,7 +20,7 @@ export const mismatchFindings = (facts: Facts): Finding[] =>
       handler,
       since,
       error: kind,
-      problem: `${headlineOf(kind, handler, successors)}.\n${problem}`,
+      problem: `${mismatchHeadline(kind, handler, successors)}.\n${problem}`,
       advice: action,
       actions: [],
     }));
@@ -29,25 +29,25 @@ export const mismatchFindings = (facts: Facts): Finding[] =>
 const isUnattendedRename = ({ kind, handler }: Mismatch, facts: Facts): boolean =>
   kind === 'renamed_handler' && unattendedFindings(facts).some(({ title }) => title === handler);
 
-function headlineOf(kind: Mismatch['kind'], handler: string | null, successors: readonly string[] = []): string {
+function mismatchHeadline(kind: Mismatch['kind'], handler: string | null, successors: readonly string[] = []): string {
   if (kind === 'renamed_handler') return `${handler} seems renamed to ${successors.join(' or ')}`;
   return kind === 'missed_events' ? `${handler} misses events` : 'Two environments share these tables';
 }
 
 /** One for each handler whose deliveries wait while no process runs it. */
 export const unattendedFindings = (facts: Facts): Finding[] =>
-  byHandler(facts.waiting).flatMap((works) => unattended(works, facts));
+  groupByHandler(facts.waiting).flatMap((works) => explainUnattendedHandler(works, facts));
 
-function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
+function explainUnattendedHandler(works: readonly WaitingWork[], facts: Facts): Finding[] {
   const [channel, handler] = [preparedOf(works[0]!.channel), works[0]!.handler!];
   if (isPaused(facts, channel, handler)) return [];
-  const isIts = (each: RunnerFacts | Mismatch): boolean => each.channel === channel && each.handler === handler;
-  const runner = facts.runners.find(isIts);
-  const missing = facts.mismatches.filter((each) => each.kind === 'missing_handler' && isIts(each));
+  const isAboutHandler = (entry: RunnerFacts | Mismatch): boolean => entry.channel === channel && entry.handler === handler;
+  const runner = facts.runners.find(isAboutHandler);
+  const missing = facts.mismatches.filter((entry) => entry.kind === 'missing_handler' && isAboutHandler(entry));
   const common = {
     kind: 'not_sending',
     severity: 'critical',
-    ...aboutWork(works[0]!, 'pending'),
+    ...workFields(works[0]!, 'pending'),
     actions: ['see'],
   } as const;
   // It runs, but no longer for these events. Its other deliveries must not be selected for a cancellation.
@@ -62,34 +62,34 @@ function unattended(works: readonly WaitingWork[], facts: Facts): Finding[] {
       messages: { ...common.messages, destination: destination! },
     }));
   }
-  if (missing.length === 0 && !works.some((each) => isLeft(each, facts))) return [];
-  const lane = facts.channels.find((each) => each.channel === channel)?.limits?.lanes?.get(handler);
+  if (missing.length === 0 && !works.some((entry) => looksAbandoned(entry, facts))) return [];
+  const lane = facts.channels.find((entry) => entry.channel === channel)?.limits?.lanes?.get(handler);
   // With `concurrency: 0`, the attempts of this process's other handlers silence the alert for a channel without
   // workers.
   const runsHere = lane !== undefined && !lane.declared?.isOff;
-  const rename = facts.mismatches.find((each) => each.kind === 'renamed_handler' && isIts(each));
-  const cause = rename ? `${headlineOf(rename.kind, 'It', rename.successors)}. ` : '';
+  const rename = facts.mismatches.find((entry) => entry.kind === 'renamed_handler' && isAboutHandler(entry));
+  const cause = rename ? `${mismatchHeadline(rename.kind, 'It', rename.successors)}. ` : '';
   const isMissing = missing.length > 0 || runner?.state === 'replaced' || (channel === handlersChannel && !runsHere);
   return [
     {
       ...common,
-      ...aboutHandler(works),
+      ...handlerFields(works),
       title: handler,
       error: isMissing ? 'missing_handler' : null,
-      advice: cause + adviceFor(runner, missing[0]),
+      advice: cause + runnerAdvice(runner, missing[0]),
     },
   ];
 }
 
 /** Processes of older releases don't report, so attempts are a sign of life too. */
-const isLeft = ({ channel, dueSince, isActive }: WaitingWork, { channels, now }: Facts): boolean =>
+const looksAbandoned = ({ channel, dueSince, isActive }: WaitingWork, { channels, now }: Facts): boolean =>
   !isActive &&
-  now.getTime() - (dueSince ?? now).getTime() > minute &&
-  channels.some((each) => each.channel === channel && each.overdue > minute);
+  now.getTime() - (dueSince ?? now).getTime() > minuteMs &&
+  channels.some((entry) => entry.channel === channel && entry.overdue > minuteMs);
 
 /** Cancelling is only advised if the handler may be gone. */
-function adviceFor(runner: RunnerFacts | undefined, missing: Mismatch | undefined): string {
-  if (!runner) return missing?.action ?? stoppedAdvice(true);
+function runnerAdvice(runner: RunnerFacts | undefined, missing: Mismatch | undefined): string {
+  if (!runner) return missing?.action ?? stoppedWorkersAdvice(true);
   const { application, host, state } = runner;
   const worker = `Its last worker, ${application} on ${host},`;
   if (state === 'stopped') {

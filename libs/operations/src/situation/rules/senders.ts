@@ -1,7 +1,7 @@
 import type { SenderTrouble } from '../../../../monitoring/src';
 import type { Finding } from './finding';
 
-const refusals: Readonly<Record<string, readonly [why: string, advice: string]>> = {
+const refusalTexts: Readonly<Record<string, readonly [why: string, advice: string]>> = {
   unsigned: [
     'they have no signature',
     'That is normal for strangers. If messages are missing, check that the sender signs them.',
@@ -13,44 +13,44 @@ const refusals: Readonly<Record<string, readonly [why: string, advice: string]>>
   unavailable: ['they cannot be verified or stored', 'The log of the application has the cause.'],
 };
 
-const severities = { certain: 'critical', likely: 'warning', none: 'note' } as const;
+const severityByEvidence = { certain: 'critical', likely: 'warning', none: 'note' } as const;
 
 export const senderFinding = (trouble: SenderTrouble): Finding => ({
   kind: 'sender_fails',
-  severity: trouble.reason === 'unknown_kind' ? 'warning' : severities[trouble.evidence],
+  severity: trouble.reason === 'unknown_kind' ? 'warning' : severityByEvidence[trouble.evidence],
   harm: trouble.evidence === 'none' ? null : 'at_risk',
   since: trouble.since,
   error: trouble.reason,
   title: trouble.source,
-  ...inWords(trouble),
+  ...senderText(trouble),
   actions: [],
 });
 
-function inWords({ source, reason, kind, problem, count }: SenderTrouble): Pick<Finding, 'problem' | 'advice'> {
+function senderText({ source, reason, kind, problem, count }: SenderTrouble): Pick<Finding, 'problem' | 'advice'> {
   if (reason === 'disconnected') {
     return {
       problem: problem ?? `Messages from "${source}" are not received: its broker cannot be consumed.`,
       advice: 'They wait in the broker. The log of the consuming process says what to do.',
     };
   }
-  const all = `That applies to the last ${count.toLocaleString('en-US')} in a row.`;
+  const streak = `That applies to the last ${count.toLocaleString('en-US')} in a row.`;
   if (reason === 'unknown_kind') {
     return kind === null
       ? {
           problem: `Messages from ${source} are ignored: they have no kind.`,
-          advice: `${all} If it is not in the field "type", return it from verify.`,
+          advice: `${streak} If it is not in the field "type", return it from verify.`,
         }
       : {
           problem: `Messages from ${source} are ignored: no handler selects their kind.`,
-          advice: `${all} The last one was of kind ${JSON.stringify(kind)}.`,
+          advice: `${streak} The last one was of kind ${JSON.stringify(kind)}.`,
         };
   }
-  const [why, advice] = refusals[reason] ?? [
+  const [why, advice] = refusalTexts[reason] ?? [
     'the inbox cannot store them',
     'The log of the application has the cause.',
   ];
   return {
     problem: `Requests ${reason === 'unsigned' ? 'to the route of' : 'from'} ${source} are refused: ${why}.`,
-    advice: `${all} ${advice}`,
+    advice: `${streak} ${advice}`,
   };
 }

@@ -1,7 +1,7 @@
 import { hasLanePerHandler } from '../../../../queue/src';
 import type { OverdueTick } from '../../schedule/schedules.sql';
 import type { Facts } from '../facts/facts';
-import { about, type Finding, usuallyLateAfter } from './finding';
+import { receiverFields, type Finding, defaultLateAfterMs } from './finding';
 
 /** The `error` of the finding about a tick that no process has recorded. */
 export const tickOverdue = 'tick_overdue';
@@ -15,22 +15,22 @@ export const tickSkipped = 'tick_skipped';
  */
 export function withOverdueTicks(found: readonly Finding[], { overdueTicks, now }: Facts): Finding[] {
   const isLate = ({ since, lateAfter }: OverdueTick): boolean =>
-    now.getTime() - since.getTime() >= (lateAfter ?? usuallyLateAfter);
-  const isTold = ({ channel, handler }: OverdueTick): boolean =>
-    found.some((each) => each.channel === channel && each.handler === handler && each.harm === 'late');
-  const overdue = overdueTicks.filter((tick) => isLate(tick) && !isTold(tick));
+    now.getTime() - since.getTime() >= (lateAfter ?? defaultLateAfterMs);
+  const isReported = ({ channel, handler }: OverdueTick): boolean =>
+    found.some((finding) => finding.channel === channel && finding.handler === handler && finding.harm === 'late');
+  const overdue = overdueTicks.filter((tick) => isLate(tick) && !isReported(tick));
   const skipped = overdueTicks.filter((tick) => tick.skippedAt !== null && !overdue.includes(tick));
-  return [...found, ...overdue.map(tickFinding), ...skipped.map(skipFinding)];
+  return [...found, ...overdue.map(overdueTickFinding), ...skipped.map(skippedTickFinding)];
 }
 
-const skipFinding = (tick: OverdueTick): Finding => ({
-  ...tickFinding(tick),
+const skippedTickFinding = (tick: OverdueTick): Finding => ({
+  ...overdueTickFinding(tick),
   since: tick.skippedAt,
   error: tickSkipped,
   advice: `It was missed by more than maxAge. This warning ends with the next success. To run the handler now, use "npx nest-deliveries run-now ${tick.handler}".`,
 });
 
-function adviceFor({ application, isPaused, mayBeOff }: OverdueTick): string {
+function overdueTickAdvice({ application, isPaused, mayBeOff }: OverdueTick): string {
   if (isPaused) return 'It gets no ticks while it is paused. Resume it.';
   const lead = `No worker of ${application} has recorded it.`;
   return mayBeOff
@@ -38,7 +38,7 @@ function adviceFor({ application, isPaused, mayBeOff }: OverdueTick): string {
     : `${lead} Check that one is running, and that its options run, workers and handlers.byName allow it.`;
 }
 
-const tickFinding = (tick: OverdueTick): Finding => ({
+const overdueTickFinding = (tick: OverdueTick): Finding => ({
   kind: 'behind',
   severity: 'warning',
   harm: 'late',
@@ -46,10 +46,10 @@ const tickFinding = (tick: OverdueTick): Finding => ({
   handler: tick.handler,
   since: tick.since,
   error: tickOverdue,
-  advice: adviceFor(tick),
+  advice: overdueTickAdvice(tick),
   actions: [],
   ...(hasLanePerHandler(tick.channel) && {
-    ...about({ channel: tick.channel, lane: tick.handler }),
+    ...receiverFields({ channel: tick.channel, lane: tick.handler }),
     actions: ['see_receiver'],
   }),
 });

@@ -1,6 +1,6 @@
 import type { Facts } from '../facts/facts';
 import type { Finding } from './finding';
-import { aboutWork } from '../facts/own-work';
+import { workFields } from '../facts/own-work';
 
 /** Only the process that waits for these emails knows their transport. All others see the error in the table. */
 export const unansweredFindings = ({ waiting }: Facts): Finding[] =>
@@ -9,7 +9,7 @@ export const unansweredFindings = ({ waiting }: Facts): Finding[] =>
     .map((work) => ({
       kind: 'obstacle',
       severity: 'warning',
-      ...aboutWork(work, 'pending'),
+      ...workFields(work, 'pending'),
       error: 'no_answer',
       since: work.since,
       waiting: work.waiting,

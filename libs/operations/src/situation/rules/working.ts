@@ -1,43 +1,43 @@
-import type { BackFacts, LaggingFacts } from '../facts/facts';
-import { about, conditionsOf, earliest, type Finding, hour, many, sumOf } from './finding';
+import type { LeftoverRetryFacts, LaggingFacts } from '../facts/facts';
+import { receiverFields, receiverConditions, earliest, type Finding, hourMs, many, sumBy } from './finding';
 
 // Findings about receivers that accept messages, but not in time.
 
 /** Fewer messages than this are a warning only in the first hour after an outage. */
-const few = 10;
+const minRetriesForWarning = 10;
 
 export const laggingFinding = (facts: LaggingFacts): Finding => ({
   kind: 'behind',
   severity: 'warning',
-  ...about(facts),
+  ...receiverFields(facts),
   since: facts.since,
   waiting: facts.waiting,
   averageMs: facts.averageMs,
-  messages: { ...conditionsOf(facts), status: 'pending' },
+  messages: { ...receiverConditions(facts), status: 'pending' },
   actions: ['see_receiver', 'see'],
 });
 
 /** @param back of one channel */
-export function backFindings(back: readonly BackFacts[], now: Date): Finding[] {
-  const groups = back.length < many ? back.map((each) => [each]) : [back];
+export function leftoverRetryFindings(back: readonly LeftoverRetryFacts[], now: Date): Finding[] {
+  const groups = back.length < many ? back.map((receiver) => [receiver]) : [back];
   return groups.map((group) => {
     const { channel, error } = group[0]!;
-    const place = group.length === 1 ? group[0]! : { channel, lane: null };
-    const until = new Date(Math.max(...group.map((each) => each.until.getTime())));
-    const waiting = sumOf(group, (each) => each.waiting);
+    const target = group.length === 1 ? group[0]! : { channel, lane: null };
+    const until = new Date(Math.max(...group.map((receiver) => receiver.until.getTime())));
+    const waiting = sumBy(group, (receiver) => receiver.waiting);
     const areRetries = group.every(({ behind }) => behind === 0);
     return {
       kind: 'answers_again',
-      severity: waiting >= few || now.getTime() - until.getTime() < hour ? 'warning' : 'note',
-      ...(group.length === 1 ? about(place) : { channel }),
+      severity: waiting >= minRetriesForWarning || now.getTime() - until.getTime() < hourMs ? 'warning' : 'note',
+      ...(group.length === 1 ? receiverFields(target) : { channel }),
       since: earliest(group.map(({ since }) => since)),
       until,
       error,
-      sameError: group.every((each) => each.error === error),
+      sameError: group.every((receiver) => receiver.error === error),
       waiting,
       nextAttemptAt: earliest(group.map(({ next }) => next)),
       receivers: { count: group.length, of: group.length },
-      messages: { ...conditionsOf(place), status: 'pending', ...(areRetries && { state: ['retrying'] }) },
+      messages: { ...receiverConditions(target), status: 'pending', ...(areRetries && { state: ['retrying'] }) },
       actions: ['send_all', 'see'],
     };
   });
