@@ -2,22 +2,29 @@ import { handlerNameSql, lastFailureSql, ofHandlers, shutdownKind } from '../../
 import { incomingChannelSql, shownChannelSql } from '../find/incoming.sql';
 import { pendingRanges } from '../find/pending.sql';
 
-/** Deliveries that are read of each state. */
+/** The number of failed deliveries, and of those being retried, that are read to group the failures. */
 export const maxRowsPerState = 2_000;
-/** Combinations of state, channel and error that are read, and deliveries that are read of each at least. */
-const [maxErrorKinds, minRowsPerKind] = [100, 200];
+/** The maximum number of combinations of channel and error that are read for each state. */
+const maxErrorKinds = 100;
+/** The number of deliveries that may always be read for one error, however many other errors there are. */
+const minRowsPerKind = 200;
 
+/** The columns of the delivery `d` that are needed to group failures. */
 const failureColumns = `d.id,
   d.status,
   ${shownChannelSql('d.channel')} AS channel,
   d.lane,
   d.destination,
   d.last_error`;
+/** The SQL expression for the name of the handler of the delivery `d`. */
 const handlerName = handlerNameSql('d.destination');
-/** The order of `deliveries_erred_idx`. */
+/** The SQL order of deliveries with errors, newest first, which matches `deliveries_erred_idx`. */
 const newestFirst = 'coalesce(d.settled_at, d.created_at) DESC';
 
-/** Each error has its own share, so that a flood of one doesn't hide the others. */
+/**
+ * Defines the CTE `seen` with the newest failures of the channel $1, or of all channels. Each error has a separate
+ * limit, so that a flood of one doesn't hide the others.
+ */
 function channelFailuresCtes(schema: string): string {
   const next = (status: string, channel: string, after: string): string => `
     SELECT d.status, d.channel, d.last_error, ${channel} AS asked
@@ -57,8 +64,8 @@ function channelFailuresCtes(schema: string): string {
 }
 
 /**
- * No index has the pending errors of a lane. A short lane is read whole; in a long one, errors may be far behind what
- * is due.
+ * Defines the CTE `seen` with the failures of the lane $2. No index has the pending errors of a lane, so a short lane
+ * is read whole. A long one is searched by error, because its errors may be far behind what is due.
  */
 function laneFailuresCtes(schema: string, isHandler: boolean): string {
   const inLane = `d.channel = $1 AND d.lane = $2`;
@@ -102,12 +109,15 @@ function laneFailuresCtes(schema: string, isHandler: boolean): string {
 }
 
 /**
- * Failed deliveries and those being retried, by channel, error and place, the largest group first. Details are read
- * only for the newest attempt of each. A delivery that a shutdown has only interrupted hasn't failed.
+ * Groups the failed deliveries and those being retried by channel, error and place, the largest group first. Details
+ * are read only for the newest attempt of each. A delivery that a shutdown has only interrupted hasn't failed.
  *
- * $1 channel, null for all · $2 lane, or null · $3 maximum number of groups · $4 whether to read message and stack · $5
- * whether the application's own failures come first: those of handlers, of channels without lanes, and all that its
- * code has thrown
+ * - $1 channel, null for all
+ * - $2 lane, or null
+ * - $3 maximum number of groups
+ * - $4 whether to read message and stack
+ * - $5 whether the application's failures come first: those of handlers, of channels without lanes, and all that its code
+ *   has thrown
  */
 export const failuresSql = (schema: string, hasLane: boolean, isHandler = false): string => `
 WITH RECURSIVE ${hasLane ? laneFailuresCtes(schema, isHandler) : channelFailuresCtes(schema)}, grouped AS (

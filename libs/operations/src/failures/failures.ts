@@ -16,7 +16,7 @@ import { failuresSql } from './failures.sql';
 /** Selects groups of failures. */
 export interface FailureFilter {
   readonly channel?: string;
-  /** Only this receiver or handler. It needs `channel`. */
+  /** Selects only this receiver or handler. It needs `channel`. */
   readonly lane?: string;
   /** 1 to 1,000. Default: 50. */
   readonly limit?: number;
@@ -43,13 +43,14 @@ export interface FailureGroup {
   readonly lastAt: Date | null;
   /** The HTTP or SMTP status of what that attempt threw. Like the message, it may differ within the group. */
   readonly statusCode?: number;
-  /** Of that attempt, with `details` and the option `errorDetails`. */
+  /** The error message of that attempt. It needs `details` and the option `errorDetails`, as does `stack`. */
   readonly message?: string;
   readonly stack?: string;
   /** Selects the group in `list` and `begin`. */
   readonly conditions: DeliveryConditions;
 }
 
+/** A row of `failuresSql`: a group of failures, before its receiver is named. */
 interface FailureRow extends Omit<FailureGroup, 'receiver' | 'conditions'> {
   readonly channel: string;
   readonly lane: string | null;
@@ -66,7 +67,11 @@ export class Failures {
     private readonly queue: Queue,
   ) {}
 
-  /** @param isOwnFirst puts the application's own failures before the larger groups of its customers' receivers */
+  /**
+   * Returns the groups of failures that match the filter, the largest first.
+   *
+   * @param isOwnFirst puts the application's failures before the larger groups of its customers' receivers
+   */
   async groups(filter: FailureFilter, isOwnFirst = false): Promise<FailureGroup[]> {
     refuseUnknownKeys(filter, ['channel', 'lane', 'limit', 'details']);
     const requestedChannel = optionalText(filter.channel, 'channel');

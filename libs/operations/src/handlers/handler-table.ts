@@ -12,13 +12,14 @@ import { readPauses } from '../change/pauses';
 import { optionalText, refuseUnknownKeys } from '../find/conditions';
 import { handlersSql, lacksLane, type ListedHandler } from '../processes/handler-list';
 import { readSchedules } from '../schedule/schedules.sql';
-import { defaultLateAfterMs } from '../situation/rules/finding';
 import { QueueState } from '../situation/queue-state';
 import { Situations } from '../situation/situations';
+import { defaultLateAfterMs } from '../situation/thresholds';
 import type { HandlerFilter, HandlerSettings, HandlerView } from './handler';
 import { type HandlerFacts, troubleFirst, withHealth } from './handler-health';
 import { handlerCountsSql, handlerRunsSql } from './handlers.sql';
 
+/** The counts of a handler that has no pending or failed deliveries. */
 const emptyCounts = {
   running: 0,
   due: 0,
@@ -33,9 +34,15 @@ const emptyCounts = {
 };
 
 type HandlerKey = Pick<HandlerView, 'channel' | 'name'>;
+/** A row of `handlerCountsSql`: the deliveries of one handler by state. */
 type HandlerCounts = HandlerKey & Pick<HandlerView, keyof typeof emptyCounts>;
+/** A row of `handlerRunsSql`: the recent runs of one handler. */
 type HandlerRuns = Pick<HandlerView, 'lastHour' | 'averageMs' | 'lastRunAt'>;
-type HandlerDeclaration = Pick<HandlerView, 'application' | 'events' | 'senders' | 'subscribed' | 'hasWorker' | 'settings'>;
+/** The fields of a handler that come from what processes have reported about its code. */
+type HandlerDeclaration = Pick<
+  HandlerView,
+  'application' | 'events' | 'senders' | 'subscribed' | 'hasWorker' | 'settings'
+>;
 
 /** The table of all handlers: those that a process has reported, and any other with unfinished deliveries. */
 @Injectable()
@@ -47,6 +54,7 @@ export class HandlerTable {
     private readonly queue: Queue,
   ) {}
 
+  /** Returns all handlers, or those that run on one event type, the ones with problems first. */
   async list(filter: HandlerFilter = {}): Promise<HandlerView[]> {
     refuseUnknownKeys(filter, ['event']);
     const requestedEvent = optionalText(filter.event, 'event');
@@ -56,20 +64,24 @@ export class HandlerTable {
     return all.filter(({ events }) => events.includes(event));
   }
 
-  /** Also for a handler that the table lacks, because finished deliveries may still name it. */
+  /** Returns one handler, even if the table lacks it, because finished deliveries may still name it. */
   async one(key: HandlerKey): Promise<HandlerView> {
     const isRequested = (entry: HandlerKey): boolean => handlerMapKey(entry) === handlerMapKey(key);
     return (await this.read()).find(isRequested) ?? (await this.read([key])).find(isRequested)!;
   }
 
+  /** Returns the cached rows of all handlers and of `extraHandlers`, with their current health, worst first. */
   private async read(extraHandlers: readonly HandlerKey[] = []): Promise<HandlerView[]> {
     const [handlers, situation] = await Promise.all([
-      this.state.handlers.get(extraHandlers.map(handlerMapKey).join(), () => this.database.read((run) => this.load(run, extraHandlers))),
+      this.state.handlers.get(extraHandlers.map(handlerMapKey).join(), () =>
+        this.database.read((run) => this.load(run, extraHandlers)),
+      ),
       this.situations.now(),
     ]);
     return handlers.map((entry) => withHealth(entry, situation)).toSorted(troubleFirst);
   }
 
+  /** Reads the declaration, counts, runs, schedule and pauses of all handlers and of `extraHandlers`. */
   private async load(run: WorkerStatement, extraHandlers: readonly HandlerKey[]): Promise<HandlerFacts[]> {
     const { schema } = this.queue;
     const listed = indexByHandler(await run<ListedHandler>(handlersSql(schema)));
@@ -81,16 +93,19 @@ export class HandlerTable {
       keys.map(({ name }) => name),
     ]);
     const schedules = await readSchedules(run, schema);
+    // A pause by name doesn't hold the emails of a handler that stores no lane, but it does stop its schedule.
     const pauses = (await readPauses(run, schema)).filter(({ channel, lane }) => {
-      const named = lane !== null && listed.get(handlerMapKey({ channel, name: lane }));
-      return !named || !lacksLane(named) || named.otherDestinations.includes(scheduleDestination(named.name));
+      const handler = lane !== null && listed.get(handlerMapKey({ channel, name: lane }));
+      return !handler || !lacksLane(handler) || handler.otherDestinations.includes(scheduleDestination(handler.name));
     });
     return keys.map(({ channel, name }, nth) => ({
       name,
       channel,
       ...handlerDeclaration(listed.get(handlerMapKey({ channel, name }))),
       schedule: schedules.find((entry) => entry.channel === channel && entry.handler === name) ?? null,
-      pauses: pauses.filter((entry) => [everyChannel, channel].includes(entry.channel) && (entry.lane ?? name) === name),
+      pauses: pauses.filter(
+        (entry) => [everyChannel, channel].includes(entry.channel) && (entry.lane ?? name) === name,
+      ),
       ...emptyCounts,
       ...counts.get(handlerMapKey({ channel, name })),
       ...runs[nth]!,
@@ -104,8 +119,10 @@ export const eventsOf = (handlers: readonly HandlerView[]): string[] =>
 
 const handlerMapKey = ({ channel, name }: HandlerKey): string => `${channel} ${name}`;
 
-const indexByHandler = <T extends HandlerKey>(all: readonly T[]): Map<string, T> => new Map(all.map((entry) => [handlerMapKey(entry), entry]));
+const indexByHandler = <T extends HandlerKey>(all: readonly T[]): Map<string, T> =>
+  new Map(all.map((entry) => [handlerMapKey(entry), entry]));
 
+/** Returns the events, senders and settings that a handler declares. They are empty if no process has reported it. */
 function handlerDeclaration(handler: ListedHandler | undefined): HandlerDeclaration {
   if (!handler) {
     return { application: null, events: [], senders: [], subscribed: false, hasWorker: false, settings: {} };
@@ -121,6 +138,7 @@ function handlerDeclaration(handler: ListedHandler | undefined): HandlerDeclarat
   };
 }
 
+/** Converts the stored settings of a handler to the public form, with the default of `lateAfter`. */
 function handlerSettings({ settings }: ListedHandler): HandlerSettings {
   const {
     transactional,

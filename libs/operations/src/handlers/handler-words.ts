@@ -1,52 +1,59 @@
 import { reactedTo } from '../../../queue/src';
+import { dayMs, hourMs, minuteMs, secondMs } from '../../../utils/src';
 import type { ScheduleView } from '../schedule/schedule';
 import type { HandlerView } from './handler';
 
-/** The type itself, or for `gaveUp` a text such as `export giving up on export_asked`. */
+/** Formats an event type for operators. The type of a `gaveUp` event becomes `export giving up on export_asked`. */
 export function eventText(type: string): string {
   const failure = reactedTo(type);
   return failure ? `${failure.handler} giving up on ${failure.type}` : type;
 }
 
-/** A day or a weekday field that matches every day. */
-const [anyDay, anyWeekday] = [/^(\*|1-31)(\/1)?$/, /^(\*|(0|sun)-(6|7|sat)|(1|mon)-7)(\/1)?$/i];
+/** Matches a day-of-month field of a cron expression that allows every day. */
+const anyDay = /^(\*|1-31)(\/1)?$/;
+/** Matches a weekday field of a cron expression that allows every day. */
+const anyWeekday = /^(\*|(0|sun)-(6|7|sat)|(1|mon)-7)(\/1)?$/i;
 
-/** Such as `on days 1-7 of the month or on MON`, if an expression restricts both. Many read that as "and". */
+/**
+ * Spells out a cron expression that restricts both the day and the weekday, because many read that as "and". An example
+ * is `on days 1-7 of the month or on MON`. Returns undefined for other expressions.
+ */
 export function eitherDayText(expression: string): string | undefined {
   const [day, , weekday] = expression.split(' ').slice(-3);
-  if (weekday === undefined || anyDay.test(day!) || anyWeekday.test(weekday)) return undefined;
-  return `on ${/^\d+$/.test(day!) ? 'day' : 'days'} ${day} of the month or on ${/\d/.test(weekday) ? 'weekday ' : ''}${weekday}`;
+  if (day === undefined || weekday === undefined || anyDay.test(day) || anyWeekday.test(weekday)) return undefined;
+  return `on ${/^\d+$/.test(day) ? 'day' : 'days'} ${day} of the month or on ${/\d/.test(weekday) ? 'weekday ' : ''}${weekday}`;
 }
 
-/** Such as `daily at 06:00 UTC`. Only the simplest expressions are put into words. */
+/** Formats a schedule, such as `daily at 06:00 UTC`. Only the simplest cron expressions are put into words. */
 export function scheduleText({ expression, timeZone }: ScheduleView): string {
   const [, minute, hour] = /^(?:0+ )?(\d\d?) (\d\d?) \* \* \*$/.exec(expression) ?? [];
-  if (minute === undefined) {
+  if (minute === undefined || hour === undefined) {
     return [`cron ${expression} (${timeZone})`, eitherDayText(expression) ?? []].flat().join(', ');
   }
-  return `daily at ${hour!.padStart(2, '0')}:${minute.padStart(2, '0')} ${timeZone}`;
+  return `daily at ${hour.padStart(2, '0')}:${minute.padStart(2, '0')} ${timeZone}`;
 }
 
-/** What starts a handler, apart from its events. */
+/** Describes what starts a handler apart from its events: the senders of the inbox, and its schedule. */
 export const otherSourcesOf = ({ senders, schedule }: HandlerView): string[] => [
   ...senders.map((sender) => `messages from ${sender}`),
   ...(schedule ? [scheduleText(schedule)] : []),
 ];
 
-/** Such as `5/s` or `10/min`. */
+/** Formats a rate limit, such as `5/s` or `10/min`. */
 export function rateText(perSecond: number): string {
-  const [seconds, unit] = perSecond >= 1 ? [1, 's'] : perSecond * 60 >= 1 ? [60, 'min'] : [3_600, 'h'];
-  return `${Number((perSecond * seconds).toFixed(2))}/${unit}`;
+  const ratePer = (unit: string, seconds: number): string => `${Number((perSecond * seconds).toFixed(2))}/${unit}`;
+  if (perSecond >= 1) return ratePer('s', 1);
+  return perSecond * 60 >= 1 ? ratePer('min', 60) : ratePer('h', 3_600);
 }
 
-/** A duration such as `90 min`. Unlike a measured time, a setting is never rounded. */
+/** Formats the duration of a setting, such as `90 min`. Unlike a measured time, a setting is never rounded. */
 export function settingText(ms: number): string {
-  const units = { d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000 };
-  const [name, size] = Object.entries(units).find(([, each]) => ms >= each && ms % each === 0) ?? ['ms', 1];
+  const units = { d: dayMs, h: hourMs, min: minuteMs, s: secondMs };
+  const [name, size] = Object.entries(units).find(([, unitMs]) => ms >= unitMs && ms % unitMs === 0) ?? ['ms', 1];
   return `${ms / size} ${name}`;
 }
 
-/** The options that decide when a handler runs. */
+/** Describes each option that decides when a handler runs, such as `in order` or `after 5 min`. */
 export function timingWords({ settings }: HandlerView): string[] {
   const { delay, notBefore, orderingKey, latestOnly, priority, perSecond, globalConcurrency } = settings;
   return [
@@ -57,10 +64,10 @@ export function timingWords({ settings }: HandlerView): string[] {
     priority && 'by priority',
     perSecond && `at most ${rateText(perSecond)}`,
     globalConcurrency && `at most ${globalConcurrency} at once`,
-  ].filter((each) => typeof each === 'string');
+  ].filter((text) => typeof text === 'string');
 }
 
-/** Such as `8 runs` or `2 of 8 runs failed`. Undefined without runs. */
+/** Sums up a handler's last hour, such as `8 runs` or `2 of 8 runs failed`. Returns undefined if it has not run. */
 export function lastHourText({ lastHour }: HandlerView): string | undefined {
   const failed = lastHour.reduce((sum, step) => sum + step.failed, 0);
   const runs = lastHour.reduce((sum, step) => sum + step.succeeded, failed);

@@ -4,7 +4,7 @@ import type { Severity } from '../situation/situation';
 
 /** Selects handlers. */
 export interface HandlerFilter {
-  /** Only those that run on this event type. */
+  /** Selects only the handlers that run on this event type. */
   readonly event?: string;
 }
 
@@ -24,19 +24,22 @@ export interface HandlerView {
   /** Whether a live process reports that it runs the handler. */
   readonly hasWorker: boolean;
   readonly settings: HandlerSettings;
-  /** Of its worst problem. */
+  /** The severity of its worst problem. */
   readonly severity: Severity;
   /** One or two words for people, such as `Gave up`. They may change between releases. */
   readonly label: string;
-  /** Its own pauses and holds, and those of its channel and of all channels. */
+  /** The handler's pauses and holds, and those of its channel and of all channels. */
   readonly pauses: readonly PauseView[];
-  /** Deliveries, as `count({ channel, handler, state })` selects them. So are the next three. */
+  /**
+   * The number of its deliveries in this state, as `count({ channel, handler, state })` gives it. So are the next
+   * three.
+   */
   readonly running: number;
   readonly due: number;
   readonly retrying: number;
   readonly scheduled: number;
   readonly failed: number;
-  /** Those of `due` that wait behind a failure of their ordering key. */
+  /** The `due` deliveries that wait behind a failure of their ordering key. */
   readonly blocked: number;
   /** Whether there were too many deliveries to read them all. The counts are then estimates. */
   readonly capped: boolean;
@@ -45,17 +48,17 @@ export interface HandlerView {
   readonly nextRetryAt: Date | null;
   /** The time of its first scheduled delivery. */
   readonly nextScheduledAt: Date | null;
-  /** Its attempts in six steps of ten minutes, oldest first. The last step has not ended yet. */
+  /** The handler's attempts in six steps of ten minutes, oldest first. The last step has not ended yet. */
   readonly lastHour: readonly { readonly succeeded: number; readonly failed: number }[];
-  /** The mean duration of those attempts, or else of its latest ones. */
+  /** The mean duration of its attempts in the last hour, or else of its latest ones. */
   readonly averageMs: number | null;
   /** When its last attempt ended. It can be up to ten minutes too early. */
   readonly lastRunAt: Date | null;
 }
 
 /**
- * The options in force, with durations in ms. Options that take a function are true if they are set. Older releases
- * report only some.
+ * The options in force for a handler, with durations in ms. Options that take a function are true if they are set.
+ * Older releases report only some.
  */
 export interface HandlerSettings {
   /** Class and method, such as `CrmService.sync`. */

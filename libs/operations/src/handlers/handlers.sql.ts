@@ -14,21 +14,27 @@ import {
 import { shownChannelSql, storedChannels } from '../find/incoming.sql';
 import { pendingRanges, withError } from '../find/pending.sql';
 
-/** Rows that are read of one index, and of one lane or key in it, so that one backlog doesn't hide what the others run. */
-const [maxRowsPerIndex, maxRowsPerLane] = [30_000, 10_000];
-/** Emails that are counted of one index. Only their rows name their handler. */
+/** The maximum number of pending deliveries that are read of one index to count them by state. */
+const maxRowsPerIndex = 30_000;
+/** The maximum number of rows that are read of one lane or key, so that one backlog doesn't hide what others run. */
+const maxRowsPerLane = 10_000;
+/** The maximum number of emails that are counted of one index. Only their rows, and no index, name their handler. */
 const maxCountedEmails = 200_000;
-/** Successes that are searched for the last run of a handler. */
+/** The maximum number of successful deliveries that are searched for the last run of a handler. */
 const maxSearchedSuccesses = 500;
 
+/** The names under which the deliveries of handlers are stored, including the incoming channels. */
 const storedHandlerChannels = handlerChannels.flatMap(storedChannels);
+/** An SQL table `c` with one row for each channel that stores deliveries of handlers. */
 const handlerChannelsTable = `unnest('{${storedHandlerChannels.join()}}'::text[]) c (channel)`;
+/** The SQL columns `channel` and `name`, which identify the handler of the delivery `d` in the channel `c`. */
 const handlerColumns = `${shownChannelSql('c.channel')} AS channel, ${handlerNameSql('d.destination')} AS name`;
 
-/** Pending deliveries by handler. Where the lane names the handler, it reads only indexes. */
+/** Counts the pending deliveries of each handler. Where the lane names the handler, it reads only indexes. */
 function pendingSql(schema: string): string {
   const parts = storedHandlerChannels.flatMap((channel) => {
-    const [key, most] = hasLanePerHandler(channel) ? ['d.lane', mostCounted] : ['d.destination', maxCountedEmails];
+    const key = hasLanePerHandler(channel) ? 'd.lane' : 'd.destination';
+    const most = hasLanePerHandler(channel) ? mostCounted : maxCountedEmails;
     return Object.values(waits).map(
       ({ where }) => `
     SELECT '${preparedOf(channel)}' AS channel, ${handlerNameSql(key)} COLLATE "default" AS name, count(*) AS total,
@@ -43,8 +49,8 @@ function pendingSql(schema: string): string {
 }
 
 /**
- * What only the rows tell about deliveries that are not scheduled. An operator has started the `early` ones before
- * their time.
+ * Counts each handler's running, retrying and blocked deliveries, which only the rows tell apart. `early` counts the
+ * deliveries that an operator has started before their scheduled time.
  */
 function waitingSql(schema: string): string {
   const ranges = pendingRanges(schema, { states: ['running', 'due'], channel: 'c.channel', handler: undefined });
@@ -61,8 +67,8 @@ function waitingSql(schema: string): string {
 }
 
 /**
- * The deliveries of each handler by state. No index has the state, and the rows of 100,000 reminders take too long to
- * read. So scheduled and due deliveries are what remains of the counts from the indexes.
+ * Counts the deliveries of each handler by state. No index has the state, and the rows of 100,000 reminders take too
+ * long to read. So scheduled and due deliveries are what remains of the counts from the indexes.
  */
 export const handlerCountsSql = (schema: string): string => `
 WITH pending AS (${pendingSql(schema)}), waiting AS (${waitingSql(schema)}), retrying AS (
@@ -89,9 +95,9 @@ SELECT channel, name, n.*, (coalesce(p.total, 0) - n.running - n.retrying - n.sc
            (coalesce(p.later, 0) - coalesce(w.early, 0))::integer AS scheduled) n`;
 
 /**
- * The recent runs of some handlers, in their order. Counts are kept for two days. After that, as for a weekly schedule,
- * the duration comes from the delivery that succeeded last. `BETWEEN` on the lane keeps the planner from searching all
- * counts by time.
+ * Selects the recent runs of the given handlers, in their order. Counts are kept for two days. After that, as for a
+ * weekly schedule, the duration comes from the delivery that succeeded last. `BETWEEN` on the lane keeps the planner
+ * from searching all counts by time.
  *
  * $1 channels · $2 names
  */

@@ -1,14 +1,15 @@
 import { Injectable } from '@nestjs/common';
 import { choiceIn, pasted } from '../../../options/src';
 import { ChannelRegistry, hasHandlers, OwnDatabase, preparedOf, Queue } from '../../../queue/src';
-import { withTimeout } from '../../../utils/src';
+import { minuteMs, withTimeout } from '../../../utils/src';
 import { Cached } from '../cached';
+import type { PauseView } from '../change/pauses';
 import { allChannelsSql } from '../find/pairs.sql';
 import { read } from '../find/read';
-import type { PauseView } from '../change/pauses';
-import { minuteMs, sumBy } from '../situation/rules/finding';
-import { channelBacklog } from '../situation/rules/handler-backlog';
+import type { Facts, MinuteFacts } from '../situation/facts/facts';
+import { earliest, sumBy } from '../situation/lists';
 import { QueueState } from '../situation/queue-state';
+import { channelBacklog } from '../situation/rules/handler-backlog';
 import type { Backlog } from '../situation/situation';
 import type { Chart } from './chart';
 
@@ -30,19 +31,23 @@ export interface ChannelState {
   readonly failed: number;
   /** The failed deliveries whose receiver is disabled or removed, which need no operator. Missing if there are none. */
   readonly failedAtDisabled?: number;
-  /** Set if messages are due: how their number develops. */
+  /** How the number of due messages develops. Null if none is due. */
   readonly backlog: Backlog | null;
 }
 
-/** In ms. A new channel is rare. */
-const [namesFreshMs, namesMaxAgeMs] = [60_000, 600_000];
-/** How long a page waits for the names only to choose its words, in ms. */
+/** How long the names of the channels in the database are cached without a refresh. A new channel is rare. */
+const namesFreshMs = minuteMs;
+/** How long the cached names of the channels are still returned while they are refreshed. */
+const namesMaxAgeMs = 10 * minuteMs;
+/** How long a page waits for the names of the channels, if it needs them only to choose its words. */
 const namesTimeoutMs = 1_000;
 
 /** Lists the channels of this application and all others that have deliveries. */
 @Injectable()
 export class ChannelList {
+  /** The statement that selects the names of all channels that have deliveries. */
   private readonly namesSql: string;
+  /** The cached names of the channels that have deliveries in the database. */
   private readonly storedNames = new Cached<readonly string[]>(namesFreshMs, namesMaxAgeMs);
 
   constructor(
@@ -54,6 +59,7 @@ export class ChannelList {
     this.namesSql = `WITH RECURSIVE ${allChannelsSql(schema)} SELECT name AS channel FROM channel`;
   }
 
+  /** Returns the sorted names of this application's channels, and of all others that have deliveries. */
   async names(): Promise<string[]> {
     const found = await this.storedNames.get('', async () =>
       (await this.database.rows<{ channel: string }>(this.namesSql, [[]])).map(({ channel }) => preparedOf(channel)),
@@ -72,8 +78,8 @@ export class ChannelList {
   }
 
   /**
-   * Corrects the case of `channel`, and removes what was pasted with it, `handler` or `error`. An unknown channel
-   * stays: another application may have it.
+   * Cleans a filter that an operator has typed. It corrects the case of `channel`, and removes spaces and quotes that
+   * were pasted with `channel`, `handler` or `error`. An unknown channel stays, since another application may have it.
    */
   async spelled<T>(typed: T): Promise<T> {
     const filter = withoutPasted(typed);
@@ -81,67 +87,72 @@ export class ChannelList {
     const localChannels = this.registry.names();
     if (typeof channel !== 'string' || localChannels.includes(channel)) return filter;
     read.text(channel, 'channel');
-    // Saves a statement for what can hardly be a misspelling.
+    // A clean lower-case name that matches no local channel is hardly a misspelling, so it is not worth a statement.
     if (channel === pasted(channel).toLowerCase() && !choiceIn(channel, localChannels)) return filter;
     return { ...filter, channel: choiceIn(channel, await this.names()) ?? channel };
   }
 
-  /** The attempts of all channels, from the same reading as their states. It lists no outages. */
+  /** Returns the chart of the last hour for all channels, from the same reading as their states. It lists no outages. */
   async lastHour(): Promise<Chart> {
     const { channels, now } = await this.state.read();
     const start = (Math.floor(now.getTime() / minuteMs) - 59) * minuteMs;
     const minutes = channels.flatMap((entry) => entry.minutes);
-    const buckets = Array.from({ length: 60 }, (_, nth) => {
-      const [from, until] = [new Date(start + nth * minuteMs), new Date(start + (nth + 1) * minuteMs)];
+    const buckets = Array.from({ length: 60 }, (_, index) => {
+      const from = new Date(start + index * minuteMs);
+      const until = new Date(start + (index + 1) * minuteMs);
       const counts = minutes.filter(({ at }) => at >= from && at < until);
-      const sum = (of: 'succeeded' | 'retried' | 'failed'): number => sumBy(counts, (entry) => entry[of]);
+      const sum = (outcome: 'succeeded' | 'retried' | 'failed'): number => sumBy(counts, (minute) => minute[outcome]);
       return { from, until, succeeded: sum('succeeded'), retried: sum('retried'), failed: sum('failed') };
     });
     return { from: new Date(start), until: now, bucketMs: minuteMs, buckets, outages: [] };
   }
 
+  /** Returns the counts, pauses and backlog of each channel. */
   async read(): Promise<ChannelState[]> {
     const facts = await this.state.read();
-    const { channels, pauses, replays } = facts;
-    const known = this.registry.names();
-    return [...new Set(channels.map(({ channel }) => preparedOf(channel)))].map((channel) => {
-      // A channel of handlers includes its incoming deliveries.
-      const parts = channels.filter((entry) => preparedOf(entry.channel) === channel);
-      const sum = (of: 'pending' | 'waiting' | 'failed' | 'due'): number => sumBy(parts, (entry) => entry[of]);
-      const [pending, waiting, failed, due] = [sum('pending'), sum('waiting'), sum('failed'), sum('due')];
-      const [oldest = null] = parts.flatMap((entry) => entry.oldest ?? []).toSorted((a, b) => a.getTime() - b.getTime());
-      const minutes = parts.flatMap((entry) => entry.minutes);
-      const own = pauses.filter((pause) => pause.channel === channel);
-      const disabled = facts.failing.filter((entry) => entry.channel === channel && entry.cause === 'disabled');
-      const failedAtDisabled = Math.min(
-        failed,
-        sumBy(disabled, (entry) => entry.failed),
-      );
-      // A replay refills the backlog, whose size then has no trend.
-      const isRefilled = replays.some((entry) => entry.channel === channel && !entry.endedAt);
-      return {
-        channel,
-        known: known.includes(channel),
-        pauses: own.filter(({ lane }) => lane === null),
-        pausedLanes: own.filter(({ lane }) => lane !== null).length,
-        delivered: sumBy(minutes, ({ succeeded }) => succeeded),
-        waiting,
-        scheduled: pending - waiting,
-        oldestWaitingSince: oldest,
-        failed,
-        ...(failedAtDisabled > 0 && { failedAtDisabled }),
-        backlog:
-          due === 0
-            ? null
-            : isRefilled
-              ? { due, perMinute: null, goneAt: null }
-              : channelBacklog({ channel, minutes, due }, facts),
-      };
-    });
+    const localChannels = this.registry.names();
+    const names = new Set(facts.channels.map(({ channel }) => preparedOf(channel)));
+    return [...names].map((channel) => channelState(channel, localChannels.includes(channel), facts));
   }
 }
 
-/** The names of handlers and errors contain neither spaces nor quotes. */
+/** Sums up the facts about one channel. A channel of handlers includes its incoming deliveries. */
+function channelState(channel: string, known: boolean, facts: Facts): ChannelState {
+  const parts = facts.channels.filter((part) => preparedOf(part.channel) === channel);
+  const sum = (count: 'pending' | 'waiting' | 'failed' | 'due'): number => sumBy(parts, (part) => part[count]);
+  const waiting = sum('waiting');
+  const failed = sum('failed');
+  const minutes = parts.flatMap((part) => part.minutes);
+  const pauses = facts.pauses.filter((pause) => pause.channel === channel);
+  const disabled = facts.failing.filter((receiver) => receiver.channel === channel && receiver.cause === 'disabled');
+  const failedAtDisabled = Math.min(
+    failed,
+    sumBy(disabled, (receiver) => receiver.failed),
+  );
+  return {
+    channel,
+    known,
+    pauses: pauses.filter(({ lane }) => lane === null),
+    pausedLanes: pauses.filter(({ lane }) => lane !== null).length,
+    delivered: sumBy(minutes, ({ succeeded }) => succeeded),
+    waiting,
+    scheduled: sum('pending') - waiting,
+    oldestWaitingSince: earliest(parts.map(({ oldest }) => oldest)),
+    failed,
+    ...(failedAtDisabled > 0 && { failedAtDisabled }),
+    backlog: currentBacklog(channel, minutes, sum('due'), facts),
+  };
+}
+
+/** Returns how the backlog of a channel develops, or null if nothing is due. */
+function currentBacklog(channel: string, minutes: readonly MinuteFacts[], due: number, facts: Facts): Backlog | null {
+  if (due === 0) return null;
+  // A replay refills the backlog, whose size then has no trend.
+  const isRefilled = facts.replays.some((replay) => replay.channel === channel && !replay.endedAt);
+  return isRefilled ? { due, perMinute: null, goneAt: null } : channelBacklog({ channel, minutes, due }, facts);
+}
+
+/** Removes the spaces and quotes that were pasted with a filter's `handler` or `error`, since those names have none. */
 function withoutPasted<T>(filter: T): T {
   const cleaned = ['handler', 'error'].flatMap((name) => {
     const value = (Object(filter) as Record<string, unknown>)[name];

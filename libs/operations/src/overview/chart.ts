@@ -1,10 +1,11 @@
 import { Injectable } from '@nestjs/common';
+import { isDown } from '../../../monitoring/src';
 import { type Duration, milliseconds } from '../../../options/src';
 import { InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
-import { isDown } from '../../../monitoring/src';
+import { dayMs, minuteMs } from '../../../utils/src';
 import { Cached } from '../cached';
-import { optionalText, refuseUnknownKeys } from '../find/conditions';
 import { ReceiverFinder } from '../describe/receiver-finder';
+import { optionalText, refuseUnknownKeys } from '../find/conditions';
 import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Receiver } from '../situation/situation';
 
@@ -13,7 +14,7 @@ export interface ChartOptions {
   /** Length of the period until now, 10 minutes to 7 days. Default: `'1h'`. */
   readonly window?: Duration;
   readonly channel?: string;
-  /** Only this receiver. Kept for 2 days, in steps of 10 minutes. */
+  /** Limits the chart to this receiver. Its counts are kept for 2 days, in steps of 10 minutes. */
   readonly lane?: string;
 }
 
@@ -28,6 +29,7 @@ export interface Chart {
   readonly outages: readonly Outage[];
 }
 
+/** The outcomes of the attempts in one step of a chart. */
 export interface ChartBucket {
   readonly from: Date;
   readonly until: Date;
@@ -37,8 +39,8 @@ export interface ChartBucket {
   /** Deliveries that failed and are not retried. */
   readonly failed: number;
   /**
-   * The average duration of its attempts, in ms. Only in the chart of a channel or a receiver, and only if there were
-   * attempts.
+   * The average duration of its attempts, in ms. Only the chart of a channel or a receiver has it, and only if there
+   * were attempts.
    */
   readonly averageMs?: number;
 }
@@ -53,18 +55,20 @@ export interface Outage extends Receiver {
   readonly failed: number;
 }
 
-const minuteMs = 60_000;
-/** Possible lengths of a bucket, in ms. Each is a whole number of minutes, the unit of the counts. */
+/** The possible lengths of a chart's bucket. Each is a whole number of minutes, the unit of the counts. */
 const bucketSizesMs = [1, 2, 5, 10, 20, 30, 60, 120, 180].map((minutes) => minutes * minuteMs);
-/** The maximum number of buckets. */
+/** The maximum number of buckets in a chart. */
 const maxBuckets = 72;
-/** How long a chart is returned without a refresh, and while it is refreshed, in ms. */
-const [cacheFreshMs, cacheMaxAgeMs] = [5_000, 15_000];
+/** How long a cached chart is returned without a refresh. */
+const cacheFreshMs = 5_000;
+/** How long a cached chart is still returned while it is refreshed. */
+const cacheMaxAgeMs = 15_000;
 
 /**
- * Sums by bucket. Without durations, which the index of charts lacks, it doesn't read the table.
+ * Sums up the attempts in each bucket of a chart. Without durations, which the index of charts lacks, it doesn't read
+ * the table.
  *
- * $1 channel, null for all · $2 lane, null for whole channels · $3 start and $4 length of a bucket in ms since 1970
+ * $1 channel, null for all · $2 lane, null for whole channels · $3 start in ms since 1970 · $4 length of a bucket in ms
  */
 const bucketsSql = (schema: string, withDurations: boolean): string => `
 SELECT floor((date_part('epoch', c.at) * 1000 - $3::float8) / $4::float8)::integer AS bucket,
@@ -75,9 +79,9 @@ SELECT floor((date_part('epoch', c.at) * 1000 - $3::float8) / $4::float8)::integ
  GROUP BY bucket`;
 
 /**
- * Outages that ended after $3 (ms since 1970) or last, with what failed in them, the largest first.
+ * Selects the outages of a chart, with what failed in them, the largest first. That includes outages that still last.
  *
- * $1 channel and $2 lane, null for all
+ * $1 channel and $2 lane, null for all · $3 earliest end, in ms since 1970
  */
 const outagesSql = (schema: string): string => `
 WITH outage AS (
@@ -96,6 +100,7 @@ SELECT o.channel, o.lane, o.since AS "from", o.until, o.error, f.failed
  ORDER BY f.failed DESC, o.since DESC
  LIMIT 50`;
 
+/** A row of `bucketsSql`: the attempts in one bucket, and their total duration in ms. */
 interface BucketRow {
   readonly bucket: number;
   readonly succeeded: number;
@@ -104,11 +109,13 @@ interface BucketRow {
   readonly took: number | null;
 }
 
+/** A row of `outagesSql`. Its lane is empty for what a channel sends without a lane. */
 type OutageRow = Omit<Outage, 'name' | 'lane'> & { readonly lane: string };
 
 /** Reads the counts that workers write, for charts. */
 @Injectable()
 export class Charts {
+  /** The SQL for the buckets of all channels, for those of one channel or receiver, and for the outages. */
   private readonly statements: Record<'all' | 'one' | 'outages', string>;
   private readonly cache = new Cached<Chart>(cacheFreshMs, cacheMaxAgeMs);
 
@@ -121,10 +128,11 @@ export class Charts {
     this.statements = { all: bucketsSql(schema, false), one: bucketsSql(schema, true), outages: outagesSql(schema) };
   }
 
+  /** Validates the options, and returns the chart from the cache or the database. */
   async read(options: ChartOptions): Promise<Chart> {
     refuseUnknownKeys(options, ['window', 'channel', 'lane']);
     const windowMs = milliseconds(options.window ?? '1h');
-    if (windowMs === undefined || windowMs < 10 * minuteMs || windowMs > 7 * 24 * 60 * minuteMs) {
+    if (windowMs === undefined || windowMs < 10 * minuteMs || windowMs > 7 * dayMs) {
       throw new InvalidRequestError('window', "must be a duration from '10m' to '7d'");
     }
     const channel = optionalText(options.channel, 'channel');
@@ -134,41 +142,50 @@ export class Charts {
     return this.cache.get(JSON.stringify([windowMs, channel, lane]), () => this.load(windowMs, channel, lane));
   }
 
+  /** Reads a chart from the database, with the smallest buckets that keep their number within the maximum. */
   private async load(windowMs: number, channel: string | null, lane: string | null): Promise<Chart> {
     const minBucketMs = lane === null ? minuteMs : 10 * minuteMs;
     const bucketMs = bucketSizesMs.find((step) => step >= minBucketMs && windowMs / step <= maxBuckets)!;
     const { now, buckets, outages } = await this.database.read(async (run) => {
       const [clock] = await run<{ now: Date }>('SELECT clock_timestamp() AS now');
-      const start = firstBucketStart(clock!.now, windowMs, bucketMs);
+      const databaseNow = clock!.now;
+      const start = firstBucketStart(databaseNow, windowMs, bucketMs);
       return {
-        now: clock!.now,
-        buckets: await run<BucketRow>(this.statements[channel === null ? 'all' : 'one'], [channel, lane, start, bucketMs]),
+        now: databaseNow,
+        buckets: await run<BucketRow>(this.statements[channel === null ? 'all' : 'one'], [
+          channel,
+          lane,
+          start,
+          bucketMs,
+        ]),
         outages: await run<OutageRow>(this.statements.outages, [channel, lane, start]),
       };
     });
     const start = firstBucketStart(now, windowMs, bucketMs);
-    const named = outages.map((outage) => ({ ...outage, lane: outage.lane || null }));
-    const names = await this.names.of(named);
+    const unnamedOutages = outages.map((outage) => ({ ...outage, lane: outage.lane || null }));
+    const names = await this.names.of(unnamedOutages);
+    const bucketCount = Math.ceil((now.getTime() - start) / bucketMs);
     return {
       from: new Date(start),
       until: now,
       bucketMs,
-      buckets: Array.from({ length: Math.ceil((now.getTime() - start) / bucketMs) }, (_, nth) => {
-        const {
-          succeeded = 0,
-          retried = 0,
-          failed = 0,
-          took = null,
-        } = buckets.find(({ bucket }) => bucket === nth) ?? {};
-        const from = start + nth * bucketMs;
-        const attempts = succeeded + retried + failed;
-        const average = took !== null && attempts > 0 && { averageMs: Math.round(took / attempts) };
-        return { from: new Date(from), until: new Date(from + bucketMs), succeeded, retried, failed, ...average };
+      buckets: Array.from({ length: bucketCount }, (_, index) => {
+        const row = buckets.find(({ bucket }) => bucket === index);
+        return toChartBucket(row, start + index * bucketMs, bucketMs);
       }),
-      outages: named.map((outage) => names.named(outage)),
+      outages: unnamedOutages.map((outage) => names.named(outage)),
     };
   }
 }
 
+/** Builds one bucket of a chart from its row. A bucket without attempts has no row. */
+function toChartBucket(row: BucketRow | undefined, fromMs: number, bucketMs: number): ChartBucket {
+  const { succeeded = 0, retried = 0, failed = 0, took = null } = row ?? {};
+  const attempts = succeeded + retried + failed;
+  const average = took !== null && attempts > 0 && { averageMs: Math.round(took / attempts) };
+  return { from: new Date(fromMs), until: new Date(fromMs + bucketMs), succeeded, retried, failed, ...average };
+}
+
+/** Returns the first boundary of a bucket within the window that ends now, in ms since 1970. */
 const firstBucketStart = (now: Date, windowMs: number, bucketMs: number): number =>
   Math.floor((now.getTime() - windowMs) / bucketMs + 1) * bucketMs;

@@ -10,7 +10,7 @@ import { ReceiverFinder } from '../describe/receiver-finder';
 import { QueueState } from '../situation/queue-state';
 import { ReceiverNames } from '../situation/facts/receiver-names';
 
-/** The incoming deliveries of the receiver `r`. Their ordering key is the name of their handler. */
+/** Counts the waiting and failed incoming deliveries of the receiver `r`. Their ordering key is their handler's name. */
 function incomingSql(schema: string): string {
   const ofReceiver = `d.channel = ${incomingChannelSql('r.channel')} AND d.lane = r.lane`;
   return `
@@ -22,10 +22,8 @@ function incomingSql(schema: string): string {
 }
 
 /**
- * Receivers with what waits for them and what failed, those that fail longest first, then those with the latest
- * attempt.
- *
- * A receiver requested by name is returned even if nothing has been sent to it.
+ * Selects receivers with what waits for them and what failed: first those that have failed longest, then those with the
+ * latest attempt. A receiver requested by name is returned even if nothing has been sent to it.
  *
  * $1 channel · $2 lane, empty for what has none · $3 only those that fail · $4 maximum number. $1 and $2 may be null
  */
@@ -52,7 +50,11 @@ SELECT r.channel, nullif(r.lane, '') AS lane, r.failing_since AS "failingSince",
  CROSS JOIN LATERAL (${incomingSql(schema)}) incoming
  ORDER BY r.failing_since, greatest(r.last_success_at, r.last_failure_at) DESC`;
 
+/** A row of `receiversSql`: the health of a receiver, without what other sources add. */
 type ReceiverRow = Omit<ReceiverHealth, 'name' | 'cause' | 'pauses'>;
+
+/** The parameters of `receiversSql`. */
+type ReceiverQuery = [channel: string | null, lane: string | null, onlyFailing: boolean, limit: number];
 
 /** Reads the health of receivers, for any number of viewers at most every two seconds. */
 @Injectable()
@@ -67,12 +69,14 @@ export class ReceiverList {
     private readonly queue: Queue,
   ) {}
 
+  /** Returns the health of the receivers that match the filter, the failing ones first. */
   list(filter: ReceiverFilter): Promise<ReceiverHealth[]> {
     refuseUnknownKeys(filter, ['channel', 'failing', 'limit']);
     const failing = optionalFlag(filter.failing, 'failing');
     return this.read([optionalText(filter.channel, 'channel'), null, failing, checkLimit(filter.limit, 100, 1_000)]);
   }
 
+  /** Returns the health of one receiver, even if nothing has been sent to it. */
   async one(target: PauseTarget): Promise<ReceiverHealth> {
     refuseUnknownKeys(target, ['channel', 'lane']);
     const channel = optionalText(target.channel, 'channel');
@@ -82,11 +86,13 @@ export class ReceiverList {
     return found!;
   }
 
-  private read(values: unknown[]): Promise<ReceiverHealth[]> {
+  /** Returns the receivers for a query from the cache, and loads them if necessary. */
+  private read(values: ReceiverQuery): Promise<ReceiverHealth[]> {
     return this.state.receivers.get(JSON.stringify(values), () => this.load(values));
   }
 
-  private async load(values: unknown[]): Promise<ReceiverHealth[]> {
+  /** Reads receivers from the database, and adds their names, their pauses and the cause of their failure. */
+  private async load(values: ReceiverQuery): Promise<ReceiverHealth[]> {
     const rows = await this.database.rows<ReceiverRow>(receiversSql(this.queue.schema), values);
     const pauses = await this.pauses.all();
     const isRemoved = await this.names.removedOf(rows.filter(({ failingSince }) => failingSince));

@@ -1,5 +1,6 @@
-import type { PauseView } from '../change/pauses';
 import type { ErrorCause } from '../../../monitoring/src';
+import { dayMs } from '../../../utils/src';
+import type { PauseView } from '../change/pauses';
 import type { Receiver } from '../situation/situation';
 
 /** The health of a receiver, from the outcomes of all processes. */
@@ -27,7 +28,7 @@ export interface ReceiverHealth extends Receiver {
 /** Selects receivers, those that fail first. */
 export interface ReceiverFilter {
   readonly channel?: string;
-  /** Only those that fail now. */
+  /** Selects only the receivers that fail now. */
   readonly failing?: boolean;
   /** 1 to 1,000. Default: 100. */
   readonly limit?: number;
@@ -44,10 +45,13 @@ export interface SentNow {
   readonly outcome: 'succeeded' | 'failed' | 'waiting' | 'nothing';
   /** The error of a failed attempt, such as `503`. */
   readonly error: string | null;
-  /** Whether it will be retried. */
+  /** When the delivery will be retried. Null if it won't be. */
   readonly nextAttemptAt: Date | null;
 }
 
-/** Of failing receivers, those to try at once. As in the first line, without those that have been dead for over a day. */
+/**
+ * Selects up to 20 of the failing receivers to send to at once. Like the first line, it leaves out those that have
+ * failed for over a day.
+ */
 export const triedReceivers = (failing: readonly ReceiverHealth[]): ReceiverHealth[] =>
-  failing.filter(({ failingSince }) => failingSince!.getTime() > Date.now() - 86_400_000).slice(-20);
+  failing.filter(({ failingSince }) => failingSince!.getTime() > Date.now() - dayMs).slice(-20);

@@ -18,9 +18,9 @@ export interface ListedHandler {
   readonly channel: string;
   readonly name: string;
   readonly application: string;
-  /** By event type. Empty for a handler of the inbox. */
+  /** The destination of its deliveries for each event type. Empty for a handler of the inbox. */
   readonly destinations: Readonly<Record<string, string>>;
-  /** Those of the inbox and of a schedule. */
+  /** The destinations of its deliveries that come from the inbox or from a schedule. */
   readonly otherDestinations: readonly string[];
   /** The event types that it subscribes to. */
   readonly subscriptions: readonly string[];
@@ -38,7 +38,10 @@ export interface ListedHandler {
 export const lacksLane = ({ channel, settings: { storesLane, shown, perSecond } }: ListedHandler): boolean =>
   !storesLane && shown !== undefined && !hasLaneInEveryRelease(channel, { tenant: shown.tenant, perSecond });
 
-/** A subscription outlives the code for its event type. If the handler runs, its current types and settings decide. */
+/**
+ * Selects the handlers of all applications, as `ListedHandler`. A subscription outlives the code for its event type, so
+ * if a handler runs, its current types and settings decide.
+ */
 export const handlersSql = (schema: string): string => `
 SELECT h.channel, h.name, min(h.application) AS application, bool_or(h."isRun") AS "isRun",
        coalesce(jsonb_object_agg(h.type, h.destination) FILTER (WHERE h.type IS NOT NULL AND h.is_current), '{}') AS destinations,
@@ -53,7 +56,7 @@ SELECT h.channel, h.name, min(h.application) AS application, bool_or(h."isRun") 
  GROUP BY h.channel, h.name
  ORDER BY h.name, h.channel`;
 
-/** Names that an error lists. */
+/** The maximum number of known handlers that the error about an unknown handler lists. */
 const maxNamesInError = 30;
 
 /** The handlers of all applications on this database. */
@@ -68,10 +71,10 @@ export class HandlerList {
   ) {}
 
   /**
-   * A process stores its handlers and schedules as the last step of its start. This does so now, for a startup hook
-   * that needs them.
+   * Stores the handlers and schedules of this process now, for a startup hook that needs them. A process otherwise does
+   * that as the last step of its start.
    *
-   * @param isNeeded for at least one handler of this process
+   * @param isNeeded must be true for at least one handler of this process, or nothing is stored
    */
   async introduce(isNeeded: (handler: LocalHandler) => boolean): Promise<void> {
     const { start, options } = this.queue;
@@ -80,17 +83,19 @@ export class HandlerList {
     await this.ticker.declare();
   }
 
+  /** Reads every handler that a process has reported, sorted by name. */
   all(): Promise<ListedHandler[]> {
     return this.database.rows<ListedHandler>(handlersSql(this.queue.schema));
   }
 
+  /** Finds the handler with exactly this channel and name. */
   async one(channel: string, name: string): Promise<ListedHandler | undefined> {
     await this.introduce((handler) => handler.name === name);
     return (await this.all()).find((handler) => handler.channel === channel && handler.name === name);
   }
 
   /**
-   * One for each channel that has this name.
+   * Finds the handlers with a name that an operator has typed, one for each channel that has it.
    *
    * @throws InvalidRequestError that lists the known handlers
    */

@@ -7,9 +7,9 @@ export interface ProcessView {
   readonly application: string;
   readonly host: string;
   readonly pid: number;
-  /** Of the application's package. */
+  /** The version of the application's package. */
   readonly version: string | null;
-  /** Of nest-deliveries. */
+  /** The version of nest-deliveries. */
   readonly libraryVersion: string | null;
   /** The schema of the application's own tables, if it is known. */
   readonly applicationSchema: string | null;
@@ -19,7 +19,7 @@ export interface ProcessView {
    */
   readonly status: 'live' | 'stopped' | 'silent';
   readonly startedAt: Date;
-  /** Its last report. */
+  /** The time of its last report. */
   readonly seenAt: Date;
   /** The channels that it sends. */
   readonly channels: readonly string[];
@@ -35,11 +35,15 @@ export interface ProcessView {
   readonly records: readonly string[];
 }
 
-export const unsubscribedText = ({ ended, kept, cancelled }: Unsubscribed): string =>
-  `${ended.length > 0 ? `Unsubscribed from ${ended.join(', ')}. ` : ''}Cancelled ${cancelled.toLocaleString('en-GB')} waiting ${cancelled === 1 ? 'delivery' : 'deliveries'}.` +
-  (kept.length > 0 ? ` A live process still subscribes to ${kept.join(', ')}.` : '');
+/** Tells an operator which subscriptions of a handler have ended or remain, and how many deliveries were cancelled. */
+export function unsubscribedText({ ended, kept, cancelled }: Unsubscribed): string {
+  const endedText = ended.length > 0 ? `Unsubscribed from ${ended.join(', ')}. ` : '';
+  const keptText = kept.length > 0 ? ` A live process still subscribes to ${kept.join(', ')}.` : '';
+  const noun = cancelled === 1 ? 'delivery' : 'deliveries';
+  return `${endedText}Cancelled ${cancelled.toLocaleString('en-GB')} waiting ${noun}.${keptText}`;
+}
 
-/** The handlers that a process runs, and the other channels that it sends. */
+/** Returns the names of the handlers that a process runs, and of the other channels that it sends. */
 export const workOf = ({ handlers, channels }: ProcessView): string[] => [
   ...handlers.filter(({ runs }) => runs).map(({ name, subscribed }) => (subscribed ? `${name} (subscribed)` : name)),
   ...channels.filter((name) => !handlers.some(({ channel }) => channel === name)),

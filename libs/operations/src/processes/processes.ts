@@ -6,11 +6,12 @@ import { read } from '../find/read';
 import { HandlerList } from './handler-list';
 import type { ProcessView } from './process';
 
-/** A serverless host starts thousands in a day. */
+/** The maximum number of processes that are listed. A serverless host starts thousands in a day. */
 const maxProcesses = 1_000;
-/** Timeout for cancelling what has piled up, in ms. */
+/** The timeout for ending a handler's subscriptions, which includes cancelling the deliveries that have piled up. */
 const unsubscribeTimeoutMs = 120_000;
 
+/** Selects the processes that have reported, as `ProcessView`: the live ones first, then the most recently seen. */
 const processesSql = (schema: string): string => `
 SELECT p.id, p.application, p.host, p.pid, p.version, p.library_version AS "libraryVersion", p.application_schema AS "applicationSchema",
        state.status, p.started_at AS "startedAt", p.seen_at AS "seenAt", to_jsonb(p.channels) AS channels,
@@ -26,7 +27,7 @@ SELECT p.id, p.application, p.host, p.pid, p.version, p.library_version AS "libr
  ORDER BY CASE state.status WHEN 'live' THEN 'infinity' ELSE p.seen_at END DESC, p.application, p.started_at DESC
  LIMIT ${maxProcesses}`;
 
-/** $1 id · $2 payload · $3 actor */
+/** Writes the audit event for a handler that an operator has unsubscribed. $1 id · $2 payload · $3 actor */
 const auditUnsubscribeSql = (schema: string): string => `
 INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at) VALUES ($1, 'handler_unsubscribed', $2, $3, true, clock_timestamp())`;
 
@@ -39,10 +40,12 @@ export class Processes {
     private readonly queue: Queue,
   ) {}
 
+  /** Lists the processes that use these tables, the live ones first. */
   list(): Promise<ProcessView[]> {
     return this.database.rows<ProcessView>(processesSql(this.queue.schema));
   }
 
+  /** Ends the subscriptions of a handler that no live process declares, cancels their deliveries, and audits that. */
   async unsubscribe(handlerName: string, options: { readonly actor: string }): Promise<Unsubscribed> {
     const actor = actorOf(options);
     const { name: handler, channel } = (await this.handlers.named(handlerName))[0]!;
@@ -53,7 +56,11 @@ export class Processes {
           'is still subscribed by a live process. Stop that process, or deploy it without the handler first';
         read.refuse('handler', `"${handler}" ${result.kept.length > 0 ? stillLive : 'has no subscription'}`);
       }
-      await run(auditUnsubscribeSql(this.queue.schema), [uuidv7(), JSON.stringify({ channel, handler, ...result }), actor]);
+      await run(auditUnsubscribeSql(this.queue.schema), [
+        uuidv7(),
+        JSON.stringify({ channel, handler, ...result }),
+        actor,
+      ]);
       return result;
     }, unsubscribeTimeoutMs);
   }

@@ -5,21 +5,29 @@ import type { HandlerFacts } from '../handlers/handler-health';
 import type { ReceiverHealth } from '../overview/receivers';
 import type { Facts } from './facts/facts';
 import { type CounterResults, FactsReading } from './facts/facts-reading';
-import { isSameReceiver } from './rules/finding';
 import { ReceiverNames } from './facts/receiver-names';
 import { StuckReceivers } from './facts/stuck-receivers';
+import { isSameReceiver } from './rules/finding';
+import type { ReceiverKey } from './situation';
 
-/** In ms. Longer than a page takes to load its parts, but shorter than the time between two clicks. */
+/**
+ * How long the cached state is returned without a refresh. This is longer than a page takes to load its parts, but
+ * shorter than the time between two clicks.
+ */
 const cacheFreshMs = 2_000;
-/** In ms. Twice the refresh interval of an open page, so that it always gets a cached answer. */
+/**
+ * How long the cached state is returned while it is refreshed. This is twice the refresh interval of an open page, so
+ * that such a page always gets a cached answer.
+ */
 const cacheMaxAgeMs = 10_000;
 
 /** Reads the state of the whole queue, for any number of viewers at most every two seconds. */
 @Injectable()
 export class QueueState {
   private readonly facts = new Cached<Facts>(cacheFreshMs, cacheMaxAgeMs);
-  /** Lists of receivers and handlers, which cost as much and are dropped with the rest. */
+  /** The cached lists of receivers, which cost as much as the facts and are dropped with them. */
   readonly receivers = new Cached<ReceiverHealth[]>(cacheFreshMs, cacheMaxAgeMs);
+  /** The cached rows of the table of handlers, which are dropped with the facts. */
   readonly handlers = new Cached<HandlerFacts[]>(cacheFreshMs, cacheMaxAgeMs);
 
   constructor(
@@ -38,19 +46,20 @@ export class QueueState {
     this.handlers.forget();
   }
 
+  /** Returns the facts about the whole queue from the cache, and reads them if necessary. */
   read(): Promise<Facts> {
     return this.facts.get('', () => this.load());
   }
 
   /**
-   * Reads without the cache.
+   * Reads the facts about the whole queue without the cache.
    *
-   * @param counterResults see {@link FactsReading}
+   * @param counterResults what the counter of the metrics has just read, if the gauge is the caller
    */
   async load(counterResults?: CounterResults): Promise<Facts> {
     const facts = await new FactsReading(this.queue.schema, this.channels, counterResults).read(this.database);
     const { failing, refusing, stumbling, back, recovered, lagging } = facts;
-    // Asks the channels, which need separate connections.
+    // The next two steps call the channels, which need separate connections, so they come after the reading.
     const stuck = await this.stuck.summarize(facts.stuck);
     const isRemoved = await this.names.removedOf([
       ...failing,
@@ -61,8 +70,7 @@ export class QueueState {
       ...recovered,
       ...lagging,
     ]);
-    const existing = <T extends Facts['stumbling'][number]>(list: readonly T[]): T[] =>
-      list.filter((entry) => !isRemoved(entry));
+    const existing = <T extends ReceiverKey>(list: readonly T[]): T[] => list.filter((entry) => !isRemoved(entry));
     const disabled = failing.filter(({ cause }) => cause === 'disabled');
     return {
       ...facts,
@@ -70,7 +78,7 @@ export class QueueState {
       obstacles: this.obstacles.current,
       refusing: existing(refusing),
       stumbling: existing(stumbling),
-      // Only its owner can enable a receiver and unblock its ordering keys.
+      // Only the owner of a disabled receiver can enable it and unblock its ordering keys.
       stuck: existing(stuck).filter((entry) => !disabled.some((receiver) => isSameReceiver(receiver, entry))),
       back: existing(back),
       recovered: existing(recovered),

@@ -2,12 +2,12 @@ import { type BeforeApplicationShutdown, Injectable, type OnModuleInit } from '@
 import { DeliveriesMetrics, type MetricDefinition, QueueCounter } from '../../../monitoring/src';
 import { ChannelRegistry, Loop } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
-import { sumBy } from './rules/finding';
-import { judge } from './rules/judge';
+import { sumBy } from './lists';
 import { QueueState } from './queue-state';
+import { judge } from './rules/judge';
 import type { Situation } from './situation';
 
-/** How long shutdown waits for a judgement in progress, in ms. */
+/** How long shutdown waits for a refresh in progress. */
 const stopTimeoutMs = 1_000;
 
 /** Exports the findings of the first line, so that alerts and pages can't disagree. */
@@ -17,9 +17,11 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
   readonly help = "1 for each kind of finding in the dashboard's first line. Use the maximum.";
   readonly type = 'gauge';
   readonly aggregator = 'max';
+  /** Refreshes the findings each time that the counter of the metrics has counted the queue. */
   private readonly loop = new Loop(() => this.refresh());
+  /** The findings of the last refresh, the worst first. */
   private findings: readonly Situation[] = [];
-  /** The number of checks that the last judgement lacks; undefined without a judgement. */
+  /** The number of checks that timed out in the last refresh. Undefined if the facts could not be read. */
   private omittedCount: number | undefined;
   private readonly omittedChecksGauge: MetricDefinition = {
     name: 'deliveries_checks_omitted',
@@ -35,9 +37,9 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
     aggregator: 'max',
     read: () => {
       const missing = this.findings.filter(({ kind, error }) => kind === 'not_sending' && error === 'missing_handler');
-      return missing.length === 0 && this.omittedCount !== 0
-        ? []
-        : [{ labels: {}, value: sumBy(missing, ({ waiting }) => waiting) }];
+      // Zero is only reported if all checks have run.
+      if (missing.length === 0 && this.omittedCount !== 0) return [];
+      return [{ labels: {}, value: sumBy(missing, ({ waiting }) => waiting) }];
     },
   };
 
@@ -48,17 +50,22 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
     private readonly channels: ChannelRegistry,
   ) {}
 
+  /** Registers the three gauges and, if that succeeds, has the counter trigger their refresh. */
   onModuleInit(): void {
     if ([this, this.unhandledGauge, this.omittedChecksGauge].every((metric) => this.metrics.add(metric))) {
       this.counter.follower = this.loop;
     }
   }
 
+  /** Stops refreshing the gauges, and waits briefly for a refresh in progress. */
   async beforeApplicationShutdown(): Promise<void> {
     await withTimeout(stopTimeoutMs, this.loop.stop());
   }
 
-  /** Receivers may be customers, so they are no label. A channel that this process has closed has no metrics here. */
+  /**
+   * Returns one sample for each finding. Receivers may be customers, so they are no label. A channel that this process
+   * has closed has no metrics here.
+   */
   read(): ReturnType<MetricDefinition['read']> {
     const exported = this.findings.filter(({ channel }) => channel === null || !this.channels.isClosed(channel));
     return exported.map(({ kind, severity, harm, channel, handler, title }) => ({
@@ -74,7 +81,10 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
     }));
   }
 
-  /** Like the other gauges, it is missing if the tables can't be read. An alert rule watches for that. */
+  /**
+   * Reads and judges the facts again. If the tables can't be read, this gauge has no samples, like the others. An alert
+   * rule watches for that.
+   */
   private async refresh(): Promise<void> {
     const { isComplete, stuck, troubles } = this.counter;
     const facts = isComplete ? await this.state.load({ stuck, troubles }).catch(() => undefined) : undefined;

@@ -1,5 +1,5 @@
-import type { DeliveryConditions } from '../find/conditions';
 import type { ErrorCause } from '../../../monitoring/src';
+import type { DeliveryConditions } from '../find/conditions';
 
 /** What can be wrong, worst first. The last two say that nothing is. */
 export const situationKinds = [
@@ -16,7 +16,7 @@ export const situationKinds = [
   'all_paused',
   /** All messages of a sender of the inbox are refused or ignored, or its broker is not consumed. */
   'sender_fails',
-  /** At least five receivers of a channel fail in the same way, and more than half of those that were tried since. */
+  /** Five or more receivers of a channel fail in the same way, and they are most of those that were tried since. */
   'most_fail',
   /** A receiver fails, and its messages are retried. */
   'receiver_fails',
@@ -47,8 +47,10 @@ export const situationKinds = [
   'nothing_yet',
 ] as const;
 
+/** The kind of a problem of the queue, or `fine` or `nothing_yet` if there is none. */
 export type SituationKind = (typeof situationKinds)[number];
 
+/** How urgent a situation is, from `critical` down to `ok`. */
 export type Severity = 'critical' | 'warning' | 'note' | 'ok';
 
 /** What an operator can do about a situation, the most useful first. */
@@ -77,7 +79,7 @@ export interface Receiver {
   readonly channel: string;
   /** Null for what the channel sends without a lane. */
   readonly lane: string | null;
-  /** From the channel's `receiverNames`; otherwise the lane, or the channel. */
+  /** The display name that the channel's `receiverNames` gives it; otherwise the lane, or the channel. */
   readonly name: string;
 }
 

@@ -1,16 +1,16 @@
 import { Injectable } from '@nestjs/common';
 import { codeOf, isUnreachable, RequestTimeoutError, shortageOf } from '../../../queue/src';
-import { judge, nothing } from './rules/judge';
-import { QueueState } from './queue-state';
 import { ReceiverNames } from './facts/receiver-names';
+import { QueueState } from './queue-state';
+import { judge, situationDefaults } from './rules/judge';
 import type { Situation } from './situation';
 
-/** Says how the queue is doing. */
+/** Provides the current situation of the queue: it judges the cached facts, and adds the names of receivers. */
 @Injectable()
 export class Situations {
   /** When the database last responded. */
   private lastReadAt: Date | undefined;
-  /** Several parts of a page ask about the same reading. */
+  /** The situation for each reading of the facts, because several parts of a page ask about the same reading. */
   private readonly situationByFacts = new WeakMap<object, Situation>();
 
   constructor(
@@ -18,6 +18,7 @@ export class Situations {
     private readonly names: ReceiverNames,
   ) {}
 
+  /** Returns the worst problem of the queue, with all others. If the database is down, the situation says so. */
   async now(): Promise<Situation> {
     try {
       const facts = await this.state.read();
@@ -39,10 +40,11 @@ export class Situations {
     return { ...withName(situation), further: situation.further.map(withName) };
   }
 
+  /** Returns the situation for a reading that has failed because the database is unreachable, overloaded or slow. */
   private databaseDownSituation(error: unknown): Situation {
     const cause = error instanceof RequestTimeoutError ? slowQueryText : shortageOf(error);
     return {
-      ...nothing,
+      ...situationDefaults,
       at: new Date(),
       isOnly: true,
       further: [],
@@ -57,7 +59,10 @@ export class Situations {
   }
 }
 
-/** A lock on a table or a busy disk, for example. */
-const slowQueryText = { problem: 'A query took too long.', action: 'Look for locks and long queries in pg_stat_activity.' };
+/** The problem and the advice for a query that timed out, because of a lock on a table or a busy disk, for example. */
+const slowQueryText = {
+  problem: 'A query took too long.',
+  action: 'Look for locks and long queries in pg_stat_activity.',
+};
 
 const isDatabaseUnavailable = (error: unknown): boolean => isUnreachable(error) || error instanceof RequestTimeoutError;

@@ -2,19 +2,20 @@ import { hasKeyOf, inOrderSql, mostCounted, pendingOfReceiver } from '../../../.
 import { isLatestOnly, isOutdated, isWaiting, waits } from '../../../../queue/src';
 
 /**
- * It has failed, and its retry is not due yet. `|| ''` rules out the index of errors, which also holds those of other
- * receivers.
+ * The SQL condition that the delivery `d` has failed, and its retry is not due yet. `|| ''` rules out the index of
+ * errors, which also holds those of other receivers.
  */
 const awaitsRetry = `${isWaiting} AND d.due_at > now() AND (d.last_error || '') IS NOT NULL`;
 
+/** Selects the retries of the receiver `r` that are not due yet and have no ordering key. */
 const unorderedRetriesSql = (schema: string): string =>
   pendingOfReceiver
     .map((where) => `SELECT d.due_at, d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND ${awaitsRetry}`)
     .join(' UNION ALL ');
 
 /**
- * The index of keys has no due time, so these are read from the index of errors, and only if one of the receivers uses
- * keys.
+ * Selects the retries with an ordering key that are not due yet, for the receivers in `back`. The index of keys has no
+ * due time, so they are read from the index of errors, and only if one of the receivers uses keys.
  */
 const orderedRetriesSql = (schema: string): string => `
   SELECT d.*
@@ -29,12 +30,13 @@ const orderedRetriesSql = (schema: string): string => `
         AND ${awaitsRetry} AND NOT ${isOutdated(schema)}
       LIMIT ${mostCounted}) d`;
 
+/** Selects the ordering keys of the channel `c` in which other deliveries can wait behind a retry. */
 const keysWithRetrySql = 'SELECT ordering_key FROM in_keys WHERE NOT is_alone AND channel = c.channel';
 
 /**
- * Receivers whose outage has ended in the last day, and for which a message of that time still waits for its retry. It
- * counts only what "Send all" would bring forward: retries that are not due yet, and the deliveries `behind` them in
- * their ordering keys.
+ * Selects the receivers whose outage has ended in the last day, and for which a message of that time still waits for
+ * its retry. It counts only what "Send all" would bring forward: retries that are not due yet, and the deliveries
+ * `behind` them in their ordering keys.
  */
 export const leftoverRetriesSql = (schema: string): string => `
 WITH back AS MATERIALIZED (

@@ -21,42 +21,48 @@ import {
   RequestTimeoutError,
   type WorkerStatement,
 } from '../../../../queue/src';
+import { minuteMs, secondMs } from '../../../../utils/src';
 import { readPauses } from '../../change/pauses';
 import { overdueTicksSql } from '../../schedule/schedules.sql';
+import { earliest } from '../lists';
+import { many } from '../thresholds';
+import { leftoverRetriesSql } from './back.sql';
 import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } from './facts';
 import {
-  receiverActivitySql,
   blockedInChannelsSql,
   dyingProcessesSql,
   failingSql,
   isSendingSql,
   lastHourSql,
+  newlyFailingSql,
   overviewSql,
   ownPausesSql,
+  receiverActivitySql,
   recoveredSql,
   runnersSql,
-  newlyFailingSql,
   waitingInLanesSql,
   withoutHooksSql,
 } from './facts.sql';
-import { earliest, many, minuteMs } from '../rules/finding';
 import { loopsSql } from './loops.sql';
 import { readLostWork, readWaitingWork } from './own-work';
 import { replaysSql } from './own-work.sql';
 import { errorPlacesSql } from './places.sql';
-import { leftoverRetriesSql } from './back.sql';
 import { laggingSql } from './working-receivers.sql';
 
-/** How long a delivery may be due before workers count as late, in ms. */
+/** How long a delivery may be due before workers count as late. */
 const overdueAfterMs = 30_000;
-/** Maximum number of paused lanes whose deliveries are counted. */
+/** The maximum number of paused lanes whose deliveries are counted. */
 const maxCountedPausedLanes = 50;
-/** From this many pending deliveries, counts may read them in bulk. */
+/** The number of pending deliveries from which the statements that count them read in bulk. */
 const bulkReadThreshold = 1_000;
-/** Timeout of a statement in ms, and the same after one has run into it. */
-const [statementTimeoutMs, reducedTimeoutMs] = [3_000, 1_000];
+/** The timeout of each statement that reads facts. */
+const statementTimeoutMs = 3_000;
+/** The timeout of the remaining statements after one has timed out, since one locked table can hold up many. */
+const reducedTimeoutMs = 1_000;
+/** The lease that is assumed for a channel that this process doesn't have. */
+const assumedLeaseMs = 60_000;
 
-/** What the counter of the metrics has just read. */
+/** The stuck deliveries and the troubles that the counter of the metrics has just read, so that they aren't read twice. */
 export type CounterResults = Pick<QueueCounter, 'stuck' | 'troubles'>;
 
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
@@ -73,8 +79,11 @@ export interface StoredFacts extends Writable<Omit<Facts, 'channels' | 'stuck' |
  * takes few statements. A check that takes too long is listed in `omitted`.
  */
 export class FactsReading {
+  /** The first row of the first statement, whose flags say which checks are needed. */
   private overview!: OverviewRow;
+  /** Whether so many deliveries are pending that they are counted in bulk. */
   private hasLargeBacklog = false;
+  /** The facts that have been read so far. Each check fills in its part. */
   private readonly facts: StoredFacts = {
     now: new Date(),
     channels: [],
@@ -101,22 +110,27 @@ export class FactsReading {
     omitted: [],
   };
 
-  /** @param counterResults only for the gauge, which also does without the last hour */
+  /** @param counterResults is only passed by the gauge, which also needs neither the last hour nor the places of errors */
   constructor(
     private readonly schema: string,
     private readonly registry: ChannelRegistry,
     private readonly counterResults?: CounterResults,
   ) {}
 
+  /** Reads the counts, runs all checks, and returns the facts. */
   async read(database: OwnDatabase): Promise<StoredFacts> {
-    await readInParts(database, [{ read: (run) => this.readCounts(run) }, ...this.checks()], statementTimeoutMs, reducedTimeoutMs);
+    const parts: Part[] = [{ read: (run) => this.readCounts(run) }, ...this.checks()];
+    await readInParts(database, parts, statementTimeoutMs, reducedTimeoutMs);
     return this.facts;
   }
 
-  /** Harm comes before its explanations, which have less time after a timeout. */
+  /**
+   * Returns all checks in the order in which they run. Lost and late work come before their explanations, because later
+   * checks have less time after a timeout.
+   */
   private checks(): Part[] {
     const { facts, schema } = this;
-    const has = (count: 'failed' | 'waiting'): boolean => facts.channels.some((each) => each[count] > 0);
+    const hasAny = (count: 'failed' | 'waiting'): boolean => facts.channels.some((channel) => channel[count] > 0);
     return [
       this.check('lost work', async (run) => {
         facts.lost = await readLostWork(run, schema, facts.channels);
@@ -132,7 +146,7 @@ export class FactsReading {
       this.check('failing receivers', async (run) => {
         if (!this.overview.hasFailing) return;
         await this.readFailing(run);
-        if (has('failed') || has('waiting')) facts.stumbling = await run(newlyFailingSql(schema));
+        if (hasAny('failed') || hasAny('waiting')) facts.stumbling = await run(newlyFailingSql(schema));
       }),
       this.check('missing handlers', async (run) => {
         if (this.overview.mayReadProcesses) facts.mismatches = await findMismatches(run, schema);
@@ -145,11 +159,13 @@ export class FactsReading {
       this.check('paused deliveries', (run) => this.readPaused(run)),
       this.check('slow receivers', (run) => this.readLagging(run)),
       this.check('past outages', async (run) => {
-        if (has('failed')) facts.recovered = await run(recoveredSql(schema));
-        if (has('waiting')) facts.back = await this.backlogRunner(run)(leftoverRetriesSql(schema));
+        if (hasAny('failed')) facts.recovered = await run(recoveredSql(schema));
+        if (hasAny('waiting')) facts.back = await this.backlogRunner(run)(leftoverRetriesSql(schema));
       }),
       this.optionalCheck('endless loops', async (run) => {
-        const mayLoop = facts.channels.some((each) => preparedOf(each.channel) === handlersChannel && each.waiting > 0);
+        const mayLoop = facts.channels.some(
+          ({ channel, waiting }) => preparedOf(channel) === handlersChannel && waiting > 0,
+        );
         if (mayLoop) facts.loops = await run(loopsSql(schema));
       }),
       this.optionalCheck('stopped processes', async (run) => {
@@ -171,6 +187,7 @@ export class FactsReading {
     ];
   }
 
+  /** Defines a check whose name is listed in `omitted` if it times out. Any other error fails the whole reading. */
   private check(name: string, read: Part['read']): Required<Part> {
     const onError = (error: unknown): void => {
       if (!(error instanceof RequestTimeoutError)) throw error;
@@ -179,31 +196,38 @@ export class FactsReading {
     return { read, onError };
   }
 
-  /** A check that roles with the grants of an earlier release do without (42501, insufficient_privilege). */
+  /**
+   * Defines a check that is skipped if the database role only has the grants of an earlier release (42501,
+   * insufficient_privilege).
+   */
   private optionalCheck(name: string, read: Part['read']): Part {
     const { onError } = this.check(name, read);
     return { read, onError: (error) => (codeOf(error) === '42501' ? undefined : onError(error)) };
   }
 
-  /** For statements that count a backlog. Until a vacuum, its index alone can't tell which of its rows are visible. */
+  /**
+   * Returns the function that runs the statements that count a backlog. A large backlog is read in bulk, because until
+   * a vacuum its index alone can't tell which rows are visible.
+   */
   private backlogRunner(run: WorkerStatement): WorkerStatement {
     return this.hasLargeBacklog ? (text, values = []) => readInBulk(run, text, values) : run;
   }
 
+  /** Reads the counts of each channel, the last hour and the pauses, on which all checks depend. */
   private async readCounts(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
-    const known = this.registry.all();
-    const values = [known.map(({ name }) => name), `${schema}.webhook_senders`];
-    let all = await run<OverviewRow & ChannelRow>(overviewSql(schema, bulkReadThreshold), values);
-    this.hasLargeBacklog = all[0]!.isLarge;
-    if (this.hasLargeBacklog) all = await readInBulk(run, overviewSql(schema), values);
-    const rows = all.filter(({ channel }) => channel);
-    this.overview = all[0]!;
+    const localChannels = this.registry.all();
+    const values = [localChannels.map(({ name }) => name), `${schema}.webhook_senders`];
+    let allRows = await run<OverviewRow & ChannelRow>(overviewSql(schema, bulkReadThreshold), values);
+    this.hasLargeBacklog = allRows[0]!.isLarge;
+    if (this.hasLargeBacklog) allRows = await readInBulk(run, overviewSql(schema), values);
+    const rows = allRows.filter(({ channel }) => channel);
+    this.overview = allRows[0]!;
     const minutes = this.counterResults ? [] : await run<MinuteRow>(lastHourSql(schema), [channelNames(rows)]);
     facts.now = this.overview.at;
     facts.channels = rows.map((row) => ({
       ...row,
-      limits: known.find(({ name }) => name === row.channel),
+      limits: localChannels.find(({ name }) => name === row.channel),
       overdue: 0,
       isSending: true,
       minutes: minutes.filter(({ channel }) => channel === row.channel),
@@ -215,43 +239,54 @@ export class FactsReading {
     facts.ownPauses = await run(ownPausesSql(schema));
   }
 
-  /** This reads the first delivery of each lane, which is only worth it if something may be late. */
+  /**
+   * Reads how long each channel has kept a due delivery waiting, and whether it is sending. That reads the first
+   * delivery of each lane, which is only worth it if something may be late.
+   */
   private async readOverdue(run: WorkerStatement): Promise<void> {
-    for (const each of this.facts.channels.filter(({ dueSince }) => this.ageMs(dueSince) > overdueAfterMs)) {
-      const [late] = await run<{ overdue: number | null }>(overdueSql(this.schema), [each.channel]);
-      const lately = Math.max(overdueAfterMs, each.limits?.lease ?? 60_000);
-      const [sends] = await run<{ sending: boolean }>(isSendingSql(this.schema), [each.channel, lately]);
-      each.overdue = Math.max(0, late!.overdue ?? 0) * 1_000;
-      each.isSending = sends!.sending;
+    const mayBeLate = this.facts.channels.filter(({ dueSince }) => this.ageMs(dueSince) > overdueAfterMs);
+    for (const counts of mayBeLate) {
+      const [late] = await run<{ overdue: number | null }>(overdueSql(this.schema), [counts.channel]);
+      const windowMs = Math.max(overdueAfterMs, counts.limits?.lease ?? assumedLeaseMs);
+      const [activity] = await run<{ sending: boolean }>(isSendingSql(this.schema), [counts.channel, windowMs]);
+      counts.overdue = Math.max(0, late!.overdue ?? 0) * secondMs;
+      counts.isSending = activity!.sending;
     }
   }
 
+  /** Reads the receivers that are down or refuse messages. Where many are down, it also reads how the others do. */
   private async readFailing(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
-    const erring = (await this.backlogRunner(run)<FailingRow>(failingSql(schema))).map((row) => ({
+    const rows = await this.backlogRunner(run)<FailingRow>(failingSql(schema));
+    const receivers = rows.map((row) => ({
       ...row,
       cause: causeOf(row.error ?? '', this.registry.describerOf(row.channel)?.disabledErrors),
     }));
-    // A receiver that is switched off needs no further attempts as proof.
-    const isOff = ({ cause }: FailingFacts): boolean => cause === 'disabled';
-    const failing = erring.filter((each) => each.isDown || isOff(each));
-    const crowded = facts.channels.filter(
-      ({ channel }) => failing.filter((it) => it.channel === channel).length >= many,
+    // A receiver that is disabled needs no further attempts as proof.
+    const isDownOrDisabled = ({ isDown, cause }: FailingRow & FailingFacts): boolean => isDown || cause === 'disabled';
+    const failing = receivers.filter(isDownOrDisabled);
+    const withManyFailing = facts.channels.filter(
+      ({ channel }) => failing.filter((receiver) => receiver.channel === channel).length >= many,
     );
-    const active =
-      crowded.length === 0 ? [] : await run<ReceiverActivityRow>(receiverActivitySql(schema), [channelNames(crowded), failing.length]);
-    for (const each of crowded) {
-      const receivers = active.find(({ channel }) => channel === each.channel);
-      each.knownReceivers = receivers?.known ?? 0;
-      each.successes = receivers?.successes ?? [];
+    if (withManyFailing.length > 0) {
+      const values = [channelNames(withManyFailing), failing.length];
+      const activities = await run<ReceiverActivityRow>(receiverActivitySql(schema), values);
+      for (const counts of withManyFailing) {
+        const activity = activities.find(({ channel }) => channel === counts.channel);
+        counts.knownReceivers = activity?.known ?? 0;
+        counts.successes = activity?.successes ?? [];
+      }
     }
     facts.failing = failing;
-    facts.refusing = erring.filter((each) => !each.isDown && !isOff(each) && each.waiting > 0);
+    facts.refusing = receivers.filter((receiver) => !isDownOrDisabled(receiver) && receiver.waiting > 0);
   }
 
+  /** Counts the deliveries that wait in paused lanes. */
   private async readPaused(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
-    const lanes = facts.pauses.filter(({ lane, reason }) => lane !== null && !isHold(reason)).slice(0, maxCountedPausedLanes);
+    const lanes = facts.pauses
+      .filter(({ lane, reason }) => lane !== null && !isHold(reason))
+      .slice(0, maxCountedPausedLanes);
     if (lanes.length === 0) return;
     const rows = await this.backlogRunner(run)<PausedLaneRow>(waitingInLanesSql(schema), [
       channelNames(lanes),
@@ -263,59 +298,69 @@ export class FactsReading {
     });
   }
 
+  /** Reads the receivers that are behind, in the channels whose lanes may have had deliveries waiting for over a minute. */
   private async readLagging(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
     const mayLag = ({ channel, oldest, waiting }: ChannelFacts): boolean => {
-      const withoutLane = facts.waiting.find((each) => each.channel === channel && each.key === '');
+      const withoutLane = facts.waiting.find((work) => work.channel === channel && work.key === '');
       return this.ageMs(oldest) > minuteMs && withoutLane?.waiting !== waiting;
     };
     for (const { channel } of facts.channels.filter(mayLag)) {
-      facts.lagging = [...facts.lagging, ...(await this.backlogRunner(run)<LaggingFacts>(laggingSql(schema), [channel]))];
+      facts.lagging = [
+        ...facts.lagging,
+        ...(await this.backlogRunner(run)<LaggingFacts>(laggingSql(schema), [channel])),
+      ];
     }
   }
 
-  /** Until now, `due` has included what waits in blocked keys. */
+  /** Subtracts the deliveries that wait in blocked ordering keys from each channel's `due`, which included them. */
   private async subtractBlocked(run: WorkerStatement): Promise<void> {
-    const some = this.facts.channels.filter(({ hasOrdered }) => hasOrdered);
-    if (some.length === 0) return;
-    const rows = await readInBulk<{ count: number }>(run, blockedInChannelsSql(this.schema), [channelNames(some)]);
-    for (const [nth, each] of some.entries()) each.due = Math.max(0, each.due - rows[nth]!.count);
+    const channels = this.facts.channels.filter(({ hasOrdered }) => hasOrdered);
+    if (channels.length === 0) return;
+    const rows = await readInBulk<{ count: number }>(run, blockedInChannelsSql(this.schema), [channelNames(channels)]);
+    for (const [index, channel] of channels.entries()) channel.due = Math.max(0, channel.due - rows[index]!.count);
   }
 
+  /** Reads the stuck deliveries of the channels that may have some, unless the counter has just read them. */
   private async readStuck(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
     const counted = this.counterResults?.stuck;
-    if (counted && !counted.rows) return void facts.omitted.push(stuckCheckName);
+    if (counted && !counted.rows) {
+      facts.omitted.push(stuckCheckName);
+      return;
+    }
     facts.stuck = [...(counted?.rows ?? [])];
-    const others = facts.channels.filter(
-      ({ channel, pending, failed, waiting, failedLately, hasStreaks }) =>
-        (hasStreaks || waiting + failedLately > 0 || (pending > 0 && failed > 0)) &&
-        !counted?.channels.includes(channel),
-    );
-    if (others.length > 0) {
-      facts.stuck = facts.stuck.concat(await readInBulk<StuckRow>(run, stuckSql(schema), [channelNames(others)]));
+    const mayHaveStuck = ({ pending, failed, waiting, failedLately, hasStreaks }: ChannelFacts): boolean =>
+      hasStreaks || waiting + failedLately > 0 || (pending > 0 && failed > 0);
+    const uncounted = facts.channels.filter(mayHaveStuck).filter(({ channel }) => !counted?.channels.includes(channel));
+    if (uncounted.length > 0) {
+      facts.stuck = facts.stuck.concat(await readInBulk<StuckRow>(run, stuckSql(schema), [channelNames(uncounted)]));
     }
   }
 
+  /** Reads where in their code the handlers throw the errors that the earlier checks have found. */
   private async readPlaces(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
-    const erring = [...facts.lost, ...facts.failing, ...facts.stuck].filter(({ channel }) =>
+    const failures = [...facts.lost, ...facts.failing, ...facts.stuck].filter(({ channel }) =>
       handlerChannels.includes(channel),
     );
-    if (erring.length > 0 && !this.counterResults) {
-      facts.places = await run(errorPlacesSql(schema), [channelNames(erring), erring.map(({ error }) => error)]);
+    if (failures.length > 0 && !this.counterResults) {
+      facts.places = await run(errorPlacesSql(schema), [channelNames(failures), failures.map(({ error }) => error)]);
     }
   }
 
+  /** Returns how long before this reading a time was, or 0 if there is no time. */
   private ageMs(time: Date | null): number {
     return time === null ? 0 : this.facts.now.getTime() - time.getTime();
   }
 }
 
+/** The name under which the check for stuck deliveries is listed in `omitted`. */
 const stuckCheckName = 'stuck deliveries';
 
 const channelNames = (list: readonly { readonly channel: string }[]): string[] => list.map(({ channel }) => channel);
 
+/** The columns of `overviewSql` that are the same in each row: the time, and flags that say which checks are needed. */
 interface OverviewRow {
   readonly at: Date;
   readonly isLarge: boolean;
@@ -326,6 +371,7 @@ interface OverviewRow {
   readonly mayReadSenders: boolean;
 }
 
+/** The columns of `overviewSql` that describe one channel. */
 interface ChannelRow extends Pick<
   ChannelFacts,
   'channel' | 'pending' | 'waiting' | 'oldest' | 'failed' | 'failedLately' | 'isEmpty' | 'hasStreaks' | 'plans'
@@ -335,20 +381,24 @@ interface ChannelRow extends Pick<
   readonly hasOrdered: boolean;
 }
 
+/** A row of `lastHourSql`: the counts of one channel in one minute. */
 interface MinuteRow extends MinuteFacts {
   readonly channel: string;
 }
 
+/** A row of `failingSql`: a receiver that is down, or has begun to fail. */
 interface FailingRow extends Omit<FailingFacts, 'cause'> {
   readonly isDown: boolean;
 }
 
+/** A row of `receiverActivitySql`: how many receivers a channel has, and when the working ones last succeeded. */
 interface ReceiverActivityRow {
   readonly channel: string;
   readonly known: number;
   readonly successes: readonly number[] | null;
 }
 
+/** A row of `waitingInLanesSql`: the number of deliveries that wait in one paused lane. */
 interface PausedLaneRow {
   readonly channel: string;
   readonly lane: string;

@@ -1,14 +1,4 @@
 import {
-  inEachIndex,
-  inHeldHandler,
-  handlerChannels,
-  incomingOf,
-  isOwnPause,
-  isWaiting,
-  mayReadProcesses,
-  waits,
-} from '../../../../queue/src';
-import {
   blockedSql,
   handlerPlansSql,
   isDown,
@@ -17,16 +7,29 @@ import {
   mostCounted,
   withWaiting,
 } from '../../../../monitoring/src';
+import {
+  handlerChannels,
+  incomingOf,
+  inEachIndex,
+  inHeldHandler,
+  isOwnPause,
+  isWaiting,
+  mayReadProcesses,
+  waits,
+} from '../../../../queue/src';
 import { pausesSql } from '../../change/pauses';
 import { allChannelsSql, tenantOfLaneSql } from '../../find/pairs.sql';
 import { hasDueTicks } from '../../schedule/schedules.sql';
 
+/** An SQL array of the channels of handlers and their incoming channels. */
 const handlerChannelsArray = `'{${[...handlerChannels, ...handlerChannels.map(incomingOf)].join()}}'`;
 
+/** An SQL aggregate that counts those of the failed deliveries `d` that failed in the last day. */
 const failedInLastDayCount = `(count(*) FILTER (WHERE d.settled_at >= now() - interval '1 day'))::integer`;
 
 // In the next three fragments, `channel` is a row of `allChannelsSql`.
 
+/** Selects the pending deliveries of `channel` for counting, with the times since which they wait and are due. */
 const pendingRowsSql = (schema: string): string =>
   inEachIndex(
     ({ where, dueSince }) => `
@@ -39,9 +42,11 @@ const pendingRowsSql = (schema: string): string =>
        LIMIT ${mostCounted}`,
   );
 
+/** Selects the earliest time at which workers should check a held lane of `channel` again. */
 const nextLaneCheckSql = (schema: string): string =>
   `SELECT min(h.look_at) FROM ${schema}.delivery_lanes h WHERE h.channel = channel.name`;
 
+/** Selects the settings of the handlers of `channel` as a JSON array, which is empty unless deliveries are pending. */
 const channelHandlerPlansSql = (schema: string): string => `
   SELECT coalesce(jsonb_agg(h), '[]')
     FROM (${handlerPlansSql(schema, 'channel.name')}) h
@@ -49,8 +54,8 @@ const channelHandlerPlansSql = (schema: string): string => `
      AND channel.name = ANY (${handlerChannelsArray})`;
 
 /**
- * The pending and failed deliveries of the given channels and of all channels that have some. `waiting` leaves out what
- * is scheduled for later. `due` counts all whose time has come, also the running and the blocked ones.
+ * Counts the pending and failed deliveries of the given channels and of all channels that have some. `waiting` leaves
+ * out what is scheduled for later. `due` counts all whose time has come, also the running and the blocked ones.
  *
  * $1 channels of this process
  */
@@ -83,18 +88,19 @@ SELECT channel.name AS channel,
     WHERE d.status = 'failed'
       AND d.channel = channel.name) failed`;
 
+/** Returns the SQL condition that at least `count` deliveries are pending in all channels together. */
 function hasAtLeastPending(schema: string, count: number): string {
   const pending = inEachIndex(({ where }) => `SELECT FROM ${schema}.deliveries d WHERE ${where}`);
   return `EXISTS (${pending} OFFSET ${count - 1})`;
 }
 
 /**
- * The channels, each with the same columns that say what else there is to read. Without channels, it returns those
- * alone.
+ * Selects the counts of each channel. Each row also has the same flags, which say what else there is to read. Without
+ * channels, one row has only those flags.
  *
  * $1 channels of this process · $2 the table of senders
  *
- * @param bulkReadThreshold with this many pending deliveries, it says `isLarge` and leaves out the channels
+ * @param bulkReadThreshold the number of pending deliveries from which it sets `isLarge` and leaves out the channels
  */
 export const overviewSql = (schema: string, bulkReadThreshold?: number): string => `
 WITH backlog AS MATERIALIZED (SELECT ${bulkReadThreshold === undefined ? 'false' : hasAtLeastPending(schema, bulkReadThreshold)} AS is_large)
@@ -110,17 +116,17 @@ SELECT c.*,
   LEFT JOIN (${channelsSql(schema)} WHERE NOT (SELECT is_large FROM backlog)) c ON true
  ORDER BY c.channel`;
 
-/** The `count` of `blockedSql` for each channel, in their order. $1 channels */
+/** Counts the deliveries that wait in blocked ordering keys, with one row for each channel in order. $1 channels */
 export const blockedInChannelsSql = (schema: string): string => `
 SELECT (${blockedSql(schema, 'c.name')})
   FROM unnest($1::text[]) WITH ORDINALITY AS c (name, nth)
  ORDER BY c.nth`;
 
 /**
- * Whether a channel is sending: a delivery is in flight or has ended lately. In each index, the first rows are those
- * that are claimed first.
+ * Selects whether a channel is sending: a delivery is in flight or has ended recently. In each index, the first rows
+ * are those that are claimed first.
  *
- * $1 channel · $2 how long ago is lately, in ms
+ * $1 channel · $2 how long ago a delivery may have ended, in ms
  */
 export function isSendingSql(schema: string): string {
   const ended = (status: string): string => `EXISTS (
@@ -143,12 +149,15 @@ SELECT ${ended('succeeded')}
     OR EXISTS (SELECT FROM (${first}) d WHERE d.lease_expires_at > now()) AS sending`;
 }
 
-/** Workers report times as ages, which arrive a little later than they were computed. */
+/**
+ * The SQL interval by which an outage may have begun before its stored start. Workers report times as ages, which
+ * arrive a little later than they were computed.
+ */
 const reportDelayMargin = `interval '1 s'`;
 
 /**
- * Receivers that are down, or have begun to fail in a way that won't end by itself, with what waits for them. Reads
- * only the rows of these receivers, and of ordered deliveries those of their channels.
+ * Selects the receivers that are down, or have begun to fail in a way that won't end by itself, with what waits for
+ * them. It reads only the rows of these receivers, and the ordered deliveries of their channels.
  */
 export const failingSql = (schema: string): string => `
 WITH failing AS MATERIALIZED (
@@ -185,8 +194,8 @@ SELECT ${isDown('r')} AS "isDown",
  ORDER BY waiting DESC, r.failing_since`;
 
 /**
- * Receivers whose last attempt failed, although they aren't down yet. Two, since the first line may be about one of
- * them.
+ * Selects receivers whose last attempt failed, although they aren't down yet. Two are enough to tell whether another
+ * receiver fails than the one that the first line is about.
  */
 export const newlyFailingSql = (schema: string): string => `
 SELECT r.channel,
@@ -196,7 +205,7 @@ SELECT r.channel,
    AND NOT ${isDown('r')}
  LIMIT 2`;
 
-/** The application of the runner `r` has a newer live process, which lacks the handler. */
+/** The SQL condition that the application of the runner `r` has a newer live process, which lacks the handler. */
 const isReplaced = `EXISTS (
   SELECT FROM process n
    WHERE n.application = r.application
@@ -205,8 +214,8 @@ const isReplaced = `EXISTS (
      AND NOT n.handlers @> jsonb_build_array(jsonb_build_object('name', r.name)))`;
 
 /**
- * Rows of `RunnerFacts`. Serverless applications start many processes a day, so only the last one of each build is
- * read.
+ * Selects the process that runs each handler, or last ran it, as `RunnerFacts`. Serverless applications start many
+ * processes a day, so only the last one of each build is read.
  */
 export const runnersSql = (schema: string): string => `
 WITH process AS MATERIALIZED (
@@ -238,7 +247,10 @@ SELECT r.channel,
             ELSE 'silent' END AS state
   FROM runner r`;
 
-/** A process reports every minute, so one that has been silent for longer, without shutting down, is dead. */
+/**
+ * Selects the applications of which at least three workers have recently died soon after their start. A process reports
+ * every minute, so one that has been silent for longer, without shutting down, is dead.
+ */
 export const dyingProcessesSql = (schema: string): string => `
 SELECT p.application
   FROM ${schema}.delivery_processes p
@@ -251,7 +263,7 @@ SELECT p.application
 HAVING count(*) >= 3
    AND max(p.started_at) > min(p.started_at) + interval '10 s'`;
 
-/** The channels and handlers of recent workers that had no shutdown hooks, and haven't shut down. */
+/** Selects the channels and handlers of recent workers that had no shutdown hooks, and haven't shut down. */
 export const withoutHooksSql = (schema: string): string => `
 SELECT DISTINCT c.channel, h.name AS handler
   FROM ${schema}.delivery_processes p
@@ -262,14 +274,14 @@ SELECT DISTINCT c.channel, h.name AS handler
    AND p.seen_at > now() - interval '1 hour'
    AND p.has_shutdown_hooks IS FALSE`;
 
-/** The channels that have paused themselves. */
+/** Selects the pauses of channels that have paused themselves, with their problem and advice. */
 export const ownPausesSql = (schema: string): string => `
 SELECT p.channel, p.reason, p.since, p.problem, p.advice
   FROM ${schema}.delivery_pauses p
  WHERE ${isOwnPause(schema)}
  ORDER BY p.channel, p.reason`;
 
-/** What waits for paused lanes. $1 channels · $2 lanes */
+/** Counts the deliveries that wait in each of the given paused lanes. $1 channels · $2 lanes */
 export const waitingInLanesSql = (schema: string): string => `
 WITH paused AS MATERIALIZED (
   SELECT p.*,
@@ -278,12 +290,14 @@ WITH paused AS MATERIALIZED (
 )
 SELECT r.channel, r.lane, r.waiting FROM ${withWaiting(schema, 'paused')} r`;
 
+/** An SQL aggregate of the last success of each working receiver `r`, in ms since 1970 and newest first. */
 const lastSuccesses = `array_agg(date_part('epoch', r.last_success_at) * 1000 ORDER BY r.last_success_at DESC)
   FILTER (WHERE r.failing_since IS NULL AND r.last_success_at IS NOT NULL)`;
 
 /**
- * The number of receivers, and the newest last successes of those that don't fail, by channel. $1 channels · $2 number
- * of successes
+ * Selects for each channel the number of its receivers, and the newest last successes of those that don't fail.
+ *
+ * $1 channels · $2 number of successes
  */
 export const receiverActivitySql = (schema: string): string => `
 SELECT r.channel,
@@ -293,11 +307,12 @@ SELECT r.channel,
  WHERE r.channel = ANY ($1::text[])
  GROUP BY r.channel`;
 
+/** The SQL window of the outages of the same channel that began before the outage `o`. */
 const earlierOutagesWindow = 'PARTITION BY o.channel ORDER BY o.since ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING';
 
 /**
- * Outages that ended in the last day. Those of a channel that overlap are one: its receivers were down together.
- * `failed` counts what failed in the channel in that time and was not retried or cancelled since.
+ * Selects the outages that ended in the last day. Overlapping outages of a channel are merged, because its receivers
+ * were down together. `failed` counts what failed in that time and was not retried or cancelled since.
  */
 export const recoveredSql = (schema: string): string => `
 WITH outage AS (
@@ -335,7 +350,7 @@ SELECT t.*, f.failed
  ORDER BY f.failed DESC
  LIMIT 20`;
 
-/** The minutes of the last hour, by channel. $1 channels */
+/** Selects the counts of each minute of the last hour, by channel. $1 channels */
 export const lastHourSql = (schema: string): string => `
 SELECT c.channel, c.at, c.succeeded, c.retried, c.failed, to_jsonb(c.delays) AS delays, c.due
   FROM unnest($1::text[]) AS known (channel)

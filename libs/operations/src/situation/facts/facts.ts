@@ -1,7 +1,8 @@
+import type { ErrorCause, HandlerPlan, SenderTrouble } from '../../../../monitoring/src';
 import type { CurrentObstacle, Mismatch } from '../../../../queue/src';
 import type { PauseView } from '../../change/pauses';
 import type { OverdueTick } from '../../schedule/schedules.sql';
-import type { ErrorCause, HandlerPlan, SenderTrouble } from '../../../../monitoring/src';
+import type { NonEmpty } from '../lists';
 
 /** Counts of one minute of a channel. */
 export interface MinuteFacts {
@@ -9,15 +10,16 @@ export interface MinuteFacts {
   readonly succeeded: number;
   readonly retried: number;
   readonly failed: number;
-  /** A histogram by `delayBounds`. */
+  /** A histogram of how long the successful deliveries had waited, with the buckets of `delayBounds`. */
   readonly delays: readonly number[] | null;
   /** Deliveries that were due in this minute, if they were counted. */
   readonly due: number | null;
 }
 
+/** The counts and settings of one channel, on which the rules judge it. */
 export interface ChannelFacts {
   readonly channel: string;
-  /** In ms; undefined if this process doesn't have the channel. */
+  /** The channel's `maxAge` and `lease` in ms, and the settings of its lanes. Undefined if this process lacks it. */
   readonly limits:
     | {
         readonly maxAge: number;
@@ -28,29 +30,34 @@ export interface ChannelFacts {
         >;
       }
     | undefined;
-  /** Whether it has no deliveries at all. */
+  /** Whether the channel has no deliveries at all. */
   readonly isEmpty: boolean;
   /** Whether a pending delivery has replaced one that failed. */
   readonly hasStreaks: boolean;
-  /** Of its handlers, if it has pending deliveries. */
+  /** The settings of the channel's handlers. Empty unless it has pending deliveries. */
   readonly plans: readonly HandlerPlan[];
   readonly pending: number;
   /** Pending deliveries without those that are scheduled for later. */
   readonly waiting: number;
+  /** Since when the oldest of the `waiting` deliveries waits. */
   readonly oldest: Date | null;
+  /** Pending deliveries whose time has come, including the running ones, but not those in blocked ordering keys. */
   readonly due: number;
   readonly failed: number;
-  /** Of these, those that failed in the last day. */
+  /** The `failed` deliveries that failed in the last day. */
   readonly failedLately: number;
   /** How long a due delivery has waited for a worker, in ms. */
   readonly overdue: number;
-  /** Whether deliveries are being sent. Only known if one is overdue. */
+  /** Whether deliveries are being sent. This is only checked if one is overdue, and is otherwise true. */
   readonly isSending: boolean;
-  /** The last hour, oldest first. */
+  /** The counts of each minute of the last hour, oldest first. */
   readonly minutes: readonly MinuteFacts[];
-  /** Receivers that have had an attempt. Only counted if at least five fail. */
+  /** The number of receivers that have had an attempt. They are only counted if at least five receivers fail. */
   readonly knownReceivers: number;
-  /** Then also the last success of the receivers that work, in ms since 1970: the newest ones, at least as many as fail. */
+  /**
+   * The last success of each receiver that works, in ms since 1970. This is only read if at least five receivers fail,
+   * and has the newest successes, up to as many as there are failing receivers.
+   */
   readonly successes: readonly number[];
 }
 
@@ -62,18 +69,22 @@ export interface FailingFacts {
   readonly error: string | null;
   readonly errorsDiffer: boolean;
   readonly cause: ErrorCause;
-  /** Whether it has ever accepted a message. */
+  /** Whether the receiver has ever accepted a message. */
   readonly hasWorked: boolean;
+  /** Whether its messages fail immediately instead of being retried. */
   readonly refuses: boolean;
-  /** Failed attempts since then, as far as workers have reported them. */
+  /** The failed attempts in this outage, as far as workers have reported them. */
   readonly failures: number;
   readonly waiting: number;
+  /** Since when the oldest of the `waiting` deliveries waits. */
   readonly oldest: Date | null;
+  /** The time of the next attempt. */
   readonly next: Date | null;
+  /** The earliest deadline of a waiting delivery. */
   readonly deadline: Date | null;
-  /** What failed since then and was not retried or cancelled. */
+  /** The deliveries that failed in this outage and were not retried or cancelled. */
   readonly failed: number;
-  /** Of these, those that failed in the last day. */
+  /** The `failed` deliveries that failed in the last day. */
   readonly failedLately: number;
 }
 
@@ -81,10 +92,10 @@ export interface FailingFacts {
 export interface StuckFacts {
   readonly channel: string;
   readonly lane: string | null;
-  /** The most frequent one. */
+  /** The most frequent error of the stuck deliveries. */
   readonly error: string | null;
   readonly errorsDiffer: boolean;
-  /** Null if a sample of them has several titles, or none. */
+  /** The kind of the stuck messages, such as their event type. Null if a sample of them has several titles, or none. */
   readonly title: string | null;
   readonly waiting: number;
   readonly blocking: number;
@@ -92,9 +103,11 @@ export interface StuckFacts {
   readonly blocked: number;
   /** Whether the receiver has accepted others while these failed. */
   readonly acceptsOthers: boolean;
-  /** Whether others only wait for their first retry after an outage. */
+  /** Whether other deliveries of the receiver only wait for their first retry after an outage. */
   readonly hasLeftovers: boolean;
+  /** Whether some have their failures from deliveries that they replaced, and so may have no error themselves. */
   readonly inherits: boolean;
+  /** The ids of the newest stuck deliveries. */
   readonly sample: readonly string[];
   readonly since: Date;
   readonly next: Date | null;
@@ -118,7 +131,7 @@ export interface LaggingFacts {
   readonly waiting: number;
   /** The mean duration of its recent attempts. */
   readonly averageMs: number | null;
-  /** Their number. They reach back at least ten minutes. */
+  /** The number of its recent attempts, which reach back at least ten minutes. */
   readonly attempts: number;
 }
 
@@ -148,22 +161,23 @@ export interface RecoveredFacts {
   readonly failed: number;
 }
 
+/** A pause or hold, with the number of deliveries that it keeps waiting. */
 export interface PauseFacts extends PauseView {
-  /** What waits in a paused lane; 0 for a channel, which counts its own. */
+  /** The deliveries that wait in a paused lane. This is 0 for a paused channel, whose `ChannelFacts` have the number. */
   readonly waiting: number;
 }
 
-/** Deliveries of a handler, or those that a channel sends without a lane. */
+/** A part of the application's work: deliveries of a handler, or those that a channel sends without a lane. */
 export interface Work {
   readonly channel: string;
-  /** Their lane; for email handlers, their destination. */
+  /** The lane of the deliveries, or their destination if they belong to an email handler. */
   readonly key: string;
   readonly handler: string | null;
   readonly error: string | null;
   readonly since: Date;
 }
 
-/** Failed deliveries. The error is the most frequent one among the newest. */
+/** Work that has failed and was given up. The error is the most frequent one among the newest deliveries. */
 export interface LostWork extends Work {
   readonly failed: number;
   readonly sameError: boolean;
@@ -172,25 +186,27 @@ export interface LostWork extends Work {
 }
 
 /**
- * Pending deliveries that are not scheduled for later. The error and the next attempt are those of the oldest that was
- * examined.
+ * Work that is pending and not scheduled for later. The error and the next attempt are those of the oldest delivery
+ * that was examined.
  */
 export interface WaitingWork extends Work {
   readonly waiting: number;
   readonly next: Date | null;
   readonly dueSince: Date | null;
+  /** The settings that workers have reported for the handler. */
   readonly plan: HandlerPlan | undefined;
-  /** Since when the newest one waits. */
+  /** Since when the newest delivery waits. */
   readonly newest: Date;
   readonly running: number;
-  /** The start of the longest running attempt, and since when a running delivery has been due. */
+  /** The start of the longest running attempt. */
   readonly runningSince: Date | null;
+  /** The earliest time at which one of the running deliveries became due. */
   readonly runningDueSince: Date | null;
-  /** Since when one has been due that is not running. */
+  /** The earliest due time of the deliveries that are not running. */
   readonly queuedSince: Date | null;
   /**
-   * Whether all that are older than the default of `lateAfter` are running, and earlier attempts had not yet made them
-   * late.
+   * Whether all deliveries that are older than the default of `lateAfter` are running, and earlier attempts had not yet
+   * made them late.
    */
   readonly areOldOnesRunning: boolean;
   /** The mean duration of its recent attempts. */
@@ -199,7 +215,7 @@ export interface WaitingWork extends Work {
   readonly isActive: boolean;
   /** Emails in flight for which the transport's answer is long overdue. */
   readonly unanswered: number;
-  /** The most crashes of one delivery. */
+  /** The highest number of crashes of one delivery. */
   readonly crashes: number;
   /** When the lease of the last crashed attempt ended. */
   readonly crashedAt: Date | null;
@@ -213,8 +229,9 @@ export interface WaitingWork extends Work {
 export interface ReplayFacts {
   readonly channel: string;
   readonly handler: string;
+  /** The number of events that the replay has queued so far. */
   readonly queued: number;
-  /** Events that it has yet to queue. If `capped`, there may be more. */
+  /** The number of events that the replay has yet to queue. If `capped`, there may be more. */
   readonly left: number;
   readonly capped: boolean;
   /** The time between two events in ms, if they are spread. */
@@ -244,14 +261,14 @@ export interface RunnerFacts {
 
 /** Handlers that keep recording their own events. */
 export interface LoopFacts {
-  readonly handlers: readonly string[];
-  /** Of the newest event. */
+  readonly handlers: NonEmpty<string>;
+  /** The type of the newest event in the loop. */
   readonly type: string;
 }
 
 /** Everything that the situation depends on, from one moment. */
 export interface Facts {
-  /** By the database's clock. */
+  /** The time of the reading, by the database's clock. */
   readonly now: Date;
   readonly channels: readonly ChannelFacts[];
   readonly failing: readonly FailingFacts[];
@@ -265,21 +282,22 @@ export interface Facts {
   readonly loops: readonly LoopFacts[];
   /** Whether workers have ended repeatedly, soon after their start and without shutting down. */
   readonly areProcessesDying: boolean;
-  /** What processes without shutdown hooks have run lately. Only read after crashes. */
+  /** The work that processes without shutdown hooks have run lately. This is only read after crashes. */
   readonly withoutHooks: readonly Pick<Work, 'channel' | 'handler'>[];
   /** Two of the receivers that have begun to fail, but don't count as down yet. */
   readonly stumbling: readonly { readonly channel: string; readonly lane: string | null }[];
   readonly recovered: readonly RecoveredFacts[];
   readonly stuck: readonly StuckFacts[];
   readonly mismatches: readonly Mismatch[];
-  /** Only read if work has waited for a while. */
+  /** The process that runs each handler, or last ran it. This is only read if work has waited for a while. */
   readonly runners: readonly RunnerFacts[];
   readonly senders: readonly SenderTrouble[];
   readonly ownPauses: readonly OwnPauseFacts[];
   readonly lagging: readonly LaggingFacts[];
+  /** Receivers that are back after an outage, while messages still wait for their retry. */
   readonly back: readonly LeftoverRetryFacts[];
   readonly pauses: readonly PauseFacts[];
   readonly obstacles: readonly CurrentObstacle[];
-  /** The checks that took too long, in words. Their lists are empty, although there may be something to find. */
+  /** The names of the checks that took too long. Their lists are empty, although there may be something to find. */
   readonly omitted: readonly string[];
 }

@@ -1,13 +1,13 @@
-/** A chain of events, each recorded by a handler of the one before, counts as a loop from this length on. */
+/** The length from which a chain of events, each recorded by a handler of the one before, counts as an endless loop. */
 export const minLoopLength = 1_000;
-/** The newest events with a cause, among which chains are looked for. */
+/** How many of the newest events with a cause are tried as the end of a chain. */
 const maxChainStarts = 300;
-/** Every chain is followed this far, and only three of them further. */
+/** How many events of every chain are followed. Only three of the chains are then followed further. */
 const firstPassDepth = 20;
 
 /**
- * Rows of `LoopFacts`: chains that still go on. A chain in which a delivery was scheduled for later is a timer, and is
- * meant to go on. Ids of events begin with their time.
+ * Selects the endless loops of handlers that still go on, as `LoopFacts`. A chain in which a delivery was scheduled for
+ * later is a timer, and is meant to go on. The ids of events begin with their time, so they sort by age.
  */
 export function loopsSql(schema: string): string {
   const chain = (length: number): string => `

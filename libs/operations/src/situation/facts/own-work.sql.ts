@@ -9,28 +9,38 @@ import {
   shutdownKind,
   waits,
 } from '../../../../queue/src';
-import { defaultLateAfterMs } from '../rules/finding';
+import { defaultLateAfterMs } from '../thresholds';
 import { averageMsSql } from './working-receivers.sql';
 
-/** What tells the handlers of a channel apart. A channel without handlers owns only what it sends without a lane. */
+/**
+ * The column that tells the handlers of a channel apart. In a channel without handlers (`none`), only the deliveries
+ * without a lane are the application's work.
+ */
 export type HandlerGrouping = 'lane' | 'destination' | 'none';
 
-/** No index of pending deliveries has the destination, so fewer of them are counted by it. */
+/** The maximum number of pending deliveries that are counted by destination. It is low because no index has that column. */
 const maxCountedByDestination = 50_000;
-/** Deliveries of each handler and index that are searched for a cause. Workers claim these first. */
+/** The maximum number of rows that one search for a cause reads, such as the first deliveries of a handler in an index. */
 const maxExaminedRows = 500;
 
+/** The default of `lateAfter` as an SQL interval. */
 const defaultLateInterval = `interval '${defaultLateAfterMs} ms'`;
+/** The SQL condition that a delivery has waited for longer than the default of `lateAfter`. */
 const isOld = `waiting_since <= now() - ${defaultLateInterval}`;
-/** Failures and repeated crashes count against a running delivery, but a deployment doesn't. */
+/**
+ * The SQL condition that a delivery is running, and that earlier attempts have not made it late. Failures and repeated
+ * crashes count against it, but a deployment doesn't.
+ */
 const runsInTime = `is_in_flight
   AND crashes < 2
   AND last_error IS DISTINCT FROM 'no_answer'
   AND (due_at < waiting_since + ${defaultLateInterval} OR last_error = '${shutdownKind}')`;
 
-const handlerKeyColumn = (grouping: HandlerGrouping): string => (grouping === 'destination' ? 'd.destination' : 'd.lane');
+/** Returns the column of the delivery `d` that names its handler. */
+const handlerKeyColumn = (grouping: HandlerGrouping): string =>
+  grouping === 'destination' ? 'd.destination' : 'd.lane';
 
-/** Rows of `LostWork`. $1 channels */
+/** Counts the failed deliveries of each handler, with their most frequent error, as `LostWork`. $1 channels */
 export function lostWorkSql(schema: string, grouping: HandlerGrouping): string {
   const ownOnly = grouping === 'none' ? `AND d.lane = ''` : '';
   const failed = `
@@ -64,12 +74,15 @@ SELECT c.channel, w.*, e.*
      FROM (${newest}) d) e`;
 }
 
+/** Whether an index of pending deliveries can have the application's work, for a channel with this grouping. */
 const canHoldApplicationWork = (grouping: HandlerGrouping, index: object): boolean =>
   grouping !== 'none' || index === waits.plain || index === waits.ordered;
 
 /**
- * What waits for each handler, as the JSON text `counts`. A failing `latestOnly` key has waited since its first
- * failure. $1 channels
+ * Counts the deliveries that wait for each handler, and returns the rows as the JSON text `counts`. A failing
+ * `latestOnly` key has waited since its first failure.
+ *
+ * $1 channels
  */
 export function waitingCountsSql(schema: string, grouping: HandlerGrouping): string {
   const maxCounted = grouping === 'destination' ? maxCountedByDestination : mostCounted;
@@ -108,9 +121,10 @@ SELECT jsonb_agg(w)::text AS counts
 
 // In the fragments below, `w` is a row of `waitingCountsSql`, and `d` a delivery.
 
+/** The SQL expression for the name of the handler of the work `w`. */
 const handlerName = handlerNameSql('w.key');
 
-/** The first deliveries of each index, from where those of the handler begin. */
+/** Selects the deliveries that workers would claim first from each index, starting where those of the handler begin. */
 function queueFrontSql(schema: string, grouping: HandlerGrouping): string {
   const starts = new Map<object, string>([
     [waits.inLane, inTenantsOfHandler(handlerName)],
@@ -139,12 +153,14 @@ function queueFrontSql(schema: string, grouping: HandlerGrouping): string {
   );
 }
 
+/** Returns the SQL condition that an attempt of the work `w` has ended in the last 90 seconds. */
 const hasEndedLately = (schema: string): string => `EXISTS (
   SELECT FROM ${schema}.delivery_receivers r
    WHERE r.channel = w.channel
      AND r.lane IN (${handlerName}, '')
      AND greatest(r.last_success_at, r.last_failure_at) > now() - interval '90 s')`;
 
+/** Returns the SQL condition that a delivery of the work `w` has succeeded in the last hour, after a crash. */
 const hasSucceededAfterCrash = (schema: string, grouping: HandlerGrouping): string => `w.key IN (
   SELECT key
     FROM (SELECT ${handlerKeyColumn(grouping)} AS key, d.crashes
@@ -156,6 +172,7 @@ const hasSucceededAfterCrash = (schema: string, grouping: HandlerGrouping): stri
            LIMIT ${maxExaminedRows}) s
    WHERE s.crashes > 0)`;
 
+/** Selects the outcome and end of the last attempt of the delivery `d`, if that delivery has ever crashed. */
 const lastAttemptIfCrashed = (schema: string): string => `
   SELECT a.outcome, a.ended_at
     FROM ${schema}.delivery_attempts a
@@ -165,8 +182,9 @@ const lastAttemptIfCrashed = (schema: string): string => `
    LIMIT 1`;
 
 /**
- * Rows of `WaitingWork`. A crash is stored by the next claim, so an expired lease counts as one more. Crashes no longer
- * count once a later attempt has ended normally.
+ * Examines the first waiting deliveries of each handler for errors, running attempts and crashes, and returns
+ * `WaitingWork`. A crash is stored by the next claim, so an expired lease counts as one more. Crashes no longer count
+ * once a later attempt has ended normally.
  *
  * $1 the result of {@link waitingCountsSql}
  */
@@ -202,8 +220,10 @@ SELECT w.channel,
     WHERE d.key = w.key) f`;
 
 /**
- * Rows of `ReplayFacts`: the largest one of each handler. Its last deliveries are prepared a moment after its end. $1
- * since when work waits
+ * Selects the largest current replay of each handler, as `ReplayFacts`. That includes replays that ended just before
+ * the work began to wait, because their last deliveries are prepared a moment after the end.
+ *
+ * $1 since when work waits
  */
 export const replaysSql = (schema: string): string => `
 SELECT DISTINCT ON (r.channel, r.handler)

@@ -1,12 +1,17 @@
 import { handlerNameSql, placeOf } from '../../../../queue/src';
 
-/**
- * Limits for the kinds of errors, the deliveries that are read of each, and those of a handler whose place is looked
- * up.
- */
-const [maxErrors, maxRowsPerError, sampleSize] = [20, 200, 10];
+/** The maximum number of different errors whose places are looked up. */
+const maxErrors = 20;
+/** The maximum number of deliveries that are read for each error and status. */
+const maxRowsPerError = 200;
+/** How many of a handler's newest deliveries with an error must agree on the place where it was thrown. */
+const sampleSize = 10;
 
-/** Rows of `PlaceFacts`. $1 channels · $2 an error for each */
+/**
+ * Selects where in its code each handler throws the given errors, as `ErrorPlaceFacts`.
+ *
+ * $1 channels · $2 an error for each
+ */
 export const errorPlacesSql = (schema: string): string => `
 SELECT e.channel, d.handler, e.error, s.status, min(p.place) AS place
   FROM (SELECT DISTINCT * FROM unnest($1::text[], $2::text[]) AS e (channel, error) LIMIT ${maxErrors}) e

@@ -1,4 +1,5 @@
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import { overdueSql } from '../../../../monitoring/src';
 import {
   channelInWords,
   ChannelRegistry,
@@ -15,26 +16,26 @@ import {
   Queue,
   WorkerDatabase,
 } from '../../../../queue/src';
-import { overdueSql } from '../../../../monitoring/src';
 import { withTimeout } from '../../../../utils/src';
 import { outboxPrefix } from '../../change/delete-channel.sql';
 import { waitingChannelsSql } from '../../find/pairs.sql';
 
 /**
- * How often the tables are checked, in ms. With a longer `pollInterval`, only after polls, so that an idle database can
- * sleep.
+ * How often the tables are checked for pauses. With a longer `pollInterval`, they are only checked after polls, so that
+ * an idle database can sleep.
  */
 const checkIntervalMs = 2_000;
-/** How often unknown channels are checked at most, in ms. */
+/** The minimum time between two checks for deliveries of channels that this process doesn't have. */
 const unknownCheckIntervalMs = 30_000;
 /**
- * How long a delivery of an unknown channel must be overdue before it is reported, in seconds. Longer than a
+ * How long a delivery of an unknown channel must be overdue before it is reported, in seconds. This is longer than a
  * deployment.
  */
 export const unknownAfter = 60;
-/** How long shutdown waits for a check in progress, in ms. */
+/** How long shutdown waits for a check in progress. */
 const stopTimeoutMs = 1_000;
 
+/** A pause of a whole channel, or of all channels, as it is read from the table. */
 export interface PauseRow {
   readonly channel: string;
   readonly reason: string;
@@ -45,8 +46,9 @@ export interface PauseRow {
 @Injectable()
 export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShutdown {
   private readonly loop = new Loop(() => this.checkIfDue());
-  /** By `performance.now()`. */
+  /** When the pauses were last checked, by `performance.now()`. */
   private checkedAt = -Infinity;
+  /** When the unknown channels were last checked, by `performance.now()`. */
   private unknownCheckedAt = -Infinity;
   /** Keys of the obstacles last reported by each check. */
   private readonly reported = { pauses: [] as string[], unknown: [] as string[], late: [] as string[] };
@@ -59,15 +61,18 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
     private readonly queue: Queue,
   ) {}
 
+  /** Starts the periodic checks once the queue has started, unless this process is passive. */
   onApplicationBootstrap(): void {
     if (this.queue.options.passive) return;
     this.queue.start.afterwards(() => this.loop.start(this.queue, 'watch', checkIntervalMs));
   }
 
+  /** Stops the periodic checks, and waits briefly for one that is in progress. */
   async beforeApplicationShutdown(): Promise<void> {
     await withTimeout(stopTimeoutMs, this.loop.stop());
   }
 
+  /** Reports channel classes that were loaded too late, and checks the tables unless the workers have been idle. */
   private async checkIfDue(): Promise<void> {
     this.report('late', this.channels.lateClasses().map(lateClassObstacle));
     const pulses = this.workers.pulses();
@@ -81,8 +86,10 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
   }
 
   /**
+   * Checks the tables for paused channels and, less often, for abandoned ones, and reports them as obstacles.
+   *
    * @param sending the channels that this process sends
-   * @param isUnpaused the polls have already found none of them paused
+   * @param isUnpaused whether the polls have already found none of them paused
    */
   async lookAt(sending: readonly string[], isUnpaused = false): Promise<void> {
     try {
@@ -98,7 +105,7 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
     }
   }
 
-  /** Channels that this process doesn't know, with overdue deliveries that no other process sends. */
+  /** Finds the channels that this process doesn't know, with overdue deliveries that no other process sends. */
   private async abandonedChannels(): Promise<string[]> {
     const known = [...this.channels.names(), ...handlerChannels.map(incomingOf)];
     const rows = await this.database.query<{ channel: string }>(
@@ -119,6 +126,7 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
     return abandoned;
   }
 
+  /** Reports the obstacles that a check has found, and clears those of its last run that are gone. */
   private report(check: keyof QueueWatch['reported'], found: readonly (readonly [key: string, Obstacle])[]): void {
     const keys = found.map(([key]) => key);
     for (const key of this.reported[check]) if (!keys.includes(key)) this.obstacles.clear(key);
@@ -127,6 +135,7 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
   }
 }
 
+/** Returns the key and the obstacle for a channel class that was loaded after startup. */
 const lateClassObstacle = (name: string): readonly [string, Obstacle] => [
   `late:${name}`,
   {
@@ -135,26 +144,34 @@ const lateClassObstacle = (name: string): readonly [string, Obstacle] => [
   },
 ];
 
+/** Returns the key and the obstacle for a channel whose deliveries no process sends. */
 const unknownChannelObstacle = (channel: string): readonly [string, Obstacle] => [
   `unknown:${channel}`,
   {
     problem: `Deliveries of ${channelInWords(channel)} are waiting, but no process ${channel === handlersChannel ? 'runs' : 'sends'} them.`,
-    action: channel.startsWith(outboxPrefix)
-      ? 'Open its outbox in a process with workers.'
-      : channel === handlersChannel
-        ? 'Start a worker that has their handlers. "npx nest-deliveries situation" names them; if one was removed, cancel its deliveries.'
-        : `Start a process that has its class; or, if it was removed, delete them with the command "delete-channel ${channel}".`,
+    action: unknownChannelAdvice(channel),
     solved: `No deliveries of ${channelInWords(channel)} are waiting any more.`,
     isNote: true,
     isStored: true,
   },
 ];
 
+/** Says what to do about deliveries of a channel that no process sends. */
+function unknownChannelAdvice(channel: string): string {
+  if (channel.startsWith(outboxPrefix)) return 'Open its outbox in a process with workers.';
+  if (channel === handlersChannel) {
+    return 'Start a worker that has their handlers. "npx nest-deliveries situation" names them; if one was removed, cancel its deliveries.';
+  }
+  return `Start a process that has its class; or, if it was removed, delete them with the command "delete-channel ${channel}".`;
+}
+
+/** Returns the key and the obstacle for a paused channel. */
 export const pausedObstacle = (pause: PauseRow): readonly [string, Obstacle] => [
   `pause:${pause.channel}:${pause.reason}`,
   describePause(pause),
 ];
 
+/** Words a pause for the log: what is paused, how to resume it, and what to say once it has ended. */
 function describePause({ channel, reason, actor }: PauseRow): Obstacle {
   if (channel === everyChannel) {
     return {
@@ -168,30 +185,32 @@ function describePause({ channel, reason, actor }: PauseRow): Obstacle {
     };
   }
   const byOperator = reason === 'operator';
-  const [subject, it] = channel === handlersChannel ? ['All handlers are', 'them'] : [`Channel "${channel}" is`, 'it'];
+  const subject = channel === handlersChannel ? 'All handlers are' : `Channel "${channel}" is`;
+  const pronoun = channel === handlersChannel ? 'them' : 'it';
   return {
     problem: `${subject} paused ${byOperator ? `by ${actor ?? 'an operator'}` : `(${reason})`}.`,
     action: byOperator
-      ? `Resume ${it} on the dashboard, or with "npx nest-deliveries resume ${channel}".`
+      ? `Resume ${pronoun} on the dashboard, or with "npx nest-deliveries resume ${channel}".`
       : 'It resumes automatically when the cause is gone.',
     solved: `${subject.replace('All', 'The')} no longer paused.`,
     isStored: true,
   };
 }
 
+/** The texts that say why all channels are paused, by the stored reason of the pause. */
 const globalPauseReasons: Readonly<Record<string, string>> = {
   [pausedAsCopy]: 'this database is a copy, such as a restored dump',
   [pausedByOption]: 'the option paused is on for this database',
 };
 
-/** Current pauses of whole channels. $1 channels */
+/** Selects the current pauses of the given whole channels, and of all channels. $1 channels */
 export const pausesOfSql = (schema: string): string => `
 SELECT p.channel, p.reason, p.actor
   FROM ${schema}.delivery_pauses p
  WHERE (p.channel = ANY ($1::text[]) OR p.channel = '${everyChannel}') AND p.lane = '' AND (p.until IS NULL OR p.until > now())
  ORDER BY p.channel, p.reason`;
 
-/** Other channels with unfinished deliveries. $1 known channels */
+/** Selects the channels with unfinished deliveries that are not among the known ones. $1 known channels */
 export const unknownChannelsSql = (schema: string): string => `
 WITH RECURSIVE ${waitingChannelsSql(schema)}
 SELECT waiting.channel FROM waiting WHERE waiting.channel IS NOT NULL AND waiting.channel <> ALL ($1::text[]) LIMIT 100`;

@@ -3,13 +3,14 @@ import { readFailure, type StuckRow } from '../../../../monitoring/src';
 import { OwnDatabase, Queue } from '../../../../queue/src';
 import { Descriptions } from '../../describe/descriptions';
 import { type DeliverySummary, summaryColumns } from '../../find/views';
+import { earliest, groupBy, isNonEmpty, type NonEmpty, sumBy } from '../lists';
 import type { StuckFacts } from './facts';
-import { earliest, sumBy } from '../rules/finding';
 
-/** Number of groups whose kind of delivery is looked up. */
+/** The maximum number of groups of stuck deliveries whose title, such as their event type, is looked up. */
 const maxTitleLookups = 30;
 
 const deliveryCount = ({ waiting, failed }: StuckRow): number => waiting + failed;
+/** Whether the error of these deliveries blames the message, such as 400, and not the receiver. */
 const isRejection = ({ error }: StuckRow): boolean => readFailure(error ?? '').fault === 'message';
 
 /** Sums up the stuck deliveries of each receiver, and finds out whether they are of one kind. */
@@ -21,21 +22,18 @@ export class StuckReceivers {
     private readonly queue: Queue,
   ) {}
 
+  /** Merges the rows of stuck deliveries, one for each receiver and error, into the facts of each receiver. */
   async summarize(rows: readonly StuckRow[]): Promise<StuckFacts[]> {
     const largestFirst = rows.toSorted((a, b) => deliveryCount(b) - deliveryCount(a));
     const titles = await this.readTitles(largestFirst);
-    const byReceiver = new Map<string, StuckRow[]>();
-    for (const row of largestFirst) {
-      const key = `${row.channel} ${row.lane}`;
-      if (!byReceiver.get(key)?.push(row)) byReceiver.set(key, [row]);
-    }
-    return [...byReceiver.values()].flatMap((all) => {
+    return groupBy(largestFirst, ({ channel, lane }) => `${channel} ${lane}`).flatMap((all) => {
       // If a receiver gets only what it rejects for a minute, that looks like an outage. A real one hits all kinds.
       const groups = all.filter((row) => !row.isLeftover || (isRejection(row) && titles.get(row)));
-      return groups.length === 0 ? [] : mergeStuckRows(groups, titles, groups.length < all.length);
+      return isNonEmpty(groups) ? mergeStuckRows(groups, titles, groups.length < all.length) : [];
     });
   }
 
+  /** Looks up the title that the sampled deliveries of each row share, for receivers that have accepted others since. */
   private async readTitles(rows: readonly StuckRow[]): Promise<Map<StuckRow, string | null>> {
     const isAnswered = (row: StuckRow): boolean => readFailure(row.error ?? '').cause === 'answer';
     const candidates = rows
@@ -45,16 +43,24 @@ export class StuckReceivers {
     const text = `SELECT ${summaryColumns} FROM ${this.queue.schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
     const sample = await this.database.rows<DeliverySummary>(text, [candidates.flatMap((row) => row.sample)]);
     const described = await this.descriptions.of(sample);
-    return new Map(candidates.map((row) => [row, commonTitle(row.sample.map((id) => described.get(id)?.title ?? null))]));
+    return new Map(
+      candidates.map((row) => [row, commonTitle(row.sample.map((id) => described.get(id)?.title ?? null))]),
+    );
   }
 }
 
-const commonTitle = (titles: readonly (string | null)[]): string | null => (new Set(titles).size === 1 ? titles[0]! : null);
+/** Returns the title that all have, or null if they differ. */
+const commonTitle = (titles: readonly (string | null)[]): string | null =>
+  new Set(titles).size === 1 ? titles[0]! : null;
 
-/** @param groups of one receiver, the largest first */
-function mergeStuckRows(groups: readonly StuckRow[], titles: Map<StuckRow, string | null>, hasLeftovers: boolean): StuckFacts {
-  const { channel, lane, error, lastSuccessAt } = groups[0]!;
-  const sum = (of: (row: StuckRow) => number): number => sumBy(groups, of);
+/** Sums up the groups of stuck deliveries of one receiver, which must be sorted with the largest first. */
+function mergeStuckRows(
+  groups: NonEmpty<StuckRow>,
+  titles: Map<StuckRow, string | null>,
+  hasLeftovers: boolean,
+): StuckFacts {
+  const [{ channel, lane, error, lastSuccessAt }] = groups;
+  const sum = (getCount: (row: StuckRow) => number): number => sumBy(groups, getCount);
   // Three new deliveries that fail since the last success point to an outage, even if others were stuck before.
   const newFailures = sum((row) => (isRejection(row) ? 0 : row.newer));
   return {

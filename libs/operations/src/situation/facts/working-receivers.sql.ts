@@ -1,11 +1,14 @@
 import { hasKeyOf, inOrderSql, isDown, mostCounted, postponedInKeysSql, withWaiting } from '../../../../monitoring/src';
 import { awaitsItsTime, inHeldHandler, isPostponed, isWaiting, ofHandlers, waits } from '../../../../queue/src';
 import { tenantOfLaneSql } from '../../find/pairs.sql';
-import { minBacklog } from '../rules/finding';
+import { minBacklog } from '../thresholds';
 
+/** An SQL aggregate for the number of attempts in the counts `c`. */
 const attemptCount = 'sum(c.succeeded + c.retried + c.failed)';
+/** An SQL aggregate for the mean duration of the attempts in the counts `c`. */
 const averageAttemptMs = `round(sum(c.took_ms) / nullif(${attemptCount}, 0))::float8`;
 
+/** Returns the `FROM` and `WHERE` clauses for the counts `c` of a lane in the last 20 minutes. */
 const fromRecentCounts = (schema: string, channel: string, lane: string): string => `
   FROM ${schema}.delivery_counts c
  WHERE c.channel = ${channel}
@@ -18,8 +21,10 @@ export const averageMsSql = (schema: string, channel: string, lane: string): str
 
 // The next three fragments return lanes of the channel $1, with how many deliveries could be sent, and since when.
 
+/** The SQL condition that the hold `h` has another reason than a rate limit or a postponement. */
 const isFaultHold = `h.reason <> 'postponed'`;
 
+/** Counts the due deliveries of each lane, except those of handlers that are on hold because of a fault. */
 const dueInLanes = (schema: string): string => `
   SELECT d.lane, count(*) AS due, min(d.due_at) AS since
     FROM (SELECT d.lane, d.due_at
@@ -31,6 +36,7 @@ const dueInLanes = (schema: string): string => `
            LIMIT ${mostCounted}) d
    GROUP BY d.lane`;
 
+/** Counts the deliveries that are parked in each lane that waits for its rate limit. */
 const parkedForRate = (schema: string): string => `
   SELECT l.lane, p.due, p.since
     FROM ${schema}.delivery_lanes l
@@ -44,12 +50,12 @@ const parkedForRate = (schema: string): string => `
    WHERE l.channel = $1
      AND l.reason = 'postponed'`;
 
-/** For this long after a failure in a lane, its new ordered deliveries may be waiting behind a retry. */
+/** The SQL interval after a failure in a lane during which its new ordered deliveries may be waiting behind a retry. */
 const retryWindow = `interval '1 hour'`;
 
 /**
- * Handlers that have just failed are left out in the end. Skipping them here spares the search for postponed keys
- * during an outage.
+ * Returns the SQL condition that the delivery `d` waits, and that its handler has not just failed. Such handlers are
+ * left out in the end anyway, but skipping them here spares the search for postponed keys during an outage.
  */
 const mayLag = (schema: string): string => `${isWaiting} AND d.lane <> ALL (ARRAY (
   SELECT f.lane
@@ -58,10 +64,13 @@ const mayLag = (schema: string): string => `${isWaiting} AND d.lane <> ALL (ARRA
      AND f.channel = $1
      AND f.last_failure_at >= now() - ${retryWindow}))`;
 
-/** Below this many waiting deliveries with a key, their own rows say which are postponed. */
+/** The number of waiting ordered deliveries below which their rows are read one by one to find the postponed keys. */
 const directLookupLimit = 1_000;
 
-/** The index of due times also leads to postponed deliveries, but only by way of the rows of all that are scheduled. */
+/**
+ * Selects the ordering keys of the channel $1 that have a postponed delivery. The index of due times also leads to
+ * those, but only by way of the rows of all scheduled deliveries, so it is only used for large backlogs.
+ */
 const postponedKeys = (schema: string): string => `
   WITH few AS MATERIALIZED (
     SELECT d.ordering_key, d.ordinal
@@ -85,10 +94,14 @@ const postponedKeys = (schema: string): string => `
     FROM (${postponedInKeysSql(schema, '$1', '3650 days')}) postponed
    WHERE (SELECT count(*) FROM few) = ${directLookupLimit}`;
 
-/** `CASE` keeps PostgreSQL from looking for the keys unless a delivery may lag. */
+/**
+ * Returns the SQL condition that the delivery `d` may lag, and its ordering key is not postponed. `CASE` keeps
+ * PostgreSQL from looking for the keys unless a delivery may lag.
+ */
 const isNotPostponed = (schema: string): string =>
   `CASE WHEN ${mayLag(schema)} THEN NOT ${hasKeyOf(postponedKeys(schema))} END`;
 
+/** Counts the ordered deliveries of each lane that has had no failure that they could be waiting behind. */
 const orderedWithoutFailure = (schema: string): string => `
   SELECT o.lane, o.waiting, o.oldest
     FROM (${inOrderSql(schema, 'SELECT $1::text AS channel', isNotPostponed(schema))}) o
@@ -100,9 +113,9 @@ const orderedWithoutFailure = (schema: string): string => `
           AND f.last_failure_at >= o.oldest - ${retryWindow})`;
 
 /**
- * The lanes of a channel in which at least ten deliveries could be sent, the first one for over a minute, and whose
- * receiver is not down. That includes lanes that wait for a rate limit. Ordered deliveries count only if nothing has
- * failed that they could be waiting for, and their key is not postponed.
+ * Selects the lanes of a channel in which at least ten deliveries could be sent, the first one for over a minute, and
+ * whose receiver is not down. That includes lanes that wait for a rate limit. Ordered deliveries count only if nothing
+ * has failed that they could be waiting for, and their key is not postponed.
  *
  * $1 channel
  */

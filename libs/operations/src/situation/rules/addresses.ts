@@ -1,29 +1,31 @@
 import { isRefusedAddress } from '../../../../monitoring/src';
 import { preparedOf } from '../../../../queue/src';
 import type { Facts } from '../facts/facts';
-import { earliest, type Finding, largeBacklog, sumBy } from './finding';
+import { earliest, groupBy, type NonEmpty, sumBy } from '../lists';
+import { largeBacklog } from '../thresholds';
+import type { Finding } from './finding';
 
 /**
- * A mistyped email address concerns one person, and often fails in several handlers. So the warnings about such
- * addresses are merged, and follow all other warnings. A large number of them points to a bug, and keeps its rank.
+ * Merges the warnings about refused email addresses, and moves them behind all other warnings. A mistyped address
+ * concerns one person, and often fails in several handlers. A large number of refused addresses points to a bug, so
+ * those warnings keep their rank.
  *
- * @param sorted the worst first
+ * @param sorted all findings, the worst first
  */
 export function withRefusedAddressesLast(sorted: readonly Finding[], facts: Facts): Finding[] {
-  const groups = new Map<string, Finding[]>();
-  for (const finding of sorted.filter((each) => isAboutRefusedAddresses(each, facts))) {
-    const key = mergeKey(finding);
-    groups.set(key, [...(groups.get(key) ?? []), finding]);
-  }
-  const small = [...groups.values()].filter((group) => sumBy(group, deliveryCount) < largeBacklog);
-  const others = sorted.filter((finding) => !small.some((group) => group.includes(finding)));
+  const aboutAddresses = sorted.filter((finding) => isAboutRefusedAddresses(finding, facts));
+  const smallGroups = groupBy(aboutAddresses, mergeKey).filter((group) => sumBy(group, deliveryCount) < largeBacklog);
+  const others = sorted.filter((finding) => !smallGroups.some((group) => group.includes(finding)));
   const urgent = others.filter(({ severity }) => severity === 'critical' || severity === 'warning');
-  return [...urgent, ...small.map(mergeFindings), ...others.slice(urgent.length)];
+  return [...urgent, ...smallGroups.map(mergeFindings), ...others.slice(urgent.length)];
 }
 
 const deliveryCount = ({ waiting = 0, failed = 0 }: Finding): number => waiting + failed;
 
-/** Deliveries that wait behind a failure need an operator, whatever its cause was. */
+/**
+ * Whether a warning is only about refused email addresses. A warning with blocked deliveries never is, because those
+ * need an operator regardless of the cause.
+ */
 function isAboutRefusedAddresses(finding: Finding, { lost }: Facts): boolean {
   const { severity, kind, channel, handler, harm, error, sameError = true, blocked } = finding;
   const isOwnWork = Boolean(handler ?? harm);
@@ -31,25 +33,29 @@ function isAboutRefusedAddresses(finding: Finding, { lost }: Facts): boolean {
     return false;
   }
   if (harm === 'lost') {
-    const own = lost.filter((work) => preparedOf(work.channel) === channel && work.handler === handler);
-    return sameError || own.every(({ areAddressesRefused }) => areAddressesRefused);
+    const works = lost.filter((work) => preparedOf(work.channel) === channel && work.handler === handler);
+    return sameError || works.every(({ areAddressesRefused }) => areAddressesRefused);
   }
   // The error of a backlog is only that of its oldest delivery.
   return sameError && kind !== 'behind';
 }
 
-/** The merged warning selects its deliveries by their error, so only warnings with the same single error are merged. */
+/**
+ * Returns a key that is equal for warnings that can be merged. The merged warning selects its deliveries by their
+ * error, so only warnings with the same single error qualify.
+ */
 function mergeKey({ channel, kind, error, sameError = true, messages }: Finding): string {
   return JSON.stringify([channel, kind, messages?.status, sameError ? error : messages]);
 }
 
-function mergeFindings(group: readonly Finding[]): Finding {
-  const [first, ...rest] = group as [Finding, ...Finding[]];
+/** Combines warnings about the same refusal of an address into one, which sums up their deliveries. */
+function mergeFindings(group: NonEmpty<Finding>): Finding {
+  const [first, ...rest] = group;
   if (rest.length === 0) {
     return first;
   }
   const { channel, error, messages } = first as Required<Finding>;
-  const handler = rest.every((finding) => finding.handler === first.handler) ? first.handler : null;
+  const handler = rest.every((other) => other.handler === first.handler) ? first.handler : null;
   return {
     ...first,
     handler,

@@ -1,53 +1,69 @@
+import { minuteMs } from '../../../../utils/src';
 import type { MinuteFacts } from '../facts/facts';
 import type { Backlog } from '../situation';
 
-const minute = 60_000;
-/** How far back the change of a backlog is measured, in ms. */
-const trendWindowMs = 10 * minute;
+/** How far back the change of a backlog is measured. */
+const trendWindowMs = 10 * minuteMs;
 
+/** The number of due deliveries of a channel at one moment in the past. */
 interface BacklogSample {
   readonly due: number;
-  /** In ms. */
   readonly ageMs: number;
 }
 
 /**
  * Estimates when a backlog is gone from how much it fell in the last minutes. The sending rate alone would be too
- * optimistic, since new deliveries keep coming: in simulated backlogs it was 60 % off, this 15 %.
+ * optimistic, since new deliveries keep coming: in simulated backlogs it was 60 % off, and this estimate 15 %.
  */
 export function backlogOf(minutes: readonly MinuteFacts[], due: number, now: Date): Backlog {
-  const trend = trendSamples(recentSamples(minutes, due, now), due);
-  if (trend.length < 2) return { due, perMinute: null, goneAt: null };
-  const [first, last] = [trend[0]!, trend.at(-1)!];
-  const perMinute = (last.due - first.due) / ((first.ageMs - last.ageMs) / minute);
-  const goneAt = perMinute < 0 ? new Date(now.getTime() + (due / -perMinute) * minute) : null;
+  const change = measureChange(minutes, due, now);
+  if (!change) return { due, perMinute: null, goneAt: null };
+  const perMinute = (change.last.due - change.first.due) / ((change.first.ageMs - change.last.ageMs) / minuteMs);
+  const goneAt = perMinute < 0 ? new Date(now.getTime() + (due / -perMinute) * minuteMs) : null;
   return { due, perMinute: Math.round(perMinute), goneAt };
 }
 
-/** By how many deliveries the backlog has fallen during the trend of {@link backlogOf}. */
+/** Returns by how many deliveries the backlog has fallen in the period that {@link backlogOf} measures. */
 export function backlogDecrease(minutes: readonly MinuteFacts[], due: number, now: Date): number {
-  const trend = trendSamples(recentSamples(minutes, due, now), due);
-  return trend.length < 2 ? 0 : trend[0]!.due - trend.at(-1)!.due;
+  const change = measureChange(minutes, due, now);
+  return change ? change.first.due - change.last.due : 0;
+}
+
+/** Returns the first and the last sample of a backlog's current trend, or undefined if it has fewer than two. */
+function measureChange(
+  minutes: readonly MinuteFacts[],
+  due: number,
+  now: Date,
+): { readonly first: BacklogSample; readonly last: BacklogSample } | undefined {
+  const [first, ...later] = trendSamples(recentSamples(minutes, due, now), due);
+  const last = later.at(-1);
+  return first && last ? { first, last } : undefined;
 }
 
 /**
- * Workers take a sample at the start of each minute. Work often arrives just then, so the present count would look like
- * a fall beside them. It only stands in if they have stopped sampling.
+ * Returns the samples that workers have taken at the start of the last minutes, oldest first. Work often arrives just
+ * then, so the present count would look like a fall beside them. It is only added if workers have stopped sampling.
  */
 function recentSamples(minutes: readonly MinuteFacts[], due: number, now: Date): BacklogSample[] {
-  const samples = minutes.flatMap((each) => {
-    const ago = now.getTime() - each.at.getTime();
-    return each.due !== null && ago <= trendWindowMs ? { due: each.due, ago } : [];
+  const samples = minutes.flatMap((minute) => {
+    const ageMs = now.getTime() - minute.at.getTime();
+    return minute.due !== null && ageMs <= trendWindowMs ? { due: minute.due, ageMs } : [];
   });
-  return samples.some(({ ago }) => ago < 2 * minute) ? samples : [...samples, { due, ageMs: 0 }];
+  const areWorkersSampling = samples.some(({ ageMs }) => ageMs < 2 * minuteMs);
+  return areWorkersSampling ? samples : [...samples, { due, ageMs: 0 }];
 }
 
-/** An import arrives once, so its jump is no trend: only what follows it counts. Growth has to last, or to repeat. */
+/**
+ * Returns the samples that show the current trend of a backlog. An import arrives once, so only the samples after its
+ * jump count. Growth is a trend only if it lasts or repeats.
+ */
 function trendSamples(all: readonly BacklogSample[], due: number): BacklogSample[] {
-  const samples = all.slice(all.findLastIndex((each) => each.due < due / 10) + 1);
-  const rises = samples.slice(1).map((each, nth) => each.due > samples[nth]!.due);
-  const [from, to] = [rises.indexOf(true), rises.lastIndexOf(true)];
-  const isOneRise = rises.slice(from, to).every(Boolean);
-  const stillGrows = to === rises.length - 1 && to > from;
-  return isOneRise && !stillGrows ? samples.slice(to + 1) : samples;
+  const lastNearlyEmpty = all.findLastIndex((sample) => sample.due < due / 10);
+  const samples = all.slice(lastNearlyEmpty + 1);
+  const rises = samples.slice(1).map((sample, previous) => sample.due > samples[previous]!.due);
+  const firstRise = rises.indexOf(true);
+  const lastRise = rises.lastIndexOf(true);
+  const isSingleJump = rises.slice(firstRise, lastRise).every(Boolean);
+  const isStillGrowing = lastRise === rises.length - 1 && lastRise > firstRise;
+  return isSingleJump && !isStillGrowing ? samples.slice(lastRise + 1) : samples;
 }

@@ -1,25 +1,22 @@
-import type { ErrorCause } from '../../../../monitoring/src';
+import { dayMs, hourMs } from '../../../../utils/src';
 import type { ChannelFacts, FailingFacts, StuckFacts } from '../facts/facts';
+import { earliest, groupBy, isNonEmpty, type NonEmpty, sumBy } from '../lists';
+import type { Situation } from '../situation';
+import { largeBacklog, many } from '../thresholds';
 import {
-  receiverFields,
-  receiverConditions,
-  dayMs,
-  earliest,
+  ageMs,
   type Finding,
-  hourMs,
   isApplicationWork,
   isSameReceiver,
   justBefore,
-  largeBacklog,
-  many,
-  sumBy,
+  receiverConditions,
+  receiverFields,
 } from './finding';
 import { stuckCounts } from './stuck';
-import type { Situation } from '../situation';
 
-/** Attempts that ended this much before the first failures, in ms, belong to the same wave of messages. */
+/** Attempts that ended up to this long before the first failures belong to the same wave of messages. */
 const sameWaveMs = 5_000;
-/** The process couldn't decrypt the message, so the receiver was never asked. */
+/** The errors that mean that a process couldn't decrypt a message, so that it never reached the receiver. */
 export const decryptionErrors: readonly (string | null)[] = [
   'storage_key_missing',
   'seal_broken',
@@ -39,76 +36,93 @@ export function failingFindings(
   stuck: readonly StuckFacts[],
   now: Date,
 ): { findings: Finding[]; failed: number } {
-  const isFresh = ({ since }: FailingFacts): boolean => now.getTime() - since.getTime() < dayMs;
+  const isRecent = ({ since }: FailingFacts): boolean => ageMs(since, now) < dayMs;
   const disabled = failing.filter(({ cause, failedLately }) => cause === 'disabled' && failedLately > 0);
   const undecryptable = failing.filter(({ error, waiting }) => waiting > 0 && decryptionErrors.includes(error));
-  const enabled = failing.filter((receiver) => receiver.cause !== 'disabled' && !undecryptable.includes(receiver));
-  const common =
-    findCommonCause(channel, enabled.filter(isFresh)) ??
-    findCommonCause(
-      channel,
-      enabled.filter(({ hasWorked }) => hasWorked),
-    );
-  const together = new Set(common?.group);
-  const rest = enabled.filter((receiver) => !together.has(receiver) && receiver.waiting + (isFresh(receiver) ? receiver.failed : 0) > 0);
-  const single = new Set([...rest.filter(isApplicationWork), ...notableReceivers(rest.filter(isFresh), rest)]);
-  const blockedAt = (down: FailingFacts): Partial<Finding> => {
-    const found = stuck.find((receiver) => receiver.blocked > 0 && isSameReceiver(receiver, down));
-    return found ? stuckCounts(found) : {};
+  const down = failing.filter((receiver) => receiver.cause !== 'disabled' && !undecryptable.includes(receiver));
+
+  const onceWorking = down.filter(({ hasWorked }) => hasWorked);
+  const commonCause = findCommonCause(channel, down.filter(isRecent)) ?? findCommonCause(channel, onceWorking);
+  const withCommonCause = new Set(commonCause?.group);
+
+  const hasAffectedMessages = (receiver: FailingFacts): boolean =>
+    receiver.waiting > 0 || (isRecent(receiver) && receiver.failed > 0);
+  const others = down.filter((receiver) => !withCommonCause.has(receiver) && hasAffectedMessages(receiver));
+  const notable = new Set([...others.filter(isApplicationWork), ...notableReceivers(others.filter(isRecent), others)]);
+  const ordinary = others.filter((receiver) => !notable.has(receiver));
+
+  const notableFinding = (receiver: FailingFacts): Finding => {
+    const blocking = stuck.find((other) => other.blocked > 0 && isSameReceiver(other, receiver));
+    return {
+      ...failingFinding(receiver, maxAgeMs(receiver, channel.limits), now),
+      ...(blocking && stuckCounts(blocking)),
+    };
   };
-  const usual = rest.filter((receiver) => !single.has(receiver));
   return {
     findings: [
-      ...(undecryptable.length > 0 ? [undecryptableFinding(channel.channel, undecryptable)] : []),
-      ...(common ? [commonCauseFinding(channel, common.group, common.of, now)] : []),
-      ...[...single].map((receiver) => ({
-        ...failingFinding(receiver, maxAgeMs(receiver, channel.limits), now),
-        ...blockedAt(receiver),
-      })),
-      ...(usual.length > 0 ? [longFailingFinding(channel.channel, usual)] : []),
+      ...(isNonEmpty(undecryptable) ? [undecryptableFinding(channel.channel, undecryptable)] : []),
+      ...(commonCause ? [commonCauseFinding(channel, commonCause, now)] : []),
+      ...[...notable].map(notableFinding),
+      ...(isNonEmpty(ordinary) ? [longFailingFinding(channel.channel, ordinary)] : []),
       ...(disabled.length > 0 ? [disabledFinding(channel.channel, disabled)] : []),
     ],
-    failed: sumBy([...together, ...rest, ...disabled], ({ failedLately }) => failedLately),
+    failed: sumBy([...withCommonCause, ...others, ...disabled], ({ failedLately }) => failedLately),
   };
 }
 
-const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]!;
+const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)]!;
+
+/** Receivers of a channel that fail in the same way, and so probably for one reason. */
+interface CommonCause {
+  readonly group: NonEmpty<FailingFacts>;
+  /** The number of all receivers that were tried since the group began to fail. */
+  readonly tried: number;
+}
+
+/** Returns a key that is equal for receivers that fail in the same way: the cause, or the error if that says more. */
+const failureKey = ({ cause, error }: FailingFacts): string | null =>
+  cause === 'answer' || cause === 'other' ? error : cause;
 
 /**
- * The receivers that fail in the same way, if they are most of those that were tried since they began to. Idle
+ * Finds the receivers that fail in the same way, if they are most of those that were tried since they began to. Idle
  * receivers prove nothing either way. Receivers that have never worked point to a common cause only if they are most of
  * all receivers.
  */
 function findCommonCause(
   { successes, knownReceivers }: ChannelFacts,
   failing: readonly FailingFacts[],
-): { group: FailingFacts[]; of: number } | undefined {
-  const groups = new Map<string | null, FailingFacts[]>();
-  for (const receiver of failing) {
-    const way = receiver.cause === 'answer' || receiver.cause === 'other' ? receiver.error : receiver.cause;
-    if (!groups.get(way)?.push(receiver)) groups.set(way, [receiver]);
-  }
-  const [group = []] = [...groups.values()].toSorted((a, b) => b.length - a.length);
-  if (group.length < many) return undefined;
-  if (group.filter(({ hasWorked }) => hasWorked).length < many && group.length <= knownReceivers / 2) return undefined;
-  const began = median(group.map(({ since }) => since.getTime())) - sameWaveMs;
+): CommonCause | undefined {
+  const [group] = groupBy(failing, failureKey).toSorted((a, b) => b.length - a.length);
+  if (!group || group.length < many) return undefined;
+  const onceWorking = group.filter(({ hasWorked }) => hasWorked);
+  if (onceWorking.length < many && group.length <= knownReceivers / 2) return undefined;
+  const beganAtMs = median(group.map(({ since }) => since.getTime())) - sameWaveMs;
   const members = new Set(group);
-  const others = failing.filter((receiver) => !members.has(receiver) && receiver.since.getTime() >= began).length;
-  const of = group.length + others + successes.filter((at) => at >= began).length;
-  return group.length > of / 2 ? { group, of } : undefined;
+  const otherFailures = failing.filter((receiver) => !members.has(receiver) && receiver.since.getTime() >= beganAtMs);
+  const laterSuccesses = successes.filter((atMs) => atMs >= beganAtMs);
+  const tried = group.length + otherFailures.length + laterSuccesses.length;
+  return group.length > tried / 2 ? { group, tried } : undefined;
 }
 
-function notableReceivers(fresh: readonly FailingFacts[], all: readonly FailingFacts[]): readonly FailingFacts[] {
-  if (all.length < many) return fresh;
-  const large = Math.max(largeBacklog, 5 * median(all.map(({ waiting, failed }) => waiting + failed)));
-  const areFew = fresh.filter(({ hasWorked }) => hasWorked).length < many;
-  return fresh.filter(({ hasWorked, waiting, failed }) => (hasWorked && areFew) || waiting + failed >= large);
+/**
+ * Selects the `recent` failing receivers that deserve a finding each. If many receivers fail, these are the few that
+ * used to work, and those with far more affected deliveries than the median.
+ */
+function notableReceivers(recent: readonly FailingFacts[], all: readonly FailingFacts[]): readonly FailingFacts[] {
+  if (all.length < many) return recent;
+  const minAffected = Math.max(largeBacklog, 5 * median(all.map(({ waiting, failed }) => waiting + failed)));
+  const haveFewWorked = recent.filter(({ hasWorked }) => hasWorked).length < many;
+  return recent.filter(
+    ({ hasWorked, waiting, failed }) => (hasWorked && haveFewWorked) || waiting + failed >= minAffected,
+  );
 }
 
-function commonCauseFinding({ channel, limits }: ChannelFacts, group: readonly FailingFacts[], of: number, now: Date): Finding {
+/** Returns the finding that most receivers of a channel fail in the same way. */
+function commonCauseFinding({ channel, limits }: ChannelFacts, { group, tried }: CommonCause, now: Date): Finding {
   const firstExpiryAt = earliest(group.map((receiver) => imminentExpiry(receiver, maxAgeMs(receiver, limits), now)));
-  const [waiting, failed] = [sumBy(group, (receiver) => receiver.waiting), sumBy(group, (receiver) => receiver.failed)];
-  const cause: ErrorCause = group[0]!.cause;
+  const waiting = sumBy(group, (receiver) => receiver.waiting);
+  const failed = sumBy(group, (receiver) => receiver.failed);
+  const [{ cause }] = group;
   return {
     kind: 'most_fail',
     severity: cause === 'answer' ? 'warning' : 'critical',
@@ -121,19 +135,34 @@ function commonCauseFinding({ channel, limits }: ChannelFacts, group: readonly F
     nextAttemptAt: earliest(group.map(({ next }) => next)),
     firstExpiryAt,
     isSafe: limits !== undefined && firstExpiryAt === null,
-    receivers: { count: group.length, of },
+    receivers: { count: group.length, of: tried },
     messages: { channel, status: waiting > 0 ? 'pending' : 'failed' },
     actions: waiting > 0 ? ['send_one', 'see', 'see_receivers'] : ['see', 'see_receivers'],
   };
 }
 
-/** A note from the first attempt on, since on a quiet site the third may be far away. */
+/**
+ * Adds a note for each receiver whose error won't end by itself, such as 401. The note appears from the first attempt
+ * on, because on a quiet site the third, which makes it an outage, may be far away.
+ */
 export const refusingFindings = ({ limits }: ChannelFacts, refusing: readonly FailingFacts[], now: Date): Finding[] =>
-  refusing.slice(0, many).map((receiver) => ({ ...failingFinding(receiver, maxAgeMs(receiver, limits), now), severity: 'note' }));
+  refusing
+    .slice(0, many)
+    .map((receiver) => ({ ...failingFinding(receiver, maxAgeMs(receiver, limits), now), severity: 'note' }));
 
+/** Returns the warning about one receiver that accepts nothing. */
 function failingFinding(receiver: FailingFacts, maxAge: number | undefined, now: Date): Finding {
   const { since, error, cause, errorsDiffer, waiting, failed, refuses, next, failures } = receiver;
-  const common = { ...receiverFields(receiver), since, error, cause, sameError: !errorsDiffer, waiting, failed, failures };
+  const common = {
+    ...receiverFields(receiver),
+    since,
+    error,
+    cause,
+    sameError: !errorsDiffer,
+    waiting,
+    failed,
+    failures,
+  };
   if (waiting === 0) {
     return {
       ...common,
@@ -156,23 +185,25 @@ function failingFinding(receiver: FailingFacts, maxAge: number | undefined, now:
   };
 }
 
-/** A handler can have its own. */
+/** Returns the `maxAge` of a receiver's deliveries: that of its handler, or else that of its channel. */
 const maxAgeMs = ({ lane }: FailingFacts, limits: ChannelFacts['limits']): number | undefined =>
   (limits?.lanes?.get(lane) ?? limits)?.maxAge;
 
-/** When the first message expires, if that happens within an hour. */
+/** Returns when the first waiting message of a receiver expires, if that happens within an hour. */
 function imminentExpiry({ oldest, deadline }: FailingFacts, maxAge: number | undefined, now: Date): Date | null {
-  const tooOld = oldest && maxAge !== undefined ? new Date(oldest.getTime() + maxAge) : null;
-  const first = earliest([tooOld, deadline]);
+  const maxAgeEndsAt = oldest && maxAge !== undefined ? new Date(oldest.getTime() + maxAge) : null;
+  const first = earliest([maxAgeEndsAt, deadline]);
   return first && first.getTime() - now.getTime() < hourMs ? first : null;
 }
 
-function errorFields(failing: readonly FailingFacts[]): Pick<Situation, 'error' | 'sameError'> {
-  const { error } = failing[0]!;
+/** Returns the error of the first failing receiver, and whether all of them have only that error. */
+function errorFields(failing: NonEmpty<FailingFacts>): Pick<Situation, 'error' | 'sameError'> {
+  const [{ error }] = failing;
   return { error, sameError: failing.every((receiver) => !receiver.errorsDiffer && receiver.error === error) };
 }
 
-const longFailingFinding = (channel: string, failing: readonly FailingFacts[]): Finding => ({
+/** Returns the one note for all failing receivers of a channel that don't deserve a finding each. */
+const longFailingFinding = (channel: string, failing: NonEmpty<FailingFacts>): Finding => ({
   kind: 'long_failing',
   severity: 'note',
   channel,
@@ -184,7 +215,8 @@ const longFailingFinding = (channel: string, failing: readonly FailingFacts[]): 
   actions: ['see_receivers'],
 });
 
-const undecryptableFinding = (channel: string, undecryptable: readonly FailingFacts[]): Finding => ({
+/** Returns the critical finding about deliveries that wait because a storage key is missing or wrong. */
+const undecryptableFinding = (channel: string, undecryptable: NonEmpty<FailingFacts>): Finding => ({
   kind: 'obstacle',
   severity: 'critical',
   channel,
@@ -197,6 +229,7 @@ const undecryptableFinding = (channel: string, undecryptable: readonly FailingFa
   actions: ['see'],
 });
 
+/** Returns the note about messages that failed because their receivers were disabled or removed. */
 const disabledFinding = (channel: string, disabled: readonly FailingFacts[]): Finding => ({
   kind: 'disabled',
   severity: 'note',

@@ -1,58 +1,44 @@
 import { everyChannel, hasHandlers, isHold } from '../../../../queue/src';
+import { secondMs } from '../../../../utils/src';
 import type { Facts } from '../facts/facts';
 import type { ReceiverKey, Situation } from '../situation';
 
-/** A situation without what is the same for all, and without the fields that don't apply. */
+/** One problem that a rule has found. `judge` fills in the remaining fields to make it a {@link Situation}. */
 export type Finding = Pick<Situation, 'kind' | 'severity' | 'actions'> & Partial<Situation>;
+
+/** The sentences of a finding: what is wrong, and what to do about it. */
+export type FindingText = Pick<Finding, 'problem' | 'advice'>;
 
 /** The `error` of the finding that names the checks that took too long. */
 export const checksOmitted = 'checks_omitted';
 
-export const minuteMs = 60_000;
-export const hourMs = 60 * minuteMs;
-export const dayMs = 24 * hourMs;
+/** Returns how long ago a time was, or 0 if there is no time. */
+export const ageMs = (time: Date | null, now: Date): number => now.getTime() - (time ?? now).getTime();
 
-/** The default of `lateAfter`, in ms. That is longer than a deployment or a short import. */
-export const defaultLateAfterMs = 30 * minuteMs;
-
-/** From this number of due deliveries on, a receiver can be behind. */
-export const minBacklog = 10;
-
-/** From this number on, receivers with the same problem share a line. */
-export const many = 5;
-
-/** Among many receivers with a problem, one can get its own line from this many deliveries on. */
-export const largeBacklog = 100;
-
-export const sumBy = <T>(list: readonly T[], of: (each: T) => number): number =>
-  list.reduce((sum, each) => sum + of(each), 0);
-
-export function earliest(times: readonly (Date | null)[]): Date | null {
-  const first = times.reduce((least, time) => Math.min(least, time?.getTime() ?? Infinity), Infinity);
-  return first === Infinity ? null : new Date(first);
-}
-
-/** The first failure is written a moment before it is reported. */
-export const justBefore = (time: Date): Date => new Date(time.getTime() - 1_000);
+/** Moves the start of an outage back by a second, because the first failure is written before it is reported. */
+export const justBefore = (time: Date): Date => new Date(time.getTime() - secondMs);
 
 export const isSameReceiver = (a: ReceiverKey, b: ReceiverKey): boolean => a.channel === b.channel && a.lane === b.lane;
 
-/** A handler, or a whole channel. Unlike one customer's endpoint among many, it is never normal that it fails. */
+/**
+ * Whether a receiver is a handler or a whole channel. Unlike a failure of one customer's endpoint among many, its
+ * failure is never normal.
+ */
 export const isApplicationWork = ({ channel, lane }: ReceiverKey): boolean => lane === null || hasHandlers(channel);
 
-/** The fields of a finding about one receiver. Its name is added later. */
+/** Returns the fields of a finding about one receiver. `Situations` adds the receiver's real name later. */
 export const receiverFields = ({ channel, lane }: ReceiverKey): Pick<Situation, 'channel' | 'receiver'> => ({
   channel,
   receiver: { channel, lane, name: lane ?? channel },
 });
 
-/** Selects the deliveries of a receiver. */
+/** Returns the conditions that select the deliveries of a receiver. */
 export const receiverConditions = ({ channel, lane }: ReceiverKey): { channel: string; lane?: string } =>
   lane === null ? { channel } : { channel, lane };
 
-/** Whether the handler, its channel or all channels are paused. */
+/** Whether the handler, its channel or all channels are paused. A hold, which ends by itself, doesn't count. */
 export const isPaused = ({ pauses }: Facts, channel: string, handler: string | null): boolean =>
   pauses.some(
-    (each) =>
-      !isHold(each.reason) && [everyChannel, channel].includes(each.channel) && [null, handler].includes(each.lane),
+    (pause) =>
+      !isHold(pause.reason) && [everyChannel, channel].includes(pause.channel) && [null, handler].includes(pause.lane),
   );

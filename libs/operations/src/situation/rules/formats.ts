@@ -1,5 +1,6 @@
 import type { Facts } from '../facts/facts';
-import { earliest, type Finding, isSameReceiver, sumBy } from './finding';
+import { earliest, sumBy } from '../lists';
+import { type Finding, isSameReceiver } from './finding';
 
 const webhooksChannel = 'webhooks';
 
@@ -25,7 +26,7 @@ export function judgeFormats(facts: Facts): { readonly findings: Finding[]; read
 
   const waiting = sumBy([...stuck, ...down], (endpoint) => endpoint.waiting);
   const failed = sumBy(affected, (endpoint) => endpoint.failed);
-  // A format that fails for single messages wakes no operator at night.
+  // A format that fails only for single messages is not worth a critical alert.
   const stopsEndpoint = facts.failing.some((endpoint) => hasBrokenFormat(endpoint) && endpoint.waiting > 0);
   const finding: Finding = {
     kind: 'obstacle',

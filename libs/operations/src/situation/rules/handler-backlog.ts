@@ -1,53 +1,65 @@
 import { preparedOf } from '../../../../queue/src';
-import { backlogOf, backlogDecrease } from './backlog';
+import { minuteMs } from '../../../../utils/src';
 import type { ChannelFacts, Facts, LaggingFacts, WaitingWork } from '../facts/facts';
-import { minuteMs, sumBy } from './finding';
-import { groupByHandler } from '../facts/own-work';
+import { sumBy } from '../lists';
 import type { Backlog } from '../situation';
+import { backlogDecrease, backlogOf } from './backlog';
+import { ageMs } from './finding';
+import { groupByHandler } from './handler-work';
 
 // Workers sample only the backlog of a whole channel. Its trend may come from handlers that have finished since.
 
-/** In ms. Between shorter runs, the claims take too large a part of the time. */
+/** Runs shorter than this allow no estimate, because the claims between them take too large a part of the time. */
 const minMeasurableRunMs = 1_000;
-/** The counts of a lane are written up to a minute later than the samples. */
+/** The margin on a lane's count of attempts, which is written up to a minute later than the samples of the backlog. */
 const unreportedAttemptsFactor = 1.5;
 
+/** The number of due deliveries of a channel, now and in each minute of the last hour. */
 type ChannelDueCounts = Pick<ChannelFacts, 'channel' | 'minutes' | 'due'>;
 
-/** How long a handler needs for what waits now, by the duration of its own runs, in ms. */
+/** Estimates how long a handler needs for what waits now, from the duration of its runs. Undefined if they can't tell. */
 function drainTimeMs(works: readonly WaitingWork[]): number | undefined {
-  const [waiting, running] = [sumBy(works, (entry) => entry.waiting), sumBy(works, (entry) => entry.running)];
-  const took = works[0]?.averageMs ?? 0;
-  const isPlanned = works.some(({ error, plan }) => error !== null || (plan?.perSecond ?? null) !== null);
-  return took < minMeasurableRunMs || running === 0 || isPlanned ? undefined : (waiting * took) / running;
+  const waiting = sumBy(works, (work) => work.waiting);
+  const running = sumBy(works, (work) => work.running);
+  const runMs = works[0]?.averageMs ?? 0;
+  const failsOrIsRateLimited = works.some(({ error, plan }) => error !== null || (plan?.perSecond ?? null) !== null);
+  if (runMs < minMeasurableRunMs || running === 0 || failsOrIsRateLimited) return undefined;
+  return (waiting * runMs) / running;
 }
 
+/** Whether a backlog is estimated to be gone in less than `ms`. */
 const endsWithin = ({ goneAt }: Backlog, ms: number, now: Date): boolean =>
   goneAt !== null && goneAt.getTime() < now.getTime() + ms;
 
-const dominatesChannel = ({ waiting }: LaggingFacts, { due }: ChannelDueCounts): boolean => Math.abs(waiting - due) <= due / 10;
+/** Whether the backlog of a lane is within 10 % of that of its whole channel. */
+const dominatesChannel = ({ waiting }: LaggingFacts, { due }: ChannelDueCounts): boolean =>
+  Math.abs(waiting - due) <= due / 10;
 
-/** How the backlog of a handler or another lane develops. Null if nothing of its own tells. */
+/** Estimates how the backlog of a handler or another lane develops. Returns null if the lane has no evidence for that. */
 export function laneBacklog(lane: LaggingFacts, channel: ChannelDueCounts, { waiting, now }: Facts): Backlog | null {
-  const works = waiting.filter((entry) => preparedOf(entry.channel) === lane.channel && entry.handler === lane.lane);
-  const needed = drainTimeMs(works);
-  if (needed !== undefined && works.every(({ newest }) => now.getTime() - newest.getTime() >= minuteMs)) {
-    const due = sumBy(works, (entry) => entry.waiting);
-    return { due, perMinute: -Math.ceil((due * minuteMs) / needed), goneAt: new Date(now.getTime() + needed) };
+  const works = waiting.filter((work) => preparedOf(work.channel) === lane.channel && work.handler === lane.lane);
+  const drainMs = drainTimeMs(works);
+  const getsNewWork = works.some(({ newest }) => ageMs(newest, now) < minuteMs);
+  if (drainMs !== undefined && !getsNewWork) {
+    const due = sumBy(works, (work) => work.waiting);
+    return { due, perMinute: -Math.ceil((due * minuteMs) / drainMs), goneAt: new Date(now.getTime() + drainMs) };
   }
   const { minutes, due } = channel;
-  if (!dominatesChannel(lane, channel) || backlogDecrease(minutes, due, now) > lane.attempts * unreportedAttemptsFactor) return null;
+  if (!dominatesChannel(lane, channel)) return null;
+  // If the backlog has fallen by more than this lane's attempts, other lanes have caused the trend.
+  if (backlogDecrease(minutes, due, now) > lane.attempts * unreportedAttemptsFactor) return null;
   const trend = backlogOf(minutes, due, now);
-  return endsWithin(trend, needed ?? 0, now) ? null : trend;
+  return endsWithin(trend, drainMs ?? 0, now) ? null : trend;
 }
 
-/** How the backlog of a channel develops. It lasts at least as long as that of its slowest handler. */
+/** Estimates how the backlog of a channel develops. It lasts at least as long as that of its slowest handler. */
 export function channelBacklog(channel: ChannelDueCounts, facts: Facts): Backlog {
   const { minutes, due } = channel;
-  const unknown = { due, perMinute: null, goneAt: null };
-  const main = facts.lagging.find((entry) => entry.channel === channel.channel && dominatesChannel(entry, channel));
-  if (main) return { ...(laneBacklog(main, channel, facts) ?? unknown), due };
+  const unknownTrend = { due, perMinute: null, goneAt: null };
+  const mainLane = facts.lagging.find((lane) => lane.channel === channel.channel && dominatesChannel(lane, channel));
+  if (mainLane) return { ...(laneBacklog(mainLane, channel, facts) ?? unknownTrend), due };
   const trend = backlogOf(minutes, due, facts.now);
-  const handlers = groupByHandler(facts.waiting.filter((entry) => preparedOf(entry.channel) === channel.channel));
-  return handlers.some((works) => endsWithin(trend, drainTimeMs(works) ?? 0, facts.now)) ? unknown : trend;
+  const handlers = groupByHandler(facts.waiting.filter((work) => preparedOf(work.channel) === channel.channel));
+  const isTooOptimistic = handlers.some((works) => endsWithin(trend, drainTimeMs(works) ?? 0, facts.now));
+  return isTooOptimistic ? unknownTrend : trend;
 }

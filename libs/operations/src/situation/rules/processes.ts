@@ -1,14 +1,18 @@
 import { missingHandlerAdvice } from '../../../../monitoring/src';
 import { handlersChannel, type Mismatch, preparedOf, tooOldToPrepare } from '../../../../queue/src';
+import { minuteMs } from '../../../../utils/src';
 import type { Facts, RunnerFacts, WaitingWork } from '../facts/facts';
-import { type Finding, isPaused, minuteMs } from './finding';
-import { handlerFields, workFields, groupByHandler } from '../facts/own-work';
+import type { NonEmpty } from '../lists';
+import { ageMs, type Finding, isPaused } from './finding';
+import { groupByHandler, handlerFields, type HandlerWork, workFields } from './handler-work';
 
 // Findings from what the processes report about themselves.
 
+/** Returns the advice for due deliveries that no worker claims. */
 export const stoppedWorkersAdvice = (isForHandlers: boolean): string =>
   `Check that the processes are running, and that one of them ${isForHandlers ? 'runs handlers (options run, workers and handlers.byName)' : 'sends this channel (options run and workers)'}.`;
 
+/** Warns about processes that disagree: a renamed handler, missed events, or two environments on the same tables. */
 export const mismatchFindings = (facts: Facts): Finding[] =>
   facts.mismatches
     .filter((entry) => entry.kind !== 'missing_handler' && !isUnattendedRename(entry, facts))
@@ -25,32 +29,37 @@ export const mismatchFindings = (facts: Facts): Finding[] =>
       actions: [],
     }));
 
-/** Once deliveries wait for the abandoned name, their critical finding mentions the rename. */
+/** Whether deliveries wait for the old name of a renamed handler. Their critical finding then mentions the rename. */
 const isUnattendedRename = ({ kind, handler }: Mismatch, facts: Facts): boolean =>
   kind === 'renamed_handler' && unattendedFindings(facts).some(({ title }) => title === handler);
 
+/** Returns the headline for a disagreement between processes. */
 function mismatchHeadline(kind: Mismatch['kind'], handler: string | null, successors: readonly string[] = []): string {
   if (kind === 'renamed_handler') return `${handler} seems renamed to ${successors.join(' or ')}`;
   return kind === 'missed_events' ? `${handler} misses events` : 'Two environments share these tables';
 }
 
-/** One for each handler whose deliveries wait while no process runs it. */
+/** Reports each handler whose deliveries wait while no process runs it. */
 export const unattendedFindings = (facts: Facts): Finding[] =>
   groupByHandler(facts.waiting).flatMap((works) => explainUnattendedHandler(works, facts));
 
-function explainUnattendedHandler(works: readonly WaitingWork[], facts: Facts): Finding[] {
-  const [channel, handler] = [preparedOf(works[0]!.channel), works[0]!.handler!];
+/** Returns the findings for the waiting work of one handler, if no process runs that work. */
+function explainUnattendedHandler(works: NonEmpty<HandlerWork>, facts: Facts): Finding[] {
+  const [largest] = works;
+  const { handler } = largest;
+  const channel = preparedOf(largest.channel);
   if (isPaused(facts, channel, handler)) return [];
-  const isAboutHandler = (entry: RunnerFacts | Mismatch): boolean => entry.channel === channel && entry.handler === handler;
+  const isAboutHandler = (entry: RunnerFacts | Mismatch): boolean =>
+    entry.channel === channel && entry.handler === handler;
   const runner = facts.runners.find(isAboutHandler);
   const missing = facts.mismatches.filter((entry) => entry.kind === 'missing_handler' && isAboutHandler(entry));
   const common = {
     kind: 'not_sending',
     severity: 'critical',
-    ...workFields(works[0]!, 'pending'),
+    ...workFields(largest, 'pending'),
     actions: ['see'],
   } as const;
-  // It runs, but no longer for these events. Its other deliveries must not be selected for a cancellation.
+  // The handler runs, but no longer for these events. Its other deliveries must not be selected for a cancellation.
   if (runner?.state === 'live') {
     return missing.map(({ destination, since, waiting, action }) => ({
       ...common,
@@ -81,13 +90,19 @@ function explainUnattendedHandler(works: readonly WaitingWork[], facts: Facts): 
   ];
 }
 
-/** Processes of older releases don't report, so attempts are a sign of life too. */
+/**
+ * Whether work has been due for over a minute without any attempt. Processes of older releases don't report their
+ * handlers, so attempts are a sign of life too.
+ */
 const looksAbandoned = ({ channel, dueSince, isActive }: WaitingWork, { channels, now }: Facts): boolean =>
   !isActive &&
-  now.getTime() - (dueSince ?? now).getTime() > minuteMs &&
+  ageMs(dueSince, now) > minuteMs &&
   channels.some((entry) => entry.channel === channel && entry.overdue > minuteMs);
 
-/** Cancelling is only advised if the handler may be gone. */
+/**
+ * Returns advice that fits what became of a handler's last worker. It suggests cancelling only if the handler may be
+ * gone.
+ */
 function runnerAdvice(runner: RunnerFacts | undefined, missing: Mismatch | undefined): string {
   if (!runner) return missing?.action ?? stoppedWorkersAdvice(true);
   const { application, host, state } = runner;

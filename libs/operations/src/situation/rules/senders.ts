@@ -1,6 +1,7 @@
 import type { SenderTrouble } from '../../../../monitoring/src';
-import type { Finding } from './finding';
+import type { Finding, FindingText } from './finding';
 
+/** Why the inbox refuses the requests of a sender, and what to do about it, by the stored reason. */
 const refusalTexts: Readonly<Record<string, readonly [why: string, advice: string]>> = {
   unsigned: [
     'they have no signature',
@@ -13,8 +14,10 @@ const refusalTexts: Readonly<Record<string, readonly [why: string, advice: strin
   unavailable: ['they cannot be verified or stored', 'The log of the application has the cause.'],
 };
 
+/** The severity of a sender's trouble, by how certain it is that the refused requests are real messages. */
 const severityByEvidence = { certain: 'critical', likely: 'warning', none: 'note' } as const;
 
+/** Reports a sender of the inbox whose messages are all refused or ignored, or whose broker is not consumed. */
 export const senderFinding = (trouble: SenderTrouble): Finding => ({
   kind: 'sender_fails',
   severity: trouble.reason === 'unknown_kind' ? 'warning' : severityByEvidence[trouble.evidence],
@@ -26,7 +29,8 @@ export const senderFinding = (trouble: SenderTrouble): Finding => ({
   actions: [],
 });
 
-function senderText({ source, reason, kind, problem, count }: SenderTrouble): Pick<Finding, 'problem' | 'advice'> {
+/** Describes the trouble of a sender of the inbox, and says what to do. */
+function senderText({ source, reason, kind, problem, count }: SenderTrouble): FindingText {
   if (reason === 'disconnected') {
     return {
       problem: problem ?? `Messages from "${source}" are not received: its broker cannot be consumed.`,
@@ -35,15 +39,16 @@ function senderText({ source, reason, kind, problem, count }: SenderTrouble): Pi
   }
   const streak = `That applies to the last ${count.toLocaleString('en-US')} in a row.`;
   if (reason === 'unknown_kind') {
-    return kind === null
-      ? {
-          problem: `Messages from ${source} are ignored: they have no kind.`,
-          advice: `${streak} If it is not in the field "type", return it from verify.`,
-        }
-      : {
-          problem: `Messages from ${source} are ignored: no handler selects their kind.`,
-          advice: `${streak} The last one was of kind ${JSON.stringify(kind)}.`,
-        };
+    if (kind === null) {
+      return {
+        problem: `Messages from ${source} are ignored: they have no kind.`,
+        advice: `${streak} If it is not in the field "type", return it from verify.`,
+      };
+    }
+    return {
+      problem: `Messages from ${source} are ignored: no handler selects their kind.`,
+      advice: `${streak} The last one was of kind ${JSON.stringify(kind)}.`,
+    };
   }
   const [why, advice] = refusalTexts[reason] ?? [
     'the inbox cannot store them',

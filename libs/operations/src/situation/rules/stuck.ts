@@ -1,16 +1,19 @@
 import { causeOf } from '../../../../monitoring/src';
 import { hasHandlers } from '../../../../queue/src';
+import { dayMs } from '../../../../utils/src';
 import type { DeliveryConditions } from '../../find/conditions';
 import type { FailingFacts, StuckFacts } from '../facts/facts';
-import { receiverFields, receiverConditions, dayMs, earliest, type Finding, isApplicationWork, isSameReceiver, largeBacklog, many, sumBy } from './finding';
+import { earliest, isNonEmpty, type NonEmpty, sumBy } from '../lists';
+import { largeBacklog, many } from '../thresholds';
+import { ageMs, type Finding, isApplicationWork, isSameReceiver, receiverConditions, receiverFields } from './finding';
 
-/** Fewer rejected deliveries are no pattern. */
+/** The minimum number of deliveries that a receiver must have rejected for that to count as a pattern. */
 const minRejections = 3;
 
 /**
- * The receivers that are better described by their stuck deliveries than by an outage.
+ * Selects the receivers that are better described by their stuck deliveries than by an outage.
  *
- * @param failing of the same channel
+ * @param failing the receivers of the same channel that are down
  */
 export function withoutOutages(
   stuck: readonly StuckFacts[],
@@ -23,41 +26,43 @@ export function withoutOutages(
     const outage = failing.find((down) => isSameReceiver(down, receiver));
     // An outage has no line if its only deliveries are scheduled.
     if (acceptsOthers || !outage || (waiting > 0 && outage.waiting === 0)) return true;
-    // Behind failed deliveries, nothing is tried, so only an operator can help. A customer's dead endpoint needs no
+    // Nothing is tried behind failed deliveries, so only an operator can help. A customer's dead endpoint needs no
     // help.
-    return waiting === 0 && (isApplicationWork(receiver) || now.getTime() - outage.since.getTime() < dayMs);
+    return waiting === 0 && (isApplicationWork(receiver) || ageMs(outage.since, now) < dayMs);
   });
 }
 
 /**
- * As with outages, customers' receivers share a note if they are many or if it is old news.
- *
- * @param stuck of one channel
+ * Reports the stuck deliveries of one channel. As with outages, customers' receivers share a note if they are many, or
+ * if their deliveries have been retried for over a day and block nothing.
  */
 export function stuckFindings(stuck: readonly StuckFacts[], now: Date): Finding[] {
-  const isNews = (receiver: StuckFacts): boolean =>
-    receiver.waiting === 0 || now.getTime() - receiver.since.getTime() < dayMs || receiver.blocked > 0;
-  const areFew = stuck.filter(isNews).length < many;
-  const standsOut = (receiver: StuckFacts): boolean =>
-    isApplicationWork(receiver) || (isNews(receiver) && (areFew || receiver.waiting + receiver.failed + receiver.blocked >= largeBacklog));
-  const usual = stuck.filter((receiver) => !standsOut(receiver));
+  const needsAttention = ({ waiting, since, blocked }: StuckFacts): boolean =>
+    waiting === 0 || ageMs(since, now) < dayMs || blocked > 0;
+  const areFew = stuck.filter(needsAttention).length < many;
+  const isNotable = (receiver: StuckFacts): boolean => {
+    const isLarge = receiver.waiting + receiver.failed + receiver.blocked >= largeBacklog;
+    return isApplicationWork(receiver) || (needsAttention(receiver) && (areFew || isLarge));
+  };
+  const ordinary = stuck.filter((receiver) => !isNotable(receiver));
   return [
-    ...stuck.filter(standsOut).map((receiver) => stuckFinding(receiver, now)),
-    ...(usual.length > 0 ? [sharedStuckNote(usual)] : []),
+    ...stuck.filter(isNotable).map((receiver) => stuckFinding(receiver, now)),
+    ...(isNonEmpty(ordinary) ? [sharedStuckNote(ordinary)] : []),
   ];
 }
 
+/** Returns the numbers of a receiver's stuck deliveries and of those that wait behind them, as fields of a finding. */
 export const stuckCounts = ({ waiting, blocking, blocked }: StuckFacts): Pick<Finding, 'stuck' | 'blocked'> => ({
   stuck: waiting + blocking,
   blocked,
 });
 
-/** As many ids as fit well into a link. */
+/** The maximum number of ids that a finding lists in its conditions, so that they fit into a link. */
 const maxIdsInLink = 40;
 
 /**
- * No condition means "stuck". So a handler's are listed if they are few; otherwise their error also selects some that
- * aren't stuck yet.
+ * Returns the conditions that select a receiver's stuck deliveries. No condition means "stuck", so those of a handler
+ * are listed by id if they are few. Otherwise their error selects them, along with some that aren't stuck yet.
  */
 function stuckConditions(facts: StuckFacts): DeliveryConditions {
   const { channel, error, errorsDiffer, inherits, sample, waiting, failed, blocked } = facts;
@@ -70,11 +75,20 @@ function stuckConditions(facts: StuckFacts): DeliveryConditions {
   };
 }
 
+/** Returns the warning about the stuck deliveries of one receiver. */
 function stuckFinding(facts: StuckFacts, now: Date): Finding {
   const { error, errorsDiffer, title, waiting, failed, blocking, blocked, acceptsOthers, since, next } = facts;
   const cause = error === null ? null : causeOf(error);
   const conditions = stuckConditions(facts);
-  const common = { severity: 'warning', ...receiverFields(facts), ...stuckCounts(facts), since, error, cause, failed } as const;
+  const common = {
+    severity: 'warning',
+    ...receiverFields(facts),
+    ...stuckCounts(facts),
+    since,
+    error,
+    cause,
+    failed,
+  } as const;
   if (waiting === 0 && blocking > 0) {
     const messages = { ...conditions, status: 'failed' } as const;
     return {
@@ -94,13 +108,16 @@ function stuckFinding(facts: StuckFacts, now: Date): Finding {
     waiting,
     nextAttemptAt: next,
     messages:
-      waiting > 0 ? { ...conditions, status: 'pending' } : { ...conditions, status: 'failed', from: new Date(now.getTime() - dayMs) },
+      waiting > 0
+        ? { ...conditions, status: 'pending' }
+        : { ...conditions, status: 'failed', from: new Date(now.getTime() - dayMs) },
     actions: ['see', waiting > 0 ? 'send_all' : 'retry_all'],
   };
 }
 
-function sharedStuckNote(stuck: readonly StuckFacts[]): Finding {
-  const { channel, error } = stuck[0]!;
+/** Returns the one note for all receivers of a channel whose stuck deliveries don't deserve a finding each. */
+function sharedStuckNote(stuck: NonEmpty<StuckFacts>): Finding {
+  const [{ channel, error }] = stuck;
   const waiting = sumBy(stuck, (receiver) => receiver.waiting);
   return {
     kind: 'stuck',

@@ -1,7 +1,8 @@
 import { hasLanePerHandler } from '../../../../queue/src';
 import type { OverdueTick } from '../../schedule/schedules.sql';
 import type { Facts } from '../facts/facts';
-import { receiverFields, type Finding, defaultLateAfterMs } from './finding';
+import { defaultLateAfterMs } from '../thresholds';
+import { ageMs, type Finding, receiverFields } from './finding';
 
 /** The `error` of the finding about a tick that no process has recorded. */
 export const tickOverdue = 'tick_overdue';
@@ -10,12 +11,11 @@ export const tickOverdue = 'tick_overdue';
 export const tickSkipped = 'tick_skipped';
 
 /**
- * An overdue tick is late work, although it has no delivery yet. A handler that is already reported as late gets no
- * second line.
+ * Adds warnings about the ticks (the runs of a schedule) that are overdue or were skipped. An overdue tick is late
+ * work, although it has no delivery yet. A handler that is already reported as late gets no second line.
  */
 export function withOverdueTicks(found: readonly Finding[], { overdueTicks, now }: Facts): Finding[] {
-  const isLate = ({ since, lateAfter }: OverdueTick): boolean =>
-    now.getTime() - since.getTime() >= (lateAfter ?? defaultLateAfterMs);
+  const isLate = ({ since, lateAfter }: OverdueTick): boolean => ageMs(since, now) >= (lateAfter ?? defaultLateAfterMs);
   const isReported = ({ channel, handler }: OverdueTick): boolean =>
     found.some((finding) => finding.channel === channel && finding.handler === handler && finding.harm === 'late');
   const overdue = overdueTicks.filter((tick) => isLate(tick) && !isReported(tick));

@@ -1,8 +1,11 @@
 import type { Facts } from '../facts/facts';
 import type { Finding } from './finding';
-import { workFields } from '../facts/own-work';
+import { workFields } from './handler-work';
 
-/** Only the process that waits for these emails knows their transport. All others see the error in the table. */
+/**
+ * Warns about emails whose transport has not answered. Only the process that waits for them knows the transport, so the
+ * finding relies on the error in the table.
+ */
 export const unansweredFindings = ({ waiting }: Facts): Finding[] =>
   waiting
     .filter(({ unanswered }) => unanswered > 0)

@@ -1,11 +1,15 @@
-import type { LeftoverRetryFacts, LaggingFacts } from '../facts/facts';
-import { receiverFields, receiverConditions, earliest, type Finding, hourMs, many, sumBy } from './finding';
+import { hourMs } from '../../../../utils/src';
+import type { LaggingFacts, LeftoverRetryFacts } from '../facts/facts';
+import { earliest, isNonEmpty, type NonEmpty, sumBy } from '../lists';
+import { many } from '../thresholds';
+import { ageMs, type Finding, receiverConditions, receiverFields } from './finding';
 
 // Findings about receivers that accept messages, but not in time.
 
-/** Fewer messages than this are a warning only in the first hour after an outage. */
+/** The number of leftover retries from which they stay a warning for longer than the first hour after an outage. */
 const minRetriesForWarning = 10;
 
+/** Returns the warning about a receiver that accepts messages, but too slowly. */
 export const laggingFinding = (facts: LaggingFacts): Finding => ({
   kind: 'behind',
   severity: 'warning',
@@ -17,18 +21,23 @@ export const laggingFinding = (facts: LaggingFacts): Finding => ({
   actions: ['see_receiver', 'see'],
 });
 
-/** @param back of one channel */
-export function leftoverRetryFindings(back: readonly LeftoverRetryFacts[], now: Date): Finding[] {
-  const groups = back.length < many ? back.map((receiver) => [receiver]) : [back];
-  return groups.map((group) => {
-    const { channel, error } = group[0]!;
-    const target = group.length === 1 ? group[0]! : { channel, lane: null };
+/**
+ * Reports the receivers of one channel whose outage has ended while messages still wait for their retry. Many such
+ * receivers share one finding.
+ */
+export function leftoverRetryFindings(leftovers: readonly LeftoverRetryFacts[], now: Date): Finding[] {
+  if (!isNonEmpty(leftovers)) return [];
+  const groups = leftovers.length < many ? leftovers.map((receiver) => [receiver] as const) : [leftovers];
+  return groups.map((group: NonEmpty<LeftoverRetryFacts>) => {
+    const [first] = group;
+    const { channel, error } = first;
+    const target = group.length === 1 ? first : { channel, lane: null };
     const until = new Date(Math.max(...group.map((receiver) => receiver.until.getTime())));
     const waiting = sumBy(group, (receiver) => receiver.waiting);
     const areRetries = group.every(({ behind }) => behind === 0);
     return {
       kind: 'answers_again',
-      severity: waiting >= minRetriesForWarning || now.getTime() - until.getTime() < hourMs ? 'warning' : 'note',
+      severity: waiting >= minRetriesForWarning || ageMs(until, now) < hourMs ? 'warning' : 'note',
       ...(group.length === 1 ? receiverFields(target) : { channel }),
       since: earliest(group.map(({ since }) => since)),
       until,

@@ -1,24 +1,28 @@
 import { causeOf, type ErrorCause, errorInWords } from '../../../../monitoring/src';
 import { handlersChannel } from '../../../../queue/src';
+import type { Situation } from '../situation';
 import { handlerPhrasing } from './handler-lines';
 import {
   atPlace,
-  phraseBehind,
   byActor,
   countText,
   deliveriesText,
-  formatDuration,
   deliveryStatusText,
-  type Line,
-  subjectName,
+  formatDuration,
   formatNumber,
-  phrasePaused,
+  type Line,
   otherProblemsText,
+  periodText,
+  phraseBehind,
+  phrasePaused,
   type Phrasing,
+  receiverCount,
+  receiverShareText,
+  startTime,
+  subjectName,
   waitingText,
   withError,
 } from './line-parts';
-import type { Situation } from '../situation';
 
 export { type Line, pendingText } from './line-parts';
 
@@ -39,16 +43,17 @@ export function explain(situation: Situation): Explanation {
 /** The headline and the details in one line. */
 export function firstLine(situation: Situation): Line {
   const [headline, details, separator = '.'] = phraseWithAdvice(situation);
-  return mergeTexts(mergeTexts(details).length === 0 ? [...headline, '.'] : [...headline, `${separator} `, ...details]);
+  const hasDetails = mergeTexts(details).length > 0;
+  return mergeTexts(hasDetails ? [...headline, `${separator} `, ...details] : [...headline, '.']);
 }
 
-/** The same as text, with times in UTC. */
+/** Formats a line as plain text, with times in UTC. */
 export const plainLine = (line: Line): string =>
   line
     .map((part) => (typeof part === 'string' ? part : `${part.toISOString().slice(0, 16).replace('T', ' ')} UTC`))
     .join('');
 
-/** The advice comes last, for the command line as for the dashboard. */
+/** Words a situation with the phrasing that fits it, and appends its advice, for the command line as for the dashboard. */
 const phraseWithAdvice: Phrasing = (situation) => {
   const { kind, advice } = situation;
   const phrasing = handlerPhrasing(situation) ?? phrasingByKind[kind];
@@ -58,9 +63,12 @@ const phraseWithAdvice: Phrasing = (situation) => {
 };
 
 /** Completes "the database …" for the kind `database_down`. */
-export const databaseTrouble = ({ error, problem }: Situation): string =>
-  error ? 'lacks resources' : problem ? 'answers too slowly' : 'does not answer';
+export function databaseTrouble({ error, problem }: Situation): string {
+  if (error) return 'lacks resources';
+  return problem ? 'answers too slowly' : 'does not answer';
+}
 
+/** The function that words each kind of situation, unless it is about handlers and has a special phrasing. */
 const phrasingByKind: Record<Situation['kind'], Phrasing> = {
   database_down: (situation) => [
     [
@@ -69,17 +77,15 @@ const phrasingByKind: Record<Situation['kind'], Phrasing> = {
     ],
     [situation.error ? `${situation.problem} ` : '', 'Deliveries are safe in it.'],
   ],
-  not_sending: ({ channel, title, since, waiting, problem }) => {
-    const [headline, ...more] = splitSentences(problem ?? '');
-    return [
-      problem
-        ? [headline!]
-        : [
-            `No worker has ${title ? `run the handler ${title}` : channel === handlersChannel ? 'run a handler' : `sent ${channel}`} since `,
-            since!,
-          ],
-      [[...more, `${waitingText(waiting)}.`].join(' ')],
-    ];
+  not_sending: (situation) => {
+    const { waiting, problem } = situation;
+    if (!problem)
+      return [
+        [`No worker has ${missedActivity(situation)} since `, startTime(situation)],
+        [`${waitingText(waiting)}.`],
+      ];
+    const { headline, sentences } = splitHeadline(problem);
+    return [[headline], [[...sentences, `${waitingText(waiting)}.`].join(' ')]];
   },
   obstacle: phraseStatedProblem,
   sender_fails: phraseStatedProblem,
@@ -88,17 +94,24 @@ const phrasingByKind: Record<Situation['kind'], Phrasing> = {
     [problem ? `${problem} ` : '', `${waitingText(waiting)}.`],
   ],
   most_fail: (situation) => {
-    const { receivers, channel, cause, error, since } = situation;
-    const subject = `${formatNumber(receivers!.count)} of ${formatNumber(receivers!.of)} receivers of ${channel}`;
+    const { channel, cause, error } = situation;
+    const subject = `${receiverShareText(situation)} receivers of ${channel}`;
     const [headline, advice] = commonCauseTexts[cause ?? 'connection'](subject, error ?? 'errors');
-    return [[headline], ['The first has failed since ', since!, `. ${advice} `, ...deliveryStatusText(situation), '.']];
+    return [
+      [headline],
+      ['The first has failed since ', startTime(situation), `. ${advice} `, ...deliveryStatusText(situation), '.'],
+    ];
   },
   receiver_fails: (situation) => [
     [subjectName(situation), ...failingPredicate(situation)],
     [lastErrorSentence(situation), ...deliveryStatusText(situation), ...otherProblemsText(situation)],
   ],
   receiver_refuses: (situation) => [
-    [`${subjectName(situation)} has refused every delivery since `, situation.since!, errorInParentheses(situation)],
+    [
+      `${subjectName(situation)} has refused every delivery since `,
+      startTime(situation),
+      errorInParentheses(situation),
+    ],
     [
       `${deliveriesText(situation.failed)} failed and ${situation.failed === 1 ? 'needs' : 'need'} a decision`,
       ...(situation.waiting > 0 ? [`; ${situation.waiting} more ${situation.waiting === 1 ? 'waits' : 'wait'}`] : []),
@@ -107,37 +120,48 @@ const phrasingByKind: Record<Situation['kind'], Phrasing> = {
   ],
   receiver_rejects: (situation) => [
     [`${subjectName(situation)} has rejected ${situation.title ?? 'some deliveries'} with ${situation.error}`],
-    ['It accepted another delivery at ', situation.until!, '. ', ...deliveryStatusText(situation), ...otherProblemsText(situation)],
+    [
+      'It accepted another delivery at ',
+      situation.until!,
+      '. ',
+      ...deliveryStatusText(situation),
+      ...otherProblemsText(situation),
+    ],
   ],
   stuck: (situation) => {
-    const { receiver, receivers, channel } = situation;
+    const { receiver, channel } = situation;
     if (receiver) {
-      return [[`${subjectName(situation)} keeps failing${withError(situation)}`], [...deliveryStatusText(situation), ...otherProblemsText(situation)]];
+      return [
+        [`${subjectName(situation)} keeps failing${withError(situation)}`],
+        [...deliveryStatusText(situation), ...otherProblemsText(situation)],
+      ];
     }
-    const subject = countText(receivers!.count, 'receiver', 'receivers');
+    const subject = countText(receiverCount(situation), 'receiver', 'receivers');
     return [[`Some deliveries keep failing at ${subject} of ${channel}`], [...deliveryStatusText(situation), '.']];
   },
-  answers_again: ({ receiver, receivers, channel, since, until, waiting }) => [
-    [
-      receiver ? `${receiver.name} answers` : `${formatNumber(receivers!.count)} receivers of ${channel} answer`,
-      ` again, ${waitingText(waiting)}`,
-    ],
-    [
-      ...(receiver ? ['It was down from ', since!, ' to '] : ['They were down between ', since!, ' and ']),
-      until!,
-      '. Send all now, or each goes out at its next retry.',
-    ],
-  ],
-  recovered: ({ receiver, receivers, channel, since, until, failed }) => [
-    [
-      receiver ? `${receiver.name} was down from ` : `${receivers!.count} receivers of ${channel} were down between `,
-      since!,
-      receiver ? ' to ' : ' and ',
-      until!,
-      ` and ${receiver ? 'answers' : 'answer'} again`,
-    ],
-    [`${deliveriesText(failed)} failed meanwhile.`],
-  ],
+  answers_again: (situation) => {
+    const { receiver, channel, waiting } = situation;
+    const subject = receiver
+      ? `${receiver.name} answers`
+      : `${formatNumber(receiverCount(situation))} receivers of ${channel} answer`;
+    const outage = receiver
+      ? ['It was down from ', ...periodText(situation, ' to ')]
+      : ['They were down between ', ...periodText(situation, ' and ')];
+    return [
+      [subject, ` again, ${waitingText(waiting)}`],
+      [...outage, '. Send all now, or each goes out at its next retry.'],
+    ];
+  },
+  recovered: (situation) => {
+    const { receiver, channel, failed } = situation;
+    const outage = receiver
+      ? [`${receiver.name} was down from `, ...periodText(situation, ' to ')]
+      : [`${receiverCount(situation)} receivers of ${channel} were down between `, ...periodText(situation, ' and ')];
+    return [
+      [...outage, ` and ${receiver ? 'answers' : 'answer'} again`],
+      [`${deliveriesText(failed)} failed meanwhile.`],
+    ];
+  },
   behind: (situation) => phraseBehind(situation, `${subjectName(situation)} is`, 'goes out', 'delivery'),
   paused: (situation) => phrasePaused(situation, `${situation.receiver?.name ?? situation.channel} has`),
   failed: (situation) => {
@@ -150,21 +174,26 @@ const phrasingByKind: Record<Situation['kind'], Phrasing> = {
     const how = situation.harm ? withError(situation) : ' in the last 24 hours';
     return [[`${deliveriesText(failed)} of ${channel} failed${how} and ${needs} a decision`], []];
   },
-  long_failing: (situation) => [
-    [
-      `${countText(situation.receivers!.count, 'receiver', 'receivers')} of ${situation.channel} `,
-      situation.receivers!.count === 1 ? 'keeps failing' : 'keep failing',
-    ],
-    [...deliveryStatusText(situation), situation.isOnly ? '; everyone else is fine.' : '.'],
-  ],
-  disabled: ({ receivers, channel, failed }) => [
-    [
-      `${countText(receivers!.count, 'receiver', 'receivers')} of ${channel} ${receivers!.count === 1 ? 'was' : 'were'} disabled or removed`,
-    ],
-    [
-      `${deliveriesText(failed)} to ${receivers!.count === 1 ? 'it' : 'them'} failed in the last 24 hours. This is no outage.`,
-    ],
-  ],
+  long_failing: (situation) => {
+    const count = receiverCount(situation);
+    return [
+      [
+        `${countText(count, 'receiver', 'receivers')} of ${situation.channel} `,
+        count === 1 ? 'keeps failing' : 'keep failing',
+      ],
+      [...deliveryStatusText(situation), situation.isOnly ? '; everyone else is fine.' : '.'],
+    ];
+  },
+  disabled: (situation) => {
+    const { channel, failed } = situation;
+    const count = receiverCount(situation);
+    return [
+      [
+        `${countText(count, 'receiver', 'receivers')} of ${channel} ${count === 1 ? 'was' : 'were'} disabled or removed`,
+      ],
+      [`${deliveriesText(failed)} to ${count === 1 ? 'it' : 'them'} failed in the last 24 hours. This is no outage.`],
+    ];
+  },
   fine: ({ lastHour, waiting, failed }) => {
     const { delivered, halfWithinMs } = lastHour!;
     const speed =
@@ -181,18 +210,31 @@ const phrasingByKind: Record<Situation['kind'], Phrasing> = {
   nothing_yet: () => [['No deliveries yet'], []],
 };
 
-/** A problem in its own words, of which the first sentence is the headline. Only stored problems have an `error`. */
-function phraseStatedProblem({ problem, advice, error, waiting, since }: Situation): ReturnType<Phrasing> {
-  const [headline, ...more] = splitSentences(problem!);
-  const facts = error && since ? [waiting > 0 ? ` ${waitingText(waiting)}.` : '', ' It began at ', since, '.'] : [];
-  return [[headline!], [[...more, advice ?? ''].join(' ').trimEnd(), ...facts]];
+/** Completes "No worker has …" for the kind `not_sending`. */
+function missedActivity({ title, channel }: Situation): string {
+  if (title) return `run the handler ${title}`;
+  return channel === handlersChannel ? 'run a handler' : `sent ${channel}`;
 }
 
-/** The first one is a headline, and has no full stop. */
-const splitSentences = (text: string): string[] =>
-  text.split(/\n|(?<=\.) (?=[A-Z])/).map((each, nth) => (nth === 0 ? each.replace(/\.$/, '') : each));
+/**
+ * Words a situation whose rule has already written its `problem`, of which the first sentence is the headline. Only
+ * stored problems have an `error`, and get their start and the number of waiting deliveries appended.
+ */
+function phraseStatedProblem({ problem, advice, error, waiting, since }: Situation): ReturnType<Phrasing> {
+  const { headline, sentences } = splitHeadline(problem!);
+  const waitingSentence = waiting > 0 ? ` ${waitingText(waiting)}.` : '';
+  const extent = error && since ? [waitingSentence, ' It began at ', since, '.'] : [];
+  return [[headline], [[...sentences, advice ?? ''].join(' ').trimEnd(), ...extent]];
+}
 
-const genericCauseText = (subject: string, error: string): [string, string] => [
+/** Splits a text into its first sentence, without the full stop, and the remaining sentences. */
+function splitHeadline(text: string): { readonly headline: string; readonly sentences: readonly string[] } {
+  const [first, ...sentences] = text.split(/\n|(?<=\.) (?=[A-Z])/);
+  return { headline: first!.replace(/\.$/, ''), sentences };
+}
+
+/** Returns the headline and the advice for many receivers that fail with an error that has no special advice. */
+const genericCauseText = (subject: string, error: string): [headline: string, advice: string] => [
   `${subject} fail with ${error}`,
   'Look at your own application first.',
 ];
@@ -209,26 +251,35 @@ const commonCauseTexts: Record<ErrorCause, (subject: string, error: string) => [
     'Check whether your DNS resolver returns private addresses.',
   ],
   connection: (subject) => [`${subject} cannot be reached`, 'Look at your own network first.'],
-  timeout: (subject) => [`${subject} do not answer in time`, 'Look at your own network and the load of your workers first.'],
+  timeout: (subject) => [
+    `${subject} do not answer in time`,
+    'Look at your own network and the load of your workers first.',
+  ],
   tls: (subject) => [`TLS fails for ${subject}`, 'Check the clock and the root certificates of your servers.'],
   disabled: genericCauseText,
   other: genericCauseText,
 };
 
-const errorInParentheses = ({ error, sameError }: Situation): string =>
-  error === null ? '' : ` (${sameError ? '' : 'last with '}${error})`;
-
-/** What the receiver does. Only a status code is an answer. */
-function failingPredicate({ error, sameError, since }: Situation): Line {
-  if (sameError && error !== null && causeOf(error) === 'answer') return [` has answered ${error} since `, since!];
-  const isExplained = error !== null && errorInWords(error) !== error;
-  return [' has accepted nothing since ', since!, isExplained ? '' : errorInParentheses({ error, sameError } as Situation)];
+/** Returns a text such as ` (503)` or ` (last with 503)`, which is empty without an error. */
+function errorInParentheses({ error, sameError }: Situation): string {
+  if (error === null) return '';
+  return ` (${sameError ? '' : 'last with '}${error})`;
 }
 
+/** Completes the headline about a failing receiver after its name. Only a status code counts as an answer. */
+function failingPredicate(situation: Situation): Line {
+  const { error, sameError } = situation;
+  const since = startTime(situation);
+  if (sameError && error !== null && causeOf(error) === 'answer') return [` has answered ${error} since `, since];
+  const isExplained = error !== null && errorInWords(error) !== error;
+  return [' has accepted nothing since ', since, isExplained ? '' : errorInParentheses(situation)];
+}
+
+/** Returns a sentence that explains the last error, or an empty text if only its code is known. */
 const lastErrorSentence = ({ error }: Situation): string =>
   error === null || errorInWords(error) === error ? '' : `Last error: ${errorInWords(error)}. `;
 
-/** Joins neighbouring texts, so that only times are separate. */
+/** Joins the neighbouring texts of a line, so that only times are separate. */
 function mergeTexts(line: Line): Line {
   const joined: (string | Date)[] = [];
   for (const part of line) {
