@@ -98,7 +98,7 @@ export class HandlerTable {
       const handler = lane !== null && listed.get(handlerMapKey({ channel, name: lane }));
       return !handler || !lacksLane(handler) || handler.otherDestinations.includes(scheduleDestination(handler.name));
     });
-    return keys.map(({ channel, name }, nth) => ({
+    return keys.map(({ channel, name }, index) => ({
       name,
       channel,
       ...handlerDeclaration(listed.get(handlerMapKey({ channel, name }))),
@@ -108,7 +108,7 @@ export class HandlerTable {
       ),
       ...emptyCounts,
       ...counts.get(handlerMapKey({ channel, name })),
-      ...runs[nth]!,
+      ...runs[index]!,
     }));
   }
 }

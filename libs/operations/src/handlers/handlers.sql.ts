@@ -34,13 +34,13 @@ const handlerColumns = `${shownChannelSql('c.channel')} AS channel, ${handlerNam
 function pendingSql(schema: string): string {
   const parts = storedHandlerChannels.flatMap((channel) => {
     const key = hasLanePerHandler(channel) ? 'd.lane' : 'd.destination';
-    const most = hasLanePerHandler(channel) ? mostCounted : maxCountedEmails;
+    const maxCounted = hasLanePerHandler(channel) ? mostCounted : maxCountedEmails;
     return Object.values(waits).map(
       ({ where }) => `
     SELECT '${preparedOf(channel)}' AS channel, ${handlerNameSql(key)} COLLATE "default" AS name, count(*) AS total,
            count(*) FILTER (WHERE ${isScheduled}) AS later, min(d.waiting_since) FILTER (WHERE ${isScheduled}) AS next,
-           sum(count(*)) OVER () = ${most} AS capped
-      FROM (SELECT ${key}, d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND d.channel = '${channel}' LIMIT ${most}) d
+           sum(count(*)) OVER () = ${maxCounted} AS capped
+      FROM (SELECT ${key}, d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND d.channel = '${channel}' LIMIT ${maxCounted}) d
      GROUP BY ${key}`,
     );
   });

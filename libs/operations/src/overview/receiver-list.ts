@@ -95,7 +95,7 @@ export class ReceiverList {
   private async load(values: ReceiverQuery): Promise<ReceiverHealth[]> {
     const rows = await this.database.rows<ReceiverRow>(receiversSql(this.queue.schema), values);
     const pauses = await this.pauses.all();
-    const isRemoved = await this.names.removedOf(rows.filter(({ failingSince }) => failingSince));
+    const isRemoved = await this.names.findRemoved(rows.filter(({ failingSince }) => failingSince));
     const found = rows.map((row) => {
       const { channel, lane } = row;
       return {

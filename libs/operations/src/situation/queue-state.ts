@@ -58,15 +58,15 @@ export class QueueState {
    */
   async load(counterResults?: CounterResults): Promise<Facts> {
     const facts = await new FactsReading(this.queue.schema, this.channels, counterResults).read(this.database);
-    const { failing, refusing, stumbling, back, recovered, lagging } = facts;
+    const { failing, refusing, newlyFailing, leftoverRetries, recovered, lagging } = facts;
     // The next two steps call the channels, which need separate connections, so they come after the reading.
     const stuck = await this.stuck.summarize(facts.stuck);
-    const isRemoved = await this.names.removedOf([
+    const isRemoved = await this.names.findRemoved([
       ...failing,
       ...refusing,
-      ...stumbling,
+      ...newlyFailing,
       ...stuck,
-      ...back,
+      ...leftoverRetries,
       ...recovered,
       ...lagging,
     ]);
@@ -77,10 +77,10 @@ export class QueueState {
       failing: failing.map((entry) => (isRemoved(entry) ? { ...entry, cause: 'disabled' } : entry)),
       obstacles: this.obstacles.current,
       refusing: existing(refusing),
-      stumbling: existing(stumbling),
+      newlyFailing: existing(newlyFailing),
       // Only the owner of a disabled receiver can enable it and unblock its ordering keys.
       stuck: existing(stuck).filter((entry) => !disabled.some((receiver) => isSameReceiver(receiver, entry))),
-      back: existing(back),
+      leftoverRetries: existing(leftoverRetries),
       recovered: existing(recovered),
       lagging: existing(lagging),
     };

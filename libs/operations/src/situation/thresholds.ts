@@ -13,7 +13,7 @@ export const defaultLateAfterMs = 30 * minuteMs;
 export const minBacklog = 10;
 
 /** The number of receivers with the same problem from which they share one finding. */
-export const many = 5;
+export const manyReceivers = 5;
 
 /** The number of deliveries from which a receiver gets a separate finding, although many others have its problem. */
 export const largeBacklog = 100;

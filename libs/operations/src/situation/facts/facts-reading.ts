@@ -25,7 +25,7 @@ import { minuteMs, secondMs } from '../../../../utils/src';
 import { readPauses } from '../../change/pauses';
 import { overdueTicksSql } from '../../schedule/schedules.sql';
 import { earliest } from '../lists';
-import { many } from '../thresholds';
+import { manyReceivers } from '../thresholds';
 import { leftoverRetriesSql } from './back.sql';
 import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } from './facts';
 import {
@@ -92,12 +92,12 @@ export class FactsReading {
     lost: [],
     waiting: [],
     replays: [],
-    places: [],
+    errorPlaces: [],
     overdueTicks: [],
     loops: [],
     areProcessesDying: false,
     withoutHooks: [],
-    stumbling: [],
+    newlyFailing: [],
     recovered: [],
     stuck: [],
     mismatches: [],
@@ -105,7 +105,7 @@ export class FactsReading {
     senders: [],
     ownPauses: [],
     lagging: [],
-    back: [],
+    leftoverRetries: [],
     pauses: [],
     omitted: [],
   };
@@ -146,7 +146,7 @@ export class FactsReading {
       this.check('failing receivers', async (run) => {
         if (!this.overview.hasFailing) return;
         await this.readFailing(run);
-        if (hasAny('failed') || hasAny('waiting')) facts.stumbling = await run(newlyFailingSql(schema));
+        if (hasAny('failed') || hasAny('waiting')) facts.newlyFailing = await run(newlyFailingSql(schema));
       }),
       this.check('missing handlers', async (run) => {
         if (this.overview.mayReadProcesses) facts.mismatches = await findMismatches(run, schema);
@@ -160,7 +160,7 @@ export class FactsReading {
       this.check('slow receivers', (run) => this.readLagging(run)),
       this.check('past outages', async (run) => {
         if (hasAny('failed')) facts.recovered = await run(recoveredSql(schema));
-        if (hasAny('waiting')) facts.back = await this.backlogRunner(run)(leftoverRetriesSql(schema));
+        if (hasAny('waiting')) facts.leftoverRetries = await this.backlogRunner(run)(leftoverRetriesSql(schema));
       }),
       this.optionalCheck('endless loops', async (run) => {
         const mayLoop = facts.channels.some(
@@ -183,7 +183,7 @@ export class FactsReading {
       }),
       this.check('blocked keys', (run) => this.subtractBlocked(run)),
       this.optionalCheck(stuckCheckName, (run) => this.readStuck(run)),
-      this.optionalCheck('places of errors', (run) => this.readPlaces(run)),
+      this.optionalCheck('places of errors', (run) => this.readErrorPlaces(run)),
     ];
   }
 
@@ -266,7 +266,7 @@ export class FactsReading {
     const isDownOrDisabled = ({ isDown, cause }: FailingRow & FailingFacts): boolean => isDown || cause === 'disabled';
     const failing = receivers.filter(isDownOrDisabled);
     const withManyFailing = facts.channels.filter(
-      ({ channel }) => failing.filter((receiver) => receiver.channel === channel).length >= many,
+      ({ channel }) => failing.filter((receiver) => receiver.channel === channel).length >= manyReceivers,
     );
     if (withManyFailing.length > 0) {
       const values = [channelNames(withManyFailing), failing.length];
@@ -339,13 +339,16 @@ export class FactsReading {
   }
 
   /** Reads where in their code the handlers throw the errors that the earlier checks have found. */
-  private async readPlaces(run: WorkerStatement): Promise<void> {
+  private async readErrorPlaces(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
     const failures = [...facts.lost, ...facts.failing, ...facts.stuck].filter(({ channel }) =>
       handlerChannels.includes(channel),
     );
     if (failures.length > 0 && !this.counterResults) {
-      facts.places = await run(errorPlacesSql(schema), [channelNames(failures), failures.map(({ error }) => error)]);
+      facts.errorPlaces = await run(errorPlacesSql(schema), [
+        channelNames(failures),
+        failures.map(({ error }) => error),
+      ]);
     }
   }
 

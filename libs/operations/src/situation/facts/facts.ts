@@ -277,7 +277,7 @@ export interface Facts {
   readonly lost: readonly LostWork[];
   readonly waiting: readonly WaitingWork[];
   readonly replays: readonly ReplayFacts[];
-  readonly places: readonly ErrorPlaceFacts[];
+  readonly errorPlaces: readonly ErrorPlaceFacts[];
   readonly overdueTicks: readonly OverdueTick[];
   readonly loops: readonly LoopFacts[];
   /** Whether workers have ended repeatedly, soon after their start and without shutting down. */
@@ -285,7 +285,7 @@ export interface Facts {
   /** The work that processes without shutdown hooks have run lately. This is only read after crashes. */
   readonly withoutHooks: readonly Pick<Work, 'channel' | 'handler'>[];
   /** Two of the receivers that have begun to fail, but don't count as down yet. */
-  readonly stumbling: readonly { readonly channel: string; readonly lane: string | null }[];
+  readonly newlyFailing: readonly { readonly channel: string; readonly lane: string | null }[];
   readonly recovered: readonly RecoveredFacts[];
   readonly stuck: readonly StuckFacts[];
   readonly mismatches: readonly Mismatch[];
@@ -295,7 +295,7 @@ export interface Facts {
   readonly ownPauses: readonly OwnPauseFacts[];
   readonly lagging: readonly LaggingFacts[];
   /** Receivers that are back after an outage, while messages still wait for their retry. */
-  readonly back: readonly LeftoverRetryFacts[];
+  readonly leftoverRetries: readonly LeftoverRetryFacts[];
   readonly pauses: readonly PauseFacts[];
   readonly obstacles: readonly CurrentObstacle[];
   /** The names of the checks that took too long. Their lists are empty, although there may be something to find. */

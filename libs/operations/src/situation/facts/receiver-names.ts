@@ -41,14 +41,14 @@ export class ReceiverNames {
    * Asks the channels which of these receivers no longer exist, and returns a test for that. If a channel can't tell in
    * time, all its receivers exist.
    */
-  async removedOf(receivers: readonly ReceiverKey[]): Promise<(receiver: ReceiverKey) => boolean> {
+  async findRemoved(receivers: readonly ReceiverKey[]): Promise<(receiver: ReceiverKey) => boolean> {
     const removed = new Set<string>();
-    const findRemoved = async (channel: string): Promise<void> => {
+    const askChannel = async (channel: string): Promise<void> => {
       const lanes = distinctLanes(receivers, channel);
       const removedLanes = await this.channels.describerOf(channel)?.removedReceivers?.(lanes);
       for (const lane of removedLanes ?? []) removed.add(receiverCacheKey({ channel, lane }));
     };
-    await withTimeout(lookupTimeoutMs, Promise.allSettled(distinctChannels(receivers).map(findRemoved)));
+    await withTimeout(lookupTimeoutMs, Promise.allSettled(distinctChannels(receivers).map(askChannel)));
     return (receiver) => removed.has(receiverCacheKey(receiver));
   }
 

@@ -43,7 +43,7 @@ export function channelFindings(
   const planned = excluding(unpaused(plannedWaits), down, stuckWithBlocked);
 
   const stuckWithoutLeftovers = stuck.filter(({ hasLeftovers }) => !hasLeftovers);
-  const leftovers = excluding(unpaused(facts.back), planned, stuckWithoutLeftovers);
+  const leftovers = excluding(unpaused(facts.leftoverRetries), planned, stuckWithoutLeftovers);
 
   const stuckWithFailed = stuck.filter(({ failed }) => failed > 0);
   const recovered = excluding(inChannel(facts.recovered), stuckWithFailed);

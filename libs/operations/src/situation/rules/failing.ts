@@ -2,7 +2,7 @@ import { dayMs, hourMs } from '../../../../utils/src';
 import type { ChannelFacts, FailingFacts, StuckFacts } from '../facts/facts';
 import { earliest, groupBy, isNonEmpty, type NonEmpty, sumBy } from '../lists';
 import type { Situation } from '../situation';
-import { largeBacklog, many } from '../thresholds';
+import { largeBacklog, manyReceivers } from '../thresholds';
 import {
   ageMs,
   type Finding,
@@ -93,9 +93,9 @@ function findCommonCause(
   failing: readonly FailingFacts[],
 ): CommonCause | undefined {
   const [group] = groupBy(failing, failureKey).toSorted((a, b) => b.length - a.length);
-  if (!group || group.length < many) return undefined;
+  if (!group || group.length < manyReceivers) return undefined;
   const onceWorking = group.filter(({ hasWorked }) => hasWorked);
-  if (onceWorking.length < many && group.length <= knownReceivers / 2) return undefined;
+  if (onceWorking.length < manyReceivers && group.length <= knownReceivers / 2) return undefined;
   const beganAtMs = median(group.map(({ since }) => since.getTime())) - sameWaveMs;
   const members = new Set(group);
   const otherFailures = failing.filter((receiver) => !members.has(receiver) && receiver.since.getTime() >= beganAtMs);
@@ -109,9 +109,9 @@ function findCommonCause(
  * used to work, and those with far more affected deliveries than the median.
  */
 function notableReceivers(recent: readonly FailingFacts[], all: readonly FailingFacts[]): readonly FailingFacts[] {
-  if (all.length < many) return recent;
+  if (all.length < manyReceivers) return recent;
   const minAffected = Math.max(largeBacklog, 5 * median(all.map(({ waiting, failed }) => waiting + failed)));
-  const haveFewWorked = recent.filter(({ hasWorked }) => hasWorked).length < many;
+  const haveFewWorked = recent.filter(({ hasWorked }) => hasWorked).length < manyReceivers;
   return recent.filter(
     ({ hasWorked, waiting, failed }) => (hasWorked && haveFewWorked) || waiting + failed >= minAffected,
   );
@@ -147,7 +147,7 @@ function commonCauseFinding({ channel, limits }: ChannelFacts, { group, tried }:
  */
 export const refusingFindings = ({ limits }: ChannelFacts, refusing: readonly FailingFacts[], now: Date): Finding[] =>
   refusing
-    .slice(0, many)
+    .slice(0, manyReceivers)
     .map((receiver) => ({ ...failingFinding(receiver, maxAgeMs(receiver, limits), now), severity: 'note' }));
 
 /** Returns the warning about one receiver that accepts nothing. */

@@ -25,7 +25,7 @@ export function judge(facts: Facts): Situation {
   const findings = withRefusedAddressesLast(sorted, facts);
   const [worst = allClearFinding(facts), ...others] = findings;
   const { receiver } = worst;
-  const isAnotherFailing = facts.stumbling.some((other) => !receiver || !isSameReceiver(receiver, other));
+  const isAnotherFailing = facts.newlyFailing.some((other) => !receiver || !isSameReceiver(receiver, other));
   const isOnly = findings.length === 0 || (others.length === 0 && !isAnotherFailing);
   const toSituation = (finding: Finding, further: readonly Situation[]): Situation => ({
     ...situationDefaults,
@@ -118,8 +118,8 @@ function excludeScheduled({ messages }: Finding): Partial<Finding> {
 }
 
 /** Returns the place in the code where the finding's handler throws its error, if that is known. */
-function findErrorPlace({ channel, handler, error, messages }: Finding, { places }: Facts): string | null {
-  const match = places.find(
+function findErrorPlace({ channel, handler, error, messages }: Finding, { errorPlaces }: Facts): string | null {
+  const match = errorPlaces.find(
     (row) =>
       row.channel === channel && row.handler === handler && row.error === error && row.status === messages?.status,
   );

@@ -4,7 +4,7 @@ import { dayMs } from '../../../../utils/src';
 import type { DeliveryConditions } from '../../find/conditions';
 import type { FailingFacts, StuckFacts } from '../facts/facts';
 import { earliest, isNonEmpty, type NonEmpty, sumBy } from '../lists';
-import { largeBacklog, many } from '../thresholds';
+import { largeBacklog, manyReceivers } from '../thresholds';
 import { ageMs, type Finding, isApplicationWork, isSameReceiver, receiverConditions, receiverFields } from './finding';
 
 /** The minimum number of deliveries that a receiver must have rejected for that to count as a pattern. */
@@ -39,7 +39,7 @@ export function withoutOutages(
 export function stuckFindings(stuck: readonly StuckFacts[], now: Date): Finding[] {
   const needsAttention = ({ waiting, since, blocked }: StuckFacts): boolean =>
     waiting === 0 || ageMs(since, now) < dayMs || blocked > 0;
-  const areFew = stuck.filter(needsAttention).length < many;
+  const areFew = stuck.filter(needsAttention).length < manyReceivers;
   const isNotable = (receiver: StuckFacts): boolean => {
     const isLarge = receiver.waiting + receiver.failed + receiver.blocked >= largeBacklog;
     return isApplicationWork(receiver) || (needsAttention(receiver) && (areFew || isLarge));

@@ -1,7 +1,7 @@
 import { handlersChannel } from '../../../../queue/src';
 import { minuteMs, secondMs } from '../../../../utils/src';
 import type { ChannelFacts, Facts, LaggingFacts } from '../facts/facts';
-import { many } from '../thresholds';
+import { manyReceivers } from '../thresholds';
 import type { Finding } from './finding';
 import { channelBacklog, laneBacklog } from './handler-backlog';
 import { stoppedWorkersAdvice } from './processes';
@@ -29,12 +29,15 @@ export function throughputFindings(counts: ChannelFacts, lagging: readonly Laggi
     ...laggingFinding(receiver),
     backlog: laneBacklog(receiver, counts, facts),
   });
-  if (!areWorkersBehind && (lagging.length < many || due === 0)) return lagging.slice(0, many).map(receiverFinding);
+  if (!areWorkersBehind && (lagging.length < manyReceivers || due === 0))
+    return lagging.slice(0, manyReceivers).map(receiverFinding);
 
   const backlog = channelBacklog(counts, facts);
   // The waiting deliveries that are not due are mostly retries, which are no part of the backlog.
   const messages = { ...common.messages, ...(due < waiting && { state: ['running', 'due'] as const }) };
-  const slowReceivers = lagging.filter(({ averageMs }) => (averageMs ?? 0) >= slowAttemptMs).slice(0, many - 1);
+  const slowReceivers = lagging
+    .filter(({ averageMs }) => (averageMs ?? 0) >= slowAttemptMs)
+    .slice(0, manyReceivers - 1);
   return [
     ...slowReceivers.map(receiverFinding),
     { ...common, kind: 'behind', severity: 'warning', waiting: due, backlog, messages, actions: ['see'] },

@@ -1,7 +1,7 @@
 import { hourMs } from '../../../../utils/src';
 import type { LaggingFacts, LeftoverRetryFacts } from '../facts/facts';
 import { earliest, isNonEmpty, type NonEmpty, sumBy } from '../lists';
-import { many } from '../thresholds';
+import { manyReceivers } from '../thresholds';
 import { ageMs, type Finding, receiverConditions, receiverFields } from './finding';
 
 // Findings about receivers that accept messages, but not in time.
@@ -27,7 +27,7 @@ export const laggingFinding = (facts: LaggingFacts): Finding => ({
  */
 export function leftoverRetryFindings(leftovers: readonly LeftoverRetryFacts[], now: Date): Finding[] {
   if (!isNonEmpty(leftovers)) return [];
-  const groups = leftovers.length < many ? leftovers.map((receiver) => [receiver] as const) : [leftovers];
+  const groups = leftovers.length < manyReceivers ? leftovers.map((receiver) => [receiver] as const) : [leftovers];
   return groups.map((group: NonEmpty<LeftoverRetryFacts>) => {
     const [first] = group;
     const { channel, error } = first;
