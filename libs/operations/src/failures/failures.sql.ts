@@ -116,8 +116,7 @@ function laneFailuresCtes(schema: string, isHandler: boolean): string {
  * - $2 lane, or null
  * - $3 maximum number of groups
  * - $4 whether to read message and stack
- * - $5 whether the application's failures come first: those of handlers, of channels without lanes, and all that its code
- *   has thrown
+ * - $5 whether failures of handlers, of channels without lanes, and errors thrown by the application come first
  */
 export const failuresSql = (schema: string, hasLane: boolean, isHandler = false): string => `
 WITH RECURSIVE ${hasLane ? laneFailuresCtes(schema, isHandler) : channelFailuresCtes(schema)}, grouped AS (

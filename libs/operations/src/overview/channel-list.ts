@@ -92,7 +92,7 @@ export class ChannelList {
     return { ...filter, channel: choiceIn(channel, await this.names()) ?? channel };
   }
 
-  /** Returns the chart of the last hour for all channels, from the same reading as their states. It lists no outages. */
+  /** Returns the last hour's chart for all channels, without outages, from the same reading as their states. */
   async lastHour(): Promise<Chart> {
     const { channels, now } = await this.state.read();
     const start = (Math.floor(now.getTime() / minuteMs) - 59) * minuteMs;

@@ -10,7 +10,7 @@ import { ReceiverFinder } from '../describe/receiver-finder';
 import { QueueState } from '../situation/queue-state';
 import { ReceiverNames } from '../situation/facts/receiver-names';
 
-/** Counts the waiting and failed incoming deliveries of the receiver `r`. Their ordering key is their handler's name. */
+/** Counts the waiting and failed incoming deliveries of the receiver `r`, whose ordering key is the handler's name. */
 function incomingSql(schema: string): string {
   const ofReceiver = `d.channel = ${incomingChannelSql('r.channel')} AND d.lane = r.lane`;
   return `

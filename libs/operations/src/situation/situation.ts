@@ -134,7 +134,7 @@ export interface Situation {
   readonly blocked?: number;
   /** `behind`: the number of running deliveries, if the finding is about a long attempt. `since` is then its start. */
   readonly running?: number;
-  /** `receiver_fails` and `receiver_refuses`: the failed attempts `since` then. Those of the last minute may be missing. */
+  /** `receiver_fails` and `receiver_refuses`: the failed attempts `since` then. The last minute may be missing. */
   readonly failures?: number;
   /** Where a handler throws the `error`, as in `failures()`. Null if there are several places, or none is known. */
   readonly place?: string | null;

@@ -62,7 +62,7 @@ const reducedTimeoutMs = 1_000;
 /** The lease that is assumed for a channel that this process doesn't have. */
 const assumedLeaseMs = 60_000;
 
-/** The stuck deliveries and the troubles that the counter of the metrics has just read, so that they aren't read twice. */
+/** The stuck deliveries and troubles that the metrics' counter has just read, so that they aren't read twice. */
 export type CounterResults = Pick<QueueCounter, 'stuck' | 'troubles'>;
 
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
@@ -110,7 +110,7 @@ export class FactsReading {
     omitted: [],
   };
 
-  /** @param counterResults is only passed by the gauge, which also needs neither the last hour nor the places of errors */
+  /** @param counterResults is only passed by the gauge, which needs neither the last hour nor places of errors */
   constructor(
     private readonly schema: string,
     private readonly registry: ChannelRegistry,
@@ -298,7 +298,7 @@ export class FactsReading {
     });
   }
 
-  /** Reads the receivers that are behind, in the channels whose lanes may have had deliveries waiting for over a minute. */
+  /** Reads the receivers that are behind, in channels whose lanes may have waited for over a minute. */
   private async readLagging(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
     const mayLag = ({ channel, oldest, waiting }: ChannelFacts): boolean => {

@@ -163,7 +163,7 @@ export interface RecoveredFacts {
 
 /** A pause or hold, with the number of deliveries that it keeps waiting. */
 export interface PauseFacts extends PauseView {
-  /** The deliveries that wait in a paused lane. This is 0 for a paused channel, whose `ChannelFacts` have the number. */
+  /** The deliveries that wait in a paused lane. This is 0 for a paused channel: see its `ChannelFacts`. */
   readonly waiting: number;
 }
 

@@ -18,9 +18,9 @@ import { averageMsSql } from './working-receivers.sql';
  */
 export type HandlerGrouping = 'lane' | 'destination' | 'none';
 
-/** The maximum number of pending deliveries that are counted by destination. It is low because no index has that column. */
+/** The maximum number of pending deliveries counted by destination. It is low because no index has that column. */
 const maxCountedByDestination = 50_000;
-/** The maximum number of rows that one search for a cause reads, such as the first deliveries of a handler in an index. */
+/** The maximum number of rows that one search for a cause reads, such as a handler's first rows in an index. */
 const maxExaminedRows = 500;
 
 /** The default of `lateAfter` as an SQL interval. */

@@ -52,7 +52,7 @@ export class ReceiverNames {
     return (receiver) => removed.has(receiverCacheKey(receiver));
   }
 
-  /** Asks one channel for the names of its receivers among `uncached`, and caches them, even if they arrive too late. */
+  /** Asks one channel for the names of its receivers among `uncached`, and caches them, even if they are late. */
   private async load(channel: string, uncached: readonly ReceiverKey[]): Promise<void> {
     const hooks = this.channels.hooksOf(channel);
     if (!hooks?.receiverNames) return;

@@ -33,7 +33,7 @@ export class StuckReceivers {
     });
   }
 
-  /** Looks up the title that the sampled deliveries of each row share, for receivers that have accepted others since. */
+  /** Looks up the title that the sampled deliveries of each row share, if the receiver has accepted others. */
   private async readTitles(rows: readonly StuckRow[]): Promise<Map<StuckRow, string | null>> {
     const isAnswered = (row: StuckRow): boolean => readFailure(row.error ?? '').cause === 'answer';
     const candidates = rows

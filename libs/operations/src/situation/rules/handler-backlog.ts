@@ -17,7 +17,7 @@ const unreportedAttemptsFactor = 1.5;
 /** The number of due deliveries of a channel, now and in each minute of the last hour. */
 type ChannelDueCounts = Pick<ChannelFacts, 'channel' | 'minutes' | 'due'>;
 
-/** Estimates how long a handler needs for what waits now, from the duration of its runs. Undefined if they can't tell. */
+/** Estimates how long a handler needs for what waits now, if the duration of its runs can tell. */
 function drainTimeMs(works: readonly WaitingWork[]): number | undefined {
   const waiting = sumBy(works, (work) => work.waiting);
   const running = sumBy(works, (work) => work.running);
@@ -35,7 +35,7 @@ const endsWithin = ({ goneAt }: Backlog, ms: number, now: Date): boolean =>
 const dominatesChannel = ({ waiting }: LaggingFacts, { due }: ChannelDueCounts): boolean =>
   Math.abs(waiting - due) <= due / 10;
 
-/** Estimates how the backlog of a handler or another lane develops. Returns null if the lane has no evidence for that. */
+/** Estimates how the backlog of a handler or another lane develops. Null if the lane has no evidence for that. */
 export function laneBacklog(lane: LaggingFacts, channel: ChannelDueCounts, { waiting, now }: Facts): Backlog | null {
   const works = waiting.filter((work) => preparedOf(work.channel) === lane.channel && work.handler === lane.lane);
   const drainMs = drainTimeMs(works);

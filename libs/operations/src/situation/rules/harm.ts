@@ -115,7 +115,7 @@ const lostFinding = (work: LostWork): Finding => ({
   actions: ['see', 'retry_all'],
 });
 
-/** Returns the warning about late work that no other finding explains. Its advice names a pause or a critical problem. */
+/** Returns the warning about late work that no other finding explains. Its advice may name a pause. */
 function lateFinding(work: WaitingWork, { pauses, now, waiting: all }: Facts, others: readonly Finding[]): Finding {
   const { since, next } = work;
   const late: Finding = {

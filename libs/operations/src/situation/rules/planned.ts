@@ -76,7 +76,7 @@ function explainLongAttempt({ works, plan, waiting, running }: HandlerLoad, now:
   return waiting > running ? undefined : { ...explanation, advice: 'Make it faster, or raise its lateAfter.' };
 }
 
-/** Explains a handler's backlog by a replay, its `globalConcurrency`, its rate limit, or a `lateAfter` that allows it. */
+/** Explains a handler's backlog by a replay, its `globalConcurrency`, its rate limit, or a long `lateAfter`. */
 function explainBacklog(load: HandlerLoad, facts: Facts): WaitExplanation {
   const { works, plan, waiting, running } = load;
   const { now } = facts;

@@ -34,7 +34,7 @@ export interface Explanation {
   readonly details: Line;
 }
 
-/** Says what is wrong in a short headline, with details. Each headline is quoted in its runbook in `docs/runbooks.md`. */
+/** Says what is wrong in a short headline, with details. Each headline is quoted in `docs/runbooks.md`. */
 export function explain(situation: Situation): Explanation {
   const [headline, details] = phraseWithAdvice(situation);
   return { headline: mergeTexts(headline), details: mergeTexts(details) };
@@ -53,7 +53,7 @@ export const plainLine = (line: Line): string =>
     .map((part) => (typeof part === 'string' ? part : `${part.toISOString().slice(0, 16).replace('T', ' ')} UTC`))
     .join('');
 
-/** Words a situation with the phrasing that fits it, and appends its advice, for the command line as for the dashboard. */
+/** Words a situation and appends its advice, for the command line as for the dashboard. */
 const phraseWithAdvice: Phrasing = (situation) => {
   const { kind, advice } = situation;
   const phrasing = handlerPhrasing(situation) ?? phrasingByKind[kind];
