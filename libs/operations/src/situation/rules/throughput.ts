@@ -29,8 +29,9 @@ export function throughputFindings(counts: ChannelFacts, lagging: readonly Laggi
     ...laggingFinding(receiver),
     backlog: laneBacklog(receiver, counts, facts),
   });
-  if (!areWorkersBehind && (lagging.length < manyReceivers || due === 0))
+  if (!areWorkersBehind && (lagging.length < manyReceivers || due === 0)) {
     return lagging.slice(0, manyReceivers).map(receiverFinding);
+  }
 
   const backlog = channelBacklog(counts, facts);
   // The waiting deliveries that are not due are mostly retries, which are no part of the backlog.

@@ -79,11 +79,12 @@ const phrasingByKind: Record<Situation['kind'], Phrasing> = {
   ],
   not_sending: (situation) => {
     const { waiting, problem } = situation;
-    if (!problem)
+    if (!problem) {
       return [
         [`No worker has ${missedActivity(situation)} since `, startTime(situation)],
         [`${waitingText(waiting)}.`],
       ];
+    }
     const { headline, sentences } = splitHeadline(problem);
     return [[headline], [[...sentences, `${waitingText(waiting)}.`].join(' ')]];
   },
