@@ -8,38 +8,46 @@ import type { SendLease } from '../send/send';
 
 const logger = new DeliveriesLogger();
 
+/** The shortest time between two renewals of a prolonged attempt's lease. */
+const minProlongedRenewalMs = 250;
+
 /**
- * The lease of a claim, by this process's clock. A long attempt renews it instead of taking a longer one, so that a
- * crash is noticed as soon.
+ * Tracks and renews the lease of one claim, by this process's clock. A long attempt renews its lease instead of taking
+ * a longer one, so that a crash is noticed just as soon.
  */
 export class Lease implements SendLease {
+  /** Whether the attempt goes on after its timeout, without a slot, for work that can't be aborted. */
   isProlonged = false;
-  /** `performance.now()` before the statement that began or renewed it was sent. */
+  /** When the lease began or was last renewed: `performance.now()` before that statement was sent. */
   private since: number;
+  /** Whether {@link cover} has extended the lease for the rest of the attempt, so that renewals only check it. */
   private isCovered = false;
   /** Whether the attempt may last longer than the lease. */
   private isOutlasted: boolean;
+  /** The latest renewal of the lease, which may still be running. */
   private renewing: Promise<void> | undefined;
+  /** The timer of the next renewal. Undefined while the lease is not being renewed. */
   private timer: NodeJS.Timeout | undefined;
 
   constructor(
-    /** With the settings of the claim's lane. */
+    /** The channel, with the settings of the claim's lane. */
     readonly channel: Channel,
     readonly claim: Claim,
     private readonly claimer: Claimer,
     private readonly onProlonged?: () => void,
-    /** Called when it was renewed after it had expired. Resolves to whether the attempt may go on. */
+    /** Called when the lease was renewed after it had expired. Resolves to whether the attempt may go on. */
     private readonly onRegained?: () => Promise<boolean>,
   ) {
     this.since = claim.askedAt;
     this.isOutlasted = outlastsLease(channel);
   }
 
-  /** By `performance.now()`. */
+  /** When the lease expires, by `performance.now()`. */
   get endsAt(): number {
     return this.since + this.channel.lease;
   }
 
+  /** The time until the lease expires, in ms. It is negative afterwards. */
   left(): number {
     return this.endsAt - performance.now();
   }
@@ -49,18 +57,22 @@ export class Lease implements SendLease {
     return this.isOutlasted ? this.channel.sendTimeout : Math.min(this.channel.sendTimeout, this.left());
   }
 
+  /** Asks PostgreSQL whether the delivery still has this claim's token. */
   isValid(): Promise<boolean> {
     return this.claimer.isValid(this.claim);
   }
 
+  /** Plans the next renewal, after a quarter of the time that is left, if the attempt may outlast the lease. */
   keep(onLost: () => void): void {
     if (!this.isProlonged && !this.isOutlasted) return;
-    this.timer = setTimeout(
-      () => void (this.renewing = this.renew(onLost)),
-      Math.max(this.isProlonged ? 250 : 0, Math.min(this.left(), this.channel.lease) / 4),
-    );
+    const minDelayMs = this.isProlonged ? minProlongedRenewalMs : 0;
+    const delayMs = Math.max(minDelayMs, Math.min(this.left(), this.channel.lease) / 4);
+    this.timer = setTimeout(() => {
+      this.renewing = this.renew(onLost);
+    }, delayMs);
   }
 
+  /** Begins to renew the lease, because a wait has made the attempt longer than its time limit. */
   startRenewing(onLost: () => void): void {
     if (!this.isOutlasted) {
       this.isOutlasted = true;
@@ -68,30 +80,36 @@ export class Lease implements SendLease {
     }
   }
 
+  /** Keeps renewing the lease after the attempt's timeout, and frees the worker's slot. */
   prolong(onLost: () => void): void {
     this.isProlonged = true;
     this.keep(onLost);
     this.onProlonged?.();
   }
 
+  /** Whether renewals of this lease will write to the delivery's row. */
   get renews(): boolean {
     return this.isOutlasted && !this.isCovered;
   }
 
-  async cover(remaining: number): Promise<void> {
+  /** Extends the lease once for the rest of the attempt, so that no renewal has to write to the delivery's row. */
+  async cover(remainingMs: number): Promise<void> {
     if (!this.renews) return;
     this.isCovered = true;
-    // A renewal that arrived later would shorten it again.
+    // A renewal that arrived later would shorten the lease again.
     await this.renewing;
     const askedAt = performance.now();
-    if (await this.claimer.renew(this.claim, remaining + this.channel.lease)) this.since = askedAt + remaining;
+    const isExtended = await this.claimer.renew(this.claim, remainingMs + this.channel.lease);
+    if (isExtended) this.since = askedAt + remainingMs;
   }
 
+  /** Stops renewing the lease. The lease in the database stays as it is. */
   release(): void {
     clearTimeout(this.timer);
     this.timer = undefined;
   }
 
+  /** Logs a warning that the channel or handler is still running after its timeout. */
   reportLate(): void {
     const { name, sendTimeout, declared } = this.channel;
     if (declared?.endsAtTimeout) return;
@@ -102,21 +120,23 @@ export class Lease implements SendLease {
     );
   }
 
+  /** Renews the lease once, and plans the next renewal. Calls `onLost` instead if the attempt must end. */
   private async renew(onLost: () => void): Promise<void> {
     const askedAt = performance.now();
     const { isCovered } = this;
-    // Errors are logged elsewhere.
-    let isRenewed = await (isCovered ? this.isValid() : this.claimer.renew(this.claim, this.channel.lease)).catch(
-      () => undefined,
-    );
+    const request = isCovered ? this.isValid() : this.claimer.renew(this.claim, this.channel.lease);
+    // Undefined means that PostgreSQL has not answered. The error is logged elsewhere.
+    let isRenewed = await request.catch(() => undefined);
     if (isRenewed && !isCovered) {
       const hadExpired = this.left() <= 0;
       this.since = askedAt;
       if (hadExpired && this.onRegained) isRenewed = await this.onRegained();
     }
     if (this.timer === undefined) return;
-    // Without an answer, it gives up before another worker can take over. That would not stop prolonged work.
-    if (isRenewed ?? (this.isProlonged || this.left() > this.channel.lease / 10)) this.keep(onLost);
+    // Without an answer, the attempt gives up before another worker can take over. A prolonged one goes on, because
+    // giving up would not stop its work.
+    const mayContinue = isRenewed ?? (this.isProlonged || this.left() > this.channel.lease / 10);
+    if (mayContinue) this.keep(onLost);
     else onLost();
   }
 }

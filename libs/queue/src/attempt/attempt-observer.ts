@@ -9,7 +9,10 @@ import { handlerChannels, hasLaneInEveryRelease, handlerNameOf } from '../delive
 import { shutdownKind } from '../delivery/outcome';
 import { Queue } from '../queue';
 
-/** Upper bounds of the histogram buckets, in seconds. They range from an immediate send to the longest default backoff. */
+/**
+ * The upper bounds of the histogram buckets, in seconds. They range from an immediate send to the longest default
+ * backoff.
+ */
 export const durationBounds = [
   0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 900, 3_600,
 ] as const;
@@ -21,14 +24,21 @@ export const durationBounds = [
 export class Durations {
   /** Counts per bucket, not cumulative. The last bucket holds durations above all bounds. */
   readonly counts = new Array<number>(durationBounds.length + 1).fill(0);
-  /** In seconds. */
+  /** The sum of all durations, in seconds. */
   sum = 0;
 
-  /** @param ms negative values, caused by clock differences, count as 0 */
+  /**
+   * Counts one duration in its bucket.
+   *
+   * @param ms negative values, caused by clock differences, count as 0
+   */
   add(ms: number): void {
     const seconds = Math.max(0, ms) / 1_000;
     let bucket = 0;
-    while (bucket < durationBounds.length && seconds > durationBounds[bucket]!) bucket += 1;
+    for (const bound of durationBounds) {
+      if (!(seconds > bound)) break;
+      bucket += 1;
+    }
     this.counts[bucket]! += 1;
     this.sum += seconds;
   }
@@ -49,7 +59,7 @@ export class EndedAttempt {
     readonly deliveryId: string,
     readonly eventId: string,
     readonly channel: string,
-    /** Starts at 1. */
+    /** The number of the attempt, from 1. */
     readonly attempt: number,
     readonly outcome: CountedOutcome,
     /** The error, or why the delivery was skipped: a status code or the name of an error kind. */
@@ -61,14 +71,14 @@ export class EndedAttempt {
     /** The name of the handler, if the delivery is for one. */
     readonly handler?: string,
   ) {
-    const whose = handler === undefined ? `channel "${channel}"` : `handler "${handler}"`;
-    const ended = (handler === undefined ? words : wordsOfHandlers)[outcome];
-    const because = kind === undefined ? '' : ` (${kind})`;
-    const after = durationMs === undefined ? ', not sent' : ` after ${durationMs} ms`;
-    this.msg = `Delivery ${deliveryId} of ${whose}, attempt ${attempt}: ${ended}${because}${after}.${hints[outcome] ?? ''}`;
+    const owner = handler === undefined ? `channel "${channel}"` : `handler "${handler}"`;
+    const result = (handler === undefined ? words : wordsOfHandlers)[outcome];
+    const reason = kind === undefined ? '' : ` (${kind})`;
+    const duration = durationMs === undefined ? ', not sent' : ` after ${durationMs} ms`;
+    this.msg = `Delivery ${deliveryId} of ${owner}, attempt ${attempt}: ${result}${reason}${duration}.${hints[outcome] ?? ''}`;
   }
 
-  /** The same, where winston looks for it. */
+  /** The attempt as a sentence, in the field that winston takes for the message. */
   get message(): string {
     return this.msg;
   }
@@ -82,6 +92,7 @@ export class EndedAttempt {
   }
 }
 
+/** How the log line of a channel's attempt names each outcome. */
 const words: Record<CountedOutcome, string> = {
   succeeded: 'succeeded',
   retried: 'to be retried',
@@ -89,8 +100,10 @@ const words: Record<CountedOutcome, string> = {
   lease_lost: 'lost lease',
 };
 
+/** How the log line of a handler's attempt names each outcome. */
 const wordsOfHandlers = { ...words, lease_lost: 'ended' };
 
+/** The explanations that follow the log line of an attempt, by outcome. */
 const hints: Partial<Record<CountedOutcome, string>> = {
   lease_lost: ' The outcome came too late, or the delivery was cancelled; it was dropped.',
 };
@@ -100,14 +113,15 @@ export const attemptChannel = 'nest-deliveries:attempt';
 
 /** Timing of a send, in ms. */
 export interface SendTimes {
-  /** From the due time of the delivery to the start of the send. */
+  /** The time from when the delivery was due to the start of the send. */
   readonly waited: number;
+  /** The duration of the send. */
   readonly took: number;
-  /** `performance.now()` */
+  /** When the send ended, by `performance.now()`. */
   readonly endedAt: number;
 }
 
-/** An attempt that says something about its receiver. */
+/** A finished attempt whose outcome says something about its receiver, as subscribers get it. */
 export interface EndedSend {
   readonly channel: string;
   readonly lane: string | null;
@@ -115,21 +129,22 @@ export interface EndedSend {
   readonly handler?: string | undefined;
   readonly deliveryId: string;
   readonly outcome: Exclude<CountedOutcome, 'lease_lost'>;
-  /** Undefined for a success. */
+  /** The kind of the error. Undefined for a success. */
   readonly error: string | undefined;
   readonly times: SendTimes;
 }
 
-/** Follows the sends of this process. */
+/** Receives the finished sends of this process, for example to keep statistics about their receivers. */
 export interface SendSubscriber {
   add(ended: EndedSend): void;
   /** Called after the last send, while the connections are still open. */
   close(): Promise<void>;
 }
 
-/** How long a drain waits for logs and statistics to be written, in ms. */
+/** How long a drain waits for logs and statistics to be written. */
 const flushPatience = 5_000;
 
+/** The log level for each outcome of an attempt. */
 const levels = {
   succeeded: 'debug',
   retried: 'log',
@@ -144,21 +159,23 @@ const levels = {
  */
 export const countedOutcomes = ['succeeded', 'retried', 'failed', 'lease_lost'] as const;
 
+/** The outcome of an attempt, as metrics and logs name it. */
 export type CountedOutcome = (typeof countedOutcomes)[number];
 
 /**
- * Attempts of this process by channel and outcome.
+ * Counts the attempts of this process by channel and outcome.
  *
  * @internal
  */
 export class AttemptTally {
   private readonly counts = new Map<string, Record<CountedOutcome, number>>();
 
+  /** Counts one attempt of a channel. */
   add(channel: string, outcome: CountedOutcome): void {
     this.of(channel)[outcome] += 1;
   }
 
-  /** Counts of a channel since the process started. */
+  /** The number of a channel's attempts for each outcome, since this tally was created. */
   of(channel: string): Record<CountedOutcome, number> {
     let counts = this.counts.get(channel);
     if (!counts) {
@@ -176,9 +193,12 @@ export class AttemptTally {
 @Injectable()
 export class AttemptObserver {
   private readonly logger = new DeliveriesLogger();
+  /** The diagnostics channel on which ended attempts are published. */
   private readonly published = diagnosticsChannel(attemptChannel);
+  /** The histograms of waiting and sending times, by channel. */
   private readonly durations = new Map<string, ChannelDurations>();
   private readonly subscribers: SendSubscriber[] = [];
+  /** The functions that store gathered logs and statistics when {@link flush} is called. */
   private readonly writers: (() => Promise<void>)[] = [];
 
   constructor(
@@ -187,16 +207,24 @@ export class AttemptObserver {
     private readonly handlers: KnownHandlers,
   ) {}
 
+  /** Passes every later send that says something about its receiver to `subscriber`. */
   subscribe(subscriber: SendSubscriber): void {
     this.subscribers.push(subscriber);
   }
 
-  /** @param write stores what has been gathered about attempts. Must not reject */
+  /**
+   * Registers a function for {@link flush} to call.
+   *
+   * @param write stores what has been gathered about attempts. Must not reject
+   */
   onFlush(write: () => Promise<void>): void {
     this.writers.push(write);
   }
 
-  /** Called after a drain, since the host may then freeze the process with its timers. */
+  /**
+   * Stores the gathered logs and statistics now. It is called after a drain, since the host may then freeze the process
+   * with its timers.
+   */
   async flush(): Promise<void> {
     await withTimeout(flushPatience, Promise.all(this.writers.map((write) => write())));
   }
@@ -207,6 +235,8 @@ export class AttemptObserver {
   }
 
   /**
+   * Counts an ended attempt in the metrics, logs it, and passes it to subscribers.
+   *
    * @param times `undefined` if the delivery was not sent
    * @param isDropped the channel cancelled the delivery, such as a failed test, which counts neither as failed nor
    *   against its receiver
@@ -245,7 +275,10 @@ export class AttemptObserver {
     this.published.publish(ended);
   }
 
-  /** Up to 1.3.0, these emails had no lane and counted as failed. Alerts rely on that to report a missing relay. */
+  /**
+   * Whether a cancelled delivery still counts as failed. Up to 1.3.0, the emails of some handlers had no lane and
+   * counted as failed. Alerts rely on that to report a missing relay.
+   */
   private countsCancelled({ channel, destination }: Delivery): boolean {
     const handler = this.handlers.find(channel, handlerNameOf(destination));
     return (
@@ -255,8 +288,8 @@ export class AttemptObserver {
   }
 
   /**
-   * Outcomes that say nothing about the receiver are left out: those of a shutdown, and what a channel decided not to
-   * send.
+   * Passes a send to the subscribers. It leaves out outcomes that say nothing about the receiver: those of a shutdown
+   * or a lost lease, and deliveries that the channel skipped.
    */
   private report(delivery: Delivery, outcome: CountedOutcome, kind: string | undefined, times: SendTimes): void {
     const isSkipped = outcome === 'succeeded' && kind !== undefined;
@@ -276,21 +309,24 @@ export class AttemptObserver {
     return durations;
   }
 
+  /** Whether the option `logAttempts` asks for a log line for this outcome. */
   private isLogged(outcome: CountedOutcome): boolean {
     const { logAttempts } = this.queue.options;
     return logAttempts === 'all' || (logAttempts === 'unsuccessful' && outcome !== 'succeeded');
   }
 }
 
+/** The histograms of how long a channel's deliveries have waited, and how long their sends took. */
 export interface ChannelDurations {
-  /** From the due time of a delivery to the start of its send. */
+  /** The time from when a delivery was due to the start of its send. */
   readonly waited: Durations;
   /** Duration of the send. */
   readonly sent: Durations;
 }
 
+/** The name of the handler that a delivery is for. Undefined if its channel has no handlers. */
 const handlerOf = ({ channel, lane, destination }: Delivery): string | undefined =>
   handlerChannels.includes(channel) ? (lane ?? handlerNameOf(destination)) : undefined;
 
-/** Rounds to 0.1 ms; more digits would be noise. */
+/** Rounds a duration to 0.1 ms; more digits would be noise. */
 const rounded = (ms: number): number => Math.round(ms * 10) / 10;

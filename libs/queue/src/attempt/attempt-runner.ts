@@ -26,19 +26,20 @@ import { Lease } from './attempt-lease';
 import { hasPriority } from '../fairness/priorities';
 import { updateLaneHold } from './update-lane-hold';
 
-/** How long an ordering key may keep a slot for its next deliveries before others can use it, in ms. */
+/** How long an ordering key may keep a slot for its next deliveries before other keys can use it. */
 const chainFor = 1_000;
 
-/** How long a success waits for those of other sends in flight, in ms. */
+/** How long the write of a success waits for the outcomes of other sends in flight, to share their commit. */
 const gatherFor = 20;
 
 /**
- * How long a claim waits for its start limit before it is returned, in ms. Workers claim what starts at once, so theirs
- * rarely wait. Both leave the attempt its whole time limit within the lease.
+ * How long a claim waits for its start limit before it is returned, in a worker's slot and when it is sent by hand.
+ * Workers claim what starts at once, so their claims rarely wait. Both values leave the attempt its whole time limit
+ * within the lease.
  */
 const limitPatience = { inSlot: 500, byHand: 2_500 };
 
-/** A claim that has waited this long for its start limit has missed its turn under `perSecond`, in ms. */
+/** A claim that has waited longer than this for its start limit has missed its turn under `perSecond`. */
 const missesTurn = 20;
 
 /** Result of a delivery whose caller waits for the outcome. */
@@ -47,29 +48,29 @@ export interface DeliveredByHand {
   /** Undefined if the delivery was not sent, because the reply to its claim arrived after the lease had expired. */
   readonly settlement?: Settlement;
   /**
-   * `lost`: the claim no longer held; `unrecorded`: the outcome could not be written; `postponed`: the channel did not
-   * send it.
+   * What became of the outcome. `lost`: the claim no longer held; `unrecorded`: the outcome could not be written;
+   * `postponed`: the channel did not send the delivery.
    */
   readonly result: SettleResult | 'postponed';
 }
 
 /** An attempt whose outcome is not written yet. */
 interface Attempted extends Sent {
-  /** By the database's clock, in ms since 1970. */
+  /** When the attempt started, by the database's clock, in ms since 1970. */
   readonly startedAt: number;
-  /** Undefined if the delivery was not sent. */
+  /** The timing of the send. Undefined if the delivery was not sent. */
   readonly times?: SendTimes;
 }
 
-/** What a worker learns about the attempts in one of its slots. */
+/** The callbacks through which a worker learns about the attempts in one of its slots. */
 interface SlotEvents {
-  /** @param took duration of the send, in ms */
-  sent(took: number): void;
-  /** A claim is returned with its due time, and its lane is held for a moment. */
+  /** Called after each send, with its duration. */
+  sent(durationMs: number): void;
+  /** Called when a claim is returned with its due time, and its lane is held for a moment. */
   keptPlace(claim: Claim): void;
-  /** A claim has waited in vain for a seat or a limit of this process, and is back in its place. */
+  /** Called when a claim's wait for a seat or a limit of this process has timed out, and it is back in its place. */
   returned(claim: Claim): void;
-  /** The slot goes on with the next delivery of its ordering key. */
+  /** Called when the slot goes on with the next delivery of its ordering key. */
   chained(next: Claim): void;
 }
 
@@ -77,12 +78,15 @@ interface SlotEvents {
 type Ended = DeliveredByHand & { readonly next?: Claim | undefined };
 
 /**
- * What the caller does after an attempt. `refill`: it frees its slot without waiting for the outcome to be written.
- * `chain`: it sends the next delivery of the ordering key, which is claimed together with writing the outcome.
- * `report`: it returns what was written.
+ * What the caller does after an attempt:
+ *
+ * - `refill`: it frees its slot without waiting for the outcome to be written
+ * - `chain`: it sends the next delivery of the ordering key, which is claimed together with writing the outcome
+ * - `report`: it returns what was written
  */
 type Afterwards = 'refill' | 'chain' | 'report';
 
+/** The services and options that an {@link AttemptRunner} needs. */
 export interface RunnerParts {
   readonly claimer: Claimer;
   readonly settler: Settler;
@@ -92,27 +96,42 @@ export interface RunnerParts {
   readonly reactions: Reactions;
   readonly rates: HandlerRates;
   readonly seats: HandlerSeats;
-  /** `mayFallDue`: a claim has ended without a counted attempt, and its delivery or another one may be due in a moment. */
+  /**
+   * Receives ended attempts. Its `mayFallDue` is called when a claim has ended without a counted attempt, so that its
+   * delivery or another one may be due in a moment.
+   */
   readonly observer: Pick<AttemptObserver, 'ended'> & { mayFallDue?(): void };
   readonly openTransaction: Queue['transaction'];
+  /** Whether the message and stack of a thrown error are stored with its attempt. */
   readonly errorDetails?: boolean;
 }
 
+/** The outcome with which a channel puts off a delivery without using up an attempt. */
 type Postponed = Extract<Sent['outcome'], { type: 'postponed' }>;
 
-/** In ms. The deliveries of such a hold are not parked, so none of them is claimed before its end. */
+/**
+ * A hold of a lane counts as brief up to this duration. Its deliveries are not parked, so none of them is claimed
+ * before its end.
+ */
 const briefHold = 5_000;
 
+/** The outcome that the metrics count for each status in which an attempt leaves its delivery. */
 const countedAs = { succeeded: 'succeeded', pending: 'retried', failed: 'failed', cancelled: 'failed' } as const;
 
 /** Processes a claimed delivery: sends it, decides its next state, and writes the outcome. */
 export class AttemptRunner {
   private readonly logger = new DeliveriesLogger();
+  /** Counts the sends in flight. A chain of deliveries with one ordering key counts once. */
   private readonly sending = new InFlightCount();
+  /** Counts the outcomes that are not written yet. */
   private readonly settling = new InFlightCount();
+  /** The claims of prolonged attempts, which are still running but have given up their slot. */
   private readonly withoutSlot = new Set<Claim>();
+  /** When this runner was created, by `performance.now()`. */
   private readonly workingSince = performance.now();
+  /** Whether the workers are stopping, so that no further delivery of an ordering key is claimed. */
   private stopping = false;
+  /** Whether the warning about missing shutdown hooks has been logged. */
   private hasNamedHooks = false;
 
   constructor(
@@ -123,8 +142,9 @@ export class AttemptRunner {
   ) {}
 
   /**
-   * Resolves when the slot is free again, possibly before the outcome is written. When an ordered delivery succeeds,
-   * its slot goes to the next delivery of the key, which is claimed together with writing the outcome.
+   * Sends a claimed delivery in a worker's slot. Resolves when the slot is free again, possibly before the outcome is
+   * written. When an ordered delivery succeeds, its slot goes to the next delivery of the key, which is claimed
+   * together with writing the outcome.
    */
   deliver(channel: Channel, first: Claim, slot: SlotEvents): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -141,18 +161,20 @@ export class AttemptRunner {
     return [...this.withoutSlot].filter(({ delivery }) => channel === undefined || delivery.channel === channel).length;
   }
 
+  /** Sends a delivery, and then the following ones of its ordering key for as long as the key may keep the slot. */
   private async deliverChain(channel: Channel, first: Claim, slot: SlotEvents, onProlonged: () => void): Promise<void> {
     this.sending.begin();
     try {
-      // Only scans replace outdated deliveries, share a rate or seats among keys, and find more urgent ones.
-      const needsScan =
-        (rateOf(channel, first) ?? seatsOf(channel, first)) !== undefined || hasPriority(channel, first);
-      const mayChain = isOrdered(first) && !hasLatestOnlyKey(first.delivery) && !needsScan;
-      const until = mayChain ? performance.now() + chainFor : 0;
-      for (let claim: Claim | undefined = first; claim;) {
-        const chains = performance.now() < until && !this.stopping;
-        claim = (await this.attempt(channel, claim, chains ? 'chain' : 'refill', slot, onProlonged))?.next;
-        if (claim && this.stopping) return void (await this.giveBack(claim));
+      const chainEndsAt = mayChain(channel, first) ? performance.now() + chainFor : 0;
+      let claim: Claim | undefined = first;
+      while (claim) {
+        const afterwards = performance.now() < chainEndsAt && !this.stopping ? 'chain' : 'refill';
+        const ended: Ended | undefined = await this.attempt(channel, claim, afterwards, slot, onProlonged);
+        claim = ended?.next;
+        if (claim && this.stopping) {
+          await this.giveBack(claim);
+          return;
+        }
         if (claim) slot.chained(claim);
       }
     } finally {
@@ -166,44 +188,55 @@ export class AttemptRunner {
     this.sending.begin();
     const delivered = await this.attempt(channel, claim, 'report').finally(() => this.sending.end());
     await this.parts.seats.restAfter(claim);
-    return delivered!;
+    return delivered;
   }
 
-  /** The steps of one attempt, from its claim to its outcome. */
+  /**
+   * Runs one attempt, from its claim to its outcome.
+   *
+   * @returns undefined if the slot is refilled without waiting for the outcome to be written
+   */
+  private attempt(channel: Channel, claim: Claim, requested: 'report'): Promise<Ended>;
+  private attempt(
+    channel: Channel,
+    claim: Claim,
+    requested: Afterwards,
+    slot: SlotEvents,
+    onProlonged: () => void,
+  ): Promise<Ended | undefined>;
   private async attempt(
     channel: Channel,
     claim: Claim,
-    then: Afterwards,
+    requested: Afterwards,
     slot?: SlotEvents,
     onProlonged?: () => void,
   ): Promise<Ended | undefined> {
-    const lease = new Lease(
-      channel.lanes?.get(claim.delivery.lane!) ?? channel,
-      claim,
-      this.parts.claimer,
-      onProlonged,
-      () => this.parts.seats.regain(channel, claim),
-    );
+    const regainSeat = (): Promise<boolean> => this.parts.seats.regain(channel, claim);
+    const lease = new Lease(withLaneSettings(channel, claim), claim, this.parts.claimer, onProlonged, regainSeat);
     const verdict = hasLatestOnlyKey(claim.delivery)
       ? await this.parts.backlog.judge(claim, this.workingSince)
       : 'start';
     if (typeof verdict === 'object') return this.waitForBacklog(claim, verdict);
     if (verdict === 'outdated') return this.giveBack(claim).finally(() => this.onKeyFree(channel.name));
+
     const sent = verdict === 'replaced' ? asReplaced(claim) : await this.send(lease, slot);
     this.parts.seats.leave(claim, sent?.returning);
     if (!sent) return this.giveBack(claim);
     if (sent.times && !lease.isProlonged) slot?.sent(sent.times.took);
-    if (sent.outcome.type === 'postponed' && hasWaitedInVain(claim, sent.outcome.delay)) {
-      return this.returnToPlace(claim, slot);
+
+    const { outcome } = sent;
+    if (outcome.type === 'postponed') {
+      if (hasWaitedInVain(claim, outcome.delay)) return this.returnToPlace(claim, slot);
+      if (outcome.onlyThis) return this.postponeAlone(lease, outcome);
+      return this.postpone(lease, outcome, sent, slot);
     }
-    if (sent.outcome.type === 'postponed' && sent.outcome.onlyThis) return this.postponeAlone(lease, sent.outcome);
-    if (sent.outcome.type === 'postponed') return this.postpone(lease, sent.outcome, sent, slot);
 
     const settlement = decide(lease, sent);
     if (holdsLanes(channel)) {
       updateLaneHold(this.parts.holds, lease.channel, claim, settlement, sent.times, this.stopping);
     }
-    const afterwards = then === 'chain' && (sent.returning || lease.isProlonged || claim.isSettled) ? 'refill' : then;
+    const breaksChain = sent.returning !== undefined || lease.isProlonged || claim.isSettled;
+    const afterwards = requested === 'chain' && breaksChain ? 'refill' : requested;
     const written = this.write(lease, sent, settlement, afterwards);
     if (afterwards !== 'refill') return written;
     if (sent.returning && !lease.isProlonged) await waitForChannel(lease, sent.returning);
@@ -211,7 +244,8 @@ export class AttemptRunner {
   }
 
   /**
-   * Calls the channel, unless the delivery must not be sent any more. Never rejects.
+   * Waits for the delivery's limits, and calls the channel, unless the delivery must not be sent any more. Never
+   * rejects.
    *
    * @returns undefined if the lease has expired, so that another worker may already be sending the delivery, or if it
    *   is for another process
@@ -229,18 +263,19 @@ export class AttemptRunner {
       const refusal = refusalToSend(claim, startedAt, maxAge);
       if (refusal) return { outcome: refusal, startedAt };
 
-      // Scans leave these out, but the next delivery of an ordering key is claimed unseen.
-      if ((channel.lanes ?? channel.declared) && !channel.declared?.destinations.includes(delivery.destination)) {
-        return undefined;
-      }
+      // Scans leave out unknown destinations, but the settle statement claims the next delivery of a key unchecked.
+      if (isUnknownDestination(channel, delivery)) return undefined;
+
       const perSecond = rateOf(channel, claim);
       const seats = seatsOf(channel, claim);
       if (perSecond !== undefined || seats !== undefined || limit) {
-        // Before the attempt's time limit begins. The seat comes first, so that a claim without one uses up no turn.
+        // These waits come before the attempt's time limit begins. The seat comes first, so that a claim without one
+        // uses up no turn.
         const seat = seats && (await this.parts.seats.take(claim, seats));
         if (seat === 'refused') return { outcome: waitedInVain(claim), startedAt };
-        const later = await this.awaitTurn(claim, perSecond, limit, limitPatience[slot ? 'inSlot' : 'byHand']);
-        if (later) return { outcome: later, startedAt };
+        const maxWaitMs = slot ? limitPatience.inSlot : limitPatience.byHand;
+        const postponement = await this.awaitTurn(claim, perSecond, limit, maxWaitMs);
+        if (postponement) return { outcome: postponement, startedAt };
         if (perSecond !== undefined || seat === 'more') claim.slot?.gotTurn();
         startedAt = databaseNow(claim);
       }
@@ -253,16 +288,11 @@ export class AttemptRunner {
       }
 
       if (claim.crashes > 0) this.nameMissingHooks(delivery);
-      const untilDeadline = delivery.deadline === null ? Infinity : delivery.deadline.getTime() - startedAt;
-      const timeout = Math.min(lease.timeout(), Math.max(1, untilDeadline));
+      const untilDeadlineMs = delivery.deadline === null ? Infinity : delivery.deadline.getTime() - startedAt;
+      const timeoutMs = Math.min(lease.timeout(), Math.max(1, untilDeadlineMs));
       claim.calledAt = performance.now();
-      const { outcome, returning } = await send(
-        channel.instance,
-        lease,
-        timeout,
-        this.shutdown,
-        this.parts.errorDetails,
-      );
+      const { errorDetails } = this.parts;
+      const { outcome, returning } = await send(channel.instance, lease, timeoutMs, this.shutdown, errorDetails);
       const times = {
         waited: startedAt - claim.wasDueAt / 1_000,
         took: databaseNow(claim) - startedAt,
@@ -276,27 +306,35 @@ export class AttemptRunner {
     }
   }
 
-  /** @returns undefined when the attempt may start; otherwise the outcome that postpones the delivery */
+  /**
+   * Waits for the claim's turn under its handler's rate limit, and then for a place in its start limit.
+   *
+   * @returns undefined when the attempt may start; otherwise the outcome that postpones the delivery
+   */
   private async awaitTurn(
     claim: Claim,
     perSecond: number | undefined,
     limit: StartLimit | undefined,
-    patience: number,
+    limitTimeoutMs: number,
   ): Promise<Outcome | undefined> {
-    const pace = async (): Promise<Outcome | undefined> =>
+    const waitForRate = async (): Promise<Outcome | undefined> =>
       perSecond === undefined ? undefined : this.parts.rates.wait(claim, perSecond);
-    const later = await pace();
-    if (later || !limit) return later;
+    const postponement = await waitForRate();
+    if (postponement || !limit) return postponement;
     claim.enterLimit = async (maxWaitMs) => {
       const askedAt = performance.now();
-      if (!(await limit.enter(claim.delivery, maxWaitMs))) return waitedInVain(claim);
+      const hasEntered = await limit.enter(claim.delivery, maxWaitMs);
+      if (!hasEntered) return waitedInVain(claim);
       // Attempts that were held up after their turns would otherwise start together.
-      return performance.now() - askedAt > missesTurn ? pace() : undefined;
+      return performance.now() - askedAt > missesTurn ? waitForRate() : undefined;
     };
-    return claim.enterLimit(patience);
+    return claim.enterLimit(limitTimeoutMs);
   }
 
-  /** After a deployment to other hosts, this is the first sign that the old processes were cut off. */
+  /**
+   * Warns once that the application has no shutdown hooks, when a handler's delivery runs again after a crash. After a
+   * deployment to other hosts, that is the first sign that the old processes were cut off.
+   */
   private nameMissingHooks({ id, channel, destination }: Delivery): void {
     if (this.hasNamedHooks || !hasHandlers(channel) || hasShutdownHooks()) return;
     this.hasNamedHooks = true;
@@ -305,11 +343,13 @@ export class AttemptRunner {
     );
   }
 
+  /** Returns a claim to the queue with its old due time, without counting an attempt. */
   private async giveBack(claim: Claim): Promise<Ended> {
-    await this.parts.claimer.giveBack([claim], (given) => given.wasDueAt);
+    await this.parts.claimer.giveBack([claim], ({ wasDueAt }) => wasDueAt);
     return { delivery: claim.delivery, result: 'lost' };
   }
 
+  /** Returns a claim whose wait for a seat or a limit has timed out, and makes the worker claim it again. */
   private async returnToPlace(claim: Claim, slot?: SlotEvents): Promise<Ended> {
     await this.giveBack(claim);
     slot?.returned(claim);
@@ -317,7 +357,10 @@ export class AttemptRunner {
     return { delivery: claim.delivery, result: 'postponed' };
   }
 
-  /** Returns the claim without counting an attempt, so that its slot is free for other handlers. */
+  /**
+   * Puts off a `latestOnly` delivery that an incoming one may replace. It returns the claim without counting an
+   * attempt, so that its slot is free for other handlers.
+   */
   private async waitForBacklog(claim: Claim, { delay, holdsHandler, endsSoon }: BacklogWait): Promise<Ended> {
     const { claimer, holds, observer } = this.parts;
     const { channel, lane, destination } = claim.delivery;
@@ -331,7 +374,10 @@ export class AttemptRunner {
     return { delivery: claim.delivery, result: 'postponed' };
   }
 
-  /** Returns the claim without counting an attempt, and holds the lane. It needs no probes, since its end is known. */
+  /**
+   * Puts off a postponed delivery and its whole lane. It returns the claim without counting an attempt, and holds the
+   * lane. The hold needs no probes, since its end is known.
+   */
   private async postpone(
     { channel, claim }: Lease,
     { delay, keepPlace }: Postponed,
@@ -340,41 +386,46 @@ export class AttemptRunner {
   ): Promise<Ended> {
     const { claimer, holds, observer } = this.parts;
     const { lane } = claim.delivery;
+    // Without times, the channel was not called: the handler's rate limit has postponed the delivery.
     const isPaced = times === undefined;
-    const held = lane !== null && (isPaced || holdsLanes(channel)) ? { channel: channel.name, lane } : undefined;
-    const ms = Math.min(delay, longestHold);
-    if (held) holds.hold(held, 'postponed', ms, ms);
-    const isBrief = held !== undefined && delay <= briefHold;
-    // A head that was claimed despite a hold would be claimed again at once.
+    const heldLane = lane !== null && (isPaced || holdsLanes(channel)) ? { channel: channel.name, lane } : undefined;
+    const holdMs = Math.min(delay, longestHold);
+    if (heldLane) holds.hold(heldLane, 'postponed', holdMs, holdMs);
+    const isBrief = heldLane !== undefined && delay <= briefHold;
+    // If the first delivery of a key was claimed despite a hold and kept its place, it would be claimed again at once.
     const keepsPlace = isBrief && keepPlace && !(isOrdered(claim) && claim.inHeldLane);
     if (keepsPlace) slot?.keptPlace(claim);
-    const dueAt = keepsPlace ? claim.wasDueAt : (databaseNow(claim) + delay) * 1_000;
-    await claimer.giveBack([claim], () => dueAt);
+    const dueAtUs = keepsPlace ? claim.wasDueAt : (databaseNow(claim) + delay) * 1_000;
+    await claimer.giveBack([claim], () => dueAtUs);
     if (isBrief) {
-      // `databaseNow` is ahead of the database by at most the time that the claim took, and so is `dueAt`.
-      void holds.wakeAfter(held, keepsPlace ? ms : ms + startedAt - claim.claimedAt);
+      // `databaseNow` is ahead of the database by at most the time that the claim took, and so is `dueAtUs`.
+      void holds.wakeAfter(heldLane, keepsPlace ? holdMs : holdMs + startedAt - claim.claimedAt);
       observer.mayFallDue?.();
     }
     return { delivery: claim.delivery, result: 'postponed' };
   }
 
   /**
-   * Returns the claim without counting an attempt or holding its lane. Only a claim ends an expired delivery, so it is
-   * due by then.
+   * Puts off one postponed delivery, without counting an attempt or holding its lane. Only a claim ends an expired
+   * delivery, so this one is due again when it expires at the latest.
    */
   private async postponeAlone({ channel, claim }: Lease, { delay }: Postponed): Promise<Ended> {
     const { delivery, waitingSince } = claim;
     const expiresAt = Math.min(waitingSince + channel.maxAge, delivery.deadline?.getTime() ?? Infinity);
-    await this.parts.claimer.postpone(claim, Math.min(databaseNow(claim) + delay, expiresAt + 1) * 1_000);
+    const dueAtMs = Math.min(databaseNow(claim) + delay, expiresAt + 1);
+    await this.parts.claimer.postpone(claim, dueAtMs * 1_000);
     // A newer delivery may have waited for this attempt.
     if (hasLatestOnlyKey(delivery)) this.onKeyFree(channel.name);
     return { delivery, result: 'postponed' };
   }
 
-  /** Never rejects. */
+  /**
+   * Hands an attempt's outcome to the settler, and reports the attempt once it is written, lost or given up. Never
+   * rejects.
+   */
   private write(lease: Lease, sent: Attempted, settlement: Settlement, afterwards: Afterwards): Promise<Ended> {
     const { channel, claim } = lease;
-    const { delivery, token, attempt } = claim;
+    const { delivery } = claim;
     this.settling.begin();
     return new Promise((resolve) => {
       const onWritten = ({ result, next }: Pick<Ended, 'next'> & { readonly result: SettleResult }): void => {
@@ -389,27 +440,41 @@ export class AttemptRunner {
         this.settling.end();
       };
       if (claim.isSettled) return onWritten({ result: 'settled' });
-      const outcome: OutcomeToWrite = {
-        id: delivery.id,
-        token,
-        attempt,
-        settlement,
-        thrown: describeThrown(claim.thrown, this.parts.errorDetails),
-        startedAt: sent.startedAt,
-        took: handlerChannels.includes(channel.name) ? sent.times?.took : undefined,
-        giveUpAt: lease.endsAt - Math.min(1_000, channel.lease / 10),
-        chainLease: afterwards === 'chain' ? channel.lease : undefined,
-        stillSending: isOrdered(claim) && sent.returning !== undefined && lease.left() > 0,
-        isInterrupted: sent.outcome.type === 'interrupted',
-        mayWait: settlement.status === 'succeeded' && afterwards === 'refill' ? this.successMayWait(lease) : 0,
-        withHook: this.hookedWrite(channel, claim, settlement),
-        gaveUp: settlement.status === 'failed' ? this.parts.reactions.to(delivery) : undefined,
-      };
-      this.parts.settler.settle(outcome, onWritten);
+      this.parts.settler.settle(this.outcomeToWrite(lease, sent, settlement, afterwards), onWritten);
     });
   }
 
-  /** In ms. A crash meanwhile would repeat the delivery. */
+  /** Collects what the settler stores about an attempt, and how urgently it must do so. */
+  private outcomeToWrite(
+    lease: Lease,
+    sent: Attempted,
+    settlement: Settlement,
+    afterwards: Afterwards,
+  ): OutcomeToWrite {
+    const { channel, claim } = lease;
+    const { delivery, token, attempt } = claim;
+    return {
+      id: delivery.id,
+      token,
+      attempt,
+      settlement,
+      thrown: describeThrown(claim.thrown, this.parts.errorDetails),
+      startedAt: sent.startedAt,
+      took: handlerChannels.includes(channel.name) ? sent.times?.took : undefined,
+      giveUpAt: lease.endsAt - Math.min(1_000, channel.lease / 10),
+      chainLease: afterwards === 'chain' ? channel.lease : undefined,
+      stillSending: isOrdered(claim) && sent.returning !== undefined && lease.left() > 0,
+      isInterrupted: sent.outcome.type === 'interrupted',
+      mayWait: settlement.status === 'succeeded' && afterwards === 'refill' ? this.successMayWait(lease) : 0,
+      withHook: this.hookedWrite(channel, claim, settlement),
+      gaveUp: settlement.status === 'failed' ? this.parts.reactions.to(delivery) : undefined,
+    };
+  }
+
+  /**
+   * How long the write of a success may wait to share a commit with others. A crash during that time would repeat the
+   * delivery.
+   */
   private successMayWait(lease: Lease): number {
     const { channel, claim } = lease;
     if (isOrdered(claim)) return 0;
@@ -418,6 +483,10 @@ export class AttemptRunner {
     return Math.max(waitsLong ? successesWait : 0, this.sending.now > 1 ? gatherFor : 0);
   }
 
+  /**
+   * The write that runs the channel's `onFailed` in the same transaction. Undefined unless the delivery has failed and
+   * the channel has that hook.
+   */
   private hookedWrite({ instance }: Channel, { delivery }: Claim, { status }: Settlement): HookedWrite | undefined {
     if (status !== 'failed' || !instance.onFailed) return undefined;
     return new HookedWrite(this.parts.openTransaction, (tx) => instance.onFailed!(delivery, tx));
@@ -456,25 +525,50 @@ export class AttemptRunner {
   }
 }
 
+/** The channel of a claim, with the settings that its lane declares, such as a handler's timeout and retries. */
+export function withLaneSettings(channel: Channel, { delivery: { lane } }: Claim): Channel {
+  if (lane === null) return channel;
+  return channel.lanes?.get(lane) ?? channel;
+}
+
+/** Whether the claim's delivery has an ordering key. */
 const isOrdered = (claim: Claim): boolean => claim.delivery.orderingKey !== null;
 
+/** Whether writing this claim's success may also claim the next delivery of its ordering key, without a scan. */
+function mayChain(channel: Channel, claim: Claim): boolean {
+  // Only scans replace outdated deliveries, share a rate or seats among keys, and find more urgent ones.
+  const hasSharedLimit = (rateOf(channel, claim) ?? seatsOf(channel, claim)) !== undefined;
+  const needsScan = hasSharedLimit || hasPriority(channel, claim);
+  return isOrdered(claim) && !hasLatestOnlyKey(claim.delivery) && !needsScan;
+}
+
+/** Whether the channel declares its lanes, and this process has none for the delivery's destination. */
+function isUnknownDestination({ lanes, declared }: Channel, { destination }: Delivery): boolean {
+  if (declared) return !declared.destinations.includes(destination);
+  return lanes !== undefined;
+}
+
+/** The result for a `latestOnly` delivery that is skipped, because a newer one has replaced it. */
 const asReplaced = (claim: Claim): Attempted => ({ outcome: skipped(replacedError), startedAt: databaseNow(claim) });
 
-function limitOf({ instance }: Channel, { delivery }: Claim): StartLimit | undefined {
+/** The limit that the claim's handler must enter before it starts, such as the number of open transactions. */
+function limitOf({ instance }: Channel, { delivery: { lane } }: Claim): StartLimit | undefined {
   const limit = instance[tuning]?.handlers?.limit;
-  return limit?.handlers.has(delivery.lane!) ? limit : undefined;
+  return lane !== null && limit?.handlers.has(lane) ? limit : undefined;
 }
 
+/** Whether the outcomes of this channel's sends can put their lane on hold. */
 const holdsLanes = ({ instance }: Channel): boolean => instance[tuning]?.handlers?.holdsLanes ?? true;
 
-/** A channel that ignores its signal keeps its slot until it returns or the lease expires. */
+/** Waits until a channel that ignores its signal has returned, or its lease has expired. It keeps its slot meanwhile. */
 async function waitForChannel(lease: Lease, returned: Promise<void>): Promise<void> {
-  const waited = new AbortController();
+  const timer = new AbortController();
   // `ref: false`, because a process that is shutting down no longer needs the slot.
-  const leaseEnd = sleep(Math.max(0, lease.left()), undefined, { signal: waited.signal, ref: false });
-  await Promise.race([returned, leaseEnd]).finally(() => waited.abort());
+  const leaseEnd = sleep(Math.max(0, lease.left()), undefined, { signal: timer.signal, ref: false });
+  await Promise.race([returned, leaseEnd]).finally(() => timer.abort());
 }
 
+/** Decides the next state of an attempt's delivery, by calling {@link decideSettlement} with the current times. */
 function decide(lease: Lease, { outcome, returning }: Attempted): Settlement {
   const { channel, claim } = lease;
   // A channel that has not returned may still be sending until the lease expires. After a shutdown, only its key waits
@@ -493,7 +587,7 @@ function decide(lease: Lease, { outcome, returning }: Attempted): Settlement {
 }
 
 /**
- * Estimate of the database's clock: the time of the claim, plus the time that has passed since then by the monotonic
- * clock.
+ * Estimates the database's clock, in ms since 1970: the time of the claim, plus the time that has passed since then by
+ * the monotonic clock.
  */
 const databaseNow = (claim: Claim): number => claim.claimedAt + (performance.now() - claim.askedAt);

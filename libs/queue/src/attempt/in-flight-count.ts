@@ -1,16 +1,20 @@
-/** Counts running operations. */
+/** Counts running operations, and lets callers wait until none is left, like a wait group. */
 export class InFlightCount {
   private count = 0;
+  /** The functions that resolve the waits of {@link none}. */
   private waiting: (() => void)[] = [];
 
+  /** The number of operations that are running. */
   get now(): number {
     return this.count;
   }
 
+  /** Counts the start of an operation. */
   begin(): void {
     this.count += 1;
   }
 
+  /** Counts the end of an operation, and ends the waits if it was the last one. */
   end(): void {
     this.count -= 1;
     if (this.count === 0) for (const resolve of this.waiting.splice(0)) resolve();

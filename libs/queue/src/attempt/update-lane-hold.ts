@@ -5,8 +5,9 @@ import { backoff, longestHold, type Settlement } from '../settle/decide-settleme
 import type { SendTimes } from './attempt-observer';
 
 /**
- * Holds the lane or ends its hold, depending on the receiver's response. A skipped or cancelled delivery says nothing
- * about the receiver.
+ * Puts the lane on hold or ends its hold, depending on the receiver's response. A hold works like a circuit breaker: it
+ * opens after a `Retry-After` or repeated timeouts, lets single probes through, and closes after a success. A skipped
+ * or cancelled delivery says nothing about the receiver.
  */
 export function updateLaneHold(
   holds: LaneHolds,
@@ -20,29 +21,30 @@ export function updateLaneHold(
   const lane = { channel: channel.name, lane: delivery.lane };
   const succeeded = settlement.status === 'succeeded';
   // A number is the code of a response, which a busy process may just have read late.
-  const unanswered = !succeeded && !/^\d+$/.test(settlement.attempt.error);
+  const isUnanswered = !succeeded && !/^\d+$/.test(settlement.attempt.error);
   // The code of a declared lane may call anything, so one timeout says little about its next delivery.
-  const waitedLong =
-    unanswered && !channel.declared && (times?.took ?? 0) >= longWait(channel, settlement.attempt.error);
+  const hasHung =
+    isUnanswered && !channel.declared && (times?.took ?? 0) >= longWait(channel, settlement.attempt.error);
   // Extra attempts that hang must not hold the regular ones.
-  const isSilent = !(waitedLong && plannedAt !== null) && holds.isSilent(lane, waitedLong && !stopping);
-  const probeIn = backoff(1, channel.retry, Math.random());
+  const isHungExtraAttempt = hasHung && plannedAt !== null;
+  const isSilent = !isHungExtraAttempt && holds.isSilent(lane, hasHung && !stopping);
+  const probeInMs = backoff(1, channel.retry, Math.random());
   if (succeeded) {
     if (inHeldLane && !settlement.attempt) holds.end(lane);
   } else if (settlement.holdLaneFor !== undefined) {
-    holds.hold(lane, 'retry_after', settlement.holdLaneFor, probeIn, delivery.id);
+    holds.hold(lane, 'retry_after', settlement.holdLaneFor, probeInMs, delivery.id);
   } else if (isSilent) {
-    holds.hold(lane, 'timeouts', longestHold, probeIn, delivery.id);
-  } else if (inHeldLane && times && !waitedLong && !settlement.attempt.error.startsWith('timeout') && !stopping) {
-    // Otherwise, deliveries that the receiver rejects would delay all others by one probe each. A timeout can come
-    // early, for example at the delivery's deadline.
+    holds.hold(lane, 'timeouts', longestHold, probeInMs, delivery.id);
+  } else if (inHeldLane && times && !hasHung && !settlement.attempt.error.startsWith('timeout') && !stopping) {
+    // A prompt failure ends the hold too. Otherwise, deliveries that the receiver rejects would delay all others by one
+    // probe each. A timeout doesn't, because it can come early, for example at the delivery's deadline.
     holds.end(lane, 'timeouts');
   }
 }
 
 /**
- * From when an attempt without a response counts as hanging, in ms. DNS and connecting have shorter time limits than
- * the send, and a host that drops packets reaches only those.
+ * The duration from which an attempt without a response counts as hanging. DNS and connecting have shorter time limits
+ * than the send, and a host that drops packets reaches only those.
  */
 const longWait = ({ sendTimeout }: Channel, error: string): number =>
   Math.min(sendTimeout / 2, /^timeout:(connect|resolve)$/.test(error) ? 1_000 : Infinity);

@@ -1,23 +1,24 @@
 import type { Claim } from '../delivery/row';
 
-/** What this folder needs of the workers that run handlers in this process. */
+/** The slots of the workers that run handlers in this process, for starting deliveries that were recorded with a lease. */
 export interface HandlerSlots {
-  /** In ms. */
+  /** The duration of a lease, in ms. */
   readonly lease: number;
-  /** Whether earlier work comes first. */
+  /** Whether the workers have a backlog or are draining, so that new deliveries must be claimed as usual. */
   isBehind(): boolean;
   /** How many more deliveries of a handler may start without a scan. */
   roomFor(handler: string): number;
-  /** For how long a claim has been on its way, in ms, or 0. */
+  /** How long the longest running claim has taken so far, in ms, or 0 without one. */
   claimingFor(): number;
   /**
-   * Calls `work` in a later turn of the event loop, while no claim is on its way. Claims that are asked for later wait
-   * for it.
+   * Calls `work` in a later turn of the event loop, while no claim is running. Claims that are asked for later wait for
+   * it.
    */
   betweenClaims(work: () => void): void;
-  /** Only {@link betweenClaims}, and if there is {@link roomFor} it. */
+  /** Starts a delivery in a free slot. Call it only within {@link betweenClaims}, and if {@link roomFor} allows it. */
   start(claim: Claim): void;
   /** Sets the function to call when a slot has become free. */
   onFree(listener: () => void): void;
+  /** Returns leases that could not start to the queue, without counting an attempt. */
   giveBack(claims: readonly Claim[]): Promise<void>;
 }

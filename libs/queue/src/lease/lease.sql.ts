@@ -6,9 +6,17 @@ import { callWithStory, type StoryCall, storySql } from '../story/story.sql';
 /** The number of arguments of `record_leased` after the call's token. */
 const arity = 10;
 
-/** The calls of `record_leased`: as the first statement of a call, and in a transaction that was entered. */
+/**
+ * The two statements that call `record_leased`: as the first statement of a call, and in a transaction that was
+ * entered.
+ */
 export type LeasingStatements = Record<'entering' | 'entered', GuardedStatement>;
 
+/**
+ * Builds the statements that record an event with leased deliveries.
+ *
+ * @param of the function that also stores the event's subject or story, if it has one
+ */
 export function leasingStatements(schema: string, of?: StoryCall['of']): LeasingStatements {
   const values = Array.from({ length: arity }, (_, index) => `$${index + 3}`);
   const call = `${schema}.record_leased(NULL, ${values.join(', ')})`;
@@ -20,12 +28,15 @@ export function leasingStatements(schema: string, of?: StoryCall['of']): Leasing
   };
 }
 
-/** A row of {@link confirmSql}. */
+/** A row of {@link confirmSql}: the state of one leased delivery and of the transaction that recorded it. */
 export interface Confirmed {
+  /** Whether the transaction has committed or rolled back. */
   readonly has_ended: boolean;
-  /** Null if the delivery doesn't exist, like the other columns. */
+  /** The due time in microseconds since 1970. Like the following columns, it is null if the delivery doesn't exist. */
   readonly due_us: number | null;
+  /** Whether the delivery still has the token that it was recorded with. */
   readonly is_leased: boolean | null;
+  /** Whether its handler may start, because it is neither paused nor held. */
   readonly may_run: boolean | null;
 }
 
@@ -44,8 +55,8 @@ SELECT pg_visible_in_snapshot(given.xid, pg_current_snapshot()) IS NOT FALSE AS 
  ORDER BY given.place`;
 
 /**
- * Returns leases. It has no parameters, so that it takes one message. Ids and tokens are UUIDs that this process has
- * made.
+ * Returns the leases of deliveries that have not started, when the process exits. The statement has no parameters, so
+ * that it takes one message. The ids and tokens are UUIDs that this process has made.
  */
 export const returnAtExitSql = (schema: string, ids: readonly string[], tokens: readonly string[]): string => `
 UPDATE ${schema}.deliveries SET claim_token = NULL, lease_expires_at = NULL, attempts = 0

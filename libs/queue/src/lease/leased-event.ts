@@ -3,6 +3,7 @@ import { handlersChannel } from '../delivery/handler-rows';
 import { arrayOf, type Claim, claimOf } from '../delivery/row';
 import { checkCounts, lapsesAfter } from './times';
 
+/** The columns of an event that is recorded with leased deliveries. Its payload is JSON text. */
 export interface EventToLease {
   readonly id: string;
   readonly type: string;
@@ -10,12 +11,14 @@ export interface EventToLease {
   readonly actor: string | null;
 }
 
+/** A handler's delivery that is about to be recorded with a lease. */
 export interface DeliveryToLease {
   readonly id: string;
   readonly traceparent: string | null;
   readonly draft: { readonly lane: string; readonly destination: string };
 }
 
+/** Quotes a text as an element of a PostgreSQL array literal. */
 const quoted = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&')}"`;
 
 /**
@@ -23,38 +26,36 @@ const quoted = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&')}"
  * `performance.now()`.
  */
 export class LeasedEvent {
+  /** The claim token, or fencing token, that all deliveries of this event are recorded with. */
   readonly token = newClaimToken();
+  /** The time just before the statement that records the event was sent. */
   readonly askedAt = performance.now();
-  /** Before the statement that last checked the pauses. */
+  /** The time just before the statement that last checked the pauses was sent. */
   checkedAt = this.askedAt;
-  /** When to confirm its commit with PostgreSQL. Usually its deliveries have started by then. */
+  /** When to confirm the event's commit with PostgreSQL. Usually its deliveries have started by then. */
   confirmAt = this.askedAt + 1.5 * lapsesAfter;
-  /** From then on, its commit can't leave a lease. */
+  /** The time from which a commit of the event can't leave a lease, because a trigger removes it. */
   lapsesAt = Infinity;
-  /** Its transaction was still open at {@link lapsesAt}. */
+  /** Whether the event's transaction was still open at {@link lapsesAt}. */
   hasLapsed = false;
-  /** When it stops waiting for a slot. */
+  /** When the event's deliveries stop waiting for a slot, and are returned. */
   waitsUntil: number | undefined;
-  /** Undefined until the statement has answered. */
+  /** The id of the transaction that recorded the event. Undefined until the statement has answered. */
   xid: string | undefined;
-  /** By the database's clock, in microseconds since 1970. */
+  /** The due time of the deliveries, by the database's clock, in microseconds since 1970. */
   dueAt = 0;
-  /** As `jsonb` returns it, so that all attempts see the keys in the same order. */
+  /** The payload as `jsonb` returns it, so that all attempts see the keys in the same order. */
   private payload = 'null';
 
   constructor(
-    /** The same object for all calls in its transaction. */
+    /** Identifies the event's transaction: it is the same object for all calls in that transaction. */
     readonly connection: object,
     readonly event: EventToLease,
-    /** Those that have not started. */
+    /** The event's deliveries that have not started yet. */
     public deliveries: readonly DeliveryToLease[],
   ) {}
 
-  /**
-   * The arguments of `record_leased` after the call's token.
-   *
-   * @param lease in ms
-   */
+  /** The arguments of `record_leased` after the call's token. */
   values(lease: number): (string | null)[] {
     const { event, deliveries } = this;
     return [
@@ -72,26 +73,30 @@ export class LeasedEvent {
   }
 
   /**
-   * Takes the answer of `record_leased`.
+   * Parses the answer of `record_leased`: the transaction id, the due time and the stored payload.
    *
-   * @returns false if it has recorded without a lease
+   * @returns false if the function has recorded without a lease
    */
   read(answer: string): boolean {
-    const head = /^(\d+) (\d+) /.exec(answer);
-    if (!head) return false;
-    this.xid = head[1];
-    this.dueAt = Number(head[2]);
-    this.payload = answer.slice(head[0].length);
+    const match = /^(\d+) (\d+) /.exec(answer);
+    if (!match) return false;
+    const [prefix, xid, dueAtUs] = match;
+    this.xid = xid;
+    this.dueAt = Number(dueAtUs);
+    this.payload = answer.slice(prefix.length);
     this.lapsesAt = performance.now() + lapsesAfter;
     return true;
   }
 
-  /** Whether no pause can have committed since the last check. */
+  /** Whether the last check of pauses is so recent that no pause can have committed since. */
   get isChecked(): boolean {
     return performance.now() - this.checkedAt < checkCounts;
   }
 
-  /** What a claim would have returned. Each has its own copy of the payload. */
+  /**
+   * Builds the claim that a claim statement would have returned for this delivery. Each claim has its own copy of the
+   * payload.
+   */
   claimOf({ id, traceparent, draft: { lane, destination } }: DeliveryToLease): Claim {
     const at = this.dueAt / 1_000;
     const row = {

@@ -18,11 +18,14 @@ import { Starts } from './starts';
 import { lapsesAfter } from './times';
 import { TransactionEnds } from './transaction-ends';
 
-/** Limits the memory, and what a crash leaves behind. */
+/** How many events may have leases that have not started. That limits the memory, and what a crash leaves behind. */
 const mostEvents = 100;
-/** How long a shutdown waits if PostgreSQL is slow or down, and how often it asks, in ms. */
-const stopping = { patience: 5_000, pause: 25 };
+/** How long a shutdown waits for the transactions of leased events, if PostgreSQL is slow or down. */
+const stopTimeoutMs = 5_000;
+/** How often a shutdown asks whether those transactions have ended. */
+const stopPollIntervalMs = 25;
 
+/** The wake-up that makes workers claim the deliveries of an event whose leases were returned. */
 const dueWorkOf = ({ event, deliveries }: LeasedEvent): DueWork[] =>
   deliveries.map(({ draft }) => ({
     channel: handlersChannel,
@@ -32,7 +35,7 @@ const dueWorkOf = ({ event, deliveries }: LeasedEvent): DueWork[] =>
     handlers: [draft.lane],
   }));
 
-/** How to record an event with leases. */
+/** The statements and parameters with which the recorder writes an event and the leases of its deliveries. */
 export interface LeaseOffer {
   readonly leased: LeasedEvent;
   readonly statements: LeasingStatements;
@@ -44,14 +47,18 @@ export interface LeaseOffer {
 export class RecordedLeases {
   /** How long the workers run before the first lease, in ms. Most scripts have ended by then. */
   warmUp = 5_000;
+  /** When the workers of handlers started, by `performance.now()`. Infinity while they don't run. */
   private openedAt = Infinity;
   private slots!: HandlerSlots;
   private starts!: Starts;
   private readonly confirmations: Confirmations;
+  /** The statements that record with a lease: for a plain event, for one with a subject, and for one with a story. */
   private readonly statements: Record<StoryCall['of'] | 'plain', LeasingStatements>;
-  /** From the offer until each delivery has started or was returned. */
+  /** The leased events, from their offer until each of their deliveries has started or was returned. */
   private readonly events = new Set<LeasedEvent>();
+  /** The leases that the next statement returns to the queue, with their events. */
   private readonly returning: { readonly leased: LeasedEvent; readonly claims: Claim[] }[] = [];
+  /** Whether {@link returnAtExit} has been registered for the `exit` event of the process. */
   private watchesExit = false;
 
   constructor(
@@ -70,19 +77,21 @@ export class RecordedLeases {
     };
   }
 
-  /** Call when the workers of handlers have started. */
+  /** Begins the warm-up, after which events are recorded with leases. Call it when the workers of handlers have started. */
   open(slots: HandlerSlots): void {
     this.slots = slots;
     this.starts = new Starts(slots, this.holds, (leased) => this.finish(leased, leased.deliveries));
     this.openedAt = performance.now();
   }
 
+  /** Whether the workers have run for long enough that events may be recorded with leases. */
   get isOpen(): boolean {
     return performance.now() - this.openedAt >= this.warmUp;
   }
 
   /**
-   * Call right before the write, if it {@link isOpen}. It reserves no slot, since the transaction may last long.
+   * Decides whether to record an event with leases. Call it right before the write, if {@link isOpen} is true. It
+   * reserves no slot, since the transaction may last long.
    *
    * @returns undefined if the deliveries should be claimed as usual
    */
@@ -98,12 +107,12 @@ export class RecordedLeases {
     }
     // Without the workers' connections, a lease could be neither settled nor returned.
     if (!this.database.isConnected || slots.claimingFor() > lapsesAfter) return undefined;
-    let earlier = 0;
-    for (const each of events) if (each.connection === connection) earlier += 1;
-    if (deliveries.some(({ draft }) => slots.roomFor(draft.lane) <= earlier)) return undefined;
+    let earlierInTransaction = 0;
+    for (const other of events) if (other.connection === connection) earlierInTransaction += 1;
+    if (deliveries.some(({ draft }) => slots.roomFor(draft.lane) <= earlierInTransaction)) return undefined;
 
     const leased = new LeasedEvent(connection, event, deliveries);
-    // Already now, because a statement whose answer is lost may have written.
+    // The event is tracked before the write, because a statement whose answer is lost may have written.
     this.keep(leased);
     const values = leased.values(slots.lease);
     if (story) values.push(...story.values);
@@ -111,38 +120,47 @@ export class RecordedLeases {
   }
 
   /**
-   * Call with the answer of the offer's statement.
+   * Takes the answer of an offer's statement, and waits for the commit that lets its deliveries start.
    *
-   * @param ranOn the connection of its transaction, if the client shows it
-   * @param isAlone the call has opened no transaction. The application's pool may still have lent a connection with one
-   * @returns false if it has recorded without a lease
+   * @param client the connection of the event's transaction, if the database client exposes it
+   * @param isAlone whether the call has opened no transaction. The application's pool may still have lent a connection
+   *   with one
+   * @returns false if the statement has recorded without a lease
    */
-  written({ leased }: LeaseOffer, answer: string, ranOn: PoolClient | undefined, isAlone: boolean): boolean {
+  written({ leased }: LeaseOffer, answer: string, client: PoolClient | undefined, isAlone: boolean): boolean {
     if (!leased.read(answer)) {
       this.confirmations.delete(leased);
       this.events.delete(leased);
       return false;
     }
-    // A very slow statement has been given up.
+    // If the statement was very slow, the event has been given up, and must be tracked again.
     this.keep(leased);
-    const ends = TransactionEnds.of(ranOn);
-    if (isAlone && ends?.hasAutocommitted(leased.askedAt)) this.ended(leased, true);
-    else if (!ends?.follow(leased.askedAt, (isCommitted) => this.ended(leased, isCommitted))) this.ended(leased, false);
+    const ends = TransactionEnds.of(client);
+    if (isAlone && ends?.hasAutocommitted(leased.askedAt)) {
+      this.ended(leased, true);
+      return true;
+    }
+    const isFollowed = ends?.follow(leased.askedAt, (isCommitted) => this.ended(leased, isCommitted));
+    if (!isFollowed) this.ended(leased, false);
     return true;
   }
 
-  /** Call when the workers stop. Resolves when no lease is left, and no open transaction can commit one. */
+  /**
+   * Stops offering leases, when the workers stop. Resolves when no lease is left, and no open transaction can commit
+   * one.
+   */
   async stop(): Promise<void> {
     this.openedAt = Infinity;
-    for (let waited = 0; waited < stopping.patience; waited += stopping.pause) {
+    for (let waitedMs = 0; waitedMs < stopTimeoutMs; waitedMs += stopPollIntervalMs) {
       if ([...this.events].every(({ hasLapsed }) => hasLapsed)) break;
       this.confirmations.hurry();
-      await sleep(stopping.pause);
+      await sleep(stopPollIntervalMs);
     }
     this.confirmations.stop();
     process.off('exit', this.returnAtExit);
   }
 
+  /** Tracks a leased event, so that its commit is confirmed and its leases are returned if the process exits. */
   private keep(leased: LeasedEvent): void {
     if (!this.watchesExit) process.on('exit', this.returnAtExit);
     this.watchesExit = true;
@@ -150,12 +168,20 @@ export class RecordedLeases {
     this.confirmations.add(leased);
   }
 
+  /**
+   * Starts an event's deliveries if its commit is certain and its check of pauses is recent. Otherwise, it asks
+   * PostgreSQL at once.
+   */
   private ended(leased: LeasedEvent, isCommitted: boolean): void {
     if (!this.confirmations.delete(leased)) return;
     if (isCommitted && leased.isChecked) this.starts.add(leased);
     else this.confirmations.add(leased, 0);
   }
 
+  /**
+   * Acts on PostgreSQL's answer about an ended transaction: forgets the event after a rollback, and otherwise starts or
+   * returns its deliveries.
+   */
   private confirmed(leased: LeasedEvent, rows: readonly Confirmed[]): void {
     const dueAt = rows.find(({ due_us }) => due_us !== null)?.due_us;
     if (!dueAt) return void this.events.delete(leased);
@@ -163,16 +189,14 @@ export class RecordedLeases {
     const isRecent = leased.checkedAt - leased.askedAt < lapsesAfter;
     if (isRecent && rows.every(({ is_leased, may_run }) => is_leased && may_run)) return this.starts.add(leased);
     leased.dueAt ||= dueAt;
-    this.finish(
-      leased,
-      leased.deliveries.filter((_, index) => rows[index]!.is_leased !== null),
-    );
+    const withLease = leased.deliveries.filter((_, index) => rows[index]!.is_leased !== null);
+    this.finish(leased, withLease);
   }
 
   /**
-   * Leaves the deliveries that have not started to the claims.
+   * Returns an event's deliveries that have not started, so that workers claim them as usual.
    *
-   * @param withLease those of them that may still have one
+   * @param withLease those of the deliveries that may still have a lease
    */
   private finish(leased: LeasedEvent, withLease: readonly DeliveryToLease[]): void {
     if (leased.deliveries.length === 0) return void this.events.delete(leased);
@@ -180,16 +204,17 @@ export class RecordedLeases {
     this.returning.push({ leased, claims: withLease.map((delivery) => leased.claimOf(delivery)) });
   }
 
-  /** A burst takes one statement. */
+  /** Returns all leases in {@link returning} with one statement, and wakes the workers for their deliveries. */
   private async giveBack(): Promise<void> {
     const returned = this.returning.splice(0);
-    const claims = returned.flatMap((each) => each.claims);
+    const claims = returned.flatMap((entry) => entry.claims);
     if (claims.length > 0) await this.slots.giveBack(claims);
     for (const { leased } of returned) this.events.delete(leased);
-    this.wakeUps.committed(new DueWorkSum().add(returned.flatMap(({ leased }) => dueWorkOf(leased))).take());
+    const dueWork = returned.flatMap(({ leased }) => dueWorkOf(leased));
+    this.wakeUps.committed(new DueWorkSum().add(dueWork).take());
   }
 
-  /** For a script that calls `process.exit` right after its commit. */
+  /** Returns the leases that have not started, for a script that calls `process.exit` right after its commit. */
   private readonly returnAtExit = (): void => {
     const ids = [...this.events].flatMap(({ deliveries }) => deliveries.map(({ id }) => id));
     const tokens = [...this.events].map(({ token }) => token);

@@ -4,13 +4,18 @@ import { inOwnContext } from '../process/own-context';
 import type { HandlerSlots } from './handler-slots';
 import type { DeliveryToLease, LeasedEvent } from './leased-event';
 
-/** How long a lease waits for a slot before other processes can have it, in ms. Quick handlers free theirs far sooner. */
+/**
+ * How long a leased delivery waits for a slot before it is returned for other processes. Quick handlers free their
+ * slots far sooner.
+ */
 const slotPatience = 10;
 
-/** The leased events that have committed. Starts their deliveries within the limits of a claim. */
+/** Starts the deliveries of leased events that have committed, within the limits that a claim would apply. */
 export class Starts {
+  /** The committed events whose deliveries wait for a slot. */
   private readonly waiting: LeasedEvent[] = [];
   private readonly timer = new Loop(() => this.review());
+  /** Whether a call of {@link startAll} is waiting for its turn between two claims. */
   private isPlanned = false;
 
   /** @param onDone gets each event once, with the deliveries that could not start */
@@ -22,11 +27,13 @@ export class Starts {
     slots.onFree(() => this.plan());
   }
 
+  /** Queues a committed event, whose deliveries start in the next gap between claims. */
   add(leased: LeasedEvent): void {
     this.waiting.push(leased);
     this.plan();
   }
 
+  /** Asks for a turn between two claims in which to start the waiting deliveries. */
   private plan(): void {
     if (this.waiting.length === 0) return;
     if (this.slots.claimingFor() > 0) this.timer.wake(slotPatience);
@@ -35,7 +42,10 @@ export class Starts {
     inOwnContext(() => this.slots.betweenClaims(() => this.startAll()));
   }
 
-  /** Doesn't wait for its turn, because a claim can hang for seconds while other processes have room. */
+  /**
+   * Gives up the waiting events whose check of pauses has expired. It doesn't wait for a turn between claims, because a
+   * claim can hang for seconds while other processes have free slots.
+   */
   private review(): void {
     for (const leased of this.waiting.splice(0)) {
       if (leased.isChecked) this.waiting.push(leased);
@@ -44,6 +54,7 @@ export class Starts {
     this.plan();
   }
 
+  /** Starts the waiting deliveries that have a slot, and gives up the events that have waited too long. */
   private startAll(): void {
     this.isPlanned = false;
     const now = performance.now();
@@ -56,13 +67,16 @@ export class Starts {
     if (this.waiting.length > 0) this.timer.wake(slotPatience);
   }
 
+  /** Whether the delivery's handler has a free slot, and can't have been paused or held since the last check. */
   private mayStart(leased: LeasedEvent, { draft: { lane } }: DeliveryToLease): boolean {
     return leased.isChecked && this.slots.roomFor(lane) > 0 && !this.holds.hasHeldHandler(lane, leased.checkedAt);
   }
 
+  /** Starts one leased delivery in a worker's slot. */
   private start(leased: LeasedEvent, delivery: DeliveryToLease): void {
-    // First, because a handler that ends the process at once has crashed, and its lease must not be returned.
-    leased.deliveries = leased.deliveries.filter((each) => each !== delivery);
+    // The delivery is removed first, because a handler that ends the process at once has crashed, and its lease must
+    // not be returned.
+    leased.deliveries = leased.deliveries.filter((other) => other !== delivery);
     this.slots.start(leased.claimOf(delivery));
   }
 }

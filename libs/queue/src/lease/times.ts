@@ -1,7 +1,7 @@
-// In ms. The triggers in the migration `recorded-leases` have the same values, so these can't grow.
+// The triggers in the migration `recorded-leases` have the same values, so these can't grow.
 
-/** How long a check of pauses counts. A pause waits this long before it commits. */
+/** How long a check of pauses allows leased deliveries to start. A pause waits this long before it commits. */
 export const checkCounts = 100;
 
-/** A transaction that commits later than this after `record` removes the lease itself. */
+/** How long after `record` a transaction may commit with its leases. At a later commit, a trigger removes them. */
 export const lapsesAfter = 1_000;

@@ -1,9 +1,14 @@
 import type { PoolClient } from 'pg';
 import { listenToReplies, type ReplyListener } from '../database/pg-replies';
 
-/** @param isCommitted the write is certain to have committed. Otherwise it may have */
+/**
+ * Called when the transaction of a write has ended.
+ *
+ * @param isCommitted true if the write is certain to have committed. Otherwise it may have
+ */
 type OnEnd = (isCommitted: boolean) => void;
 
+/** The follower of each connection whose replies are being read. */
 const followed = new WeakMap<PoolClient, TransactionEnds>();
 
 /** Follows the server's replies on a connection of `pg`, to tell whether a write has committed. */
@@ -13,11 +18,15 @@ export class TransactionEnds {
    * call is unknown.
    */
   private changedAt = performance.now();
-  /** When the last statement ended, if it left no transaction open. */
+  /** When the last statement ended, if it left no transaction open. Otherwise, it is -Infinity. */
   private idleAt = -Infinity;
+  /** The writes of the open transaction that wait for its end. */
   private readonly writes: { readonly sentAt: number; readonly onEnd: OnEnd }[] = [];
 
-  /** Undefined unless it is the JavaScript client of `pg`. */
+  /**
+   * The follower of a connection, which the first call creates. Undefined unless the connection is the JavaScript
+   * client of `pg`.
+   */
   static of(client: PoolClient | undefined): TransactionEnds | undefined {
     if (!client) return undefined;
     if (!followed.has(client)) {
@@ -42,15 +51,17 @@ export class TransactionEnds {
   /**
    * Whether the statement that has just succeeded is known to have run outside a transaction.
    *
-   * @param sentAt as for {@link follow}
+   * @param sentAt before the statement was sent, by `performance.now()`
    */
   hasAutocommitted(sentAt: number): boolean {
     return this.idleAt > sentAt;
   }
 
+  /** Creates the listener that turns the server's replies into commits and rollbacks. */
   private listener(): ReplyListener {
     return {
-      // So that the start is planned before the commit wakes the workers for later events of the transaction.
+      // This listener goes first, so that the start is planned before the commit wakes the workers for later events of
+      // the transaction.
       goesFirst: true,
       onCommand: (tag) => {
         if (tag === 'COMMIT') this.end(true);
@@ -66,6 +77,10 @@ export class TransactionEnds {
     };
   }
 
+  /**
+   * Tells the waiting writes that their transaction has ended. A write counts as committed only if no rollback came
+   * after it.
+   */
   private end(isCommit: boolean): void {
     for (const { sentAt, onEnd } of this.writes) onEnd(isCommit && this.changedAt < sentAt);
     this.writes.length = 0;

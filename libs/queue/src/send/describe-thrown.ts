@@ -5,43 +5,56 @@ import { causesOf, classNameOf, isError, propertyOf } from '../process/thrown';
 import { type Frame, framesOf, frameText } from './stack-frames';
 import { withoutSecrets } from './without-secrets';
 
+/** How many characters of a thrown error's place, message and stack are stored with an attempt. */
 const longest = { place: 200, message: 1_000, stack: 6_000 };
+/** How many stack frames are stored for each error in a chain of causes. */
 const mostFrames = 10;
 
 /**
- * The place is the application's first frame in the innermost cause that has one: a `catch` that wraps all errors would
- * hide their origins.
+ * Describes a thrown error for the row of its attempt: its class, its place, and its status code if it has one. The
+ * place is the application's first frame in the innermost cause that has one, because a `catch` that wraps all errors
+ * would hide their origins.
+ *
+ * @param withDetails whether to add the message and the stack
  */
 export function describeThrown(thrown: Claim['thrown'], withDetails = false): ThrownError | undefined {
   if (!thrown) return undefined;
   const chain = causesOf(thrown.error).map((error) => ({ error, frames: framesOfThrown(error) }));
-  const origin = chain.map(({ frames }) => frames.find((each) => each.isOfApplication)).findLast(Boolean);
+  const origin = chain.map(({ frames }) => frames.find((frame) => frame.isOfApplication)).findLast(Boolean);
   const place = storable(origin ? frameText(origin) : thrown.method, longest.place);
   const described = { class: classOf(thrown.error), place };
   const statusCode = chain.flatMap(({ error }) => statusesOf(error)).find(isStatusCode);
   const status = statusCode === undefined ? undefined : { statusCode };
   if (!withDetails) return status ? { ...described, details: status } : described;
   const texts = chain.map(({ error, frames }) => stackText(error, frames));
-  const share = Math.floor(longest.stack / chain.length) - 20;
-  const stack = texts.map((text) => storable(text, share)).join('\nCaused by ');
+  const maxLengthPerCause = Math.floor(longest.stack / chain.length) - 20;
+  const stack = texts.map((text) => storable(text, maxLengthPerCause)).join('\nCaused by ');
   return { ...described, details: { ...status, message: messageOf(thrown.error), stack } };
 }
 
+/** The class name of a thrown error, or the type of another thrown value, in a form that can be stored as an error kind. */
 export const classOf = (error: unknown): string => writableKind(isError(error) ? classNameOf(error) : typeof error);
 
-/** Where HTTP clients, SDKs and nodemailer keep the status of a reply. */
+/** The values of an error's properties in which HTTP clients, SDKs and nodemailer keep the status of a reply. */
 export const statusesOf = (error: unknown): unknown[] =>
-  [error, propertyOf(error, 'response')].flatMap((each) =>
-    ['status', 'statusCode', 'responseCode'].map((name) => propertyOf(each, name)),
+  [error, propertyOf(error, 'response')].flatMap((source) =>
+    ['status', 'statusCode', 'responseCode'].map((name) => propertyOf(source, name)),
   );
 
-/** Of HTTP or SMTP. Any other value may be text from a response, which all operators would see. */
+/**
+ * Whether a value is an HTTP or SMTP status code. Any other value may be text from a response, which all operators
+ * would see.
+ */
 const isStatusCode = (value: unknown): value is number =>
   typeof value === 'number' && Number.isInteger(value) && value >= 100 && value <= 599;
 
-/** The `stack` of a plain object may come from a response. */
+/**
+ * Parses the stack of a thrown error. Other values have no frames, because the `stack` of a plain object may come from
+ * a response.
+ */
 function framesOfThrown(error: unknown): Frame[] {
-  const [stack, message] = [propertyOf(error, 'stack'), propertyOf(error, 'message')];
+  const stack = propertyOf(error, 'stack');
+  const message = propertyOf(error, 'message');
   if (!isError(error) || typeof stack !== 'string') return [];
   try {
     return framesOf(stack, typeof message === 'string' ? message : '');
@@ -51,7 +64,10 @@ function framesOfThrown(error: unknown): Frame[] {
   }
 }
 
-/** Leaves out nested values, where HTTP clients keep headers and bodies. */
+/**
+ * The message of a thrown value, shortened and without credentials. It leaves out nested values, where HTTP clients
+ * keep headers and bodies.
+ */
 export function messageOf(error: unknown): string {
   const message = typeof error === 'string' ? error : propertyOf(error, 'message');
   if (typeof message === 'string') return shown(message);
@@ -62,11 +78,18 @@ export function messageOf(error: unknown): string {
   }
 }
 
+/** Hides the credentials in an error message, and shortens it to the length that is stored. */
 const shown = (message: string): string => storable(withoutSecrets(message, longest.message), longest.message);
 
+/** Formats one error like a stack trace: its class and message, and then its first frames. */
 const stackText = (error: unknown, frames: readonly Frame[]): string =>
   [`${classOf(error)}: ${messageOf(error)}`, ...frames.slice(0, mostFrames).map(frameText)].join('\n    at ');
 
-/** PostgreSQL refuses NUL and unpaired surrogates, and the outcome would be lost with them. */
-const storable = (text: string, most: number): string =>
-  (text.length > most ? `${text.slice(0, most - 1)}…` : text).replaceAll(/[\0\p{Surrogate}]/gu, '\uFFFD');
+/**
+ * Shortens a text, and replaces NUL and unpaired surrogates. PostgreSQL refuses those, and the outcome would be lost
+ * with them.
+ */
+function storable(text: string, maxLength: number): string {
+  const shortened = text.length > maxLength ? `${text.slice(0, maxLength - 1)}…` : text;
+  return shortened.replaceAll(/[\0\p{Surrogate}]/gu, '\uFFFD');
+}

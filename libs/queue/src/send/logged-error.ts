@@ -4,7 +4,7 @@ import { causesOf, isError, originalCodeOf, propertyOf } from '../process/thrown
 import { classOf, messageOf, statusesOf } from './describe-thrown';
 import { withoutSecrets } from './without-secrets';
 
-/** Of the frames of each error, in characters. */
+/** How many characters of each error's stack frames are logged. */
 const longestFrames = 2_000;
 
 /**
@@ -14,39 +14,47 @@ const longestFrames = 2_000;
 interface ErrorSummary {
   readonly name: string;
   readonly message: string;
-  /** With those of its causes. */
+  /** The stack of the error, followed by those of its causes. */
   readonly stack: string;
-  /** Of the innermost cause that has one. */
+  /** The error code of the innermost cause that has one. */
   readonly code: string | number | undefined;
+  /** The status of the reply that caused the error, such as an HTTP status. */
   readonly status: string | number | undefined;
 }
 
 /** A log entry about a thrown value. Nest's logger prints it as text, while structured loggers see its fields. */
 export class LoggedError {
-  /** The fields that pino takes for the message and the error. */
+  /** The log line without the stack, in the field that pino takes for the message. */
   readonly msg: string;
+  /** The summary of the error, in the field that pino takes for errors. */
   readonly err: ErrorSummary;
+  /** The log line with the stack and the causes. */
   readonly #text: string;
 
-  /** @param lead begins the message */
-  constructor(lead: string, thrown: unknown, fields: object) {
+  /**
+   * @param prefix the beginning of the message
+   * @param fields further properties for structured loggers
+   */
+  constructor(prefix: string, thrown: unknown, fields: object) {
     const chain = causesOf(thrown);
     const code = chain.map(originalCodeOf).findLast(isName);
     const status = chain.flatMap(statusesOf).find(isName);
     const facts = Object.entries({ code, status }).filter(([, value]) => value !== undefined);
     const suffix = facts.length > 0 ? ` (${facts.map((fact) => fact.join(' ')).join(', ')})` : '';
     const causes = chain.slice(1).map((cause) => `\nCaused by ${headOf(cause)}${framesOf(cause)}`);
-    const [head, rest] = [headOf(thrown), framesOf(thrown) + causes.join('')];
-    this.msg = `${lead}: ${head}${suffix}`;
-    this.#text = this.msg + rest;
+    const headline = headOf(thrown);
+    const trace = framesOf(thrown) + causes.join('');
+    this.msg = `${prefix}: ${headline}${suffix}`;
+    this.#text = this.msg + trace;
     Object.assign(this, fields);
-    const summary: ErrorSummary = { name: classOf(thrown), message: textOf(thrown), stack: head + rest, code, status };
+    const stack = headline + trace;
+    const summary: ErrorSummary = { name: classOf(thrown), message: textOf(thrown), stack, code, status };
     // pino takes an error's type from its constructor, and only without one from its name.
     this.err = Object.defineProperty(summary, 'constructor', { value: undefined });
   }
 
   /**
-   * What the logger gets.
+   * The value to pass to the logger: this object if `structuredErrors` is on, and otherwise its text.
    *
    * @param handlers the option of that name
    */
@@ -54,7 +62,7 @@ export class LoggedError {
     return handlers?.structuredErrors ? this : this.#text;
   }
 
-  /** Where winston looks for the text. */
+  /** The log line with the stack, in the field that winston takes for the message. */
   get message(): string {
     return this.#text;
   }
@@ -68,13 +76,19 @@ export class LoggedError {
   }
 }
 
+/** Whether an error's code or status may be logged: a number or a short identifier, but no free text from a response. */
 const isName = (value: unknown): value is string | number =>
   typeof value === 'number' || (typeof value === 'string' && kindPattern.test(value));
 
+/** Replaces the control characters in a text for the log, except line breaks and tabs. */
 const printable = (text: string): string => text.replaceAll(/[^\P{Cc}\n\t]/gu, '\uFFFD');
+/** The first line of an error in the log: its class and its message. */
 const headOf = (error: unknown): string => `${classOf(error)}: ${textOf(error)}`;
 
-/** An object without a message may be a response, so only the names of its fields are shown. */
+/**
+ * The message of a thrown value for the log. An object without a message may be a response, so only the names of its
+ * fields are shown.
+ */
 function textOf(error: unknown): string {
   const isData =
     typeof error === 'object' && error && !isError(error) && typeof propertyOf(error, 'message') !== 'string';
@@ -87,7 +101,10 @@ function textOf(error: unknown): string {
   }
 }
 
-/** As V8 wrote them, since source maps need whole paths and columns. */
+/**
+ * The frames of an error's stack for the log, without credentials. They stay as V8 wrote them, since source maps need
+ * whole paths and columns.
+ */
 function framesOf(error: unknown): string {
   const stack = propertyOf(error, 'stack');
   if (typeof stack !== 'string') return '';

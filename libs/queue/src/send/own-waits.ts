@@ -5,45 +5,60 @@ import type { Claim, SlotWaits } from '../delivery/row';
 import { findClaim, whileClockStopped } from './send';
 
 /*
- * A claimed delivery may wait for a limit of this package: a transaction, a connection to the relay, or the rate of emails. If that takes too
- * long, the worker returns it with its due time. A new due time would send it behind the whole backlog.
+ * A claimed delivery may wait for a limit of this package: a transaction, a connection to the relay, or the rate of
+ * emails. If that takes too long, the worker returns it with its due time. A new due time would send it behind the
+ * whole backlog.
  */
 
-/** In ms. It only applies where no worker has made the attempt, as in the channel contract. */
+/**
+ * The delay in the outcome of an attempt whose wait has timed out. A worker keeps the old due time instead, so it only
+ * applies where no worker has made the attempt, as in the channel contract.
+ */
 const nominalDelay = 100;
 
+/** The claims whose wait for a limit of this package has timed out. */
 const inVain = new WeakSet<Claim>();
 
 /**
- * The outcome for such a delivery. It is claimed again at once, so the caller must really have waited, or prevent that
- * claim.
+ * Marks a claim whose wait for a limit has timed out, and returns the outcome that puts its delivery back in its place.
+ * The delivery is claimed again at once, so the caller must really have waited, or prevent that claim.
  */
 export function waitedInVain(claim: Claim | undefined): Outcome {
   if (claim) inVain.add(claim);
   return postponed(nominalDelay);
 }
 
-/** {@link waitedInVain} for channels. */
+/**
+ * The outcome with which a channel puts a delivery back in its place in the queue, after its wait for a limit has timed
+ * out; see {@link waitedInVain}.
+ */
 export const keepPlaceOf = (attempt: Attempt): Outcome => waitedInVain(findClaim(attempt));
 
-/** @param delay of the attempt's outcome, which the application's code may have replaced */
+/**
+ * Whether a postponed attempt ended because its wait for a limit timed out.
+ *
+ * @param delay the delay of the attempt's outcome, which the application's code may have replaced
+ */
 export const hasWaitedInVain = (claim: Claim, delay: number): boolean => inVain.has(claim) && delay === nominalDelay;
 
-/** Undefined if no worker has made the attempt. */
+/**
+ * The callbacks through which an attempt tells its worker about waits under a rate limit. Undefined if no worker has
+ * made the attempt.
+ */
 export const slotOf = (attempt: Attempt): SlotWaits | undefined => findClaim(attempt)?.slot;
 
-/** How long an attempt keeps a place in a start limit that it doesn't use yet, in ms. A query or two take less. */
+/** How long an attempt keeps a place in a start limit that it doesn't use yet. A query or two take less. */
 const keepUnusedPlaceMs = 250;
 
 /** The place of an attempt in a start limit, while the application's code runs before the work that needs it. */
 export interface LentPlace {
   /**
-   * Call just before that work.
+   * Takes the place back if it was lent to other attempts. Call it just before the work that needs the place.
    *
    * @returns undefined when the attempt has a place or is aborted; otherwise the outcome that postpones the delivery
    */
   take(): Promise<Outcome | undefined> | undefined;
-  /** Call when the attempt ends. */
+  /** Cancels the timer that would lend the place. Call it when the attempt ends. */
   close(): void;
 }
 
@@ -71,7 +86,10 @@ export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void): LentP
   };
 }
 
-/** Ends early if the attempt is aborted, because the application's code may hold a mutex during this wait. */
+/**
+ * Waits for a new place in the start limit, after the attempt has lent its place. The wait ends early if the attempt is
+ * aborted, because the application's code may hold a mutex meanwhile.
+ */
 async function regainPlace(
   attempt: Attempt,
   enterLimit: NonNullable<Claim['enterLimit']>,
@@ -88,14 +106,17 @@ async function regainPlace(
 }
 
 /**
- * Where a delivery stands. Due times are only compared within a queue, so that a newsletter can't block other handlers
- * or tenants.
+ * A delivery's position among those that wait. Due times are only compared within a queue, so that a newsletter can't
+ * block other handlers or tenants.
  */
 export interface PlaceInQueue {
+  /** Identifies the delivery's channel, lane and tenant. */
   readonly queue: string;
+  /** When the delivery was due, in microseconds since 1970. */
   readonly dueAt: number;
 }
 
+/** The queue and due time of an attempt's delivery, by which waiting attempts are ordered. */
 export function placeInQueue(attempt: Attempt): PlaceInQueue {
   const claim = findClaim(attempt);
   const { channel, lane, tenant } = claim?.delivery ?? {};

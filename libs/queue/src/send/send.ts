@@ -1,3 +1,4 @@
+import { hourMs } from '../../../utils/src';
 import type { Attempt, Delivery } from '../delivery/delivery';
 import {
   claimLostKind,
@@ -38,11 +39,12 @@ export function refusalToSend(
   maxAge: number,
 ): Outcome | undefined {
   if (crashes >= failAtCrashes) return failed('crashed');
-  const tooOld = now - waitingSince > maxAge;
-  return tooOld || (deadline !== null && now > deadline.getTime()) ? failed('expired') : undefined;
+  const isTooOld = now - waitingSince > maxAge;
+  const isPastDeadline = deadline !== null && now > deadline.getTime();
+  return isTooOld || isPastDeadline ? failed('expired') : undefined;
 }
 
-/** How long a channel may take to return after its signal was aborted, in ms. */
+/** How long a channel may take to return after its signal was aborted. */
 export const abortGrace = 1_000;
 
 /** Result of a call to a channel's `send`. */
@@ -52,32 +54,32 @@ export interface Sent {
   readonly returning?: Promise<void> | undefined;
 }
 
-/** Time to write the outcome of an attempt that has not returned by the end of its lease, in ms. */
+/**
+ * The time before the end of a lease at which a worker stops waiting for the channel, so that it can still write the
+ * outcome.
+ */
 const writeMargin = 1_000;
 
-/** What a send needs of its claim's lease. */
+/** The lease of a claim, as far as a send needs to read and renew it. */
 export interface SendLease {
   readonly claim: Claim;
-  /** In ms; negative once it has expired. */
+  /** The time until the lease expires, in ms. It is negative afterwards. */
   left(): number;
   /** Queries the database whether the claim still holds. */
   isValid(): Promise<boolean>;
-  /** Renews it until {@link release}, if the attempt may outlast it. */
+  /** Renews the lease until {@link release}, if the attempt may outlast it. */
   keep(onLost: () => void): void;
-  /** Renews it until {@link release}, because a wait has made the attempt longer than its time limit. */
+  /** Renews the lease until {@link release}, because a wait has made the attempt longer than its time limit. */
   startRenewing(onLost: () => void): void;
-  /** Renews it until {@link release}, after the timeout. */
+  /** Renews the lease until {@link release}, for an attempt that goes on after its timeout. */
   prolong(onLost: () => void): void;
+  /** Stops renewing the lease. */
   release(): void;
   /** Whether {@link keep} will write to the delivery's row. */
   readonly renews: boolean;
-  /**
-   * Extends it once for the rest of the attempt, instead of renewing it.
-   *
-   * @param remaining in ms
-   */
-  cover(remaining: number): Promise<void>;
-  /** The channel has not returned a second after its timeout. */
+  /** Extends the lease once for the rest of the attempt, instead of renewing it. */
+  cover(remainingMs: number): Promise<void>;
+  /** Logs a warning that the channel has not returned a second after its timeout. */
   reportLate(): void;
 }
 
@@ -85,28 +87,30 @@ export interface SendLease {
  * Calls `channel.send` with a timeout and a signal. Never rejects: an exception becomes a retry. After the timeout it
  * waits for the channel while the lease holds, so that a late result counts. After other aborts it waits for a second.
  *
- * @param timeout in ms
  * @param errorDetails whether the span may have the message of a thrown error
  */
 export function send(
   channel: ChannelHandler,
   lease: SendLease,
-  timeout: number,
+  timeoutMs: number,
   shutdown: Shutdown,
   errorDetails = false,
 ): Promise<Sent> {
   return new Promise((resolve) => {
     let timer: NodeJS.Timeout | undefined;
+    // Ends the attempt: from now on, no result of the channel counts.
     const stopWaiting = (): void => {
       attempt.end();
       attempt.onProlong = undefined;
       lease.release();
       clearTimeout(timer);
     };
+    // Resolves without the channel's result, although it may still be sending.
     const giveUp = (): void => {
       stopWaiting();
       resolve({ outcome: aborted(attempt.abortedFor!), returning });
     };
+    // After a timeout, a late result counts for as long as the lease holds.
     const waitLonger = (): void => {
       lease.reportLate();
       timer = setTimeout(giveUp, Math.max(0, lease.left() - writeMargin));
@@ -118,17 +122,20 @@ export function send(
       if (kind === timeoutKind) attempt.onProlong = waitFor;
       attempt.abort(kind);
     };
-    let awaited = 0;
+    // Keeps an attempt that has timed out in flight until `work` ends; see `prolong`.
+    let prolongingWork = 0;
     const waitFor = async (work: Promise<unknown>): Promise<void> => {
       clearTimeout(timer);
-      if (awaited++ === 0) lease.prolong(giveUp);
+      prolongingWork += 1;
+      if (prolongingWork === 1) lease.prolong(giveUp);
       await Promise.allSettled([work]);
-      if (--awaited > 0 || !attempt.onProlong) return;
+      prolongingWork -= 1;
+      if (prolongingWork > 0 || !attempt.onProlong) return;
       lease.release();
       timer = setTimeout(waitLonger, abortGrace);
     };
     const onShutdown = (): void => (attempt.abortedFor === undefined ? abort(shutdownKind) : giveUp());
-    const attempt = new AttemptInFlight(lease, timeout, abort);
+    const attempt = new AttemptInFlight(lease, timeoutMs, abort);
     const untilItReturns = async (): Promise<void> => {
       const outcome = await callChannel(channel, lease.claim, attempt, errorDetails);
       stopWaiting();
@@ -137,14 +144,16 @@ export function send(
     };
     lease.keep(() => abort(claimLostKind));
     const returning = untilItReturns();
-    // Last, because it calls `onShutdown` immediately if the grace period is over already.
+    // This comes last, because it calls `onShutdown` immediately if the grace period is over already.
     shutdown.add(onShutdown);
   });
 }
 
+/** The outcome of an attempt that was aborted for this reason: interrupted by a shutdown, and otherwise a retry. */
 const aborted = (kind: string): Sent['outcome'] =>
   kind === shutdownKind ? { type: 'interrupted', kind } : retry(kind);
 
+/** Calls the channel in a tracing span, outside the async context of the code that woke the worker. */
 function callChannel(
   channel: ChannelHandler,
   claim: Claim,
@@ -159,6 +168,7 @@ function callChannel(
   );
 }
 
+/** Awaits `channel.send`, and turns its result or its exception into an outcome. */
 async function outcomeOf(
   channel: ChannelHandler,
   delivery: Delivery,
@@ -178,10 +188,10 @@ async function outcomeOf(
   }
 }
 
-/** How long the clock of an attempt may be stopped, in ms. */
-const maxStoppedMs = 3_600_000;
+/** The longest time for which a wait may stop the clock of an attempt's time limit. */
+const maxStoppedMs = hourMs;
 
-/** Attempts that started in this turn of the event loop. */
+/** The attempts that started in this turn of the event loop, and have no timer for their timeout yet. */
 let begun: AttemptInFlight[] = [];
 
 /**
@@ -193,24 +203,30 @@ class AttemptInFlight implements Attempt {
   readonly number: number;
   readonly manual: boolean;
   readonly isHeld: () => Promise<boolean>;
-  /** Set from the timeout until the worker stops waiting for the channel. */
+  /**
+   * Keeps the attempt in flight until `work` ends. It is set from the timeout until the worker stops waiting for the
+   * channel.
+   */
   onProlong: ((work: Promise<unknown>) => Promise<void>) | undefined;
-  /** The worker no longer waits for a result. */
+  /** Whether the worker has stopped waiting for a result. */
   hasEnded = false;
   readonly #lease: SendLease;
+  /** When the attempt times out, by `performance.now()`. */
   private endsAt: number;
   private controller: AbortController | undefined;
   private timer: NodeJS.Timeout | undefined;
+  /** Why the attempt was aborted. Undefined if it was not. */
   private kind: string | undefined;
+  /** The functions to call when the attempt ends. */
   private listeners: (() => void)[] | undefined;
 
   /**
-   * @param deadline in ms from now
-   * @param onAbort called at the deadline, and if the claim is lost after the clock was stopped
+   * @param timeoutMs the attempt's time limit, from now
+   * @param onAbort called at the timeout, and if the claim is lost after the clock was stopped
    */
   constructor(
     lease: SendLease,
-    deadline: number,
+    timeoutMs: number,
     private readonly onAbort: (kind: string) => void,
   ) {
     const { claim } = lease;
@@ -218,15 +234,17 @@ class AttemptInFlight implements Attempt {
     this.number = claim.attempt;
     this.manual = isManual(claim);
     this.#lease = lease;
-    this.endsAt = performance.now() + deadline;
+    this.endsAt = performance.now() + timeoutMs;
     if (begun.length === 0) setImmediate(armBegun);
     begun.push(this);
   }
 
+  /** Reads the private lease of an attempt that a worker has made. */
   static leaseOf(attempt: Attempt): SendLease {
     return (attempt as AttemptInFlight).#lease;
   }
 
+  /** Reads the claim of an attempt that a worker has made. */
   static claimOf(attempt: Attempt): Claim {
     return (attempt as AttemptInFlight).#lease.claim;
   }
@@ -244,10 +262,12 @@ class AttemptInFlight implements Attempt {
     return this.kind;
   }
 
+  /** The time until the attempt times out, in ms. */
   remaining(): number {
     return Math.max(0, this.endsAt - performance.now());
   }
 
+  /** Aborts the attempt's signal, with `kind` as the reason. */
   abort(kind: string): void {
     this.kind = kind;
     // If the channel never returns, this timer would keep the process alive.
@@ -255,15 +275,20 @@ class AttemptInFlight implements Attempt {
     this.controller?.abort(new AttemptAbortedError(kind));
   }
 
+  /** Marks that the worker no longer waits for a result, and calls the listeners of {@link onEnd}. */
   end(): void {
     this.hasEnded = true;
     clearTimeout(this.timer);
     this.listeners?.splice(0).forEach((listener) => listener());
   }
 
+  /** Calls `listener` when the attempt ends, or now if it has ended. */
   onEnd(listener: () => void): void {
     if (this.hasEnded) listener();
-    else (this.listeners ??= []).push(listener);
+    else {
+      this.listeners ??= [];
+      this.listeners.push(listener);
+    }
   }
 
   /**
@@ -279,26 +304,31 @@ class AttemptInFlight implements Attempt {
     const beganAt = performance.now();
     clearTimeout(this.timer);
     this.timer = setTimeout(() => lease.startRenewing(() => this.onAbort(claimLostKind)), spareLeaseMs);
+    // Even without time to spare before the deadline, the wait may use a quarter of the attempt's own time.
+    const maxWaitMs = Math.max(spareMs, Math.min(maxStoppedMs, remainingMs / 4));
     try {
-      return await wait(Math.max(spareMs, Math.min(maxStoppedMs, remainingMs / 4)));
+      return await wait(maxWaitMs);
     } finally {
-      this.endsAt += Math.max(0, Math.min(spareMs, performance.now() - beganAt));
+      const stoppedMs = Math.max(0, Math.min(spareMs, performance.now() - beganAt));
+      this.endsAt += stoppedMs;
       this.arm();
     }
   }
 
+  /** Starts the timer that aborts the attempt at its timeout, unless it has ended or was aborted. */
   arm(): void {
     clearTimeout(this.timer);
     if (!this.hasEnded && this.kind === undefined) this.timer = setTimeout(this.onAbort, this.remaining(), timeoutKind);
   }
 }
 
+/** The lease of an attempt that a channel has received from a worker. */
 export const leaseOfAttempt = (attempt: Attempt): SendLease => AttemptInFlight.leaseOf(attempt);
 
 /** The claim of an attempt that a channel has received. */
 export const claimOfAttempt = (attempt: Attempt): Claim => AttemptInFlight.claimOf(attempt);
 
-/** The same for an attempt that the application or the testing kit may have made. */
+/** The claim of an attempt, or undefined if the application or the testing kit has made the attempt instead of a worker. */
 export const findClaim = (attempt: Attempt): Claim | undefined =>
   attempt instanceof AttemptInFlight ? claimOfAttempt(attempt) : undefined;
 
@@ -306,8 +336,8 @@ export const findClaim = (attempt: Attempt): Claim | undefined =>
 export const isProbe = (attempt: Attempt): boolean => findClaim(attempt)?.inHeldLane === true;
 
 /**
- * Keeps an error for the attempt's row, also if the channel returns an outcome for it. What follows an abort is its
- * consequence.
+ * Keeps an error for the attempt's row, also if the channel returns an outcome for it. It ignores errors after an
+ * abort, because they are only its consequence.
  *
  * @param method the application's method that was called, such as `CrmHandler.sync`. The first one noted for an attempt
  *   counts
@@ -318,19 +348,22 @@ export function noteThrown(attempt: Attempt, error: unknown, method: string): vo
   }
 }
 
-/** See {@link AttemptInFlight.whileClockStopped}. The attempt must have a claim. */
+/**
+ * Runs a wait that doesn't count towards the attempt's time limit; see {@link AttemptInFlight.whileClockStopped}. The
+ * attempt must have a claim.
+ */
 export const whileClockStopped = <T>(attempt: Attempt, wait: (maxWaitMs: number) => Promise<T>): Promise<T> =>
   (attempt as AttemptInFlight).whileClockStopped(wait);
 
-/** Why the signal has aborted, if it has and a result still counts. */
+/** Why the attempt's signal has aborted. Undefined if it has not, or if the attempt's result no longer counts. */
 export function abortOfOpenAttempt(attempt: Attempt): string | undefined {
   const kind = attempt instanceof AttemptInFlight && !attempt.hasEnded ? attempt.abortedFor : undefined;
   return kind === claimLostKind ? undefined : kind;
 }
 
 /**
- * Resolves when no result can count any more. That is later than the abort of the signal, after which a late result
- * still does.
+ * Resolves when the worker stops waiting for the attempt's result. That is later than the abort of the signal, after
+ * which a late result still counts.
  */
 export const endOfAttempt = (attempt: Attempt): Promise<void> =>
   new Promise((resolve) => attempt instanceof AttemptInFlight && attempt.onEnd(resolve));
@@ -346,10 +379,11 @@ export function prolong(attempt: Attempt, work: Promise<unknown>): boolean {
   return attempt instanceof AttemptInFlight && attempt.onProlong?.(work) !== undefined;
 }
 
+/** Starts the timeout timers of the attempts that began in the last turn of the event loop. */
 function armBegun(): void {
-  const now = begun;
+  const attempts = begun;
   begun = [];
-  for (const attempt of now) attempt.arm();
+  for (const attempt of attempts) attempt.arm();
 }
 
 /**
@@ -365,6 +399,7 @@ export class AttemptAbortedError extends Error {
   }
 }
 
+/** The message of an {@link AttemptAbortedError} for each kind of abort other than a shutdown. */
 const abortReasons: Readonly<Record<string, string>> = {
   [timeoutKind]: 'The attempt has timed out.',
   [claimLostKind]: 'The delivery was cancelled, or another worker may have taken it over.',
@@ -372,18 +407,23 @@ const abortReasons: Readonly<Record<string, string>> = {
 
 /** Aborts the sends in flight when the shutdown grace period ends. */
 export class Shutdown {
+  /** The functions that abort the sends in flight, one for each. */
   private readonly listeners = new Set<() => void>();
+  /** Whether the grace period of the shutdown has ended. */
   private over = false;
 
+  /** Registers the function that aborts a send. It is called at once if the grace period has ended. */
   add(listener: () => void): void {
     this.listeners.add(listener);
     if (this.over) listener();
   }
 
+  /** Unregisters the function of a send that has returned. */
   delete(listener: () => void): void {
     this.listeners.delete(listener);
   }
 
+  /** Ends the grace period, and aborts all sends in flight. */
   abort(): void {
     this.over = true;
     for (const listener of this.listeners) listener();

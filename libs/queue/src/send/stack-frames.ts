@@ -3,22 +3,29 @@ import { fileURLToPath } from 'node:url';
 
 /** A line of a V8 stack trace. */
 export interface Frame {
-  /** Such as `CrmClient.call`; undefined for anonymous functions. */
+  /** The name of the function, such as `CrmClient.call`. Undefined for anonymous functions. */
   readonly name: string | undefined;
-  /** Without the part that says where the application is installed. */
+  /** The path of the file, without the part that says where the application is installed. */
   readonly file: string;
   readonly line: number;
-  /** Not in Node or a dependency. */
+  /** Whether the frame is in the application's code, and not in Node or a dependency. */
   readonly isOfApplication: boolean;
 }
 
+/**
+ * Matches a line of a V8 stack trace. Its groups are the function, file and line, or without a function the file and
+ * line.
+ */
 const framePattern = /^\s+at (?:async )?(?:(.+?)(?: \[as [^\]]*\])? \((.+):(\d+):\d+\)|(.+):(\d+):\d+)$/;
-/** Only the end of a stack is read, since a message can be megabytes long. */
+/** How many characters at the end of a stack are parsed. The rest is skipped, since a message can be megabytes long. */
 const readAtMost = 20_000;
+/** A line of a stack with more characters than this is not parsed as a frame. */
 const longestLine = 600;
 
+/** Replaces the backslashes of a Windows path with slashes. */
 const slashed = (path: string): string => path.replaceAll('\\', '/');
 
+/** Converts the location in a stack frame, which may be a `file://` URL, to a path with forward slashes. */
 function pathOf(location: string): string {
   try {
     return slashed(location.startsWith('file://') ? fileURLToPath(location) : location);
@@ -27,59 +34,83 @@ function pathOf(location: string): string {
   }
 }
 
+/** The folders of this package's code, as stack frames name them. The first call of {@link isOwn} finds them. */
 let ownFolders: readonly string[] | undefined;
 
-/** This package may be linked instead of installed, and source maps may change its paths. In a bundle it has no folder. */
+/** Whether a file belongs to this package. */
 function isOwn(path: string): boolean {
-  ownFolders ??= [
-    typeof __filename === 'string' ? __filename : '',
-    ...(new Error().stack ?? '').split('\n', 2),
-  ].flatMap((each) => {
-    const [, , named, , plain] = framePattern.exec(each) ?? [];
-    return /^(.+\/)queue\/src\/send\/stack-frames\.[jt]s$/.exec(pathOf(named ?? plain ?? each))?.[1] ?? [];
-  });
+  ownFolders ??= findPackageFolders();
   return ownFolders.some((folder) => path.startsWith(folder));
 }
 
+/**
+ * Finds the folders of this package from the name of this file and from a stack trace. The package may be linked
+ * instead of installed, and source maps may change its paths. In a bundle, it has no folder.
+ */
+function findPackageFolders(): string[] {
+  const fileName = typeof __filename === 'string' ? __filename : '';
+  const stackLines = (new Error().stack ?? '').split('\n', 2);
+  return [fileName, ...stackLines].flatMap((text) => {
+    const [, , namedLocation, , anonymousLocation] = framePattern.exec(text) ?? [];
+    const path = pathOf(namedLocation ?? anonymousLocation ?? text);
+    return /^(.+\/)queue\/src\/send\/stack-frames\.[jt]s$/.exec(path)?.[1] ?? [];
+  });
+}
+
+/** Caches for each path whether it is a source file of TypeORM, because finding out reads the file system. */
 const ofTypeOrm = new Map<string, boolean>();
 
-/** TypeORM's source maps point out of `node_modules`, into the application's `src`. */
+/**
+ * Whether a path is a source file of TypeORM. Its source maps point out of `node_modules`, into the application's
+ * `src`.
+ */
 function isOfTypeOrm(path: string): boolean {
   const compiled = path.replace(/^(.*)\/src\/(.+)\.ts$/, '$1/node_modules/typeorm/$2.js');
   if (compiled === path || path.startsWith('//')) return false;
   if (ofTypeOrm.size >= 1_000) ofTypeOrm.clear();
-  if (!ofTypeOrm.has(path)) ofTypeOrm.set(path, existsSync(compiled) && !existsSync(path));
-  return ofTypeOrm.get(path)!;
+  const isTypeOrm = ofTypeOrm.get(path) ?? (existsSync(compiled) && !existsSync(path));
+  ofTypeOrm.set(path, isTypeOrm);
+  return isTypeOrm;
 }
 
-/** Relative to the working directory. A file elsewhere starts at its source or build folder, or is only a name. */
+/**
+ * Makes the path of a frame relative to the working directory. A file elsewhere starts at its source or build folder,
+ * or is only a name.
+ */
 function shortened(path: string): string {
   if (path.startsWith('node:')) return path;
-  const inner = /^.*\/(node_modules\/.+)$/.exec(path) ?? /webpack:\/+(?:[^/]+\/\.\/)?(.+)$/.exec(path);
-  if (inner) return inner[1]!;
+  const packagedPath = /^.*\/(node_modules\/.+)$/.exec(path)?.[1] ?? /webpack:\/+(?:[^/]+\/\.\/)?(.+)$/.exec(path)?.[1];
+  if (packagedPath !== undefined) return packagedPath;
   const root = `${slashed(process.cwd())}/`;
   if (path.startsWith(root)) return path.slice(root.length);
   return /^(?:.*\/)?((?:src|dist|build|lib)\/.+)$/.exec(path)?.[1] ?? path.slice(path.lastIndexOf('/') + 1);
 }
 
 /**
- * The frames that have a file, innermost first, without those of this package and of Node's event loop.
+ * Parses a stack trace. It returns the frames that have a file, innermost first, without those of this package and of
+ * Node's event loop.
  *
- * @param message of the error. It can quote another stack, such as that of a receiver, which must not become a place
+ * @param message the error's message. It can quote another stack, such as that of a receiver, which must not become a
+ *   place
  */
 export function framesOf(stack: string, message: string): Frame[] {
-  const start = message === '' ? -1 : stack.indexOf(`: ${message}\n`);
-  const lines = (start < 0 ? stack : stack.slice(start + message.length + 2)).slice(-readAtMost).split('\n');
+  const messageStart = message === '' ? -1 : stack.indexOf(`: ${message}\n`);
+  const hasFoundMessage = messageStart >= 0;
+  const afterMessage = hasFoundMessage ? stack.slice(messageStart + message.length + 2) : stack;
+  const lines = afterMessage.slice(-readAtMost).split('\n');
   return lines.flatMap((text) => {
-    const match = text.length <= longestLine && framePattern.exec(text);
-    if (!match || (start < 0 && message.includes(text.trim()))) return [];
-    const path = pathOf(match[2] ?? match[4]!);
+    if (text.length > longestLine) return [];
+    const [, functionName, namedLocation, namedLine, anonymousLocation, anonymousLine] = framePattern.exec(text) ?? [];
+    const location = namedLocation ?? anonymousLocation;
+    if (location === undefined || (!hasFoundMessage && message.includes(text.trim()))) return [];
+    const path = pathOf(location);
     if (/^(eval at |node:internal\/process\/)/.test(path) || isOwn(path)) return [];
     const isForeign = /^node:|(^|\/)node_modules\//.test(path) || isOfTypeOrm(path);
-    const name = match[1]?.replace(/^(Object|Function|Proxy)\./, '').replace(/\.?<anonymous>$/, '') || undefined;
-    return [{ name, file: shortened(path), line: Number(match[3] ?? match[5]), isOfApplication: !isForeign }];
+    const name = functionName?.replace(/^(Object|Function|Proxy)\./, '').replace(/\.?<anonymous>$/, '') || undefined;
+    return [{ name, file: shortened(path), line: Number(namedLine ?? anonymousLine), isOfApplication: !isForeign }];
   });
 }
 
+/** Formats a stack frame as `function (file:line)`, or as `file:line` without a name. */
 export const frameText = ({ name, file, line }: Frame): string =>
   name === undefined ? `${file}:${line}` : `${name} (${file}:${line})`;

@@ -2,7 +2,10 @@ import { isOutcome } from '../delivery/outcome';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { classNameOf, isError } from '../process/thrown';
 
-/** What to tell the developer of code such as `throw failed('no_account')`. Undefined for all other thrown values. */
+/**
+ * The advice for a developer who throws an outcome, as in `throw failed('no_account')`. Undefined for all other thrown
+ * values.
+ */
 export function adviceForThrownOutcome(thrown: unknown): string | undefined {
   try {
     if (isError(thrown) || !isOutcome(thrown)) return undefined;
@@ -13,9 +16,10 @@ export function adviceForThrownOutcome(thrown: unknown): string | undefined {
   }
 }
 
+/** The channels that have already been warned about throwing an outcome. */
 const warned = new WeakSet<object>();
 
-/** Once for each channel. */
+/** Logs a warning if a channel's `send` has thrown an outcome instead of returning it, once for each channel. */
 export function warnOfThrownOutcome(channel: object, thrown: unknown): void {
   const advice = adviceForThrownOutcome(thrown);
   if (advice === undefined || warned.has(channel)) return;

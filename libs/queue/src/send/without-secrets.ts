@@ -1,7 +1,12 @@
+/** The text that replaces a credential in an error message. */
 const hidden = '[hidden]';
+/** A regular expression for the names of fields, parameters and headers whose values are credentials. */
 const secretName = String.raw`(?:pass(?:word|wd|phrase)|pwd|secret|token|(?:api|access|account|private|secret)[_-]?key|signature|credentials?|authorization|cookie)`;
 
-/** Each keeps its first group. */
+/**
+ * The patterns that find credentials in a text. The first group of each is the text before the credential, which is
+ * kept.
+ */
 const patterns: readonly RegExp[] = [
   // Drizzle appends the values of a failed query.
   /^(Failed query: .*?\nparams: ).+/s,
@@ -15,10 +20,10 @@ const patterns: readonly RegExp[] = [
 /**
  * The start of a text, without credentials in their usual forms. It can't recognise a secret that stands alone.
  *
- * @param most characters to read, which bounds the cost of the patterns
+ * @param maxLength how many characters to read, which bounds the cost of the patterns
  */
-export function withoutSecrets(text: string, most: number): string {
+export function withoutSecrets(text: string, maxLength: number): string {
   // A URL that is cut off may lack the @ by which its password is recognised.
-  const start = text.length > most ? `${text.slice(0, most).replace(/:\/\/\S*$/, '://')}…` : text;
-  return patterns.reduce((left, pattern) => left.replace(pattern, `$1${hidden}`), start);
+  const start = text.length > maxLength ? `${text.slice(0, maxLength).replace(/:\/\/\S*$/, '://')}…` : text;
+  return patterns.reduce((redacted, pattern) => redacted.replace(pattern, `$1${hidden}`), start);
 }

@@ -1,7 +1,8 @@
+import { hourMs } from '../../../utils/src';
 import type { Outcome, RetryAfter } from '../delivery/outcome';
 import type { AttemptOutcome, DeliveryStatus } from '../delivery/delivery';
 
-/** Times that the decision depends on, all by the database's clock. */
+/** The times on which the next state of a delivery depends, all by the database's clock. */
 export interface SettlementAges {
   /** Now, in ms since 1970. */
   readonly now: number;
@@ -11,11 +12,11 @@ export interface SettlementAges {
   readonly busyFor?: number | undefined;
   /** Time until the delivery's deadline, in ms; undefined if it has none. */
   readonly untilDeadline: number | undefined;
-  /** Of an extra attempt: the time until the next regular one, in ms. */
+  /** The time until the next regular attempt, in ms. It is set only for an extra attempt. */
   readonly untilPlanned?: number | undefined;
 }
 
-/** The limits that a channel sets. */
+/** The limits that a channel sets for the retries of its deliveries. */
 export interface SettlementLimits {
   /** No retry is scheduled later than this after the delivery was accepted, in ms. */
   readonly maxAge: number;
@@ -24,7 +25,7 @@ export interface SettlementLimits {
   readonly retry: BackoffBounds | readonly number[];
 }
 
-/** The application shut down during the attempt. The delivery is retried without backoff. */
+/** The outcome of an attempt that a shutdown has aborted. The delivery is retried without backoff. */
 interface Interrupted {
   readonly type: 'interrupted';
   readonly kind: string;
@@ -40,14 +41,14 @@ export type Settlement =
       readonly dueIn: number;
     } & Quiet);
 
-/** Effect of the receiver's response on its lane. */
+/** The effect of the receiver's response on its lane. */
 interface Quiet {
   /** How long to hold the lane because the receiver asked for a pause, in ms. */
   readonly holdLaneFor?: number;
 }
 
-/** Longest time for which a lane is held after an attempt: an hour, in ms. */
-export const longestHold = 3_600_000;
+/** The longest time for which a lane is held after an attempt. */
+export const longestHold = hourMs;
 
 /** Contents of an attempt's row. A plain success has none. */
 interface SettledAttempt {
@@ -81,36 +82,52 @@ export function decideSettlement(
     // Workers return the claim instead, which also takes back the attempt.
     case 'postponed':
       return { status: 'pending', attempt: { outcome: 'retried', error: 'postponed' }, dueIn: outcome.delay };
-    case 'retry': {
-      const asked = retryAfterMs(outcome.retryAfter, ages.now) ?? 0;
-      if (ages.untilPlanned !== undefined) {
-        const pause = asked === 0 && outcome.kind === '429' ? backoff(1, limits.retry, random) : asked;
-        return afterExtraAttempt(outcome.kind, pause, ages.untilPlanned);
-      }
-      const dueIn = Math.max(backoff(attempt, limits.retry, random), asked, ages.busyFor ?? 0);
-      // 429 Too Many Requests (RFC 6585, section 4) may come without a Retry-After.
-      const quiet = asked > 0 || outcome.kind !== '429' ? asked : dueIn;
-      const hold = quiet > 0 ? { holdLaneFor: Math.min(quiet, longestHold) } : {};
-      const spent =
-        attempt >= (limits.maxAttempts ?? Infinity) || (isList(limits.retry) && attempt > limits.retry.length);
-      const tooLate = ages.sinceAccepted + dueIn > limits.maxAge || dueIn > (ages.untilDeadline ?? Infinity);
-      return spent || tooLate
-        ? { status: 'failed', attempt: { outcome: 'failed', error: outcome.kind }, ...hold }
-        : { status: 'pending', attempt: { outcome: 'retried', error: outcome.kind }, dueIn, ...hold };
-    }
+    case 'retry':
+      return decideRetry(outcome, attempt, ages, limits, random);
     case 'cancelled':
       return { status: 'cancelled', attempt: { outcome: 'failed', error: outcome.kind } };
   }
 }
 
 /**
- * An extra attempt neither ends a delivery nor moves its next attempt.
- *
- * @param pause what the receiver asked for, in ms. It lasts until that attempt at most
+ * Decides whether a delivery whose attempt asked for a retry gets one, when it is due, and whether its lane is held.
+ * The parameters are those of {@link decideSettlement}.
  */
-function afterExtraAttempt(error: string, pause: number, untilPlanned: number): Settlement {
-  const dueIn = Math.max(0, untilPlanned);
-  const holdLaneFor = Math.min(pause, dueIn, longestHold);
+function decideRetry(
+  { kind, retryAfter }: Extract<Outcome, { type: 'retry' }>,
+  attempt: number,
+  ages: SettlementAges,
+  limits: SettlementLimits,
+  random: number,
+): Settlement {
+  const requestedDelayMs = retryAfterMs(retryAfter, ages.now) ?? 0;
+  // 429 Too Many Requests (RFC 6585, section 4) may come without a Retry-After. The backoff then takes its place.
+  const isBareRateLimit = requestedDelayMs === 0 && kind === '429';
+  if (ages.untilPlanned !== undefined) {
+    const pauseMs = isBareRateLimit ? backoff(1, limits.retry, random) : requestedDelayMs;
+    return afterExtraAttempt(kind, pauseMs, ages.untilPlanned);
+  }
+
+  const dueIn = Math.max(backoff(attempt, limits.retry, random), requestedDelayMs, ages.busyFor ?? 0);
+  const holdMs = isBareRateLimit ? dueIn : requestedDelayMs;
+  const hold = holdMs > 0 ? { holdLaneFor: Math.min(holdMs, longestHold) } : {};
+  const isOutOfAttempts =
+    attempt >= (limits.maxAttempts ?? Infinity) || (isList(limits.retry) && attempt > limits.retry.length);
+  const isTooLate = ages.sinceAccepted + dueIn > limits.maxAge || dueIn > (ages.untilDeadline ?? Infinity);
+  return isOutOfAttempts || isTooLate
+    ? { status: 'failed', attempt: { outcome: 'failed', error: kind }, ...hold }
+    : { status: 'pending', attempt: { outcome: 'retried', error: kind }, dueIn, ...hold };
+}
+
+/**
+ * The next state of a delivery whose extra attempt has failed. Such an attempt neither ends the delivery nor moves its
+ * next regular attempt.
+ *
+ * @param pauseMs the pause that the receiver asked for. The lane is held until that attempt at most
+ */
+function afterExtraAttempt(error: string, pauseMs: number, untilPlannedMs: number): Settlement {
+  const dueIn = Math.max(0, untilPlannedMs);
+  const holdLaneFor = Math.min(pauseMs, dueIn, longestHold);
   return { status: 'pending', attempt: { outcome: 'retried', error }, dueIn, ...(holdLaneFor > 0 && { holdLaneFor }) };
 }
 
@@ -122,7 +139,7 @@ interface BackoffBounds {
   readonly max: number;
 }
 
-// `Array.isArray` doesn't narrow a readonly list.
+/** Whether `retry` lists each delay, instead of bounds for a backoff. `Array.isArray` doesn't narrow a readonly list. */
 const isList = (retry: SettlementLimits['retry']): retry is readonly number[] => Array.isArray(retry);
 
 /**
@@ -141,13 +158,19 @@ export function backoff(attempt: number, retry: SettlementLimits['retry'], rando
   return floor + random * (bound - floor);
 }
 
+/** The names of the months in HTTP dates. */
 const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
+/** A regular expression that captures the month of an HTTP date. */
 const month = `(${months.join('|')})`;
+/** A regular expression that captures the hour, minute and second of an HTTP date. */
 const time = String.raw`(\d{2}):(\d{2}):(\d{2})`;
+/** Matches the preferred format of HTTP dates, such as `Sun, 06 Nov 1994 08:49:37 GMT`. */
 const imfFixdate = new RegExp(String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun), (\d{2}) ${month} (\d{4}) ${time} GMT$`);
+/** Matches an obsolete format of HTTP dates, such as `Sunday, 06-Nov-94 08:49:37 GMT`. */
 const rfc850 = new RegExp(
   String.raw`^(?:Mon|Tues|Wednes|Thurs|Fri|Satur|Sun)day, (\d{2})-${month}-(\d{2}) ${time} GMT$`,
 );
+/** Matches the obsolete format of HTTP dates from C's `asctime`, such as `Sun Nov 6 08:49:37 1994`. */
 const asctime = new RegExp(String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) ${month} ([ \d]\d) ${time} (\d{4})$`);
 
 /**
@@ -161,7 +184,8 @@ const asctime = new RegExp(String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) ${month} 
  */
 export function retryAfterMs(value: RetryAfter | undefined, now: number): number | undefined {
   if (typeof value === 'number') return Number.isFinite(value) && value >= 0 ? value : undefined;
-  const field = Array.isArray(value) ? (value.length === 1 ? value[0] : undefined) : value;
+  if (Array.isArray(value) && value.length !== 1) return undefined;
+  const field: unknown = Array.isArray(value) ? value[0] : value;
   if (typeof field !== 'string') return undefined;
   const text = field.replace(/^[ \t]+|[ \t]+$/g, '');
   if (/^\d+$/.test(text)) return Math.min(Number(text) * 1_000, Number.MAX_SAFE_INTEGER);
@@ -169,32 +193,58 @@ export function retryAfterMs(value: RetryAfter | undefined, now: number): number
   return date !== undefined && date > now ? date - now : undefined;
 }
 
-/** `Date.parse` would also accept other formats, some of them in the time zone of this machine. */
+/**
+ * Parses an HTTP date into ms since 1970. `Date.parse` would also accept other formats, some of them in the time zone
+ * of this machine.
+ */
 function httpDate(text: string, now: number): number | undefined {
-  let match = imfFixdate.exec(text);
-  if (match) return instant(match[3]!, match[2]!, match[1]!, match.slice(4));
-  match = rfc850.exec(text);
-  if (match) return instant(fullYear(match[3]!, now), match[2]!, match[1]!, match.slice(4));
-  match = asctime.exec(text);
-  if (match) return instant(match[6]!, match[1]!, match[2]!, match.slice(3, 6));
+  const imfMatch = imfFixdate.exec(text);
+  if (imfMatch) {
+    const [, day, monthName, year, ...clock] = imfMatch;
+    return instant(Number(year), monthName, Number(day), clock);
+  }
+  const rfc850Match = rfc850.exec(text);
+  if (rfc850Match) {
+    const [, day, monthName, shortYear, ...clock] = rfc850Match;
+    return instant(fullYear(Number(shortYear), now), monthName, Number(day), clock);
+  }
+  const asctimeMatch = asctime.exec(text);
+  if (asctimeMatch) {
+    const [, monthName, day, hour, minute, second, year] = asctimeMatch;
+    return instant(Number(year), monthName, Number(day), [hour, minute, second]);
+  }
   return undefined;
 }
 
-// RFC 9110, section 5.6.7: a two-digit year that seems more than 50 years ahead is the latest past one with those
-// digits.
-function fullYear(digits: string, now: number): string {
+/**
+ * Adds the century to a two-digit year. By RFC 9110, section 5.6.7, one that seems more than 50 years ahead is the
+ * latest past year with those digits.
+ */
+function fullYear(shortYear: number, now: number): number {
   const thisYear = new Date(now).getUTCFullYear();
-  const year = thisYear - (thisYear % 100) + Number(digits);
-  return String(year > thisYear + 50 ? year - 100 : year);
+  const year = thisYear - (thisYear % 100) + shortYear;
+  return year > thisYear + 50 ? year - 100 : year;
 }
 
-function instant(year: string, monthName: string, day: string, clock: string[]): number | undefined {
-  const [y, m, d] = [Number(year), months.indexOf(monthName), Number(day)];
-  const [hour, minute, second] = clock.map(Number) as [number, number, number];
+/**
+ * Converts the parts of a date in UTC to ms since 1970. Undefined if that date or time doesn't exist.
+ *
+ * @param clock the digits of the hour, minute and second
+ */
+function instant(
+  year: number,
+  monthName: string | undefined,
+  day: number,
+  clock: readonly (string | undefined)[],
+): number | undefined {
+  const hour = Number(clock[0]);
+  const minute = Number(clock[1]);
+  const second = Number(clock[2]);
   // The grammar allows 60 for a leap second, which is treated as the next second.
   if (hour > 23 || minute > 59 || second > 60) return undefined;
-  const midnight = new Date(0).setUTCFullYear(y, m, d);
+  const monthIndex = months.findIndex((name) => name === monthName);
+  const midnight = new Date(0).setUTCFullYear(year, monthIndex, day);
   // `Date` turns 31 April into 1 May. Reject dates that don't exist.
-  if (new Date(midnight).getUTCDate() !== d) return undefined;
+  if (new Date(midnight).getUTCDate() !== day) return undefined;
   return midnight + ((hour * 60 + minute) * 60 + second) * 1_000;
 }

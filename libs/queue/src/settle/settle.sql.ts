@@ -5,6 +5,7 @@ import { startAge } from '../order/subject-keys';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
 import { laneHeld } from '../pause/lane-holds.sql';
 
+/** The SQL condition that the attempt of delivery `d` is an extra one, which a person has asked for. */
 const isExtra = 'd.planned_at IS NOT NULL';
 
 /** SQL for the parts of {@link settleSql} in which interrupted attempts differ from others. */
@@ -13,11 +14,14 @@ interface SettleRules {
   readonly keepsPlace: string;
   /** The condition under which an attempt counts neither for `maxAttempts` nor for the backoff. */
   readonly isUncounted: string;
+  /** The new value of `last_error`. */
   readonly lastError: string;
 }
 
+/** The SQL fragments of {@link settleSql} for a batch in which no shutdown has interrupted an attempt. */
 const usualRules: SettleRules = { keepsPlace: 'l.due_in IS NULL', isUncounted: isExtra, lastError: 'l.error' };
 
+/** The SQL expressions that read the class, place and details of an outcome's thrown error from the JSON list in $11. */
 const thrownValues = [`>>'class'`, `>>'place'`, `>'details'`]
   .map((field) => `, $11::jsonb->(n::integer - 1)-${field}`)
   .join('');
@@ -25,9 +29,9 @@ const thrownValues = [`>>'class'`, `>>'place'`, `>'details'`]
 /**
  * Writes a batch of outcomes. One statement, one commit.
  *
- * - Outcomes find their rows by id and token only. A condition on the status would let the planner use the partial index
- *   of due deliveries instead of the primary key. While a snapshot is held open elsewhere, that takes 45 to 85 ms
- *   instead of 0.8 ms.
+ * - Outcomes find their rows by id and token only. The claim's token is a fencing token: a worker that has lost its lease
+ *   can't write. A condition on the status would let the planner use the partial index of due deliveries instead of the
+ *   primary key. While a snapshot is held open elsewhere, that takes 45 to 85 ms instead of 0.8 ms.
  * - Rows are locked with SKIP LOCKED, so that two statements can't deadlock and a locked row delays only its own outcome.
  * - Rows that were already read are found by their position (`ctid`), which saves three look-ups in the primary key. That
  *   skips a row that has changed since the snapshot, as if it were locked.
@@ -126,11 +130,13 @@ SELECT CASE (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d
   FROM outcome o
  WHERE n NOT IN (SELECT n FROM settled)`;
 
+/** The SQL condition that a shutdown has interrupted the attempt of outcome `l`. */
 const isInterrupted = '($14::boolean[])[l.n]';
 
 /**
- * {@link settleSql} with its details, and with $14: for each outcome, whether a shutdown has interrupted its attempt. It
- * runs only during a shutdown, so it needs no function for poolers.
+ * Writes a batch of outcomes of which a shutdown has interrupted some. It is {@link settleSql} with its details, and
+ * with $14: for each outcome, whether its attempt was interrupted. It runs only during a shutdown, so it needs no
+ * function for poolers.
  *
  * As after a crash, an interrupted delivery keeps its place in the queue and its earlier error. The attempt doesn't
  * count for a handler. It does in other channels, because their receiver may have got the request.
@@ -142,9 +148,10 @@ export const settleInterruptedSql = (schema: string): string =>
     lastError: `coalesce(CASE WHEN ${isInterrupted} THEN d.last_error END, l.error)`,
   });
 
-/** The assignments of a plain success. */
+/** The SQL assignments that mark a delivery as succeeded and end its lease. */
 const succeeded = `status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false`;
 
+/** The SQL join that locks the delivery of outcome `o` if it still has the claim's token. It skips locked rows. */
 const lockClaimed = (schema: string): string => `CROSS JOIN LATERAL (
       SELECT d.ctid FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token FOR UPDATE SKIP LOCKED) d`;
 
@@ -172,9 +179,9 @@ WITH locked AS MATERIALIZED (
 SELECT coalesce(json_agg(id), '[]') AS ids FROM settled`;
 
 /**
- * {@link settleSuccessesSql} for a batch with runs of handlers.
+ * Writes a batch of plain successes like {@link settleSuccessesSql}, and stores the times of handlers' runs.
  *
- * $3 their starts in ms since 1970 · $4 their durations in ms, null for other channels · $5 this process
+ * $1 ids · $2 tokens · $3 starts in ms since 1970 · $4 durations in ms, null for other channels · $5 this process
  */
 export const settleRunsSql = (schema: string): string => `
 WITH locked AS MATERIALIZED (

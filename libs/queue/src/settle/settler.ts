@@ -18,9 +18,10 @@ import type { Queue } from '../queue';
 import type { FinalFailure, Reactions } from '../reactions/reactions';
 import { UnstoredOutcomes } from './unstored-outcomes';
 
-/** An outcome to be written. */
+/** The outcome of an attempt, with all that the settler needs to write it. */
 export interface OutcomeToWrite {
   readonly id: string;
+  /** The claim's token. The outcome is written only if the delivery still has it. */
   readonly token: string;
   /** Number of the attempt, from 1. */
   readonly attempt: number;
@@ -28,17 +29,20 @@ export interface OutcomeToWrite {
   readonly thrown?: ThrownError | undefined;
   /** When the attempt started, by the database's clock, in ms since 1970. */
   readonly startedAt: number;
-  /** Set if a handler has run: for how long, in ms. */
+  /** How long the handler has run, in ms. Undefined if no handler has. */
   readonly took?: number | undefined;
   /** `performance.now()` after which a failed write is not retried: shortly before the lease expires. */
   readonly giveUpAt: number;
   /** If set, the next delivery of the same ordering key is claimed in the same commit, with this lease in ms. */
   readonly chainLease?: number | undefined;
-  /** The channel has not returned from sending an ordered delivery, so its key stays blocked until the lease expires. */
+  /**
+   * Whether the channel has not returned from sending an ordered delivery, so that its key stays blocked until the
+   * lease expires.
+   */
   readonly stillSending?: boolean;
-  /** A shutdown has aborted the attempt. */
+  /** Whether a shutdown has aborted the attempt. */
   readonly isInterrupted?: boolean;
-  /** Nothing waits for this outcome, so it may wait this long to share the commit of others, in ms. */
+  /** How long this outcome may wait to share the commit of others, in ms. It is set only if nothing waits for it. */
   readonly mayWait?: number;
   /** Set if the channel's `onFailed` has to run in the same transaction. */
   readonly withHook?: HookedWrite;
@@ -46,7 +50,7 @@ export interface OutcomeToWrite {
   readonly gaveUp?: FinalFailure | undefined;
 }
 
-/** The statement's answer for one outcome. */
+/** The settle statement's answer for one outcome, with the next delivery of its ordering key if one was claimed. */
 interface SettleAnswer {
   readonly answer: 'settled' | 'locked' | 'gone';
   readonly next?: Claim | undefined;
@@ -59,12 +63,15 @@ interface SettleAnswer {
 export type SettleRow = { after: number; answer: SettleAnswer['answer'] } & (ClaimRow | { id: null });
 
 /**
+ * What became of an outcome that was handed to the settler:
+ *
  * - `settled`: written
  * - `lost`: the claim was no longer valid, so the outcome was dropped
  * - `unrecorded`: the outcome could not be written in time; the delivery will be sent again
  */
 export type SettleResult = 'settled' | 'lost' | 'unrecorded';
 
+/** What the settler reports to a worker once an outcome is written, lost or given up. */
 export interface Settled {
   readonly result: SettleResult;
   /** The next delivery of the ordering key, claimed for this worker. */
@@ -75,22 +82,30 @@ export interface Settled {
 interface Entry {
   outcome: OutcomeToWrite;
   readonly onSettled: (settled: Settled) => void;
-  /** The connection broke during a write, which may have been committed. */
+  /** Whether the connection broke during a write of this outcome, which may have been committed. */
   uncertain: boolean;
-  /** Already reported as `unrecorded`. The outcome can still be written until another claim takes over the delivery. */
+  /**
+   * Whether the outcome was already reported as `unrecorded`. It can still be written until another claim takes over
+   * the delivery.
+   */
   isLate: boolean;
 }
 
+/** The most outcomes that one statement writes. */
 const batchSize = 1_000;
-/** A smaller batch waits for more outcomes, as long as the shortest `mayWait` in it. */
+/**
+ * A batch of this many outcomes is written at once. A smaller one waits for more, as long as the shortest `mayWait` in
+ * it.
+ */
 const worthWriting = 200;
 /**
- * Ordering keys wait for their outcomes. With more than this many, two batches are written at a time, so that this
- * process sends for one half while PostgreSQL writes the other.
+ * A longer queue of outcomes is written in two batches at a time, if ordering keys wait for them. This process then
+ * sends for one half while PostgreSQL writes the other.
  */
 const splitFrom = 30;
-/** Maximum number of unwritten outcomes before workers stop claiming. A crash would send all of these deliveries again. */
+/** The most unwritten outcomes before workers stop claiming. A crash would send all of these deliveries again. */
 const backlogLimit = 2_000;
+/** The longest backoff between two tries to write an outcome. */
 const longestPause = 3_000;
 
 /**
@@ -98,18 +113,27 @@ const longestPause = 3_000;
  * a thousand outcomes can share one commit. The successes of a busy worker also wait briefly for others.
  */
 export class Settler {
+  /** The outcomes that PostgreSQL has refused for lack of a resource, such as disk space. */
   readonly unstored = new UnstoredOutcomes<Entry>((entries) => this.writeAgain(entries));
   private readonly logger = new DeliveriesLogger();
+  /** Builds the SQL text of a statement for this schema, and caches it. */
   private readonly text: ReturnType<typeof textsFor>;
+  /** The outcomes that wait for the next batch. */
   private queue: Entry[] = [];
+  /** How many loops are writing batches: 0, 1 or 2. */
   private writers = 0;
-  /** In ms. */
+  /** How long the current batch waits for more outcomes. */
   private gathersFor = 0;
+  /** Ends the current batch's wait for more outcomes. */
   private stopGathering: (() => void) | undefined;
+  /** The functions that resolve the calls of {@link hurry}, after the next batch. */
   private readonly hurried: (() => void)[] = [];
   private closed = false;
+  /** How many outcomes were handed in and not reported back yet. */
   private unwritten = 0;
+  /** The current backoff while PostgreSQL can't be reached, or 0. */
   private retryDelay = 0;
+  /** The functions that let workers claim again when the backlog has shrunk. */
   private waitingForRoom: (() => void)[] = [];
 
   constructor(
@@ -117,26 +141,34 @@ export class Settler {
     schema: string,
     /** Called when another claim has taken over a delivery, or an operator has cancelled it. */
     private readonly onLost: (outcome: OutcomeToWrite) => void = () => undefined,
-    /** Needed for outcomes with `gaveUp`. */
+    /** Records the events of final failures. It is needed for outcomes with `gaveUp`. */
     private readonly reactions?: Reactions,
   ) {
     this.text = textsFor(schema);
   }
 
-  /** @param onSettled called once, when the outcome is written, lost or given up */
+  /**
+   * Queues an outcome to be written with the next batch. One with an `onFailed` hook is written in a separate
+   * transaction.
+   *
+   * @param onSettled called once, when the outcome is written, lost or given up
+   */
   settle(outcome: OutcomeToWrite, onSettled: (settled: Settled) => void): void {
     this.unwritten += 1;
     const entry: Entry = { outcome, onSettled, uncertain: false, isLate: false };
-    if (outcome.withHook) void this.writeAlone(entry, 0);
-    else {
-      this.queue.push(entry);
-      if ((outcome.mayWait ?? 0) < this.gathersFor || this.queue.length === worthWriting) this.stopGathering?.();
-      const isCrowded = outcome.chainLease !== undefined && this.queue.length > splitFrom;
-      if (this.writers < (isCrowded ? 2 : 1)) void this.writeQueue();
+    if (outcome.withHook) {
+      void this.writeAlone(entry, 0);
+      return;
     }
+    this.queue.push(entry);
+    const isMoreUrgent = (outcome.mayWait ?? 0) < this.gathersFor;
+    if (isMoreUrgent || this.queue.length === worthWriting) this.stopGathering?.();
+    const isCrowded = outcome.chainLease !== undefined && this.queue.length > splitFrom;
+    const maxWriters = isCrowded ? 2 : 1;
+    if (this.writers < maxWriters) void this.writeQueue();
   }
 
-  /** Writes the outcomes that wait for others now. Resolves after the first try. */
+  /** Writes the queued outcomes now, without waiting for a larger batch. Resolves after the first try. */
   async hurry(): Promise<void> {
     if (this.queue.length === 0) return;
     for (const entry of this.queue) entry.outcome = { ...entry.outcome, mayWait: 0 };
@@ -159,6 +191,7 @@ export class Settler {
     this.closed = true;
   }
 
+  /** Writes the queued outcomes in batches, until none is left. */
   private async writeQueue(): Promise<void> {
     this.writers += 1;
     // Collect everything that is reported in this turn of the event loop into the first batch.
@@ -166,11 +199,12 @@ export class Settler {
     while (this.queue.length > 0) {
       this.gathersFor = this.patience;
       if (this.gathersFor > 0) {
-        await withTimeout(this.gathersFor, new Promise<void>((resolve) => (this.stopGathering = resolve)));
+        const gathered = new Promise<void>((resolve) => (this.stopGathering = resolve));
+        await withTimeout(this.gathersFor, gathered);
         this.stopGathering = undefined;
       }
-      const share = Math.ceil(Math.max(this.unwritten, this.queue.length) / this.writers);
-      const batch = this.queue.splice(0, Math.min(batchSize, share));
+      const sharePerWriter = Math.ceil(Math.max(this.unwritten, this.queue.length) / this.writers);
+      const batch = this.queue.splice(0, Math.min(batchSize, sharePerWriter));
       const hurried = this.hurried.splice(0);
       await this.writeBatch(batch);
       for (const resolve of hurried) resolve();
@@ -180,19 +214,20 @@ export class Settler {
     this.writers -= 1;
   }
 
-  /** How long the next batch may wait for more outcomes, in ms. */
+  /** How long the next batch may wait for more outcomes. */
   private get patience(): number {
     if (this.writers > 1 || this.queue.length >= worthWriting) return 0;
     return Math.min(...this.queue.map(({ outcome }) => outcome.mayWait ?? 0));
   }
 
+  /** Writes one batch with the cheapest statement that fits, and arranges the retry if that fails. Never rejects. */
   private async writeBatch(batch: Entry[]): Promise<void> {
     try {
       if (batch.every(isPlainSuccess)) batch = await this.writeSuccesses(batch);
       if (batch.length === 0) return;
       const answers = await this.write(batch.map(({ outcome }) => outcome));
       this.retryDelay = 0;
-      batch.forEach((entry, index) => this.handle(entry, answers[index]!, 0));
+      this.handleAll(batch, answers);
     } catch (error) {
       if (shortageOf(error)) this.waitForResources(batch);
       else if (isOutage(error)) await this.waitForDatabase(batch);
@@ -201,28 +236,35 @@ export class Settler {
     }
   }
 
-  /** @returns the entries that it did not settle */
+  /**
+   * Writes a batch of plain successes with a cheaper statement than the general one.
+   *
+   * @returns the entries that it did not settle
+   */
   private async writeSuccesses(batch: Entry[]): Promise<Entry[]> {
-    const open = new Map(batch.map((entry) => [entry.outcome.id, entry]));
+    const unsettled = new Map(batch.map((entry) => [entry.outcome.id, entry]));
     // The batch has two outcomes of one delivery, which was claimed again while the first one was waiting.
-    if (open.size < batch.length) return batch;
-    const outcomes = batch.map(({ outcome }) => outcome);
-    const values = [[...open.keys()], outcomes.map(({ token }) => token)].map(arrayOf);
-    const [row] = await (outcomes.some(isRun)
-      ? this.database.query<{ ids: string[] }>('deliveries_settle_runs', this.text(settleRunsSql), [
-          ...values,
-          arrayOf(outcomes.map(({ startedAt }) => startedAt)),
-          ...runParameters(outcomes),
-        ])
-      : this.database.query<{ ids: string[] }>('deliveries_settle_successes', this.text(settleSuccessesSql), values));
+    if (unsettled.size < batch.length) return batch;
+    const [row] = await this.querySuccesses(batch.map(({ outcome }) => outcome));
     this.retryDelay = 0;
     for (const id of row!.ids) {
-      this.done(open.get(id)!, 'settled');
-      open.delete(id);
+      this.done(unsettled.get(id)!, 'settled');
+      unsettled.delete(id);
     }
-    return [...open.values()];
+    return [...unsettled.values()];
   }
 
+  /** Runs the statement for plain successes. Its only row has the ids of the deliveries that it has settled. */
+  private querySuccesses(outcomes: readonly OutcomeToWrite[]): Promise<{ ids: string[] }[]> {
+    const values = [arrayOf(outcomes.map(({ id }) => id)), arrayOf(outcomes.map(({ token }) => token))];
+    if (!outcomes.some(isRun)) {
+      return this.database.query('deliveries_settle_successes', this.text(settleSuccessesSql), values);
+    }
+    values.push(arrayOf(outcomes.map(({ startedAt }) => startedAt)), ...runParameters(outcomes));
+    return this.database.query('deliveries_settle_runs', this.text(settleRunsSql), values);
+  }
+
+  /** Runs the general settle statement, and returns one answer for each outcome, in the order of the batch. */
   private async write(batch: readonly OutcomeToWrite[]): Promise<SettleAnswer[]> {
     const askedAt = performance.now();
     const chainToken = newClaimToken();
@@ -238,31 +280,42 @@ export class Settler {
     return answers;
   }
 
-  private handle(entry: Entry, { answer, next }: SettleAnswer, lockedFor: number): void {
+  /** Acts on the answers for a batch, which are in the order of its entries. */
+  private handleAll(batch: readonly Entry[], answers: readonly SettleAnswer[]): void {
+    for (const [index, entry] of batch.entries()) this.handle(entry, answers[index]!, 0);
+  }
+
+  /**
+   * Acts on the answer for one outcome: reports it, retries a locked row, or checks an earlier write.
+   *
+   * @param lastDelayMs the delay before the write that got this answer
+   */
+  private handle(entry: Entry, { answer, next }: SettleAnswer, lastDelayMs: number): void {
     if (answer === 'settled') this.done(entry, 'settled', next);
-    else if (answer === 'locked') void this.writeAlone(entry, Math.min(500, 20 + lockedFor * 2));
+    else if (answer === 'locked') void this.writeAlone(entry, Math.min(500, 20 + lastDelayMs * 2));
     else if (entry.uncertain) void this.checkIfWritten(entry);
     else this.done(entry, 'lost');
   }
 
   /** Writes one outcome separately, without holding a connection between retries. */
-  private async writeAlone(entry: Entry, delay: number): Promise<void> {
-    if (delay > 0) {
+  private async writeAlone(entry: Entry, delayMs: number): Promise<void> {
+    if (delayMs > 0) {
       /* istanbul ignore if -- the row would have to be reported as locked while the connections close */
-      if (this.isOver(entry, delay, 'its row stayed locked')) return;
-      await sleep(delay, undefined, { ref: false });
+      if (this.isOver(entry, delayMs, 'its row stayed locked')) return;
+      await sleep(delayMs, undefined, { ref: false });
     }
     try {
-      this.handle(entry, await this.writeOne(entry.outcome), delay);
+      this.handle(entry, await this.writeOne(entry.outcome), delayMs);
     } catch (error) {
       if (shortageOf(error)) return this.waitForResources([entry]);
       if (isOutage(error)) entry.uncertain = true;
-      const next = Math.min(longestPause, Math.max(100, delay * 2));
-      if (isRefusal(error)) this.giveUp(entry, codeOf(error));
-      else if (!this.isOver(entry, next, codeOf(error))) await this.writeAlone(entry, next * (0.5 + Math.random() / 2));
+      if (isRefusal(error)) return this.giveUp(entry, codeOf(error));
+      const backoffMs = nextBackoffMs(delayMs);
+      if (!this.isOver(entry, backoffMs, codeOf(error))) await this.writeAlone(entry, withJitter(backoffMs));
     }
   }
 
+  /** Tries once to write a single outcome, together with its `onFailed` hook if it has one. */
   private async writeOne(outcome: OutcomeToWrite): Promise<SettleAnswer> {
     const { withHook } = outcome;
     if (!withHook) return (await this.write([outcome]))[0]!;
@@ -270,6 +323,7 @@ export class Settler {
     return this.database.shortages.watch('deliveries_settle', () => withHook.write(text, outcome));
   }
 
+  /** Sets aside outcomes that PostgreSQL has refused for lack of a resource, to be retried in the background. */
   private waitForResources(batch: Entry[]): void {
     for (const entry of batch) {
       // A server that can't write its log fails during the commit.
@@ -280,19 +334,21 @@ export class Settler {
   }
 
   /**
-   * Writes outcomes that wait for resources.
+   * Retries outcomes that PostgreSQL has refused for lack of a resource.
    *
    * @returns false if they go on waiting
    */
   private async writeAgain(batch: Entry[]): Promise<boolean> {
-    const outcomes = batch.map(({ outcome }) => outcome);
+    const onlyEntry = batch.length === 1 ? batch[0] : undefined;
     try {
-      const answers = batch.length === 1 ? [await this.writeOne(outcomes[0]!)] : await this.write(outcomes);
-      batch.forEach((entry, index) => this.handle(entry, answers[index]!, 0));
+      const answers = onlyEntry
+        ? [await this.writeOne(onlyEntry.outcome)]
+        : await this.write(batch.map(({ outcome }) => outcome));
+      this.handleAll(batch, answers);
       return true;
     } catch (error) {
-      if (batch.length === 1 && !isOutage(error)) {
-        void this.writeAlone(batch[0]!, 0);
+      if (onlyEntry && !isOutage(error)) {
+        void this.writeAlone(onlyEntry, 0);
         return true;
       }
       for (const entry of batch) this.isOver(entry, 0, codeOf(error));
@@ -300,28 +356,31 @@ export class Settler {
     }
   }
 
+  /** Puts a batch back at the front of the queue after PostgreSQL could not be reached, and waits for a backoff. */
   private async waitForDatabase(batch: Entry[]): Promise<void> {
-    this.retryDelay = Math.min(longestPause, Math.max(100, this.retryDelay * 2));
-    const again: Entry[] = [];
+    this.retryDelay = nextBackoffMs(this.retryDelay);
+    const toRetry: Entry[] = [];
     for (const entry of batch) {
       entry.uncertain = true;
-      if (!this.isOver(entry, this.retryDelay, 'PostgreSQL does not respond')) again.push(entry);
+      if (!this.isOver(entry, this.retryDelay, 'PostgreSQL does not respond')) toRetry.push(entry);
     }
-    if (again.length === 0) return;
-    this.queue.unshift(...again);
-    await sleep(this.retryDelay * (0.5 + Math.random() / 2), undefined, { ref: false });
+    if (toRetry.length === 0) return;
+    this.queue.unshift(...toRetry);
+    await sleep(withJitter(this.retryDelay), undefined, { ref: false });
   }
 
   /**
-   * Reports an outcome as `unrecorded` shortly before its lease expires.
+   * Reports an outcome as `unrecorded` if its next try, after `delayMs`, would come too close to the end of its lease.
+   * The tries go on until the settler is closed.
    *
    * @returns whether to stop retrying
    */
-  private isOver(entry: Entry, wait: number, reason: string): boolean {
-    if (this.closed || performance.now() + wait > entry.outcome.giveUpAt) this.giveUp(entry, reason);
+  private isOver(entry: Entry, delayMs: number, reason: string): boolean {
+    if (this.closed || performance.now() + delayMs > entry.outcome.giveUpAt) this.giveUp(entry, reason);
     return this.closed;
   }
 
+  /** Logs that an outcome could not be written, and reports it to its worker as `unrecorded`, once. */
   private giveUp(entry: Entry, reason: string): void {
     if (entry.isLate) return;
     // While workers are held, one line has named the cause for all, and this process won't repeat the attempt.
@@ -337,8 +396,8 @@ export class Settler {
   }
 
   /**
-   * The token is gone after a write whose reply was lost. Checks whether that write was committed, which would explain
-   * it.
+   * Checks whether an earlier write of an outcome, whose reply was lost, has committed. That would explain why the
+   * claim's token is gone.
    */
   private async checkIfWritten(entry: Entry): Promise<void> {
     const { id, attempt: number, settlement } = entry.outcome;
@@ -356,6 +415,10 @@ export class Settler {
     }
   }
 
+  /**
+   * Reports the result of an outcome to its worker, unless it was given up before, and lets waiting workers claim
+   * again.
+   */
   private done({ outcome, onSettled, isLate }: Entry, result: SettleResult, next?: Claim): void {
     if (result === 'lost') this.onLost(outcome);
     if (result === 'settled') this.unstored.countStored();
@@ -363,29 +426,46 @@ export class Settler {
     this.unwritten -= 1;
     onSettled({ result, next });
     if (this.waitingForRoom.length > 0 && this.unwritten <= backlogLimit) {
-      for (const go of this.waitingForRoom.splice(0)) go();
+      for (const resolve of this.waitingForRoom.splice(0)) resolve();
     }
   }
 }
 
+/** Doubles the delay before a write is retried, within its bounds. */
+const nextBackoffMs = (lastDelayMs: number): number => Math.min(longestPause, Math.max(100, lastDelayMs * 2));
+
+/** Shortens a delay by a random part of up to half, so that processes don't retry at the same time. */
+const withJitter = (delayMs: number): number => delayMs * (0.5 + Math.random() / 2);
+
+/** Whether an outcome is a success that needs no attempt row and no chain, so that the cheaper statement can write it. */
 const isPlainSuccess = ({ outcome: { settlement, chainLease, stillSending } }: Entry): boolean =>
   settlement.status === 'succeeded' && !settlement.attempt && chainLease === undefined && !stillSending;
 
+/** Whether an outcome comes from the run of a handler, whose duration is stored. */
 const isRun = ({ took }: OutcomeToWrite): boolean => took !== undefined;
 
+/** The two parameters with which a settle statement stores handlers' runs: their durations, and this process. */
 const runParameters = (batch: readonly OutcomeToWrite[]): string[] => [
   arrayOf(batch.map(({ took }) => took ?? 'NULL')),
   thisProcess,
 ];
 
+/** The final failures that a settle statement has written, and for which `gaveUp` events must be recorded. */
 const storedFailures = (batch: readonly OutcomeToWrite[], rows: readonly SettleRow[]): FinalFailure[] =>
   rows.filter(({ answer }) => answer === 'settled').flatMap(({ after }) => batch[after - 1]!.gaveUp ?? []);
 
-// SQLSTATE classes 22 (data exception) and 23 (constraint violation) mean that the outcome itself is invalid. Other
-// errors are temporary: a lock, a standby that is not writable yet, a changed password, a table that is being altered.
+/**
+ * Whether PostgreSQL has rejected the outcome itself, so that a retry can't help: SQLSTATE classes 22 (data exception)
+ * and 23 (constraint violation). Other errors are temporary: a lock, a standby that is not writable yet, a changed
+ * password, a table that is being altered.
+ */
 const isRefusal = (error: unknown): boolean => /^(22|23)[0-9A-Z]{3}$/.test(codeOf(error));
 
-/** @param askedAt `performance.now()` before the statement was sent */
+/**
+ * Converts a row of the settle statement to an answer, with the claim of the key's next delivery if the row has one.
+ *
+ * @param askedAt `performance.now()` before the statement was sent
+ */
 const answerOf = (row: SettleRow, chainToken: string, askedAt: number): SettleAnswer => ({
   answer: row.answer,
   next: row.id === null ? undefined : claimOf(row, row, chainToken, askedAt),
@@ -414,11 +494,13 @@ function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string):
   ];
 }
 
+/** The suffix of the settle statement that a batch needs: for interrupted attempts, for thrown errors or runs, or none. */
 function variantFor(batch: readonly OutcomeToWrite[]): '_interrupted' | '_detailed' | undefined {
   if (batch.some(({ isInterrupted }) => isInterrupted)) return '_interrupted';
   return batch.some((outcome) => outcome.thrown ?? isRun(outcome)) ? '_detailed' : undefined;
 }
 
+/** How often a channel's `onFailed` is tried before the failure is written without it. */
 const hookTries = 3;
 
 /**
@@ -429,6 +511,7 @@ const hookTries = 3;
  */
 export class HookedWrite {
   private readonly logger = new DeliveriesLogger();
+  /** How often the hook has been called. */
   private tries = 0;
 
   constructor(
@@ -436,6 +519,7 @@ export class HookedWrite {
     private readonly hook: (tx: TransactionHandle) => Promise<void> | void,
   ) {}
 
+  /** Runs the settle statement `text` for one failure, and the hook if that settled it, in a new transaction. */
   write(text: string, outcome: OutcomeToWrite): Promise<SettleAnswer> {
     return this.open(async (tx: TransactionHandle) => {
       // Clients encode lists and times differently, so all parameters are text.
@@ -448,6 +532,7 @@ export class HookedWrite {
     });
   }
 
+  /** Calls `onFailed` in the transaction. If it fails, this logs the error and throws, so that the write is retried. */
   private async callHook(tx: TransactionHandle, outcome: OutcomeToWrite): Promise<void> {
     this.tries += 1;
     try {
@@ -468,9 +553,12 @@ export class HookedWrite {
 
 /** A parameter of the settle statement as text. In an array literal, values are written as in JSON. */
 const textOf = (value: unknown): string =>
-  Array.isArray(value) ? `{${value.map((each) => JSON.stringify(each)).join()}}` : String(value);
+  Array.isArray(value) ? `{${value.map((element) => JSON.stringify(element)).join()}}` : String(value);
 
-/** Rolls the transaction back. It has the code of a serialization failure, so that the write is retried. */
+/**
+ * Rolls the transaction back after `onFailed` has thrown. It has the code of a serialization failure, so that the write
+ * is retried.
+ */
 class HookFailedError extends Error {
   readonly code = '40001';
 }

@@ -1,16 +1,21 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
+/** The fields of a settler's entry that are needed to retry its outcome. */
 interface Unstored {
   readonly outcome: { readonly id: string; readonly withHook?: object };
 }
 
-/** In ms. */
-const pauses = { first: 100, longest: 3_000 };
+/** The delay before refused outcomes are first written again. It doubles with each round. */
+const firstRetryDelayMs = 100;
+/** The longest delay between two rounds of writing refused outcomes. */
+const maxRetryDelayMs = 3_000;
 /**
- * One refused delivery may be a fault of its row. One more is put down to that for each `storedForOne` outcomes that
- * were stored meanwhile.
+ * One refused delivery may be a fault of its row, so it doesn't stop the workers. One more is tolerated each time that
+ * this many outcomes were stored meanwhile.
  */
-const tolerated = { storedForOne: 4, most: 10 };
+const storedPerToleratedRefusal = 4;
+/** The workers always stop claiming if the outcomes of more deliveries than this are refused. */
+const maxToleratedRefusals = 10;
 
 /**
  * The outcomes that PostgreSQL has refused for lack of a resource, such as disk space. They exist only in this process,
@@ -19,19 +24,21 @@ const tolerated = { storedForOne: 4, most: 10 };
  */
 export class UnstoredOutcomes<Entry extends Unstored> {
   /**
-   * Becomes false only after a round of writes, so that no claim takes over an expired lease whose outcome is about to
-   * be stored.
+   * Whether workers must not claim, because too many outcomes are refused. It becomes false only after a round of
+   * writes, so that no claim takes over an expired lease whose outcome is about to be stored.
    */
   holdsWorkers = false;
+  /** Called when workers may claim again. */
   onRelease: (() => void) | undefined;
   private readonly entries = new Set<Entry>();
-  /** Outcomes that were stored since there are entries. */
+  /** How many outcomes were stored since the first of the current refusals. */
   private stored = 0;
   private isRetrying = false;
 
   /** @param write resolves to false if the entries have to be written again. Never rejects */
   constructor(private readonly write: (entries: Entry[]) => Promise<boolean>) {}
 
+  /** Keeps refused outcomes, and retries them in the background until they are stored. */
   add(entries: readonly Entry[]): void {
     if (this.entries.size === 0) this.stored = 0;
     for (const entry of entries) this.entries.add(entry);
@@ -39,44 +46,54 @@ export class UnstoredOutcomes<Entry extends Unstored> {
     if (!this.isRetrying) void this.retry();
   }
 
-  /** Call for each outcome that was stored. */
+  /** Counts an outcome that was stored, which shows that PostgreSQL doesn't refuse all writes. */
   countStored(): void {
     this.stored += 1;
   }
 
-  /** By delivery, because a row whose lease has expired is claimed again, and has a second outcome then. */
+  /**
+   * Whether so many deliveries are refused that workers must stop claiming. It counts deliveries instead of outcomes,
+   * because a row whose lease has expired is claimed again, and has a second outcome then.
+   */
   private areTooMany(): boolean {
     const deliveries = new Set([...this.entries].map(({ outcome }) => outcome.id));
-    return deliveries.size > Math.min(tolerated.most, 1 + this.stored / tolerated.storedForOne);
+    return deliveries.size > Math.min(maxToleratedRefusals, 1 + this.stored / storedPerToleratedRefusal);
   }
 
+  /** Writes the refused outcomes in rounds, with exponential backoff, until none is left. */
   private async retry(): Promise<void> {
     this.isRetrying = true;
-    for (let pause = pauses.first; this.entries.size > 0; pause = Math.min(pauses.longest, pause * 2)) {
-      await sleep(pause * (0.5 + Math.random() / 2), undefined, { ref: false });
+    let delayMs = firstRetryDelayMs;
+    while (this.entries.size > 0) {
+      await sleep(delayMs * (0.5 + Math.random() / 2), undefined, { ref: false });
       await this.writeRound();
-      const held = this.holdsWorkers;
+      const wasHolding = this.holdsWorkers;
       this.holdsWorkers = this.areTooMany();
-      if (held && !this.holdsWorkers) this.onRelease?.();
+      if (wasHolding && !this.holdsWorkers) this.onRelease?.();
+      delayMs = Math.min(maxRetryDelayMs, delayMs * 2);
     }
     this.isRetrying = false;
   }
 
   /**
-   * Tries all together, and then one by one until two in a row are refused, because each refusal costs the server a new
-   * connection.
+   * Tries to write all refused outcomes together, and then one by one. It stops when two in a row are refused, because
+   * each refusal costs the server a new connection.
    */
   private async writeRound(): Promise<void> {
-    const together = [...this.entries].filter(({ outcome }) => !outcome.withHook);
-    if (together.length > 1) await this.tryToWrite(together);
+    const withoutHook = [...this.entries].filter(({ outcome }) => !outcome.withHook);
+    if (withoutHook.length > 1) await this.tryToWrite(withoutHook);
     let refusals = 0;
     for (const entry of Array.from(this.entries)) {
-      refusals = (await this.tryToWrite([entry])) ? 0 : refusals + 1;
+      const isDone = await this.tryToWrite([entry]);
+      refusals = isDone ? 0 : refusals + 1;
       if (refusals === 2) return;
     }
   }
 
-  /** Moves refused entries to the end, so that the next round begins with others. */
+  /**
+   * Writes these entries once, and returns whether they are done. It moves refused entries to the end, so that the next
+   * round begins with others.
+   */
   private async tryToWrite(entries: Entry[]): Promise<boolean> {
     const isDone = await this.write(entries);
     for (const entry of entries) {

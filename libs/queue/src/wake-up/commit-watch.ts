@@ -18,6 +18,7 @@ import { SingleStatement } from '../transaction/single-statement';
  */
 @Injectable()
 export class CommitWatch implements EntitySubscriberInterface {
+  /** The deliveries that the open transaction of each TypeORM query runner has recorded. */
   private readonly recorded = new WeakMap<QueryRunner, DueWorkSum>();
   private readonly ofPg = new PgCommits((work) => this.commits.noteCommitted(work));
   private readonly commits: Commits;
@@ -30,32 +31,43 @@ export class CommitWatch implements EntitySubscriberInterface {
     this.commits = new Commits(database, (work) => wakeUps.committed(work));
   }
 
-  /** Call after the DataSource was initialized, since that replaces its list of subscribers. */
+  /**
+   * Subscribes to TypeORM's commits. Call it after the DataSource was initialized, since that replaces its list of
+   * subscribers.
+   */
   start(): void {
     this.queue.dataSource?.subscribers.push(this);
     this.wakeUps.beforeStop = () => this.commits.flush();
   }
 
-  /** The DataSource may outlive the module. */
+  /** Stops watching commits, and unsubscribes from the DataSource, which may outlive the module. */
   stop(): void {
     this.commits.stop();
     const subscribers = this.queue.dataSource?.subscribers ?? [];
-    const place = subscribers.indexOf(this);
-    if (place >= 0) subscribers.splice(place, 1);
+    const index = subscribers.indexOf(this);
+    if (index >= 0) subscribers.splice(index, 1);
   }
 
   /** Remembers the deliveries that become due when this transaction commits. */
   note(tx: Pick<CallerTransaction, 'connection' | 'xid' | 'pgClient'>, due: readonly DueWork[]): void {
     if (due.length === 0) return;
-    const committed = (): void => this.commits.noteCommitted(new DueWorkSum().add(due).take());
-    if (tx.connection instanceof SingleStatement) committed();
-    else if (tx.connection instanceof OwnTransaction) tx.connection.afterCommit.push(committed);
-    else if (tx.xid === undefined) {
+    const reportCommit = (): void => this.commits.noteCommitted(new DueWorkSum().add(due).take());
+    if (tx.connection instanceof SingleStatement) {
+      reportCommit();
+    } else if (tx.connection instanceof OwnTransaction) {
+      tx.connection.afterCommit.push(reportCommit);
+    } else if (tx.xid === undefined) {
+      // Only TypeORM's transactions come without an id, because it reports their commits.
       const runner = tx.connection as QueryRunner;
-      this.recorded.set(runner, (this.recorded.get(runner) ?? new DueWorkSum()).add(due));
-    } else if (!this.ofPg.note(tx.pgClient, due)) this.commits.noteOpen(tx.xid, due);
+      const recorded = this.recorded.get(runner) ?? new DueWorkSum();
+      this.recorded.set(runner, recorded.add(due));
+    } else {
+      const isWatched = this.ofPg.note(tx.pgClient, due);
+      if (!isWatched) this.commits.noteOpen(tx.xid, due);
+    }
   }
 
+  /** Wakes the workers for what a TypeORM transaction has recorded. TypeORM calls this after each commit. */
   afterTransactionCommit({ queryRunner }: { queryRunner: QueryRunner }): void {
     // TypeORM also reports a commit when a savepoint is released.
     if (queryRunner.isTransactionActive) return;
@@ -64,34 +76,41 @@ export class CommitWatch implements EntitySubscriberInterface {
     if (recorded) this.commits.noteCommitted(recorded.take());
   }
 
+  /** Forgets what a TypeORM transaction has recorded, unless only a savepoint was rolled back. */
   afterTransactionRollback({ queryRunner }: { queryRunner: QueryRunner }): void {
     if (!queryRunner.isTransactionActive) this.recorded.delete(queryRunner);
   }
 }
 
-/** $1 transaction ids */
+/**
+ * Reads whether transactions are in progress, committed or aborted.
+ *
+ * $1 transaction ids
+ */
 export const statusSql = 'SELECT xid, pg_xact_status(xid::xid8) AS status FROM unnest($1::text[]) AS xid';
 
-/** In ms. A transaction that is still open after the last pause is left to the polls. */
+/** The longest interval between two checks of an open transaction. One that is still open after it is left to the polls. */
 const lastPause = 512;
 
 /**
- * Each commit adds this much to the rest before the next wake-up, in ms, and time pays it off. The first
- * {@link freeRest} are not waited for, so bursts below 300 commits per second start at once. Above, the rest grows to
- * {@link longestRest}: a claim with its look-ups and outcomes costs as much for itself as for ten of its deliveries.
+ * Each commit adds this much to the delay before the next wake-up, and time pays it off. Batching wake-ups is worth it,
+ * because a claim with its lookups and outcomes costs as much for itself as for ten of its deliveries.
  */
 const restPerCommit = 3;
+/** How much of the delay between wake-ups is not waited for, so that bursts below 300 commits per second start at once. */
 const freeRest = 15;
+/** The longest delay between two wake-ups, which is reached above 300 commits per second. */
 const longestRest = 40;
 
+/** A transaction that has recorded deliveries, and whose commit is found by querying PostgreSQL. */
 interface Open {
   readonly work: DueWorkSum;
   /**
-   * Until the next look, in ms: doubled each time, so that the delay is at most about as long as the transaction went
-   * on.
+   * The time between the next two checks. It doubles each time, so that the wake-up is late by at most about as long as
+   * the transaction went on.
    */
   pause: number;
-  /** When to look next, by `performance.now()`. */
+  /** When to check the transaction next, by `performance.now()`. */
   at: number;
 }
 
@@ -100,19 +119,22 @@ interface Open {
  * A `NOTIFY` in the caller's transaction would take a database-wide lock at its commit: eight clients then committed
  * 800 transactions per second instead of 1,840.
  *
- * Of the limits on wake-ups, only this one covers the workers of the same process and the queries about open
+ * Among the limits on wake-ups, only this one covers the workers of the same process and the queries about open
  * transactions. In the simulation, 1,052 jobs with ordering keys at 700 commits per second take 2,472 statements with
  * it, and 3,356 without. A limit as strict as that of notifications would start them after 5 ms instead of 1 ms at 200
  * commits per second (medians).
  */
 class Commits {
+  /** The transactions whose status is being polled, by transaction id. */
   private readonly open = new Map<string, Open>();
-  /** What each transaction has recorded whose commit is not reported yet. */
+  /** The deliveries of each committed transaction that is not reported yet. */
   private committed: DueWork[][] = [];
-  /** By `performance.now()`. */
+  /** The earliest time of the next report of commits, by `performance.now()`. */
   private restsUntil = 0;
   private timer: NodeJS.Timeout | undefined;
+  /** When the planned check runs, by `performance.now()`. Infinity if none is planned. */
   private timerAt = Infinity;
+  /** The running check of open transactions. */
   private looking: Promise<void> | undefined;
 
   constructor(
@@ -120,6 +142,7 @@ class Commits {
     private readonly onCommit: (work: DueWork[]) => void,
   ) {}
 
+  /** Polls an open transaction until it ends, and reports its deliveries if it commits. */
   noteOpen(xid: string, due: readonly DueWork[]): void {
     const work = (this.open.get(xid)?.work ?? new DueWorkSum()).add(due);
     const entry = { work, pause: 1, at: performance.now() + 1 };
@@ -127,6 +150,7 @@ class Commits {
     this.plan(entry.at);
   }
 
+  /** Reports the deliveries of a committed transaction: now, or with others after the current delay. */
   noteCommitted(due: DueWork[]): void {
     this.committed.push(due);
     if (performance.now() >= this.restsUntil) this.report();
@@ -139,13 +163,14 @@ class Commits {
     await this.look();
   }
 
+  /** Forgets all transactions, and cancels the planned check. */
   stop(): void {
     clearTimeout(this.timer);
     this.open.clear();
     this.committed = [];
   }
 
-  /** Looks at that time, or after the rest. */
+  /** Plans a check for the time `earliest`, or for the end of the current delay if that is later. */
   private plan(earliest: number): void {
     const at = Math.max(earliest, this.restsUntil);
     if (this.looking || at >= this.timerAt) return;
@@ -154,21 +179,29 @@ class Commits {
     this.timer = inOwnContext(() => setTimeout(() => void this.look(), Math.max(0, at - performance.now())).unref());
   }
 
+  /** Checks the open transactions, reports what has committed, and plans the next check. Concurrent calls share one. */
   private look(): Promise<void> {
     clearTimeout(this.timer);
     this.timerAt = Infinity;
-    return (this.looking ??= this.readStates().finally(() => {
+    this.looking ??= this.readStates().finally(() => {
       this.looking = undefined;
       this.report();
-      this.plan([...this.open.values()].reduce((first, { at }) => Math.min(first, at), Infinity));
-    }));
+      const nextCheckAt = [...this.open.values()].reduce((earliest, entry) => Math.min(earliest, entry.at), Infinity);
+      this.plan(nextCheckAt);
+    });
+    return this.looking;
   }
 
+  /**
+   * Queries the status of the open transactions, and keeps the deliveries of those that have committed for the next
+   * report.
+   */
   private async readStates(): Promise<void> {
     if (this.open.size === 0) return;
     try {
+      const xids = [...this.open.keys()];
       const rows = await this.database.query<{ xid: string; status: string }>('deliveries_xact_status', statusSql, [
-        [...this.open.keys()],
+        xids,
       ]);
       for (const { xid, status } of rows) {
         const entry = this.open.get(xid);
@@ -184,15 +217,18 @@ class Commits {
     }
   }
 
+  /** Passes the deliveries of all unreported commits on in one wake-up, and sets the delay before the next. */
   private report(): void {
     const commits = this.committed.splice(0);
-    if (commits.length === 0) return;
+    const [firstCommit] = commits;
+    if (!firstCommit) return;
     const now = performance.now();
-    const owed = Math.max(this.restsUntil, now - freeRest) + restPerCommit * commits.length;
-    this.restsUntil = Math.min(now + longestRest, owed);
-    this.onCommit(commits.length === 1 ? commits[0]! : new DueWorkSum().add(commits.flat()).take());
+    const delayEndsAt = Math.max(this.restsUntil, now - freeRest) + restPerCommit * commits.length;
+    this.restsUntil = Math.min(now + longestRest, delayEndsAt);
+    this.onCommit(commits.length === 1 ? firstCommit : new DueWorkSum().add(commits.flat()).take());
   }
 
+  /** Plans the next check of a transaction that is still open, with exponential backoff. */
   private postpone(entry: Open): void {
     const now = performance.now();
     if (entry.at > now) return;

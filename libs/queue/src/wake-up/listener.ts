@@ -11,6 +11,8 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import { decodeNotification, encodeNotification, type Notification } from './notification';
 
 /**
+ * The state of the connection on which a process runs LISTEN:
+ *
  * - `connecting`: not connected yet, or the connection was lost; polls find due deliveries
  * - `listening`: the process receives its own notifications
  * - `deaf`: connected, but no notifications arrive, as behind a pooler in transaction mode; polls find due deliveries
@@ -19,16 +21,20 @@ import { decodeNotification, encodeNotification, type Notification } from './not
  */
 export type ListenState = 'connecting' | 'listening' | 'deaf';
 
+/** The settings of the connection for LISTEN. */
 export interface ListenConfig extends ClientConfig {
-  /** The option without the TLS settings that it has inherited, for a server to which they don't apply. */
+  /**
+   * The option `listen.connection` without the TLS settings that it has inherited, for a server to which they don't
+   * apply.
+   */
   readonly asGiven?: ClientConfig;
 }
 
-/** Intervals and timeouts, in ms. Tests use shorter ones. */
+/** The intervals and timeouts of a {@link Listener}, in ms. Tests use shorter ones. */
 export interface ListenerPace {
   /**
-   * Time between two pings. A dead connection is replaced after at most this time plus `patience` and
-   * `reconnectWithin`.
+   * The time between two pings. A dead connection is replaced after at most this time plus {@link patience} and
+   * {@link reconnectWithin}.
    */
   readonly pingEvery: number;
   /** Timeout for connecting, for a query, and for the arrival of a ping. */
@@ -39,6 +45,7 @@ export interface ListenerPace {
   readonly deafFor: number;
 }
 
+/** The default intervals and timeouts of the connection for LISTEN. */
 export const listenerPace: ListenerPace = {
   pingEvery: 15_000,
   patience: 5_000,
@@ -55,13 +62,18 @@ export class Listener {
   private readonly logger = new DeliveriesLogger();
   private current: ListenState = 'connecting';
   private client: Client | undefined;
+  /** The timer of the next ping or the next attempt to connect. */
   private timer: NodeJS.Timeout | undefined;
+  /** Called with the number of each of this listener's pings that arrives. */
   private heard: ((ping: number) => void) | undefined;
+  /** Aborts the wait for the current ping. */
   private probing: AbortController | undefined;
+  /** How many pings were sent, which numbers them. */
   private pings = 0;
-  /** The connection goes through a pooler, which may hand its session to the application. */
+  /** Whether the connection goes through a pooler, which may hand its session to the application. */
   private isPooled = false;
   private stopped = false;
+  /** Whether a warning has been logged since LISTEN last worked. */
   private troubled = false;
   /** Called with the warning when the connection is lost or receives nothing. */
   onTrouble: ((warning: string) => void) | undefined;
@@ -69,6 +81,7 @@ export class Listener {
   constructor(
     private config: ListenConfig,
     private readonly channel: string,
+    /** The sender's id in this listener's pings. */
     private readonly name: string,
     /** Runs NOTIFY on another connection. */
     private readonly say: (payload: string) => Promise<unknown>,
@@ -82,16 +95,19 @@ export class Listener {
     return this.current;
   }
 
+  /** Connects and listens in the background, and reconnects until {@link stop} is called. */
   start(): void {
     void this.listen();
   }
 
+  /** Closes the connection, and stops reconnecting. */
   async stop(): Promise<void> {
     this.stopped = true;
     clearTimeout(this.timer);
     await this.drop();
   }
 
+  /** Opens a new connection, runs LISTEN on it, and sends the first ping. */
   private async listen(): Promise<void> {
     const client: Client = new OwnClient({
       keepAlive: true,
@@ -103,7 +119,7 @@ export class Listener {
       query_timeout: this.pace.patience,
     });
     this.client = client;
-    // An idle connection ends with an `error` and an `end` event, or with `end` alone. `lost` ignores the second event,
+    // An idle connection ends with an `error` and an `end` event, or with `end` alone. The second event is ignored,
     // since `this.client` has changed by then.
     client.on('error', (error) => this.failed(client, error));
     client.on('end', () => this.lost(client, 'connection ended'));
@@ -125,15 +141,15 @@ export class Listener {
    * nothing: a pooler passes on the notifications of the same transaction, but not those of others.
    */
   private async ping(client: Client): Promise<void> {
-    const heard = await this.hearsItself();
+    const hasArrived = await this.hearsItself();
     if (this.client !== client) return;
-    if (heard) this.isListening();
-    if (!heard || this.isPooled) {
+    if (hasArrived) this.isListening();
+    if (!hasArrived || this.isPooled) {
       // Find out whether the connection is dead, or only receives no notifications. Behind a pooler, this also restarts
       // the session's idle_session_timeout.
       await client.query('SELECT 1');
       if (this.client !== client) return;
-      if (heard === false) return this.isDeaf(client);
+      if (hasArrived === false) return this.isDeaf(client);
       // A ping that could not be sent says nothing about this connection.
     }
     this.timer = setTimeout(() => {
@@ -141,29 +157,37 @@ export class Listener {
     }, this.pace.pingEvery);
   }
 
-  /** @returns undefined if the ping could not be sent */
+  /**
+   * Sends one ping, and returns whether it arrived in time.
+   *
+   * @returns undefined if the ping could not be sent
+   */
   private async hearsItself(): Promise<boolean | undefined> {
-    const ping = (this.pings += 1);
-    const over = (this.probing = new AbortController());
+    this.pings += 1;
+    const ping = this.pings;
+    const controller = new AbortController();
+    this.probing = controller;
     const echo = new Promise<true>((resolve) => {
       this.heard = (number) => number === ping && resolve(true);
     });
-    const patience = sleep(this.pace.patience, false as const, { signal: over.signal }).catch(() => undefined);
+    const timeout = sleep(this.pace.patience, false as const, { signal: controller.signal }).catch(() => undefined);
     try {
-      await Promise.race([this.say(encodeNotification({ from: this.name, probe: ping })), patience]);
-      return await Promise.race([echo, patience]);
+      await Promise.race([this.say(encodeNotification({ from: this.name, probe: ping })), timeout]);
+      return await Promise.race([echo, timeout]);
     } catch {
       return undefined;
     } finally {
-      over.abort();
+      controller.abort();
     }
   }
 
+  /** Passes on a notification of due work, or counts one of this listener's pings as arrived. */
   private take(notification: Notification): void {
     if (!('probe' in notification)) this.onNotification(notification);
     else if (notification.from === this.name) this.heard?.(notification.probe);
   }
 
+  /** Enters the state `listening`, and makes the workers check for what they have missed. */
   private isListening(): void {
     if (this.current === 'listening') return;
     this.current = 'listening';
@@ -174,6 +198,7 @@ export class Listener {
     this.onListening();
   }
 
+  /** Handles an error of the connection. If inherited TLS settings caused it, it reconnects without them at once. */
   private failed(client: Client, error: unknown): void {
     if (this.client !== client || this.stopped) return;
     const tls = tlsProblemOf(error);
@@ -187,6 +212,7 @@ export class Listener {
     this.lost(client, tls ? `${codeOf(error)}: ${obstacleInWords(tls)}` : codeOf(error));
   }
 
+  /** Warns that the connection is lost, and reconnects after a random delay. */
   private lost(client: Client, reason: string): void {
     if (this.client !== client || this.stopped) return;
     if (this.current !== 'deaf') {
@@ -197,6 +223,7 @@ export class Listener {
     this.timer = setTimeout(() => void this.listen(), this.pace.reconnectWithin * (0.3 + 0.7 * Math.random()));
   }
 
+  /** Warns that the connection receives no notifications, closes it, and tries a new one later. */
   private isDeaf(client: Client): void {
     if (this.client !== client || this.stopped) return;
     if (this.current !== 'deaf') {
@@ -210,12 +237,14 @@ export class Listener {
     this.timer = setTimeout(() => void this.listen(), this.pace.deafFor);
   }
 
+  /** Logs a warning once for each outage of LISTEN, and passes every warning to {@link onTrouble}. */
   private warn(message: string): void {
     if (!this.troubled) this.logger.warn(message);
     this.troubled = true;
     this.onTrouble?.(message);
   }
 
+  /** Closes the current connection, by force if it doesn't close within half a second. */
   private async drop(): Promise<void> {
     const client = this.client;
     this.client = undefined;
@@ -227,10 +256,10 @@ export class Listener {
     client.on('error', () => undefined);
     // A frozen connection never closes by itself.
     const stream = (client as unknown as { connection: { stream: { destroy(): void } } }).connection.stream;
-    const cut = setTimeout(() => stream.destroy(), 500);
+    const destroyTimer = setTimeout(() => stream.destroy(), 500);
     // A pooler in transaction mode may choose another session for this. PgBouncer prefers the one that was used last.
     if (this.isPooled) await client.query(`UNLISTEN ${client.escapeIdentifier(this.channel)}`).catch(() => undefined);
     await client.end().catch(() => undefined);
-    clearTimeout(cut);
+    clearTimeout(destroyTimer);
   }
 }

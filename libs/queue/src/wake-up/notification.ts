@@ -11,7 +11,10 @@ export type Notification =
   | { readonly from: string; readonly work: readonly DueWork[] | 'any' }
   | { readonly from: string; readonly probe: number };
 
-/** PostgreSQL only accepts payloads of less than 8,000 bytes (see the documentation of NOTIFY). */
+/**
+ * The size limit of a notification. PostgreSQL only accepts payloads of less than 8,000 bytes (see the documentation of
+ * NOTIFY).
+ */
 const longestPayload = 7_900;
 
 /** The channel of LISTEN and NOTIFY for a schema. It is an identifier, so it has at most 63 bytes. */
@@ -21,25 +24,33 @@ export function notificationChannel(schema: string): string {
   return `deliveries_${createHash('sha256').update(schema).digest('hex').slice(0, 32)}`;
 }
 
-/** If the message is too long, it only says that something is due, and all workers check everything. */
+/**
+ * Serializes a notification as the payload of NOTIFY. If that is too long, it only says that something is due, and all
+ * workers check everything.
+ */
 export function encodeNotification(notification: Notification): string {
   const text = JSON.stringify(notification);
   return Buffer.byteLength(text) <= longestPayload ? text : JSON.stringify({ from: notification.from, work: 'any' });
 }
 
-/** Any client can NOTIFY on this channel. An unknown payload wakes all workers, which is harmless. */
+/**
+ * Parses the payload of a notification. Any client can NOTIFY on this channel, so an unknown payload wakes all workers,
+ * which is harmless.
+ */
 export function decodeNotification(payload: string | undefined): Notification {
-  const stranger: Notification = { from: '', work: 'any' };
+  const wakeAll: Notification = { from: '', work: 'any' };
   try {
-    const given = JSON.parse(payload ?? '') as Partial<Record<'from' | 'work' | 'probe', unknown>> | null;
-    if (typeof given?.from !== 'string') return stranger;
-    if (typeof given.probe === 'number') return { from: given.from, probe: given.probe };
-    return { from: given.from, work: Array.isArray(given.work) && given.work.every(isDueWork) ? given.work : 'any' };
+    const parsed = JSON.parse(payload ?? '') as Partial<Record<'from' | 'work' | 'probe', unknown>> | null;
+    if (typeof parsed?.from !== 'string') return wakeAll;
+    const { from, probe, work } = parsed;
+    if (typeof probe === 'number') return { from, probe };
+    return { from, work: Array.isArray(work) && work.every(isDueWork) ? work : 'any' };
   } catch {
-    return stranger;
+    return wakeAll;
   }
 }
 
+/** Whether a value from a notification is a valid description of due deliveries. */
 function isDueWork(value: unknown): value is DueWork {
   const {
     channel,

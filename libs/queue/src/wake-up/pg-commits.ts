@@ -10,6 +10,8 @@ export class PgCommits {
   constructor(private readonly onCommit: (work: DueWork[]) => void) {}
 
   /**
+   * Remembers deliveries that the connection's open transaction has recorded, to report them at its commit.
+   *
    * @returns false if the client won't report the commit: it isn't the JavaScript one of `pg`, or the transaction has
    *   ended already
    */
@@ -20,7 +22,10 @@ export class PgCommits {
     return work !== undefined;
   }
 
-  /** Listens until the transaction ends. The rollback of a savepoint changes nothing, because a wake-up is only a hint. */
+  /**
+   * Listens to a connection until its transaction ends, and returns the sum that collects what the transaction records.
+   * The rollback of a savepoint changes nothing, because a wake-up is only a hint.
+   */
   private listenTo(client: PoolClient): DueWorkSum | undefined {
     const work = new DueWorkSum();
     const end = (): void => {

@@ -12,37 +12,43 @@ import { Queue } from '../queue';
 import { type ListenConfig, Listener, listenerPace, type ListenerPace, type ListenState } from './listener';
 
 /**
- * In ms: the pause that a process owes for each notification. What is committed during a pause is combined, because a
- * commit with NOTIFY takes a database-wide lock.
+ * The usual pause after each notification. What is committed during a pause is combined, because a commit with NOTIFY
+ * takes a database-wide lock.
  */
 const debounce = 10;
 /** After a quiet time, this many notifications in a row go out before the first pause. */
 const burst = 5;
 /**
- * Above 1,000 commits per second, the time grows to this: one ms for each commit in the last notification. That leaves
- * such a busy process about 3 % more time for its transactions.
+ * The longest pause between notifications. Above 1,000 commits per second, the pause grows by one ms for each commit in
+ * the last notification. That leaves such a busy process about 3 % more time for its transactions.
  */
 const longestDebounce = 25;
 
 /**
- * Turns `synchronous_commit` off for this transaction, which saves waiting for the disk. If a server crash loses the
- * notification, a poll finds the deliveries.
+ * Sends a notification. It turns `synchronous_commit` off for this transaction, which saves waiting for the disk. If a
+ * server crash loses the notification, a poll finds the deliveries.
+ *
+ * $1 channel of NOTIFY · $2 payload
  */
 export const notifySql = `SELECT set_config('synchronous_commit', 'off', true), pg_notify($1, $2)::text`;
 
 /**
  * Notifies other processes of due deliveries, on the workers' connections and never inside a caller's transaction.
  *
- * Its pauses matter between 100 and 300 commits per second, where `Commits` still reports each commit at once. In the
- * simulation, 292 jobs at 200 commits per second take 154 notifications and 654 statements with the pauses, and 276 and
- * 870 without. They cost 4 ms of the median delay. Unlike a longer rest in `Commits`, they don't delay local workers.
+ * Its pauses matter between 100 and 300 commits per second, where {@link Commits} still reports each commit at once. In
+ * the simulation, 292 jobs at 200 commits per second take 154 notifications and 654 statements with the pauses, and 276
+ * and 870 without. They cost 4 ms of the median delay. Unlike a longer delay between reports of commits, they don't
+ * delay local workers.
  */
 class Notifier {
+  /** The due deliveries that the next notification announces. */
   private readonly pending = new DueWorkSum();
+  /** How many commits the next notification combines. */
   private commits = 0;
-  /** When all pauses that it owes are over, by `performance.now()`. */
+  /** When the pauses for all notifications so far are over, by `performance.now()`. */
   private owesUntil = -Infinity;
   private timer: NodeJS.Timeout | undefined;
+  /** The NOTIFY statement that is running. */
   private sending: Promise<void> | undefined;
 
   constructor(
@@ -51,6 +57,7 @@ class Notifier {
     private readonly from: string,
   ) {}
 
+  /** Notifies other processes of due deliveries: now, or with others after the current pause. */
   announce(work: readonly DueWork[]): void {
     if (work.length === 0) return;
     this.commits += 1;
@@ -58,6 +65,7 @@ class Notifier {
     if (!this.timer && !this.sending) inOwnContext(() => this.send());
   }
 
+  /** Runs NOTIFY with this payload now, regardless of pauses. */
   async say(payload: string): Promise<void> {
     await this.database.query('deliveries_notify', notifySql, [this.channel, payload]);
   }
@@ -72,9 +80,10 @@ class Notifier {
     clearTimeout(this.timer);
   }
 
+  /** Sends all pending work in one notification, and then begins a pause. */
   private send(): void {
     const work = this.pending.take();
-    const pause = Math.min(longestDebounce, Math.max(debounce, this.commits));
+    const pauseMs = Math.min(longestDebounce, Math.max(debounce, this.commits));
     this.commits = 0;
     const payload = encodeNotification({ from: this.from, work });
     this.sending = this.say(payload)
@@ -85,31 +94,33 @@ class Notifier {
       )
       .finally(() => {
         this.sending = undefined;
-        this.goOnAfter(pause);
+        this.goOnAfter(pauseMs);
       });
   }
 
-  private goOnAfter(pause: number): void {
+  /** Sends the next notification after a pause. Like a token bucket, it lets a short burst through without waiting. */
+  private goOnAfter(pauseMs: number): void {
     const now = performance.now();
-    this.owesUntil = Math.max(this.owesUntil, now - (burst - 1) * debounce) + pause;
-    const goOn = (): void => {
+    const burstCreditMs = (burst - 1) * debounce;
+    this.owesUntil = Math.max(this.owesUntil, now - burstCreditMs) + pauseMs;
+    const sendPending = (): void => {
       this.timer = undefined;
       if (!this.pending.isEmpty) this.send();
     };
-    if (this.owesUntil <= now) goOn();
-    else this.timer = setTimeout(goOn, this.owesUntil - now).unref();
+    if (this.owesUntil <= now) sendPending();
+    else this.timer = setTimeout(sendPending, this.owesUntil - now).unref();
   }
 }
 
 /**
- * In ms: minimum time between notifications that this process has more due deliveries than it has room for.
+ * The minimum time between notifications that this process has more due deliveries than it has room for.
  *
  * A full worker reports that after almost every claim, which is too slow for the other limits to apply. In the
  * simulation, two workers with four slots each and six handlers with a backlog send 26 notifications in three seconds
  * with this limit, and 190 without. They end the same number of jobs.
  */
 const overflowEvery = 250;
-/** How long a shutdown waits for the last notification, in ms. */
+/** How long a shutdown waits for the last commits, and then for the last notification. */
 const lastWords = 1_000;
 
 /**
@@ -121,19 +132,24 @@ const lastWords = 1_000;
  */
 @Injectable()
 export class WakeUps {
+  /** Identifies this process in notifications, so that it can ignore those that it has sent. */
   private readonly name = randomUUID();
-  /** Channel of LISTEN and NOTIFY. */
+  /** The PostgreSQL channel of LISTEN and NOTIFY. */
   private readonly channel: string;
-  /** Connection for LISTEN. If undefined, the process neither listens nor sends notifications. */
+  /** The settings of the connection for LISTEN. If undefined, the process neither listens nor sends notifications. */
   private readonly listen: ListenConfig | undefined;
   private readonly notifier: Notifier;
   private readonly pace: ListenerPace;
   private listener: Listener | undefined;
+  /**
+   * Wakes the workers of this process, and returns whether they have room for all of the work. Undefined without
+   * workers.
+   */
   private wakeFor: ((work: DueWork) => boolean) | undefined;
-  /** The channels that have just overflowed, with the paths for the next notification. */
+  /** The channels whose overflow was just announced, with the paths for their next notification. */
   private readonly overflowed = new Map<string, Set<ClaimPath>>();
   private stopped = false;
-  /** Reports the last commits. */
+  /** Called at the start of {@link stop}, to report the last commits. */
   beforeStop: (() => Promise<void>) | undefined;
 
   constructor(database: WorkerDatabase, queue: Queue) {
@@ -147,19 +163,24 @@ export class WakeUps {
     this.notifier = new Notifier(database, this.channel, this.name);
   }
 
-  /** `off`: listening is disabled by the options, or the process runs no workers. */
+  /**
+   * The state of the connection for LISTEN. It is `off` if the options disable listening, or the process runs no
+   * workers.
+   */
   get state(): ListenState | 'off' {
     return this.listener?.state ?? 'off';
   }
 
   /**
+   * Connects the workers to wake-ups, and starts listening for the notifications of other processes.
+   *
    * @param wakeFor wakes the workers of this process, and returns whether they have room for all of the work
    * @param wakeAll called when anything may be due
    */
   start(wakeFor: (work: DueWork, isOfOthers?: boolean) => boolean, wakeAll: () => void): void {
     this.wakeFor = wakeFor;
     if (!this.listen || this.stopped) return;
-    const take = (notification: Notification): void => {
+    const onNotification = (notification: Notification): void => {
       if (notification.from === this.name || !('work' in notification)) return;
       if (notification.work === 'any') wakeAll();
       else for (const work of notification.work) wakeFor(work, true);
@@ -169,7 +190,7 @@ export class WakeUps {
       this.channel,
       this.name,
       (payload) => this.notifier.say(payload),
-      take,
+      onNotification,
       wakeAll,
       this.pace,
     );
@@ -177,7 +198,7 @@ export class WakeUps {
   }
 
   /**
-   * Listens once on a new connection.
+   * Tests whether LISTEN works, on a new connection that it closes afterwards.
    *
    * @returns whether its own notification arrived, and otherwise the listener's warning
    */
@@ -186,23 +207,27 @@ export class WakeUps {
     if (!listen) return { state: 'off' };
     let end!: (warning?: string) => void;
     const ended = new Promise<string | undefined>((resolve) => (end = resolve));
-    const say = (payload: string): Promise<void> =>
+    const notify = (payload: string): Promise<void> =>
       this.notifier.say(payload).catch((error: unknown) => end(`NOTIFY failed (${codeOf(error)}).`));
-    const listener = new Listener(listen, this.channel, randomUUID(), say, () => undefined, end);
+    const listener = new Listener(listen, this.channel, randomUUID(), notify, () => undefined, end);
     listener.onTrouble = end;
     listener.start();
-    // Read after the listener has changed its state.
-    const [warning, state] = [await ended, listener.state];
+    const warning = await ended;
+    // The state is read after the wait, when the listener has changed it.
+    const { state } = listener;
     await listener.stop();
     return { state, ...(warning !== undefined && { warning }) };
   }
 
-  /** Call after due deliveries were committed. */
+  /**
+   * Wakes the workers of this process for committed deliveries, and notifies other processes of those that it has no
+   * room for.
+   */
   committed(work: readonly DueWork[]): void {
     if (this.stopped) return;
     const { wakeFor } = this;
-    const left = wakeFor ? inOwnContext(() => work.filter((each) => each.isForOthers || !wakeFor(each))) : work;
-    if (this.listen) this.notifier.announce(left);
+    const forOthers = wakeFor ? inOwnContext(() => work.filter((due) => due.isForOthers || !wakeFor(due))) : work;
+    if (this.listen) this.notifier.announce(forOthers);
   }
 
   /** Notifies other processes that this one has more due deliveries than room. A call that comes too soon is postponed. */
@@ -212,22 +237,27 @@ export class WakeUps {
     else this.callOthers(channel, paths);
   }
 
+  /** Announces an overflow of a channel now, and collects further ones until the next notification is allowed. */
   private callOthers(channel: string, paths: readonly ClaimPath[]): void {
     if (!this.listen || this.stopped) return;
-    const next = new Set<ClaimPath>();
-    this.overflowed.set(channel, next);
+    const postponedPaths = new Set<ClaimPath>();
+    this.overflowed.set(channel, postponedPaths);
     this.notifier.announce(paths.map((path) => ({ channel, path, count: 1 })));
     setTimeout(() => {
       this.overflowed.delete(channel);
-      if (next.size > 0) this.callOthers(channel, [...next]);
+      if (postponedPaths.size > 0) this.callOthers(channel, [...postponedPaths]);
     }, overflowEvery).unref();
   }
 
-  /** Call when any delivery of the channel may have become due, for example after an operator resumed it. */
+  /**
+   * Makes all processes scan a channel. Call it when any of its deliveries may have become due, for example after an
+   * operator resumed it.
+   */
   changed(channel: string): void {
     this.committed(claimPaths.map((path) => ({ channel, path, count: Number.MAX_SAFE_INTEGER })));
   }
 
+  /** Sends the last notifications, and stops listening. */
   async stop(): Promise<void> {
     if (this.beforeStop) await withTimeout(lastWords, this.beforeStop());
     this.stopped = true;

@@ -1,24 +1,28 @@
-import { withTimeout } from '../../../utils/src';
+import { secondMs, withTimeout } from '../../../utils/src';
 import { type Claim, type ClaimPath, claimPaths } from '../delivery/row';
 import type { DueWork } from '../delivery/due-work';
 import { type Claimer, DueBound } from '../claim/claimer';
 import type { Channel } from '../channel/channel-registry';
-import { type AttemptRunner } from '../attempt/attempt-runner';
+import { type AttemptRunner, withLaneSettings } from '../attempt/attempt-runner';
 import { ClaimSchedule, longScan } from './claim-schedule';
 import type { ClaimBackoff } from './claim-backoff';
 import { InFlightCount } from '../attempt/in-flight-count';
 import type { LaneScheduler } from './lane-scheduler';
 import type { SoloGate } from '../limits/solo-gate';
 
-/** A delivery with at least this many crashes is sent alone. */
+/** A delivery whose workers have crashed at least this many times is sent alone, while no other send runs. */
 const soloFromCrashes = 3;
-/** In ms: the longest delay before a worker notices that PostgreSQL is available again. */
+/**
+ * The longest backoff after a failed claim, and so the longest time until a worker notices that PostgreSQL is available
+ * again. It also limits the delay of a postponed scan.
+ */
 const longestPause = 3_000;
 /**
- * How long a busy worker waits for more slots to free up before it claims, in ms. A claim and the look-ups of its sends
- * cost about the same for 5 deliveries as for 50.
+ * How long a busy worker waits for more slots to free up before it claims. A claim and the lookups of its sends cost
+ * about the same for 5 deliveries as for 50.
  */
 const gatherFor = 10;
+/** Resolves in the next turn of the event loop. */
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /**
@@ -26,22 +30,31 @@ const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(reso
  * each slot when it frees up, so that a slow receiver only blocks its own slot.
  */
 export class ChannelWorker {
+  /** Counts the deliveries that occupy a slot of this worker. */
   private readonly slots = new InFlightCount();
   /** Slots reserved for claimed deliveries that are about to start. */
   private reserved = 0;
-  /** Half of the slots, so that one half is claimed while the other is started; at least 50. */
+  /**
+   * The most deliveries that one claim takes: half of the slots, but at least 50. So one half is claimed while the
+   * other is started.
+   */
   private readonly claimAtMost: number;
   private readonly schedule = new ClaimSchedule(longestPause, () => this.refill());
+  /** The due time from which the next claim of deliveries without a lane or key reads the index. */
   private readonly dueBound = new DueBound();
+  /** The running loop of claims. Undefined while the worker doesn't claim. */
   private claiming: Promise<void> | undefined;
   /** `performance.now()` at the start of the current claim. */
   private claimStartedAt: number | undefined;
+  /** Ends the wait of {@link gatherSlots}, as soon as half of the slots are free. */
   private onHalfFree: (() => void) | undefined;
+  /** The current backoff after failed claims, or 0 after a successful one. */
   private retryDelay = 0;
+  /** The timer that wakes the worker after a failed claim. The worker doesn't claim while it is set. */
   private retryTimer: NodeJS.Timeout | undefined;
   private polling = false;
   private stopping = false;
-  /** Claims that are neither started nor returned yet. */
+  /** One promise for each claimed batch or delivery that is neither started nor returned yet. A stop waits for them. */
   private readonly undecided = new Set<Promise<void>>();
 
   constructor(
@@ -51,6 +64,7 @@ export class ChannelWorker {
     readonly lanes: LaneScheduler,
     private readonly contest: ClaimBackoff,
     private readonly gate: SoloGate,
+    /** Resolves when few enough outcomes wait to be written that the worker may claim more. */
     private readonly roomToSettle: () => Promise<void>,
     /** Called when this worker has no free slot and more deliveries may be waiting on these paths. */
     private readonly onFull: (paths: readonly ClaimPath[]) => void,
@@ -60,35 +74,40 @@ export class ChannelWorker {
     this.claimAtMost = Math.max(50, Math.ceil(channel.concurrency / 2));
   }
 
-  /** Claims now, because deliveries may be due on these paths. */
+  /** Scans these paths now, because deliveries may be due anywhere on them, also below the floors of busy lanes. */
   wake(paths: readonly ClaimPath[] = claimPaths): void {
     if (paths.includes('lane')) this.lanes.floors.expire();
     this.scan(paths);
   }
 
-  /** Like {@link wake}, for deliveries that a worker of this channel already knows of. */
+  /**
+   * Scans these paths now, for deliveries that a worker of this channel already knows of. Unlike {@link wake}, it keeps
+   * the floors of busy lanes.
+   */
   scan(paths: readonly ClaimPath[] = claimPaths): void {
     for (const path of paths) this.requestScan(path);
     this.refill();
   }
 
   /**
-   * Claims now, because these deliveries were committed.
+   * Claims deliveries that were just committed: by id if `work` lists their events, and otherwise with a scan.
    *
-   * @param isOfOthers another process has told all that listen
+   * @param isFromOtherProcess whether the work came in a notification, which all listening processes receive
    */
-  wakeFor(work: DueWork, isOfOthers = false): void {
+  wakeFor(work: DueWork, isFromOtherProcess = false): void {
     if (!work.events) return this.wake([work.path]);
     if (work.path === 'lane') this.lanes.floors.committed(work.events);
     const handlers = work.handlers?.filter((name) => this.runs(name));
     if (handlers && (handlers.length === 0 || this.lanes.awaitRoom(handlers))) return;
     if (this.freeSlots === 0) return this.scan([work.path]);
-    const own = { ...work, handlers, lanes: (work.lanes ?? handlers)?.filter((name) => this.runs(name)) };
-    if (isOfOthers && this.contest.skips(own)) return;
-    this.schedule.recorded.add([own]);
+    const lanes = (work.lanes ?? handlers)?.filter((name) => this.runs(name));
+    const localWork = { ...work, handlers, lanes };
+    if (isFromOtherProcess && this.contest.skips(localWork)) return;
+    this.schedule.recorded.add([localWork]);
     this.refill();
   }
 
+  /** Whether this process has the handler, and has not turned it off. */
   private runs(handler: string): boolean {
     const lane = this.channel.lanes?.get(handler);
     return lane !== undefined && !lane.declared.isOff;
@@ -99,7 +118,10 @@ export class ChannelWorker {
     if (path !== 'plain') this.lanes.changed(path);
   }
 
-  /** Checks first what may be due: for an idle worker, that is one cheap statement instead of three claims. */
+  /**
+   * Asks PostgreSQL on which paths deliveries may be due, and scans those. For an idle worker, that is one cheap
+   * statement instead of three claims.
+   */
   async poll(): Promise<void> {
     if (this.retryTimer || this.freeSlots === 0) return this.wake();
     if (this.polling) return;
@@ -113,12 +135,13 @@ export class ChannelWorker {
     }
   }
 
+  /** How many more deliveries this worker may start now. It is 0 while the worker must not claim. */
   get freeSlots(): number {
     if (this.stopping || !this.gate.open || this.cannotStore()) return 0;
     return this.channel.concurrency - this.slots.now - this.reserved;
   }
 
-  /** Deliveries that this worker has in flight. */
+  /** The number of deliveries that occupy a slot of this worker. */
   get inFlight(): number {
     return this.slots.now;
   }
@@ -128,13 +151,13 @@ export class ChannelWorker {
     return this.schedule.hasScans;
   }
 
-  /** Whether it has nothing to claim or send until it is woken. */
+  /** Whether this worker has nothing to claim or send until it is woken. */
   get isIdle(): boolean {
     const isClaiming = this.claiming || this.retryTimer || this.polling || !this.schedule.isEmpty;
     return !isClaiming && this.slots.now + this.undecided.size === 0;
   }
 
-  /** Duration of the current claim so far, in ms, or 0. All of its steps have timeouts. */
+  /** How long the current claim has been running, in ms, or 0 without one. All of its steps have timeouts. */
   get claimingFor(): number {
     return this.claimStartedAt === undefined ? 0 : performance.now() - this.claimStartedAt;
   }
@@ -147,7 +170,7 @@ export class ChannelWorker {
     this.stopping = true;
     clearTimeout(this.retryTimer);
     await this.claiming;
-    // After the claim, which may have set timers.
+    // This comes after the claim, which may have set timers.
     this.schedule.close();
     this.contest.close();
     await Promise.all(this.undecided);
@@ -169,6 +192,7 @@ export class ChannelWorker {
     });
   }
 
+  /** Claims repeatedly, until no slot is free or no delivery may be due. Never rejects. */
   private async claimWhileDue(): Promise<void> {
     try {
       while (this.schedule.isDue && this.freeSlots > 0) {
@@ -183,38 +207,44 @@ export class ChannelWorker {
       this.retryDelay = 0;
       if (this.schedule.isDue) this.onFull(this.schedule.duePaths);
     } catch {
-      // Already reported by the claimer or the database connection. Jitter keeps processes from retrying at the same
-      // time.
-      this.retryDelay = Math.min(longestPause, Math.max(100, this.retryDelay * 2));
-      this.retryTimer = setTimeout(
-        () => {
-          this.retryTimer = undefined;
-          this.wake();
-        },
-        this.retryDelay * (0.5 + Math.random() / 2),
-      );
-      if (this.stopping) clearTimeout(this.retryTimer);
+      // The claimer or the database connection has already reported the error.
+      this.retryAfterBackoff();
     }
+  }
+
+  /** Wakes this worker after an exponential backoff. Jitter keeps processes from retrying at the same time. */
+  private retryAfterBackoff(): void {
+    this.retryDelay = Math.min(longestPause, Math.max(100, this.retryDelay * 2));
+    const jitteredDelayMs = this.retryDelay * (0.5 + Math.random() / 2);
+    this.retryTimer = setTimeout(() => {
+      this.retryTimer = undefined;
+      this.wake();
+    }, jitteredDelayMs);
+    if (this.stopping) clearTimeout(this.retryTimer);
   }
 
   /** Waits briefly until half of the slots are free, to fill them with one claim instead of one claim each. */
   private async gatherSlots(): Promise<void> {
-    if (this.isBusy) await withTimeout(gatherFor, new Promise<void>((resolve) => (this.onHalfFree = resolve)));
+    if (this.isBusy) {
+      const halfFree = new Promise<void>((resolve) => (this.onHalfFree = resolve));
+      await withTimeout(gatherFor, halfFree);
+    }
     this.onHalfFree = undefined;
     await nextTurn();
   }
 
+  /** Whether more than half of the slots are in use or reserved. */
   private get isBusy(): boolean {
     return this.slots.now + this.reserved > this.channel.concurrency / 2;
   }
 
   /** Claims deliveries that were just recorded and starts them, or leaves them to a scan. */
   private async claimRecorded(work: DueWork): Promise<void> {
-    // What has waited longer comes first.
+    // Deliveries that only a scan finds have waited longer, so they go first.
     if (this.schedule.hasScans || this.freeSlots === 0) return this.requestScan(work.path);
     const holder = this.gate.enter();
     try {
-      // The scan reports an error that persists.
+      // If the claim fails, a scan follows, and reports the error if it persists.
       const claimed = await this.lanes.claimRecorded(work, () => this.claimSlots()).catch(() => undefined);
       if (!claimed || claimed.hasMore) this.requestScan(work.path);
       this.contest.ended(work, claimed?.wasLate ?? false);
@@ -224,7 +254,7 @@ export class ChannelWorker {
     }
   }
 
-  /** Claims once for the free slots, and starts the deliveries. */
+  /** Claims once on this path for the free slots, if a scan is due there, and starts the deliveries. */
   private async claimOn(path: ClaimPath): Promise<void> {
     if (!this.schedule.includes(path) || this.freeSlots === 0) return;
     this.schedule.started(path);
@@ -232,7 +262,7 @@ export class ChannelWorker {
     const holder = this.gate.enter();
     try {
       const { claims, more, lookups } = await this.claim(path);
-      for (const each of more) this.schedule.request(each);
+      for (const nextPath of more) this.schedule.request(nextPath);
       if (claims.length === 0 && lookups >= longScan) this.schedule.postpone(path, performance.now() - startedAt);
       await this.startAll(claims);
     } finally {
@@ -240,14 +270,20 @@ export class ChannelWorker {
     }
   }
 
+  /** Starts claimed deliveries, or returns them to the queue if the worker has begun to stop. */
   private async startAll(claims: readonly Claim[]): Promise<void> {
     if (claims.length === 0) return;
     if (this.stopping) await this.giveBack(claims);
-    else if (claims.length < this.claimAtMost) for (const each of claims) this.start(each);
+    else if (claims.length < this.claimAtMost) for (const claim of claims) this.start(claim);
     else this.untilDecided(this.startLater(claims));
   }
 
-  /** @returns `more`: the paths on which it is worth claiming again immediately */
+  /**
+   * Runs one claim on this path.
+   *
+   * @returns the claims, the paths on which it is worth claiming again immediately (`more`), and the number of index
+   *   lookups
+   */
   private async claim(
     path: ClaimPath,
   ): Promise<{ claims: readonly Claim[]; more: readonly ClaimPath[]; lookups: number }> {
@@ -259,6 +295,7 @@ export class ChannelWorker {
     return { claims, more: claims.length === slots ? [path] : [], lookups: 1 };
   }
 
+  /** How many deliveries the next claim may take. */
   private claimSlots(): number {
     return Math.min(this.freeSlots, this.claimAtMost);
   }
@@ -274,40 +311,44 @@ export class ChannelWorker {
       await nextTurn();
       this.reserved -= claims.length;
       if (this.stopping) await this.giveBack(claims);
-      else for (const each of claims) this.start(each);
+      else for (const claim of claims) this.start(claim);
     } finally {
       this.gate.leave(holder);
     }
   }
 
-  /** Starts a delivery in a free slot. */
+  /** Starts a delivery in a free slot. One that has crashed its workers repeatedly is sent alone, or returned. */
   start(claim: Claim): void {
     if (claim.crashes < soloFromCrashes) void this.deliver(claim);
     else this.untilDecided(this.gate.open ? this.deliverAlone(claim) : this.giveBackLater(claim));
     this.contest.took(claim.delivery.eventId);
   }
 
-  /** Resolves when the suspect is started or returned. */
+  /**
+   * Sends a delivery that is suspected of crashing its process, once all other sends have ended. Resolves when the
+   * delivery is started or returned.
+   */
   private deliverAlone(claim: Claim): Promise<void> {
-    const patience = this.channel.lease - this.channel.sendTimeout - (performance.now() - claim.askedAt);
-    return new Promise((decided) => {
+    const maxWaitMs = this.channel.lease - this.channel.sendTimeout - (performance.now() - claim.askedAt);
+    return new Promise((resolve) => {
       const deliver = async (): Promise<void> => {
-        // A crash would lose the outcomes of others that are not written yet.
-        await withTimeout(1_000, this.runner.settled());
+        // A crash would lose the outcomes of other deliveries that are not written yet.
+        await withTimeout(secondMs, this.runner.settled());
         if (this.stopping) return this.giveBackLater(claim);
-        decided();
+        resolve();
         return this.deliver(claim, true);
       };
       void this.gate
-        .runAlone(deliver, Math.max(0, patience))
-        .then((ran) => (ran ? undefined : this.giveBackLater(claim)))
-        .finally(decided);
+        .runAlone(deliver, Math.max(0, maxWaitMs))
+        .then((hasRun) => (hasRun ? undefined : this.giveBackLater(claim)))
+        .finally(resolve);
     });
   }
 
-  private async deliver(claim: Claim, alone = false): Promise<void> {
-    const { sendTimeout } = this.channel.lanes?.get(claim.delivery.lane!) ?? this.channel;
-    const holder = alone ? undefined : this.gate.enter(sendTimeout);
+  /** Occupies a slot while the runner sends the delivery, and then claims for the free slot. */
+  private async deliver(claim: Claim, isAlone = false): Promise<void> {
+    const { sendTimeout } = withLaneSettings(this.channel, claim);
+    const holder = isAlone ? undefined : this.gate.enter(sendTimeout);
     this.slots.begin();
     const gotTurn = (restMs = 0): void => {
       for (const path of this.lanes.gotTurn(claim, restMs)) this.schedule.request(path);
@@ -330,38 +371,49 @@ export class ChannelWorker {
     }
   }
 
-  /** A delivery that was returned with its due time lies behind the positions of claims. */
+  /**
+   * Makes the next claim find a delivery that was returned with its old due time. The cursors of claims have already
+   * passed it.
+   */
   private findAgain(claim: Claim): void {
-    const { lane, orderingKey } = claim.delivery;
-    const path = orderingKey !== null ? 'ordered' : lane !== null ? 'lane' : 'plain';
+    const path = claimPathOf(claim);
     if (path === 'plain') this.dueBound.reset();
     else this.lanes.keptPlace(claim);
     this.wake([path]);
   }
 
+  /** Frees the claim's share of its lane, and requests scans for the deliveries that waited for it. */
   private leaveLane(claim: Claim): void {
     for (const path of this.lanes.ended(claim)) this.schedule.request(path);
   }
 
+  /** Returns claims to the queue with their old due times, without counting an attempt. */
   private giveBack(claims: readonly Claim[]): Promise<void> {
     return this.claimer.giveBack(claims, ({ wasDueAt }) => wasDueAt);
   }
 
   /**
-   * Returns a suspect that can't run alone now. It is due again after about a second, in any process, or immediately if
-   * this process is stopping.
+   * Returns a delivery that must be sent alone, but can't be now. It is due again after about a second, in any process,
+   * or immediately if this process is stopping.
    */
   private async giveBackLater(claim: Claim): Promise<void> {
-    const databaseNow = claim.claimedAt + performance.now() - claim.askedAt;
-    const dueAt = this.stopping ? claim.wasDueAt : (databaseNow + 500 + Math.random() * 1_000) * 1_000;
+    const databaseNowMs = claim.claimedAt + performance.now() - claim.askedAt;
+    const dueAtUs = this.stopping ? claim.wasDueAt : (databaseNowMs + 500 + Math.random() * 1_000) * 1_000;
     const holder = this.gate.enter();
-    await this.claimer.giveBack([claim], () => dueAt);
+    await this.claimer.giveBack([claim], () => dueAtUs);
     this.leaveLane(claim);
     this.gate.leave(holder);
   }
 
-  private untilDecided(decision: Promise<void>): void {
-    const decided = decision.finally(() => this.undecided.delete(decided));
-    this.undecided.add(decided);
+  /** Makes {@link stop} wait for `start`, which resolves when its claims are started or returned. */
+  private untilDecided(start: Promise<void>): void {
+    const tracked = start.finally(() => this.undecided.delete(tracked));
+    this.undecided.add(tracked);
   }
+}
+
+/** Which of the three claim statements finds this delivery. */
+function claimPathOf({ delivery }: Claim): ClaimPath {
+  if (delivery.orderingKey !== null) return 'ordered';
+  return delivery.lane === null ? 'plain' : 'lane';
 }

@@ -13,28 +13,35 @@ export class ClaimByHand {
     private readonly holds: LaneHolds,
   ) {}
 
-  /** The delivery that has been due longest, first of those without a lane. Never one with an ordering key. */
+  /**
+   * Claims the channel's delivery that has been due longest, preferring those without a lane. It never takes one with
+   * an ordering key.
+   */
   async unordered(channel: Channel): Promise<Claim | undefined> {
     await this.holds.written();
     const { name, lease } = channel;
     const [plain] = await this.claimer.claim(name, 1, lease, 0);
     if (plain) return plain;
-    // First, since a retry may have been due for longer than what is ready.
+    // This comes before the scan, since a retry may have been due for longer than the deliveries that are ready.
     await this.claimer.makeReady(name);
     const inLane = await this.first(name, (cursor) => this.claimer.claimLanes(name, 1, lease, cursor));
-    return inLane ?? (await this.claimer.claimHeld(name, 1, lease, probingOf(channel)))[0];
+    if (inLane) return inLane;
+    const [inHeldLane] = await this.claimer.claimHeld(name, 1, lease, probingOf(channel));
+    return inHeldLane;
   }
 
-  /** With or without an ordering key. */
+  /** Claims one due delivery of the channel. It takes one with an ordering key only if no other is due. */
   async any(channel: Channel): Promise<Claim | undefined> {
     const { name, lease } = channel;
-    const heads = (cursor: ScanCursor): Promise<Scanned> =>
+    const scanKeys = (cursor: ScanCursor): Promise<Scanned> =>
       this.claimer.claimHeads(name, 1, lease, cursor, probingOf(channel));
-    return (await this.unordered(channel)) ?? (await this.first(name, heads));
+    return (await this.unordered(channel)) ?? (await this.first(name, scanKeys));
   }
 
+  /** Repeats `scan` until it claims a delivery or has finished its round, and does the chores in between. */
   private async first(channel: string, scan: (cursor: ScanCursor) => Promise<Scanned>): Promise<Claim | undefined> {
-    for (const cursor = new ScanCursor(); !cursor.isDone;) {
+    const cursor = new ScanCursor();
+    while (!cursor.isDone) {
       const scanned = await scan(cursor);
       if (scanned.claims[0]) return scanned.claims[0];
       const { readied, woken } = await doChores(this.claimer, channel, scanned, (error) => {

@@ -29,7 +29,7 @@ import { tuning } from '../channel/tuning';
 import { HandlerRates } from '../limits/handler-rates';
 import { HandlerSeats } from '../limits/handler-seats';
 
-/** Delay before the check for a copied database is retried after an error, in ms. */
+/** The delay before the check for a copied database is retried after an error. */
 const checkAgainAfter = 1_000;
 
 /** Health of one channel's workers in this process. */
@@ -47,19 +47,27 @@ export interface WorkerPulse {
 @Injectable()
 export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicationShutdown {
   private readonly parts: WorkerParts;
+  /** The permanent workers of this process, as opposed to those of drains. */
   private readonly workers: WorkerSet;
   private readonly claimByHand: ClaimByHand;
   private readonly polls: Polls;
+  /** The drains that are running. */
   private readonly drains = new Set<Drain>();
+  /** The round-robin positions at which unfinished drains stopped, by channel. The next drain continues there. */
   private readonly turnsOfDrains = new Map<string, Turns>();
   /** The channels whose incoming deliveries are being polled. */
   private readonly polling = new Set<string>();
+  /** Whether the application has started, so that workers may start too. */
   private started = false;
+  /** Whether {@link byHand} has turned the workers off, so that tests send each delivery themselves. */
   private manual = false;
   /** Channels whose workers have not been started yet. */
   private readonly toStart = new Set<Channel>();
+  /** Retries the start of the workers after the check for a copied database has failed. */
   private startTimer: NodeJS.Timeout | undefined;
+  /** Whether the workers are subscribed to wake-ups. */
   private listening = false;
+  /** The shutdown of the workers. Undefined until it begins. */
   private stopping: Promise<void> | undefined;
 
   constructor(
@@ -112,10 +120,11 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     this.claimByHand = new ClaimByHand(claimer, holds);
   }
 
+  /** Plans the start of this process's workers and schedules, for when the whole application has started. */
   async onApplicationBootstrap(): Promise<void> {
     const { run } = this.queue.options;
-    const declared = this.channels.all().filter(({ name, opened }) => !opened && (!run || run.includes(name)));
-    for (const channel of declared) this.toStart.add(channel);
+    const channelsToRun = this.channels.all().filter(({ name, opened }) => !opened && (!run || run.includes(name)));
+    for (const channel of channelsToRun) this.toStart.add(channel);
     this.queue.start.afterwards(async () => {
       this.started = true;
       await this.startChannels();
@@ -129,15 +138,15 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     if (this.started) void this.startChannels();
   }
 
-  /** Starts the workers of the channels in `toStart`, after the check for a copied database. */
+  /** Starts the workers of the channels in {@link toStart}, after the check for a copied database. */
   private async startChannels(): Promise<void> {
     const { copyCheck } = this.parts.claimer;
-    const sends = !this.manual && [...this.toStart].some(({ workers }) => workers > 0);
-    if (sends && !copyCheck.isDone) {
+    const willSend = !this.manual && [...this.toStart].some(({ workers }) => workers > 0);
+    if (willSend && !copyCheck.isDone) {
       try {
         await copyCheck.run();
       } catch {
-        // Already reported by the database connection or the check.
+        // The database connection or the check has already reported the error.
         clearTimeout(this.startTimer);
         if (!this.stopping) this.startTimer = setTimeout(() => void this.startChannels(), checkAgainAfter);
         return;
@@ -150,6 +159,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     await this.ticker.start(this.workers.channels);
   }
 
+  /** Creates the workers of a channel, starts its polls, and claims for the first time. */
   private startWorkers(channel: Channel): void {
     this.workers.add(channel);
     if (channel.name === handlersChannel && channel.lanes) {
@@ -160,28 +170,29 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     this.wake(channel.name);
   }
 
+  /** Runs one poll of a channel: for due deliveries, for the state of schedules, and for incoming deliveries to prepare. */
   private async poll(channel: string): Promise<void> {
     void this.workers.idlest(channel)?.poll();
     this.ticker.lookIfStale();
     if (!this.preparer.serves(channel) || this.polling.has(channel)) return;
     this.polling.add(channel);
-    // Shares the statement of the worker's poll. The claimer reports its errors.
+    // This shares the statement of the worker's poll. The claimer reports its errors.
     const paths = await this.parts.claimer.waiting(incomingOf(channel)).catch(() => []);
     this.polling.delete(channel);
     if (paths.length > 0) this.prepare(channel);
   }
 
-  /** Only processes with workers for a handler prepare its incoming deliveries. */
+  /** Starts preparing the channel's incoming deliveries, if this process has workers for the channel. */
   private prepare(channel: string): void {
     if (this.preparer.serves(channel) && this.workers.of(channel).length > 0) this.preparer.wake(channel);
   }
 
-  /** Called when the first workers start. */
+  /** Subscribes the workers to wake-ups. Later calls do nothing. */
   private listen(): void {
     if (this.listening) return;
     this.listening = true;
     this.wakeUps.start(
-      (work, isOfOthers) => this.wakeFor(work, isOfOthers),
+      (work, isFromOtherProcess) => this.wakeFor(work, isFromOtherProcess),
       () => this.wake(),
     );
   }
@@ -199,7 +210,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    *
    * @returns whether this process has room for all of the work
    */
-  private wakeFor(work: DueWork, isOfOthers = false): boolean {
+  private wakeFor(work: DueWork, isFromOtherProcess = false): boolean {
     if (isIncoming(work.channel)) {
       this.prepare(preparedOf(work.channel));
       // Some may be for the handlers of other applications.
@@ -207,9 +218,10 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     }
     this.ticker.lookIfStale();
     const worker = this.workers.idlest(work.channel);
-    worker?.wakeFor(work, isOfOthers);
+    worker?.wakeFor(work, isFromOtherProcess);
     if (work.path !== 'plain' && worker?.lanes.overflows(work.path, work.handlers)) return false;
-    return this.workers.of(work.channel).reduce((room, each) => room + each.freeSlots, 0) >= work.count;
+    const freeSlots = this.workers.of(work.channel).reduce((sum, sibling) => sum + sibling.freeSlots, 0);
+    return freeSlots >= work.count;
   }
 
   /**
@@ -224,8 +236,10 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     this.channels.whenComplete(() => {
       const channel = this.channels.get(handlersChannel);
       const cap = checkedConcurrency(channel, this.queue.options, handler, concurrency);
-      if (cap === channel!.caps!.get(handler)) return;
-      channel!.caps!.set(handler, cap);
+      // The check has thrown unless this process runs the handler, so the channel exists.
+      const caps = channel!.caps!;
+      if (cap === caps.get(handler)) return;
+      caps.set(handler, cap);
       this.wake(handlersChannel);
       if (this.started) this.parts.handlers.onChange?.();
     });
@@ -235,12 +249,13 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   async close(channel: Channel): Promise<void> {
     this.toStart.delete(channel);
     this.polls.stop(channel.name);
-    await Promise.all([...this.drains, { workers: this.workers }].map(({ workers }) => workers.close(channel.name)));
+    const workersOfDrains = [...this.drains].map((drain) => drain.workers);
+    await Promise.all([...workersOfDrains, this.workers].map((workers) => workers.close(channel.name)));
   }
 
   /**
-   * Claims a due delivery of the channel, sends it, and waits until its outcome is written. For callers that send
-   * without workers. Takes the delivery that has been due longest, first of those without a lane, and never one with an
+   * Claims a due delivery of the channel, sends it, and waits until its outcome is written. Use it to send without
+   * workers. It takes the delivery that has been due longest, preferring those without a lane, and never one with an
    * ordering key.
    *
    * @returns undefined if none is due, or the application is stopping
@@ -250,25 +265,28 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Keeps workers from starting, so that only {@link sendDue} sends deliveries. For tests. Call it before the
-   * application starts.
+   * Keeps workers from starting, so that only {@link sendDue} sends deliveries. Call it in tests, before the application
+   * starts.
    */
   byHand(): void {
     this.manual = true;
     this.inTests();
   }
 
-  /** Disables the check for copied databases. For tests, whose databases are often copies of a template. */
+  /**
+   * Prepares the workers for tests. It disables the check for copied databases, because a test's database is often a
+   * copy of a template.
+   */
   inTests(): void {
     this.parts.claimer.copyCheck.skip();
     this.ticker.inTests = true;
-    // A test should behave the same after any time.
+    // Never record with a lease, so that a test behaves the same however long it has run.
     this.leases.warmUp = Infinity;
   }
 
   /**
-   * Claims a due delivery, with or without an ordering key, sends it, and waits until its outcome is written. For tests
-   * without workers.
+   * Claims a due delivery, with or without an ordering key, sends it, and waits until its outcome is written. Use it in
+   * tests without workers.
    *
    * @param channelClass channel to send for; default: the first channel of this process that has a due delivery
    * @returns undefined if none is due, or the application is stopping
@@ -276,7 +294,11 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    */
   async sendDue(channelClass?: Type): Promise<DeliveredByHand | undefined> {
     const channels = channelClass ? [this.channels.of(channelClass)] : this.channels.all();
-    while ((await inOwnContext(() => this.preparer.round(channels.map(({ name }) => name)))).hasMore);
+    let hasIncoming = true;
+    while (hasIncoming) {
+      const round = await inOwnContext(() => this.preparer.round(channels.map(({ name }) => name)));
+      hasIncoming = round.hasMore;
+    }
     for (const channel of channels) {
       const delivered = await this.sendOne(channel, () => this.claimByHand.any(channel));
       if (delivered) return delivered;
@@ -299,14 +321,17 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     });
   }
 
-  /** Runs outside the caller's async context, so that channels find the same context as when a worker sends. */
-  private sendOne(channel: Channel, claimIt: () => Promise<Claim | undefined>): Promise<DeliveredByHand | undefined> {
+  /**
+   * Claims one delivery with `claimOne`, and sends it. It runs outside the caller's async context, so that channels
+   * find the same context as when a worker sends.
+   */
+  private sendOne(channel: Channel, claimOne: () => Promise<Claim | undefined>): Promise<DeliveredByHand | undefined> {
     return inOwnContext(async () => {
       if (this.stopping) return undefined;
       await this.parts.claimer.copyCheck.run();
       const holder = this.parts.gate.enter();
       try {
-        const claim = await claimIt();
+        const claim = await claimOne();
         return claim && (await this.workers.runner.deliverByHand(channel, claim));
       } finally {
         this.parts.gate.leave(holder);
@@ -334,7 +359,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Writes the successes that wait for others.
+   * Writes the outcomes that are waiting for a larger batch now.
    *
    * @internal
    */
@@ -348,9 +373,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Whether polls since then have found none of these channels paused.
+   * Whether a poll after `since` has found each of these channels not paused.
    *
-   * @param since by `performance.now()`
+   * @param since a time by `performance.now()`
    * @internal
    */
   sawNoPause(channels: readonly string[], since: number): boolean {
@@ -360,20 +385,24 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Health of each channel that this process polls; empty once it is stopping. */
   pulses(): WorkerPulse[] {
     if (this.stopping) return [];
-    return this.polls.times().map(([channel, at]) => ({
+    return this.polls.times().map(({ channel, polledAt }) => ({
       channel,
-      sincePoll: performance.now() - at,
+      sincePoll: performance.now() - polledAt,
       claiming: Math.max(...this.workers.of(channel).map((worker) => worker.claimingFor)),
       inFlight: this.workers.inFlight(channel),
     }));
   }
 
-  /** `LifecycleModule` calls it before the application's own shutdown hooks. */
+  /**
+   * Stops the workers, and waits for the sends in flight. `LifecycleModule` calls this before the application's own
+   * shutdown hooks.
+   */
   beforeApplicationShutdown(): Promise<void> {
     this.stopping ??= this.stop();
     return this.stopping;
   }
 
+  /** Shuts down everything that sends, and then writes the remaining logs and notifications. */
   private async stop(): Promise<void> {
     clearTimeout(this.startTimer);
     this.polls.close();

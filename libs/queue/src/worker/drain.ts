@@ -6,52 +6,61 @@ import type { HandlerSeats } from '../limits/handler-seats';
 import { Turns } from '../fairness/turns';
 import { type WorkerParts, WorkerSet } from './worker-set';
 
-/** How often a drain checks whether its workers are idle, in ms. This sends no statement. */
+/** How often a drain checks whether its workers are idle. The check sends no statement. */
 const tick = 10;
-/** How often a busy drain looks for deliveries that have become due, in ms. */
+/** How often a busy drain looks for deliveries that have become due. */
 const pollEvery = 500;
 
 /** When a drain ends. */
 export interface DrainLimits {
-  /** No delivery is claimed after it. Sends in flight continue. */
+  /** The drain claims no delivery after this signal aborts. Sends in flight continue. */
   readonly signal: AbortSignal;
   /** Whether other work goes on that may make deliveries due. */
   readonly expectsMore: () => boolean;
 }
 
 /**
- * Workers that live until nothing is due, or until their time is up. They claim like all others, so shares, paces and
- * order hold.
+ * A set of temporary workers that live until nothing is due, or until their time is up. They claim like permanent
+ * workers, so fair shares, rate limits and order apply.
  */
 export class Drain {
-  /** The attempts of this drain. */
+  /** Counts the attempts of this drain by channel and outcome. */
   readonly tally = new AttemptTally();
   readonly workers: WorkerSet;
   private readonly seats: HandlerSeats;
   /** Whether deliveries may have become due since all workers were last woken. */
   private hasChanged = true;
+  /** Whether more incoming deliveries wait to be prepared. */
   private hasIncoming = false;
+  /** Whether the shutdown of the process has ended this drain. */
   private isInterrupted = false;
+  /** The round-robin positions of this drain's scans, by channel. */
   private readonly turns = new Map<string, Turns>();
 
-  /** @param unfinished by channel: where earlier drains of this process stopped before they had caught up */
+  /**
+   * @param unfinishedTurns the round-robin positions, by channel, at which earlier drains of this process stopped
+   *   before they had caught up
+   */
   constructor(
     channels: readonly Channel[],
     private readonly parts: WorkerParts,
     private readonly preparer: Preparer,
     private readonly unfinished: Map<string, Turns>,
   ) {
-    const ended: AttemptObserver['ended'] = (delivery, attempt, outcome, ...more) => {
+    const ended: AttemptObserver['ended'] = (delivery, attempt, outcome, ...details) => {
       this.tally.add(delivery.channel, outcome);
       this.hasChanged = true;
-      parts.observer.ended(delivery, attempt, outcome, ...more);
+      parts.observer.ended(delivery, attempt, outcome, ...details);
     };
-    // A hold can begin and end between two ticks, and a filtered delivery can make another one due.
-    const mayFallDue = (): void => void (this.hasChanged = true);
+    // A hold can begin and end between two idle checks, and a filtered delivery can make another one due.
+    const mayFallDue = (): void => {
+      this.hasChanged = true;
+    };
     this.seats = parts.seats.forDrain();
     this.workers = new WorkerSet({ ...parts, seats: this.seats, observer: { ended, mayFallDue } });
     for (const channel of channels) {
-      // Taken, not shared: what one drain has seen says nothing to another that runs at the same time.
+      // The drain removes the positions from the map, because they say nothing to another drain that runs at the same
+      // time.
       const turns = unfinished.get(channel.name) ?? new Turns();
       unfinished.delete(channel.name);
       this.turns.set(channel.name, turns);
@@ -60,7 +69,7 @@ export class Drain {
   }
 
   /**
-   * Resolves when all outcomes are written or given up.
+   * Sends until nothing is due or the signal aborts. Resolves when all outcomes are written or given up.
    *
    * @returns whether nothing was due any more
    */
@@ -77,7 +86,7 @@ export class Drain {
   /**
    * Ends the drain because the process shuts down.
    *
-   * @param grace for sends in flight, in ms
+   * @param graceMs how long sends in flight may continue
    */
   interrupt(grace: number): Promise<void> {
     this.isInterrupted = true;
@@ -91,17 +100,18 @@ export class Drain {
     this.hasIncoming = hasMore;
   }
 
+  /** Keeps the workers claiming. Returns true once nothing is due, and false if the drain was ended earlier. */
   private async sendUntilIdle({ signal, expectsMore }: DrainLimits): Promise<boolean> {
     const { workers } = this;
     let polledAt = performance.now();
     while (!signal.aborted && !this.isInterrupted) {
+      const backloggedWorkers = workers.of().filter((worker) => worker.isIdle && worker.lanes.hasBacklog);
       // A lane that is held for a moment, such as one with a rate limit, has more to send. So has a handler that waits
       // for a seat, or for transactions that the permanent workers or another drain have.
-      const crowded = workers.of().filter((worker) => worker.isIdle && worker.lanes.hasBacklog);
       const holdEndsSoon = workers.channels.some((name) => this.parts.holds.endsSoon(name));
-      const waits = expectsMore() || this.seats.isWaiting || holdEndsSoon || crowded.length > 0;
-      this.hasChanged ||= waits;
-      if (!waits && workers.of().every((worker) => worker.isIdle)) {
+      const mustWait = expectsMore() || this.seats.isWaiting || holdEndsSoon || backloggedWorkers.length > 0;
+      this.hasChanged ||= mustWait;
+      if (!mustWait && workers.of().every((worker) => worker.isIdle)) {
         await workers.runner.settled();
         await this.parts.holds.written();
         await this.prepare();
@@ -113,10 +123,10 @@ export class Drain {
         await this.prepare();
         polledAt = performance.now();
         for (const name of workers.channels) void workers.idlest(name)?.poll();
-        // Only a scan shows that others have taken the deliveries.
-        for (const worker of crowded) worker.wake();
+        // Only a scan shows that other workers have taken the deliveries.
+        for (const worker of backloggedWorkers) worker.wake();
       }
-      // The gate wakes only the permanent workers when it opens.
+      // The solo gate wakes only the permanent workers when it opens.
       for (const worker of workers.of()) worker.wake([]);
       await sleep(tick, undefined, { signal }).catch(() => undefined);
     }

@@ -18,44 +18,52 @@ import { SlowStart } from '../limits/slow-start';
 import { TurnWaiters } from '../limits/turn-waiters';
 import type { ScanTurns, Turns } from '../fairness/turns';
 
-/** How long to wait before parked deliveries are woken again, if enough of them were ready the last time, in ms. */
+/** How long to wait before parked deliveries are woken again, if enough of them were ready the last time. */
 const wakeRest = 100;
 
-/** How often to look for deliveries that would expire in held lanes, in ms. */
+/** How often to look for deliveries that would expire in held lanes. */
 const lateEvery = 3_000;
 
 /**
- * Replicas that are woken together choose the same deliveries, and one wins each time. A row that stays locked is left
- * to the polls.
+ * How many scans in a row may lose their rows to other processes before the worker stops repeating them. Replicas that
+ * are woken together choose the same deliveries, and one wins each time. A row that stays locked is left to the polls.
  */
 const mostLosses = 10;
 
+/** The result of one claim of deliveries with a lane or an ordering key. */
 export interface LaneClaims {
   readonly claims: readonly Claim[];
   /** The paths on which it is worth claiming again immediately. */
   readonly more: readonly ScanPath[];
-  /** Number of index probes that the scan made. */
+  /** The number of index lookups that the scan made. */
   readonly lookups: number;
 }
 
+/** What the maintenance before a scan has claimed and made ready. */
 interface ChoresDone {
-  /** From held lanes. */
+  /** The probes and last attempts that were claimed in held lanes. */
   readonly claims: readonly Claim[];
   /** The paths on which deliveries have become ready. */
   readonly readied: readonly ScanPath[];
 }
 
+/** The result when no maintenance ran before a scan. */
 const nothingDone: ChoresDone = { claims: [], readied: [] };
 
-/** The scans of one path. */
+/** The state that the scans of one path, lanes or ordering keys, keep from one claim to the next. */
 class Scans {
   readonly cursor: ScanCursor;
+  /** The slow lanes that wait for a slot, in the order in which they asked. */
   readonly line: SlowLaneQueue;
+  /** Decides which priority level of handlers a scan serves. */
   readonly levels: LevelOrder;
   readonly overflows = new Overflows();
-  /** Deliveries wait for a send to end. */
+  /** Whether a scan has left due deliveries, which wait for a send to end. */
   hasMore = false;
-  /** The last scan, until what it asks for is done. That comes before the next claim, so that it delays no send. */
+  /**
+   * The result of the last scan, until the maintenance that it asks for is done. That happens before the next claim, so
+   * that it delays no send.
+   */
   chores: Scanned | undefined;
   /** When to look into held lanes again, by `performance.now()`. */
   lateAt = 0;
@@ -70,30 +78,39 @@ class Scans {
 }
 
 /**
- * Claims the deliveries of a channel that have a lane or an ordering key, within the {@link FairShareAllocator} of their
- * tenants and lanes.
+ * Claims the deliveries of a channel that have a lane or an ordering key. The {@link FairShareAllocator} limits how many
+ * each tenant and lane gets. All workers of the channel share one scheduler.
  */
 export class LaneScheduler {
+  /** The index positions at which scans enter busy lanes. */
   readonly floors = new Floors((busy) => this.claimer.measureFloors(this.channel.name, busy));
   private readonly shares: FairShareAllocator;
+  /** The claims that wait for a turn under a rate limit, or for a seat. */
   private readonly waiters: TurnWaiters;
   private readonly slowStart = new SlowStart(() => this.announceRoom());
+  /** Whether the channel runs handlers. Each handler is then a group of the scans, and its tenants are the members. */
   private readonly isOfHandlers: boolean;
   private readonly scans: Record<ScanPath, Scans>;
+  /** The position in the round at which each claim was taken, so that the cursor can go back if it is returned. */
   private readonly turnOf = new WeakMap<Claim, Turn>();
-  /** The handlers whose deliveries the last scan left because of a hold. New ones must not pass those when it ends. */
+  /**
+   * The handlers whose deliveries the last scan left because of a hold. New deliveries must not overtake those when the
+   * hold ends.
+   */
   private readonly heldHandlers = new Set<string>();
+  /** Counts how often capacity has become free, so that a scan can tell whether that happened while it ran. */
   private endedSends = 0;
-  /** Whether the scans of ordering keys read held lanes until they are back at the first group. */
+  /** Whether the current round of the scans of ordering keys also reads held lanes. */
   private readsHeldKeys = false;
   /** When to wake parked deliveries again, by `performance.now()`. */
   private nextWakeAt = 0;
+  /** Resolves when the last queued claim has ended. Claims chain onto it, so it works as a mutex. */
   private lastClaim: Promise<unknown> = Promise.resolve();
   /** Called when a claim has freed its slot, before the worker claims for it. */
   onFree: (() => void) | undefined;
-  /** Called when deliveries on these paths have got room, although no send has ended. */
+  /** Called when deliveries on these paths have gained capacity, although no send has ended. */
   onRoom: ((paths: readonly ScanPath[]) => void) | undefined;
-  /** Called when a handler's deliveries begin to wait for room, although slots may be free. */
+  /** Called when a handler's deliveries begin to wait for capacity, although slots may be free. */
   onOverflow: ((path: ScanPath) => void) | undefined;
 
   constructor(
@@ -114,17 +131,17 @@ export class LaneScheduler {
       prioritized.size > 0 ? new PriorityShares(prioritized, ...settings) : new FairShareAllocator(...settings);
   }
 
-  /** Deliveries may have become due anywhere on this path. */
+  /** Makes the scans of this path cover a whole round again, because deliveries may have become due anywhere on it. */
   changed(path: ScanPath): void {
     this.scans[path].cursor.changed();
     this.scans[path].hasMore = false;
   }
 
   /**
-   * Claims deliveries for the free slots. Only one worker claims at a time, since the room of a lane depends on what
-   * the others take.
+   * Claims deliveries for the free slots. Only one worker claims at a time, since the capacity of a lane depends on
+   * what the others take.
    *
-   * @param slots called when it is this worker's turn
+   * @param slots returns the number of free slots; called when it is this worker's turn
    */
   claim(path: ScanPath, slots: () => number): Promise<LaneClaims> {
     return this.inTurn(() => this.claimNow(path, slots));
@@ -139,12 +156,13 @@ export class LaneScheduler {
     const { path, count, events } = work;
     return this.inTurn(async () => {
       const limits = this.limitsById(work);
-      const room = Math.min(slots(), limits?.slots ?? 0);
-      if (!events || !limits || count > room) return undefined;
+      const capacity = Math.min(slots(), limits?.slots ?? 0);
+      if (!events || !limits || count > capacity) return undefined;
       // Another worker is in the middle of a round.
       if (path !== 'plain' && !this.scans[path].cursor.isDone) return undefined;
-      const closed = this.holds.uncommitted(this.channel.name);
-      const claimed = await this.claimer.claimRecorded(this.channel, path, events, { ...limits, slots: room }, closed);
+      const heldLanes = this.holds.uncommitted(this.channel.name);
+      const claimLimits = { ...limits, slots: capacity };
+      const claimed = await this.claimer.claimRecorded(this.channel, path, events, claimLimits, heldLanes);
       const visits = claimed.claims.map((claim) => ({ ...memberOf(claim), taken: 1, hasMore: false }));
       this.started(claimed.claims, visits);
       if (path === 'lane') this.noteHolds(visits);
@@ -153,47 +171,55 @@ export class LaneScheduler {
   }
 
   /**
-   * The quick limits if they suffice. Beyond them, handlers that the wake-up names get the room that a scan would give
-   * them.
+   * The limits for a claim by id, or undefined if a scan has to decide. They are the quick limits if those suffice.
+   * Otherwise, the handlers that the wake-up names get the capacity that a scan would give them.
    */
   private limitsById({ count, handlers }: DueWork): QuickLimits | undefined {
-    const ofLevels = this.scans.lane.levels.roomsWithoutScan(count);
-    const quick = this.shares.quickLimits(
-      this.isOfHandlers,
-      this.isOfHandlers ? [...this.waiters.rooms(), ...ofLevels] : [],
+    const priorityCapacities = this.scans.lane.levels.roomsWithoutScan(count);
+    const handlerCapacities = this.isOfHandlers ? [...this.waiters.rooms(), ...priorityCapacities] : [];
+    const quickLimits = this.shares.quickLimits(this.isOfHandlers, handlerCapacities);
+    const othersWait = scanPaths.some((path) => this.scans[path].hasMore);
+    const fallback = othersWait ? undefined : quickLimits;
+    if (!handlers) return fallback;
+
+    const fits = (handler: string): boolean => count <= (quickLimits.groups.get(handler) ?? quickLimits.anyGroup);
+    if (!othersWait && count <= quickLimits.slots && handlers.every(fits)) return quickLimits;
+
+    const scanLimits = this.limits();
+    const capacities = handlers.map(
+      (handler) => [handler, Math.min(this.roomForNew(handler), scanRoom(scanLimits, handler))] as const,
     );
-    const othersWait = scanPaths.some((each) => this.scans[each].hasMore);
-    if (!handlers) return othersWait ? undefined : quick;
-    const fits = (handler: string): boolean => count <= (quick.groups.get(handler) ?? quick.anyGroup);
-    if (!othersWait && count <= quick.slots && handlers.every(fits)) return quick;
-    const limits = this.limits();
-    const rooms = handlers.map((each) => [each, Math.min(this.roomForNew(each), scanRoom(limits, each))] as const);
-    if (rooms.some(([, room]) => room <= 0)) return othersWait ? undefined : quick;
-    return { slots: Math.max(1, limits.spare), groups: new Map([...rooms, ...ofLevels]), anyGroup: 0 };
+    if (capacities.some(([, capacity]) => capacity <= 0)) return fallback;
+    const groups = new Map([...capacities, ...priorityCapacities]);
+    return { slots: Math.max(1, scanLimits.spare), groups, anyGroup: 0 };
   }
 
   /**
-   * The room of a handler apart from shares. It has none while its earlier deliveries may be waiting, so that new ones
-   * don't pass them.
+   * How many new deliveries of a handler may start, apart from fair shares. It is 0 while earlier deliveries of the
+   * handler may be waiting, so that new ones don't overtake them.
    */
   private roomForNew(handler: string): number {
     const waits = this.shares.isWaiting(handler) || scanPaths.some((path) => this.overflows(path, [handler]));
     return waits || this.heldHandlers.has(handler) ? 0 : this.waiters.roomWithoutScan(handler);
   }
 
-  /** Whether earlier deliveries of one of these handlers wait for room in this process. Default: of any */
+  /**
+   * Whether earlier deliveries of one of these handlers wait for capacity in this process.
+   *
+   * @param handlers default: all handlers
+   */
   overflows(path: ScanPath, handlers?: readonly string[]): boolean {
     return this.scans[path].overflows.includes(handlers);
   }
 
-  /** Whether due deliveries wait for room in this process, or for the next turn of their lane. */
+  /** Whether due deliveries wait for capacity in this process, or for the next turn of their lane. */
   get hasBacklog(): boolean {
     return scanPaths.some((path) => this.overflows(path) || (this.scans[path].hasMore && this.waiters.hasRests));
   }
 
   /**
-   * Whether a scan would neither take nor learn anything of these handlers, because they wait for a run to end. That
-   * end scans.
+   * Whether all of these handlers are at their limit with deliveries waiting, so that a scan would neither take nor
+   * learn anything. The end of one of their runs triggers the next scan.
    */
   awaitRoom(handlers: readonly string[]): boolean {
     if (!this.scans.lane.hasMore || !handlers.every((handler) => this.overflows('lane', [handler]))) return false;
@@ -208,10 +234,11 @@ export class LaneScheduler {
 
   /** How many more deliveries of a handler may start with the lease that they were recorded with. */
   roomWithoutScan(handler: string): number {
-    const ofScan = (): number => scanRoom(this.limits(), handler);
-    return Math.min(this.roomForNew(handler), this.shares.leaseRoom(handler, ofScan));
+    const scanCapacity = (): number => scanRoom(this.limits(), handler);
+    return Math.min(this.roomForNew(handler), this.shares.leaseRoom(handler, scanCapacity));
   }
 
+  /** Counts a delivery against the limits of its handler when it starts with the lease that it was recorded with. */
   startedWithoutScan(claim: Claim): void {
     this.waiters.add([claim]);
     this.slowStart.started([claim]);
@@ -219,48 +246,57 @@ export class LaneScheduler {
   }
 
   /**
-   * Gives `work` the turn of a claim. It waits a turn of the event loop, in which the previous claim's deliveries take
-   * their slots.
+   * Runs `work` while no claim is running. It first waits a turn of the event loop, in which the previous claim's
+   * deliveries take their slots.
    */
   betweenClaims(work: () => void): void {
     this.lastClaim = this.lastClaim.then(() => new Promise((done) => setImmediate(() => done(work()))));
   }
 
+  /** Counts new claims against the rate limits, slow starts and fair shares of their lanes. */
   private started(...[claims, visits = []]: Parameters<FairShareAllocator['started']>): void {
     this.waiters.add(claims);
     this.slowStart.started(claims);
     // A lane that waits for its turn has no use for more slots, so the others needn't keep to their shares.
-    const rivals = visits.map((visit) =>
-      this.waiters.roomOf(this.isOfHandlers ? visit.group : visit.member) > 0 ? visit : { ...visit, hasMore: false },
-    );
-    this.shares.started(claims, rivals);
+    const competingVisits = visits.map((visit) => {
+      const lane = this.isOfHandlers ? visit.group : visit.member;
+      return this.waiters.roomOf(lane) > 0 ? visit : { ...visit, hasMore: false };
+    });
+    this.shares.started(claims, competingVisits);
   }
 
+  /** Remembers which of the visited handlers are on hold, for {@link heldHandlers} and for their slow start. */
   private noteHolds(visits: readonly Pick<Visit, 'group' | 'isHeld'>[], isAnyHoldLong = false): void {
     if (!this.isOfHandlers) return;
     for (const { group, isHeld } of visits) {
-      if (isHeld) this.heldHandlers.add(group);
-      else this.heldHandlers.delete(group);
-      if (isHeld) this.slowStart.held(group, isAnyHoldLong);
+      if (isHeld) {
+        this.heldHandlers.add(group);
+        this.slowStart.held(group, isAnyHoldLong);
+      } else {
+        this.heldHandlers.delete(group);
+      }
     }
   }
 
-  /** Call when a channel begins to wait for a turn under the rate of a claim's lane. */
+  /** Remembers the rate limit of a claim's lane. Call it when the channel begins to wait for a turn under that rate. */
   paces(claim: Claim, perSecond: number): void {
     this.waiters.learnRate(claim, perSecond);
   }
 
   /**
-   * Call when a claim has got its turn under its lane's rate, or has found more free seats.
+   * Lets the claim's lane take another delivery. Call it when a claim has got its turn under its lane's rate, or has
+   * found more free seats.
    *
-   * @returns as for {@link ended}
+   * @param restMs how long the lane takes no further delivery
+   * @returns the paths on which deliveries may have waited for that
    */
   gotTurn(claim: Claim, restMs: number): ScanPath[] {
-    if (restMs > 0) this.waiters.rest(claim.delivery.lane!, restMs, () => this.announceRoom());
+    const { lane } = claim.delivery;
+    if (restMs > 0 && lane !== null) this.waiters.rest(lane, restMs, () => this.announceRoom());
     return this.madeRoom(claim);
   }
 
-  /** Call when a claim is returned to its place, to be claimed again in a moment. The scans go back to it. */
+  /** Moves the scan cursor back to a claim that is returned with its due time, so that it is claimed again in a moment. */
   keptPlace(claim: Claim): void {
     const turn = this.turnOf.get(claim);
     if (!turn) return;
@@ -271,10 +307,12 @@ export class LaneScheduler {
     if (claim.delivery.orderingKey !== null) cursor.returnToKey(turn, member, claim.delivery.orderingKey);
   }
 
+  /** The scan state of the path on which this claim's delivery is found. */
   private scansOf({ delivery }: Claim): Scans {
     return this.scans[delivery.orderingKey === null ? 'lane' : 'ordered'];
   }
 
+  /** Runs `claim` after all earlier claims of the channel have ended. */
   private inTurn<T>(claim: () => Promise<T>): Promise<T> {
     const claimed = this.lastClaim.then(claim);
     this.lastClaim = claimed.catch(() => undefined);
@@ -282,9 +320,8 @@ export class LaneScheduler {
   }
 
   /**
-   * Call after each send in the slot of a claim.
-   *
-   * @param took in ms
+   * Records how long a send took, which decides whether its lane counts as slow. Call it after each send in the slot of
+   * a claim.
    */
   answered(claim: Claim, took: number): void {
     this.shares.answered(claim, took);
@@ -292,7 +329,7 @@ export class LaneScheduler {
   }
 
   /**
-   * Call when a claim has freed its slot.
+   * Releases a claim's share of its lane. Call it when the claim has freed its slot.
    *
    * @returns the paths on which deliveries may have waited for that
    */
@@ -301,21 +338,30 @@ export class LaneScheduler {
     this.shares.freed(claim);
     this.waiters.forgetUnusedRate(claim);
     this.onFree?.();
-    // Thousands may be about to expire in the same lane.
-    if (claim.inHeldLane) Object.assign(this.scansOf(claim), { lateAt: 0, hasMore: true });
+    if (claim.inHeldLane) {
+      // Look into held lanes again at once, because thousands may be about to expire in the same lane.
+      const scans = this.scansOf(claim);
+      scans.lateAt = 0;
+      scans.hasMore = true;
+    }
     return this.madeRoom(claim);
   }
 
+  /** Stops counting the claim as waiting for a turn, and returns the paths to scan for the capacity that this frees. */
   private madeRoom(claim: Claim): ScanPath[] {
     this.waiters.delete(claim);
     return this.restartWaitingPaths();
   }
 
+  /** Makes a worker scan for waiting deliveries, when a rate limit or a slow start allows more. */
   private announceRoom(): void {
     this.onRoom?.(this.restartWaitingPaths());
   }
 
-  /** Call when there is new room. Starts a new round on the paths on which deliveries wait, and returns them. */
+  /**
+   * Starts a new round on the paths on which deliveries wait, and returns those paths. Call it when capacity has become
+   * free.
+   */
   private restartWaitingPaths(): ScanPath[] {
     this.endedSends += 1;
     const paths = scanPaths.filter((path) => this.scans[path].hasMore);
@@ -323,15 +369,18 @@ export class LaneScheduler {
     return paths;
   }
 
+  /** Does the maintenance that the last scan asked for, and then scans, unless that has claimed deliveries itself. */
   private async claimNow(path: ScanPath, slots: () => number): Promise<LaneClaims> {
     const scans = this.scans[path];
-    const done = slots() > 0 ? await this.doChores(path, slots) : nothingDone;
-    const isScanDue = done.claims.length === 0 && slots() > 0 && !scans.cursor.isDone;
-    const found = isScanDue ? await this.scan(path, slots()) : { claims: done.claims, lookups: 0 };
-    const goesOn = scans.chores !== undefined || !scans.cursor.isDone;
-    return { ...found, more: scanPaths.filter((each) => (each === path ? goesOn : done.readied.includes(each))) };
+    const chores = slots() > 0 ? await this.doChores(path, slots) : nothingDone;
+    const isScanDue = chores.claims.length === 0 && slots() > 0 && !scans.cursor.isDone;
+    const found = isScanDue ? await this.scan(path, slots()) : { claims: chores.claims, lookups: 0 };
+    const isUnfinished = scans.chores !== undefined || !scans.cursor.isDone;
+    const more = scanPaths.filter((other) => (other === path ? isUnfinished : chores.readied.includes(other)));
+    return { ...found, more };
   }
 
+  /** Does the maintenance that the last scan of this path asked for, and claims what is due in held lanes. */
   private async doChores(path: ScanPath, slots: () => number): Promise<ChoresDone> {
     const { chores } = this.scans[path];
     if (!chores) return nothingDone;
@@ -346,13 +395,14 @@ export class LaneScheduler {
     );
     if (readied.includes('lane')) this.floors.readied();
     if (parked > 0 || woken) this.floors.expire();
-    for (const each of readied) this.changed(each);
+    for (const readiedPath of readied) this.changed(readiedPath);
     if (woken) this.changed('lane');
     else if (woken === 0) this.nextWakeAt = performance.now() + wakeRest;
-    return { readied, claims: path === 'lane' ? await this.serveHeldLanes(chores, parked, slots).catch(() => []) : [] };
+    const claims = path === 'lane' ? await this.serveHeldLanes(chores, parked, slots).catch(() => []) : [];
+    return { readied, claims };
   }
 
-  /** Scans from the cursor, or from a slow member whose turn in the line has come. */
+  /** Runs the scan statement from the cursor, or from a slow lane whose turn in the queue of slow lanes has come. */
   private async claimFromCursor(path: ScanPath, free: number): Promise<Scanned> {
     const { name, lease } = this.channel;
     const { cursor, line, levels } = this.scans[path];
@@ -362,16 +412,8 @@ export class LaneScheduler {
     if (detour) cursor.detourTo(detour);
     const slots = Math.min(free, detour?.slots ?? free);
     if (path === 'ordered') {
-      return this.claimer.claimHeads(
-        name,
-        slots,
-        lease,
-        cursor,
-        probingOf(this.channel),
-        limits,
-        this.readsHeld(),
-        floors,
-      );
+      const probing = probingOf(this.channel);
+      return this.claimer.claimHeads(name, slots, lease, cursor, probing, limits, this.readsHeld(), floors);
     }
     const scanned = await this.claimer.claimLanes(name, slots, lease, cursor, limits, floors);
     if (floors) this.floors.raise(scanned.claims);
@@ -379,45 +421,87 @@ export class LaneScheduler {
     return scanned;
   }
 
+  /** Scans a path once, counts its claims against the limits, and plans the next scan and the maintenance before it. */
   private async scan(path: ScanPath, slots: number): Promise<Pick<LaneClaims, 'claims' | 'lookups'>> {
-    const scans = this.scans[path];
-    const endedBefore = this.endedSends;
+    const releasesBefore = this.endedSends;
     const scanned = await this.claimFromCursor(path, slots);
-    const { claims, visits, start, now, becameDue, probesDue, holdsOver, anyHeld } = scanned;
+    const { claims, visits, start, now } = scanned;
     const turn = { start, now };
     for (const claim of claims) this.turnOf.set(claim, turn);
     this.started(claims, visits);
     for (const { unknown } of visits) if (unknown) this.channel.onUnknown?.(unknown);
 
-    const left = visits.filter(({ hasMore }) => hasMore);
-    if (left.length > 0 || holdsOver) scans.hasMore = true;
-    const hasLost = claims.length === 0 && visits.some(({ taken }) => taken > 0);
-    scans.losses = hasLost ? scans.losses + 1 : 0;
-    const isWorthIt = claims.length > 0 || this.endedSends > endedBefore || (hasLost && scans.losses < mostLosses);
+    // The limits after this scan are computed at most once, and only if a step needs them.
+    let cachedLimits: Limits | undefined;
+    const limits = (): Limits => {
+      cachedLimits ??= this.limits();
+      return cachedLimits;
+    };
+    this.planNextRound(path, scanned, this.endedSends > releasesBefore, limits);
+    this.updateOverflows(path, visits, limits);
+    this.updateSlowLaneQueue(path, scanned, limits);
+    this.planChores(path, scanned);
+    return { claims, lookups: visits.at(-1)?.lookups ?? 0 };
+  }
+
+  /**
+   * Remembers whether a scan has left deliveries, and asks for another round if that could take some of them.
+   *
+   * @param wasCapacityFreed whether capacity became free while the scan ran
+   */
+  private planNextRound(
+    path: ScanPath,
+    { claims, visits, holdsOver }: Scanned,
+    wasCapacityFreed: boolean,
+    limits: () => Limits,
+  ): void {
+    const scans = this.scans[path];
+    const unfinishedVisits = visits.filter(({ hasMore }) => hasMore);
+    if (unfinishedVisits.length > 0 || holdsOver) scans.hasMore = true;
+
+    const hasLostRace = claims.length === 0 && visits.some(({ taken }) => taken > 0);
+    scans.losses = hasLostRace ? scans.losses + 1 : 0;
+    const mayRetryRace = hasLostRace && scans.losses < mostLosses;
+    const isWorthRepeating = claims.length > 0 || wasCapacityFreed || mayRetryRace;
+
     if (this.waiters.scanned(visits)) this.changed(path);
     if (scans.levels.afterScan(visits)) this.changed(path);
-    let after: Limits | undefined;
-    const limits = (): Limits => (after ??= this.limits());
-    if (isWorthIt && left.some((visit) => hasRoom(limits(), visit))) this.changed(path);
-    if (this.isOfHandlers && scans.overflows.scanned(visits, (visit) => hasRoom(limits(), visit))) {
-      this.onOverflow?.(path);
+    if (isWorthRepeating && unfinishedVisits.some((visit) => hasRoom(limits(), visit))) this.changed(path);
+  }
+
+  /** Updates which handlers have deliveries waiting for capacity, and calls {@link onOverflow} if one has begun to. */
+  private updateOverflows(path: ScanPath, visits: readonly Visit[], limits: () => Limits): void {
+    const scans = this.scans[path];
+    if (this.isOfHandlers) {
+      const hasNewOverflow = scans.overflows.scanned(visits, (visit) => hasRoom(limits(), visit));
+      if (hasNewOverflow) this.onOverflow?.(path);
     }
     if (scans.cursor.isDone && !scans.hasMore) scans.overflows.clear();
-    scans.line.update(start, this.shares.counted(visits), limits, (visit) => this.shares.isSlow(limits(), visit));
-    // The round makes one step each time the line has been served. Without this, a new group with an early name would
-    // wait for all those steps.
-    const sawLastGroup = !start.group?.isJump && scanned.nextGroup === null;
-    if (sawLastGroup && !scans.cursor.isAtStart && scans.line.coversRestOf(visits)) scans.cursor.restart();
+  }
+
+  /** Queues the slow lanes that a scan has left waiting, and restarts the round if only queued lanes remain in it. */
+  private updateSlowLaneQueue(path: ScanPath, { visits, start, nextGroup }: Scanned, limits: () => Limits): void {
+    const { cursor, line } = this.scans[path];
+    line.update(start, this.shares.counted(visits), limits, (visit) => this.shares.isSlow(limits(), visit));
+    // The round makes one step each time the queue has been served. Without the restart, a new group with an early name
+    // would wait for all those steps.
+    const sawLastGroup = !start.group?.isJump && nextGroup === null;
+    if (sawLastGroup && !cursor.isAtStart && line.coversRestOf(visits)) cursor.restart();
+  }
+
+  /** Keeps a scan's result for {@link doChores}, if it found deliveries to make ready, park, wake or probe with. */
+  private planChores(path: ScanPath, scanned: Scanned): void {
+    const scans = this.scans[path];
+    const { visits, becameDue, probesDue, holdsOver, anyHeld } = scanned;
     if (probesDue) scans.lateAt = 0;
     const isTimeToProbe = (anyHeld || probesDue) && performance.now() >= scans.lateAt;
     if (becameDue || holdsOver || isTimeToProbe || visits.some(({ toPark, blocking }) => toPark || blocking)) {
       scans.chores = scanned;
     }
-    return { claims, lookups: visits.at(-1)?.lookups ?? 0 };
   }
 
   /**
-   * Claims what may be sent despite a hold.
+   * Claims the deliveries that may be sent despite a hold: probes, and the last attempts of those that would expire.
    *
    * @param parked how many deliveries were just parked
    */
@@ -425,11 +509,12 @@ export class LaneScheduler {
     const { name, lease } = this.channel;
     const scans = this.scans.lane;
     if (parked > 0) scans.lateAt = 0;
-    if (!(anyHeld || probesDue || parked > 0) || performance.now() < scans.lateAt) return [];
+    const hasHeldLanes = anyHeld || probesDue || parked > 0;
+    if (!hasHeldLanes || performance.now() < scans.lateAt) return [];
     // Deliveries that would expire can't wait for a slow start.
     const limits = this.limits([]);
-    const most = Math.min(slots(), this.shares.forProbes(limits));
-    const claims = await this.claimer.claimHeld(name, most, lease, probingOf(this.channel), limits);
+    const maxClaims = Math.min(slots(), this.shares.forProbes(limits));
+    const claims = await this.claimer.claimHeld(name, maxClaims, lease, probingOf(this.channel), limits);
     this.started(claims);
     scans.lateAt = performance.now() + lateEvery;
     // Each of these statements has a limit, so there may be more to do.
@@ -437,7 +522,10 @@ export class LaneScheduler {
     return claims;
   }
 
-  /** Keys can't be parked. Those of a held lane are read when its probe is due, and otherwise only now and then. */
+  /**
+   * Decides whether the next scan of ordering keys also reads held lanes. Keys can't be parked, so those of a held lane
+   * are read when its probe is due, and otherwise only every few seconds.
+   */
   private readsHeld(): boolean {
     const scans = this.scans.ordered;
     if (scans.cursor.isAtStart) {
@@ -447,10 +535,11 @@ export class LaneScheduler {
     return this.readsHeldKeys;
   }
 
+  /** How many deliveries the next scan may take for each tenant and lane, given shares, rates, holds and slow starts. */
   private limits(slowStarts = this.slowStart.rooms()): Limits {
-    const closed: Rooms = this.holds.uncommitted(this.channel.name).map((lane) => [lane, 0]);
-    const rooms = [...this.waiters.rooms(), ...closed];
+    const heldLanes: Rooms = this.holds.uncommitted(this.channel.name).map((lane) => [lane, 0]);
+    const capacities = [...this.waiters.rooms(), ...heldLanes];
     // A handler is a group, and the lane of any other channel is a member.
-    return this.isOfHandlers ? this.shares.limits([], [...rooms, ...slowStarts]) : this.shares.limits(rooms);
+    return this.isOfHandlers ? this.shares.limits([], [...capacities, ...slowStarts]) : this.shares.limits(capacities);
   }
 }

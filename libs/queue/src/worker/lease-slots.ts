@@ -1,3 +1,4 @@
+import type { Channel } from '../channel/channel-registry';
 import type { Claim } from '../delivery/row';
 import type { Claimer } from '../claim/claimer';
 import type { HandlerSlots } from '../lease/handler-slots';
@@ -8,16 +9,20 @@ import type { LaneScheduler } from './lane-scheduler';
 /** Gives the workers of handlers the deliveries that were recorded with their lease. */
 export class LeaseSlots implements HandlerSlots {
   readonly lease: number;
+  private readonly channel: Channel;
   private readonly lanes: LaneScheduler;
 
-  /** @param workers at least one */
+  /** @param workers the workers of the handlers' channel, at least one */
   constructor(
     private readonly workers: readonly ChannelWorker[],
     private readonly parts: { readonly claimer: Claimer; readonly settler: Settler },
     private readonly isDraining: () => boolean,
   ) {
-    this.lease = workers[0]!.channel.lease;
-    this.lanes = workers[0]!.lanes;
+    // All workers share the channel and its scheduler.
+    const { channel, lanes } = this.idlest();
+    this.channel = channel;
+    this.lease = channel.lease;
+    this.lanes = lanes;
   }
 
   isBehind(): boolean {
@@ -26,7 +31,7 @@ export class LeaseSlots implements HandlerSlots {
   }
 
   roomFor(handler: string): number {
-    if (this.workers[0]!.channel.lanes?.get(handler)?.declared.isOff) return 0;
+    if (this.channel.lanes?.get(handler)?.declared.isOff) return 0;
     return this.idlest().freeSlots > 0 ? this.lanes.roomWithoutScan(handler) : 0;
   }
 
@@ -51,7 +56,8 @@ export class LeaseSlots implements HandlerSlots {
     return this.parts.claimer.giveBack(claims, ({ wasDueAt }) => wasDueAt);
   }
 
+  /** The worker with the most free slots. */
   private idlest(): ChannelWorker {
-    return this.workers.reduce((best, each) => (each.freeSlots > best.freeSlots ? each : best));
+    return this.workers.reduce((best, worker) => (worker.freeSlots > best.freeSlots ? worker : best));
   }
 }

@@ -12,9 +12,10 @@ import { watchBootstraps } from '../process/slow-bootstraps';
 import { Queue } from '../queue';
 import { DeliveryWorkers } from './delivery-workers';
 
+/** Nest's internal record of a module, with its providers, imports and distance from the root module. */
 type ModuleEntry = NonNullable<ReturnType<ModulesContainer['get']>>;
 
-/** The first module that NestJS 10 destroys. */
+/** A module that NestJS 10 destroys first, so that it can stop the workers before any other provider is destroyed. */
 @Module({})
 class FarthestModule implements OnModuleDestroy {
   constructor(private readonly modules: ModulesContainer) {}
@@ -25,55 +26,65 @@ class FarthestModule implements OnModuleDestroy {
 }
 
 /**
- * Starts the workers of all `DeliveriesModule`s after every other provider, and stops them before any is destroyed,
- * because channels may need it for their sends. The modules that import this one start before the application's and
- * close after them, so that its hooks can record events.
+ * Starts the workers of all `DeliveriesModule`s after every other provider, and stops them before any provider is
+ * destroyed, because channels may need it for their sends. The modules that import this one start before the
+ * application's modules and close after them, so that the application's hooks can record events.
  *
  * Nest starts modules by descending distance from the root module. From version 11 on, global modules are the farthest,
  * and the shutdown has the reverse order. Version 10 has neither rule.
  */
 @Module({ imports: [FarthestModule] })
 export class LifecycleModule implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown {
+  /** The modules of this package that import this one. */
   private readonly importers: readonly ModuleEntry[];
+  /** The shutdown hooks of the importing modules, which NestJS 10 would otherwise run before the application's. */
   private postponed: ReturnType<typeof postponeShutdown>[] = [];
   private isDestroyed = false;
 
   constructor(private readonly modules: ModulesContainer) {
-    const all = [...modules.values()];
-    const own = all.find(({ metatype }) => metatype === LifecycleModule)!;
-    own.distance = -1;
-    all.find(({ metatype }) => metatype === FarthestModule)!.distance = Infinity;
-    this.importers = all.filter(({ imports }) => imports.has(own));
-    for (const each of this.importers) each.distance = Number.MAX_VALUE;
+    const entries = [...modules.values()];
+    const findEntry = (module: Type): ModuleEntry => entries.find(({ metatype }) => metatype === module)!;
+    const lifecycleEntry = findEntry(LifecycleModule);
+    lifecycleEntry.distance = -1;
+    findEntry(FarthestModule).distance = Infinity;
+    this.importers = entries.filter(({ imports }) => imports.has(lifecycleEntry));
+    for (const importer of this.importers) importer.distance = Number.MAX_VALUE;
   }
 
+  /** Watches for slow bootstrap hooks of the application, which delay the workers, unless all queues are passive. */
   onModuleInit(): void {
     if (instancesOf(this.modules, Queue).some(({ options }) => !options?.passive)) watchBootstraps(this.modules, this);
   }
 
+  /** Starts the workers of every queue. Nest calls this after the bootstrap hooks of all other modules. */
   async onApplicationBootstrap(): Promise<void> {
     await Promise.all(instancesOf(this.modules, Queue).map(async ({ start }) => start?.complete()));
   }
 
-  /** Does nothing unless Nest shuts modules down in the order of their start, which makes this one the last. */
+  /**
+   * Stops the workers early, and postpones the shutdown of the importing modules. It only acts if Nest shuts modules
+   * down in the order of their start, as version 10 does, which makes this module the last.
+   */
   async stopAhead(): Promise<void> {
     if (this.isDestroyed) return;
     this.postponed = this.importers.map(postponeShutdown).toReversed();
     await this.onModuleDestroy();
   }
 
+  /** Stops the workers of every queue, and waits for their sends. */
   async onModuleDestroy(): Promise<void> {
     this.isDestroyed = true;
     await Promise.all(
-      instancesOf(this.modules, DeliveryWorkers).map(async (each) => each.beforeApplicationShutdown?.()),
+      instancesOf(this.modules, DeliveryWorkers).map(async (workers) => workers.beforeApplicationShutdown?.()),
     );
   }
 
+  /** Runs the shutdown hooks that {@link stopAhead} has postponed. */
   async onApplicationShutdown(signal?: string): Promise<void> {
     for (const shutDown of this.postponed.splice(0)) await shutDown(signal);
   }
 }
 
-/** Partial, because a test may have replaced them. */
+/** The instances of a provider in all modules. Their type is partial, because a test may have replaced them with mocks. */
 const instancesOf = <T>(modules: ModulesContainer, provider: Type<T>): Partial<T>[] =>
   [...modules.values()].flatMap(({ providers }) => (providers.get(provider)?.instance as Partial<T> | undefined) ?? []);

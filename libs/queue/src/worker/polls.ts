@@ -6,9 +6,11 @@ import type { Queue } from '../queue';
  * Nest's `SchedulerRegistry`, where applications can stop it.
  */
 export class Polls {
-  /** By channel, with `performance.now()` at its last poll. */
-  private readonly channels = new Map<string, { readonly loop: Loop; at: number }>();
+  /** The interval of each channel, and the time of its last poll by `performance.now()`. */
+  private readonly channels = new Map<string, { readonly loop: Loop; polledAt: number }>();
+  /** The channels whose interval has fired, and that wait for the shared poll. */
   private readonly due = new Set<string>();
+  /** The timer that polls all due channels at once. */
   private readonly together = new Loop(() => this.pollDue());
 
   constructor(
@@ -16,36 +18,43 @@ export class Polls {
     private readonly poll: (channel: string) => void,
   ) {}
 
+  /** Starts polling a channel every `pollInterval`. */
   start(channel: string): void {
     const { pollInterval } = this.queue.options;
     const loop = new Loop(() => {
-      // The delay is random, because replicas often start together.
-      if (this.due.size === 0) this.together.wake(((1 + 19 * Math.random()) * pollInterval) / 100);
+      if (this.due.size === 0) {
+        // The delay is a random 1 to 20 % of the interval, because replicas often start together.
+        const delayPercent = 1 + 19 * Math.random();
+        this.together.wake((delayPercent * pollInterval) / 100);
+      }
       this.due.add(channel);
     });
-    this.channels.set(channel, { loop, at: performance.now() });
+    this.channels.set(channel, { loop, polledAt: performance.now() });
     loop.start(this.queue, `poll:${channel}`, pollInterval);
   }
 
+  /** Stops polling a channel. */
   stop(channel: string): void {
     void this.channels.get(channel)?.loop.stop();
     this.channels.delete(channel);
   }
 
+  /** Stops polling all channels. */
   close(): void {
     for (const channel of this.channels.keys()) this.stop(channel);
     void this.together.stop();
   }
 
   /** When each channel last polled, by `performance.now()`. */
-  times(): (readonly [channel: string, at: number])[] {
-    return [...this.channels].map(([channel, { at }]) => [channel, at]);
+  times(): { readonly channel: string; readonly polledAt: number }[] {
+    return [...this.channels].map(([channel, { polledAt }]) => ({ channel, polledAt }));
   }
 
+  /** Polls the channels whose interval has fired. */
   private pollDue(): void {
-    for (const [channel, polls] of this.channels) {
+    for (const [channel, state] of this.channels) {
       if (!this.due.has(channel)) continue;
-      polls.at = performance.now();
+      state.polledAt = performance.now();
       this.poll(channel);
     }
     this.due.clear();

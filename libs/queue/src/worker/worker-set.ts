@@ -11,15 +11,18 @@ import { LaneScheduler } from './lane-scheduler';
 import type { SoloGate } from '../limits/solo-gate';
 import { Turns } from '../fairness/turns';
 
-/** How long a shutdown waits until outcomes and returned claims are written if PostgreSQL is slow or down, in ms. */
+/** How long a shutdown waits until outcomes and returned claims are written, if PostgreSQL is slow or down. */
 const writePatience = 5_000;
 
-/** What all workers of a process share. */
+/** The services that all workers of a process share. */
 export interface WorkerParts extends RunnerParts {
   readonly gate: SoloGate;
 }
 
-/** The claims of handlers take turns anyway, so one worker fills all slots with fewer of them. */
+/**
+ * Gives the slots of all workers of a channel to a single worker. The claims of handlers take turns anyway, so one
+ * worker fills all slots with fewer claims.
+ */
 const inOneWorker = (channel: Channel): Channel => ({
   ...channel,
   workers: Math.min(1, channel.workers),
@@ -27,15 +30,15 @@ const inOneWorker = (channel: Channel): Channel => ({
 });
 
 /**
- * The workers of some channels. The service runs one set until the shutdown, and each drain its own until nothing is
- * due.
+ * The workers of some channels. `DeliveryWorkers` runs one set until the shutdown, and each drain runs another until
+ * nothing is due.
  */
 export class WorkerSet {
   readonly runner: AttemptRunner;
   private readonly shutdown = new Shutdown();
   private readonly byChannel = new Map<string, readonly ChannelWorker[]>();
 
-  /** @param others tells other processes of deliveries that the set has no room for */
+  /** @param wakeUps notifies other processes of deliveries that this set has no capacity for */
   constructor(
     private readonly parts: WorkerParts,
     private readonly others?: Pick<WakeUps, 'overflow'>,
@@ -43,6 +46,7 @@ export class WorkerSet {
     this.runner = new AttemptRunner(parts, this.shutdown, (channel) => this.idlest(channel)?.wake(['ordered']));
   }
 
+  /** Creates the workers of a channel. They claim nothing until they are woken. */
   add(channel: Channel, turns = new Turns()): void {
     const { claimer, settler, holds, seats, gate } = this.parts;
     const lanes = new LaneScheduler(channel, claimer, holds, seats, turns);
@@ -50,36 +54,45 @@ export class WorkerSet {
     lanes.onRoom = (paths) => this.idlest(channel.name)?.scan(paths);
     const contest = new ClaimBackoff((paths) => this.idlest(channel.name)?.scan(paths));
     const onFull = (paths: readonly ClaimPath[]): void => {
-      const free = this.of(channel.name).filter((worker) => worker.freeSlots > 0);
-      for (const worker of free) worker.scan(paths);
-      if (free.length === 0) this.others?.overflow(channel.name, paths);
+      const workersWithSlots = this.of(channel.name).filter((worker) => worker.freeSlots > 0);
+      for (const worker of workersWithSlots) worker.scan(paths);
+      if (workersWithSlots.length === 0) this.others?.overflow(channel.name, paths);
     };
     const cannotStore = (): boolean => settler.unstored.holdsWorkers;
-    const run = channel.lanes ? inOneWorker(channel) : channel;
-    const create = (): ChannelWorker =>
-      new ChannelWorker(run, claimer, this.runner, lanes, contest, gate, () => settler.room(), onFull, cannotStore);
-    this.byChannel.set(channel.name, Array.from({ length: run.workers }, create));
+    const waitForSettler = (): Promise<void> => settler.room();
+    const settings = channel.lanes ? inOneWorker(channel) : channel;
+    const createWorker = (): ChannelWorker =>
+      new ChannelWorker(settings, claimer, this.runner, lanes, contest, gate, waitForSettler, onFull, cannotStore);
+    this.byChannel.set(channel.name, Array.from({ length: settings.workers }, createWorker));
   }
 
+  /** The names of the channels that have workers in this set. */
   get channels(): string[] {
     return [...this.byChannel.keys()];
   }
 
-  /** The workers of a channel, or of all. */
+  /** The workers of a channel, or of all channels. */
   of(channel?: string): readonly ChannelWorker[] {
     return channel === undefined ? [...this.byChannel.values()].flat() : (this.byChannel.get(channel) ?? []);
   }
 
-  /** It wakes the others if it finds more than it has slots for. */
+  /**
+   * The channel's worker with the most free slots. Waking it is enough, because it wakes the others if it finds more
+   * than it has slots for.
+   */
   idlest(channel: string): ChannelWorker | undefined {
     return this.of(channel).toSorted((a, b) => b.freeSlots - a.freeSlots)[0];
   }
 
+  /**
+   * How many deliveries of a channel, or of all channels, are being sent. That includes prolonged attempts, which have
+   * no slot.
+   */
   inFlight(channel?: string): number {
     return this.of(channel).reduce((sum, worker) => sum + worker.inFlight, this.runner.prolonged(channel));
   }
 
-  /** Resolves when no delivery of the channel is being sent any more. */
+  /** Stops and removes the workers of a channel. Resolves when none of its deliveries is being sent any more. */
   async close(channel: string): Promise<void> {
     const workers = this.of(channel);
     await Promise.all(workers.map((worker) => worker.stop()));
@@ -87,28 +100,29 @@ export class WorkerSet {
     if (this.byChannel.get(channel) === workers) this.byChannel.delete(channel);
   }
 
+  /** Makes all workers stop claiming, and returns the claims that have not started. Sends in flight continue. */
   async stopClaiming(): Promise<void> {
     this.runner.stopChaining();
     await Promise.all(this.of().map((worker) => worker.stop()));
   }
 
   /**
-   * Resolves when no send is in flight. Prolonged attempts can last minutes, so it gives them up after `limit` has
-   * aborted.
+   * Resolves when no send is in flight. Prolonged attempts can last minutes, so it aborts them once `signal` has
+   * aborted and all other sends have ended.
    */
-  async finish(limit: AbortSignal): Promise<void> {
-    const returned = this.runner.returned().then(() => true);
-    while (!(await withTimeout(100, returned))) {
-      if (limit.aborted && this.inFlight() === this.runner.prolonged()) this.shutdown.abort();
+  async finish(signal: AbortSignal): Promise<void> {
+    const sendsEnded = this.runner.returned().then(() => true);
+    while (!(await withTimeout(100, sendsEnded))) {
+      if (signal.aborted && this.inFlight() === this.runner.prolonged()) this.shutdown.abort();
     }
   }
 
   /**
-   * Stops claiming, waits for running sends, aborts those that take longer than `grace` ms, and waits until their
+   * Stops claiming, waits for running sends, aborts those that take longer than `graceMs`, and waits until their
    * outcomes are written.
    */
   async stop(grace: number): Promise<void> {
-    // Runs at the same time as the sends, so that a claim that hangs doesn't use up their grace period.
+    // This runs at the same time as the sends, so that a claim that hangs doesn't use up their grace period.
     const claimsEnded = this.stopClaiming();
     await withTimeout(grace, this.runner.returned());
     if (this.inFlight() > 0) {
