@@ -19,15 +19,15 @@ export class Lease implements SendLease {
   /** Whether the attempt goes on after its timeout, without a slot, for work that can't be aborted. */
   isProlonged = false;
   /** When the lease began or was last renewed: `performance.now()` before that statement was sent. */
-  private since: number;
+  private renewedAt: number;
   /** Whether {@link cover} has extended the lease for the rest of the attempt, so that renewals only check it. */
   private isCovered = false;
   /** Whether the attempt may last longer than the lease. */
-  private isOutlasted: boolean;
+  private mayBeOutlasted: boolean;
   /** The latest renewal of the lease, which may still be running. */
   private renewing: Promise<void> | undefined;
   /** The timer of the next renewal. Undefined while the lease is not being renewed. */
-  private timer: NodeJS.Timeout | undefined;
+  private renewalTimer: NodeJS.Timeout | undefined;
 
   constructor(
     /** The channel, with the settings of the claim's lane. */
@@ -38,23 +38,23 @@ export class Lease implements SendLease {
     /** Called when the lease was renewed after it had expired. Resolves to whether the attempt may go on. */
     private readonly onRegained?: () => Promise<boolean>,
   ) {
-    this.since = claim.askedAt;
-    this.isOutlasted = outlastsLease(channel);
+    this.renewedAt = claim.askedAt;
+    this.mayBeOutlasted = outlastsLease(channel);
   }
 
   /** When the lease expires, by `performance.now()`. */
   get endsAt(): number {
-    return this.since + this.channel.lease;
+    return this.renewedAt + this.channel.lease;
   }
 
   /** The time until the lease expires, in ms. It is negative afterwards. */
-  left(): number {
+  remainingMs(): number {
     return this.endsAt - performance.now();
   }
 
   /** The time limit of the attempt, in ms. */
-  timeout(): number {
-    return this.isOutlasted ? this.channel.sendTimeout : Math.min(this.channel.sendTimeout, this.left());
+  attemptTimeoutMs(): number {
+    return this.mayBeOutlasted ? this.channel.sendTimeout : Math.min(this.channel.sendTimeout, this.remainingMs());
   }
 
   /** Asks PostgreSQL whether the delivery still has this claim's token. */
@@ -63,33 +63,33 @@ export class Lease implements SendLease {
   }
 
   /** Plans the next renewal, after a quarter of the time that is left, if the attempt may outlast the lease. */
-  keep(onLost: () => void): void {
-    if (!this.isProlonged && !this.isOutlasted) return;
+  keepAlive(onLost: () => void): void {
+    if (!this.isProlonged && !this.mayBeOutlasted) return;
     const minDelayMs = this.isProlonged ? minProlongedRenewalMs : 0;
-    const delayMs = Math.max(minDelayMs, Math.min(this.left(), this.channel.lease) / 4);
-    this.timer = setTimeout(() => {
+    const delayMs = Math.max(minDelayMs, Math.min(this.remainingMs(), this.channel.lease) / 4);
+    this.renewalTimer = setTimeout(() => {
       this.renewing = this.renew(onLost);
     }, delayMs);
   }
 
   /** Begins to renew the lease, because a wait has made the attempt longer than its time limit. */
   startRenewing(onLost: () => void): void {
-    if (!this.isOutlasted) {
-      this.isOutlasted = true;
-      this.keep(onLost);
+    if (!this.mayBeOutlasted) {
+      this.mayBeOutlasted = true;
+      this.keepAlive(onLost);
     }
   }
 
   /** Keeps renewing the lease after the attempt's timeout, and frees the worker's slot. */
   prolong(onLost: () => void): void {
     this.isProlonged = true;
-    this.keep(onLost);
+    this.keepAlive(onLost);
     this.onProlonged?.();
   }
 
   /** Whether renewals of this lease will write to the delivery's row. */
   get renews(): boolean {
-    return this.isOutlasted && !this.isCovered;
+    return this.mayBeOutlasted && !this.isCovered;
   }
 
   /** Extends the lease once for the rest of the attempt, so that no renewal has to write to the delivery's row. */
@@ -100,22 +100,22 @@ export class Lease implements SendLease {
     await this.renewing;
     const askedAt = performance.now();
     const isExtended = await this.claimer.renew(this.claim, remainingMs + this.channel.lease);
-    if (isExtended) this.since = askedAt + remainingMs;
+    if (isExtended) this.renewedAt = askedAt + remainingMs;
   }
 
   /** Stops renewing the lease. The lease in the database stays as it is. */
-  release(): void {
-    clearTimeout(this.timer);
-    this.timer = undefined;
+  stopRenewing(): void {
+    clearTimeout(this.renewalTimer);
+    this.renewalTimer = undefined;
   }
 
   /** Logs a warning that the channel or handler is still running after its timeout. */
-  reportLate(): void {
+  warnOfLateSend(): void {
     const { name, sendTimeout, declared } = this.channel;
     if (declared?.endsAtTimeout) return;
     logger.warn(
       `${declared?.title ?? `Channel "${name}"`} is still running delivery ${this.claim.delivery.id} after its timeout of ${sendTimeout} ms. ` +
-        `Its result counts if it returns within ${Math.max(0, Math.floor(this.left() / 1_000) - 1)} s. Raise sendTimeout` +
+        `Its result counts if it returns within ${Math.max(0, Math.floor(this.remainingMs() / 1_000) - 1)} s. Raise sendTimeout` +
         `${declared ? ` in ${whereIs(declared, 'sendTimeout')}` : ''}, or pass its signal to what it waits for.`,
     );
   }
@@ -128,15 +128,15 @@ export class Lease implements SendLease {
     // Undefined means that PostgreSQL has not answered. The error is logged elsewhere.
     let isRenewed = await request.catch(() => undefined);
     if (isRenewed && !isCovered) {
-      const hadExpired = this.left() <= 0;
-      this.since = askedAt;
+      const hadExpired = this.remainingMs() <= 0;
+      this.renewedAt = askedAt;
       if (hadExpired && this.onRegained) isRenewed = await this.onRegained();
     }
-    if (this.timer === undefined) return;
+    if (this.renewalTimer === undefined) return;
     // Without an answer, the attempt gives up before another worker can take over. A prolonged one goes on, because
     // giving up would not stop its work.
-    const mayContinue = isRenewed ?? (this.isProlonged || this.left() > this.channel.lease / 10);
-    if (mayContinue) this.keep(onLost);
+    const mayContinue = isRenewed ?? (this.isProlonged || this.remainingMs() > this.channel.lease / 10);
+    if (mayContinue) this.keepAlive(onLost);
     else onLost();
   }
 }

@@ -72,10 +72,10 @@ export class EndedAttempt {
     readonly handler?: string,
   ) {
     const owner = handler === undefined ? `channel "${channel}"` : `handler "${handler}"`;
-    const result = (handler === undefined ? words : wordsOfHandlers)[outcome];
+    const result = (handler === undefined ? outcomeLabels : handlerOutcomeLabels)[outcome];
     const reason = kind === undefined ? '' : ` (${kind})`;
     const duration = durationMs === undefined ? ', not sent' : ` after ${durationMs} ms`;
-    this.msg = `Delivery ${deliveryId} of ${owner}, attempt ${attempt}: ${result}${reason}${duration}.${hints[outcome] ?? ''}`;
+    this.msg = `Delivery ${deliveryId} of ${owner}, attempt ${attempt}: ${result}${reason}${duration}.${outcomeHints[outcome] ?? ''}`;
   }
 
   /** The attempt as a sentence, in the field that winston takes for the message. */
@@ -93,7 +93,7 @@ export class EndedAttempt {
 }
 
 /** How the log line of a channel's attempt names each outcome. */
-const words: Record<CountedOutcome, string> = {
+const outcomeLabels: Record<CountedOutcome, string> = {
   succeeded: 'succeeded',
   retried: 'to be retried',
   failed: 'failed',
@@ -101,10 +101,10 @@ const words: Record<CountedOutcome, string> = {
 };
 
 /** How the log line of a handler's attempt names each outcome. */
-const wordsOfHandlers = { ...words, lease_lost: 'ended' };
+const handlerOutcomeLabels = { ...outcomeLabels, lease_lost: 'ended' };
 
 /** The explanations that follow the log line of an attempt, by outcome. */
-const hints: Partial<Record<CountedOutcome, string>> = {
+const outcomeHints: Partial<Record<CountedOutcome, string>> = {
   lease_lost: ' The outcome came too late, or the delivery was cancelled; it was dropped.',
 };
 
@@ -142,10 +142,10 @@ export interface SendSubscriber {
 }
 
 /** How long a drain waits for logs and statistics to be written. */
-const flushPatience = 5_000;
+const flushTimeoutMs = 5_000;
 
 /** The log level for each outcome of an attempt. */
-const levels = {
+const logLevels = {
   succeeded: 'debug',
   retried: 'log',
   failed: 'warn',
@@ -194,7 +194,7 @@ export class AttemptTally {
 export class AttemptObserver {
   private readonly logger = new DeliveriesLogger();
   /** The diagnostics channel on which ended attempts are published. */
-  private readonly published = diagnosticsChannel(attemptChannel);
+  private readonly diagnostics = diagnosticsChannel(attemptChannel);
   /** The histograms of waiting and sending times, by channel. */
   private readonly durations = new Map<string, ChannelDurations>();
   private readonly subscribers: SendSubscriber[] = [];
@@ -226,7 +226,7 @@ export class AttemptObserver {
    * with its timers.
    */
   async flush(): Promise<void> {
-    await withTimeout(flushPatience, Promise.all(this.writers.map((write) => write())));
+    await withTimeout(flushTimeoutMs, Promise.all(this.writers.map((write) => write())));
   }
 
   /** Lets subscribers write what is left before the connections are closed. */
@@ -255,11 +255,11 @@ export class AttemptObserver {
       const { waited, sent } = this.durationsOf(delivery.channel);
       waited.add(times.waited);
       sent.add(times.took);
-      if (isCounted) this.report(delivery, outcome, kind, times);
+      if (isCounted) this.notifySubscribers(delivery, outcome, kind, times);
     }
     // `Logger.isLevelEnabled` can't be used here: in NestJS 11 it returns false unless log levels were set explicitly.
     const isLogged = this.isLogged(outcome);
-    if (!isLogged && !this.published.hasSubscribers) return;
+    if (!isLogged && !this.diagnostics.hasSubscribers) return;
     const ended = new EndedAttempt(
       delivery.id,
       delivery.eventId,
@@ -267,12 +267,12 @@ export class AttemptObserver {
       attempt,
       outcome,
       kind,
-      times && rounded(times.took),
-      times && rounded(Math.max(0, times.waited)),
-      handlerOf(delivery),
+      times && roundDuration(times.took),
+      times && roundDuration(Math.max(0, times.waited)),
+      findHandlerName(delivery),
     );
-    if (isLogged) this.logger[levels[outcome]](ended);
-    this.published.publish(ended);
+    if (isLogged) this.logger[logLevels[outcome]](ended);
+    this.diagnostics.publish(ended);
   }
 
   /**
@@ -291,11 +291,16 @@ export class AttemptObserver {
    * Passes a send to the subscribers. It leaves out outcomes that say nothing about the receiver: those of a shutdown
    * or a lost lease, and deliveries that the channel skipped.
    */
-  private report(delivery: Delivery, outcome: CountedOutcome, kind: string | undefined, times: SendTimes): void {
+  private notifySubscribers(
+    delivery: Delivery,
+    outcome: CountedOutcome,
+    kind: string | undefined,
+    times: SendTimes,
+  ): void {
     const isSkipped = outcome === 'succeeded' && kind !== undefined;
     if (outcome === 'lease_lost' || isSkipped || kind === shutdownKind) return;
     const { channel, lane, id } = delivery;
-    const ended = { channel, lane, handler: handlerOf(delivery), deliveryId: id, outcome, error: kind, times };
+    const ended = { channel, lane, handler: findHandlerName(delivery), deliveryId: id, outcome, error: kind, times };
     for (const subscriber of this.subscribers) subscriber.add(ended);
   }
 
@@ -325,8 +330,8 @@ export interface ChannelDurations {
 }
 
 /** The name of the handler that a delivery is for. Undefined if its channel has no handlers. */
-const handlerOf = ({ channel, lane, destination }: Delivery): string | undefined =>
+const findHandlerName = ({ channel, lane, destination }: Delivery): string | undefined =>
   handlerChannels.includes(channel) ? (lane ?? handlerNameOf(destination)) : undefined;
 
 /** Rounds a duration to 0.1 ms; more digits would be noise. */
-const rounded = (ms: number): number => Math.round(ms * 10) / 10;
+const roundDuration = (ms: number): number => Math.round(ms * 10) / 10;

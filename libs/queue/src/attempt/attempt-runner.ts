@@ -15,9 +15,9 @@ import type { LaneHolds } from '../pause/lane-holds';
 import type { Queue } from '../queue';
 import type { Reactions } from '../reactions/reactions';
 import { describeThrown } from '../send/describe-thrown';
-import { hasWaitedInVain, waitedInVain } from '../send/own-waits';
+import { hasWaitTimedOut, markWaitTimedOut } from '../send/own-waits';
 import { refusalToSend, send, type Sent, type Shutdown } from '../send/send';
-import { decideSettlement, longestHold, type Settlement } from '../settle/decide-settlement';
+import { decideSettlement, maxHoldMs, type Settlement } from '../settle/decide-settlement';
 import { HookedWrite, type OutcomeToWrite, type Settler, type SettleResult } from '../settle/settler';
 import { type HandlerRates, rateOf } from '../limits/handler-rates';
 import { type HandlerSeats, seatsOf } from '../limits/handler-seats';
@@ -27,20 +27,20 @@ import { hasPriority } from '../fairness/priorities';
 import { updateLaneHold } from './update-lane-hold';
 
 /** How long an ordering key may keep a slot for its next deliveries before other keys can use it. */
-const chainFor = 1_000;
+const maxChainMs = 1_000;
 
 /** How long the write of a success waits for the outcomes of other sends in flight, to share their commit. */
-const gatherFor = 20;
+const successGatherMs = 20;
 
 /**
  * How long a claim waits for its start limit before it is returned, in a worker's slot and when it is sent by hand.
  * Workers claim what starts at once, so their claims rarely wait. Both values leave the attempt its whole time limit
  * within the lease.
  */
-const limitPatience = { inSlot: 500, byHand: 2_500 };
+const startLimitTimeoutsMs = { inSlot: 500, byHand: 2_500 };
 
 /** A claim that has waited longer than this for its start limit has missed its turn under `perSecond`. */
-const missesTurn = 20;
+const missedTurnAfterMs = 20;
 
 /** Result of a delivery whose caller waits for the outcome. */
 export interface DeliveredByHand {
@@ -55,7 +55,7 @@ export interface DeliveredByHand {
 }
 
 /** An attempt whose outcome is not written yet. */
-interface Attempted extends Sent {
+interface FinishedSend extends Sent {
   /** When the attempt started, by the database's clock, in ms since 1970. */
   readonly startedAt: number;
   /** The timing of the send. Undefined if the delivery was not sent. */
@@ -75,7 +75,7 @@ interface SlotEvents {
 }
 
 /** How an attempt has ended. `next`: the next delivery of its ordering key, if that was claimed. */
-type Ended = DeliveredByHand & { readonly next?: Claim | undefined };
+type AttemptResult = DeliveredByHand & { readonly next?: Claim | undefined };
 
 /**
  * What the caller does after an attempt:
@@ -84,7 +84,7 @@ type Ended = DeliveredByHand & { readonly next?: Claim | undefined };
  * - `chain`: it sends the next delivery of the ordering key, which is claimed together with writing the outcome
  * - `report`: it returns what was written
  */
-type Afterwards = 'refill' | 'chain' | 'report';
+type AfterAttempt = 'refill' | 'chain' | 'report';
 
 /** The services and options that an {@link AttemptRunner} needs. */
 export interface RunnerParts {
@@ -113,10 +113,15 @@ type Postponed = Extract<Sent['outcome'], { type: 'postponed' }>;
  * A hold of a lane counts as brief up to this duration. Its deliveries are not parked, so none of them is claimed
  * before its end.
  */
-const briefHold = 5_000;
+const maxBriefHoldMs = 5_000;
 
 /** The outcome that the metrics count for each status in which an attempt leaves its delivery. */
-const countedAs = { succeeded: 'succeeded', pending: 'retried', failed: 'failed', cancelled: 'failed' } as const;
+const countedOutcomeByStatus = {
+  succeeded: 'succeeded',
+  pending: 'retried',
+  failed: 'failed',
+  cancelled: 'failed',
+} as const;
 
 /** Processes a claimed delivery: sends it, decides its next state, and writes the outcome. */
 export class AttemptRunner {
@@ -126,13 +131,13 @@ export class AttemptRunner {
   /** Counts the outcomes that are not written yet. */
   private readonly settling = new InFlightCount();
   /** The claims of prolonged attempts, which are still running but have given up their slot. */
-  private readonly withoutSlot = new Set<Claim>();
+  private readonly prolongedClaims = new Set<Claim>();
   /** When this runner was created, by `performance.now()`. */
   private readonly workingSince = performance.now();
   /** Whether the workers are stopping, so that no further delivery of an ordering key is claimed. */
   private stopping = false;
   /** Whether the warning about missing shutdown hooks has been logged. */
-  private hasNamedHooks = false;
+  private hasWarnedOfMissingHooks = false;
 
   constructor(
     private readonly parts: RunnerParts,
@@ -149,7 +154,7 @@ export class AttemptRunner {
   deliver(channel: Channel, first: Claim, slot: SlotEvents): Promise<void> {
     return new Promise((resolve, reject) => {
       const onProlonged = (): void => {
-        this.withoutSlot.add(first);
+        this.prolongedClaims.add(first);
         resolve();
       };
       this.deliverChain(channel, first, slot, onProlonged).then(resolve, reject);
@@ -157,19 +162,20 @@ export class AttemptRunner {
   }
 
   /** Counts the prolonged attempts, which are in flight but have no slot. */
-  prolonged(channel?: string): number {
-    return [...this.withoutSlot].filter(({ delivery }) => channel === undefined || delivery.channel === channel).length;
+  countProlonged(channel?: string): number {
+    return [...this.prolongedClaims].filter(({ delivery }) => channel === undefined || delivery.channel === channel)
+      .length;
   }
 
   /** Sends a delivery, and then the following ones of its ordering key for as long as the key may keep the slot. */
   private async deliverChain(channel: Channel, first: Claim, slot: SlotEvents, onProlonged: () => void): Promise<void> {
     this.sending.begin();
     try {
-      const chainEndsAt = mayChain(channel, first) ? performance.now() + chainFor : 0;
+      const chainEndsAt = mayChain(channel, first) ? performance.now() + maxChainMs : 0;
       let claim: Claim | undefined = first;
       while (claim) {
         const afterwards = performance.now() < chainEndsAt && !this.stopping ? 'chain' : 'refill';
-        const ended: Ended | undefined = await this.attempt(channel, claim, afterwards, slot, onProlonged);
+        const ended: AttemptResult | undefined = await this.attempt(channel, claim, afterwards, slot, onProlonged);
         claim = ended?.next;
         if (claim && this.stopping) {
           await this.giveBack(claim);
@@ -178,7 +184,7 @@ export class AttemptRunner {
         if (claim) slot.chained(claim);
       }
     } finally {
-      this.withoutSlot.delete(first);
+      this.prolongedClaims.delete(first);
       this.sending.end();
     }
   }
@@ -196,21 +202,21 @@ export class AttemptRunner {
    *
    * @returns undefined if the slot is refilled without waiting for the outcome to be written
    */
-  private attempt(channel: Channel, claim: Claim, requested: 'report'): Promise<Ended>;
+  private attempt(channel: Channel, claim: Claim, requested: 'report'): Promise<AttemptResult>;
   private attempt(
     channel: Channel,
     claim: Claim,
-    requested: Afterwards,
+    requested: AfterAttempt,
     slot: SlotEvents,
     onProlonged: () => void,
-  ): Promise<Ended | undefined>;
+  ): Promise<AttemptResult | undefined>;
   private async attempt(
     channel: Channel,
     claim: Claim,
-    requested: Afterwards,
+    requested: AfterAttempt,
     slot?: SlotEvents,
     onProlonged?: () => void,
-  ): Promise<Ended | undefined> {
+  ): Promise<AttemptResult | undefined> {
     const regainSeat = (): Promise<boolean> => this.parts.seats.regain(channel, claim);
     const lease = new Lease(withLaneSettings(channel, claim), claim, this.parts.claimer, onProlonged, regainSeat);
     const verdict = hasLatestOnlyKey(claim.delivery)
@@ -219,19 +225,19 @@ export class AttemptRunner {
     if (typeof verdict === 'object') return this.waitForBacklog(claim, verdict);
     if (verdict === 'outdated') return this.giveBack(claim).finally(() => this.onKeyFree(channel.name));
 
-    const sent = verdict === 'replaced' ? asReplaced(claim) : await this.send(lease, slot);
+    const sent = verdict === 'replaced' ? replacedResult(claim) : await this.send(lease, slot);
     this.parts.seats.leave(claim, sent?.returning);
     if (!sent) return this.giveBack(claim);
     if (sent.times && !lease.isProlonged) slot?.sent(sent.times.took);
 
     const { outcome } = sent;
     if (outcome.type === 'postponed') {
-      if (hasWaitedInVain(claim, outcome.delay)) return this.returnToPlace(claim, slot);
+      if (hasWaitTimedOut(claim, outcome.delay)) return this.returnToPlace(claim, slot);
       if (outcome.onlyThis) return this.postponeAlone(lease, outcome);
       return this.postpone(lease, outcome, sent, slot);
     }
 
-    const settlement = decide(lease, sent);
+    const settlement = decideNextState(lease, sent);
     if (holdsLanes(channel)) {
       updateLaneHold(this.parts.holds, lease.channel, claim, settlement, sent.times, this.stopping);
     }
@@ -250,9 +256,9 @@ export class AttemptRunner {
    * @returns undefined if the lease has expired, so that another worker may already be sending the delivery, or if it
    *   is for another process
    */
-  private async send(lease: Lease, slot?: SlotEvents): Promise<Attempted | undefined> {
+  private async send(lease: Lease, slot?: SlotEvents): Promise<FinishedSend | undefined> {
     const { channel, claim } = lease;
-    const limit = limitOf(channel, claim);
+    const limit = findStartLimit(channel, claim);
     let startedAt = databaseNow(claim);
     try {
       const { delivery } = claim;
@@ -272,14 +278,14 @@ export class AttemptRunner {
         // These waits come before the attempt's time limit begins. The seat comes first, so that a claim without one
         // uses up no turn.
         const seat = seats && (await this.parts.seats.take(claim, seats));
-        if (seat === 'refused') return { outcome: waitedInVain(claim), startedAt };
-        const maxWaitMs = slot ? limitPatience.inSlot : limitPatience.byHand;
+        if (seat === 'refused') return { outcome: markWaitTimedOut(claim), startedAt };
+        const maxWaitMs = slot ? startLimitTimeoutsMs.inSlot : startLimitTimeoutsMs.byHand;
         const postponement = await this.awaitTurn(claim, perSecond, limit, maxWaitMs);
         if (postponement) return { outcome: postponement, startedAt };
         if (perSecond !== undefined || seat === 'more') claim.slot?.gotTurn();
         startedAt = databaseNow(claim);
       }
-      const left = lease.left();
+      const left = lease.remainingMs();
       if (left <= 0) {
         this.logger.warn(
           `Delivery ${delivery.id}: not attempted yet, because PostgreSQL answered too late. A worker will take it again.`,
@@ -287,9 +293,9 @@ export class AttemptRunner {
         return undefined;
       }
 
-      if (claim.crashes > 0) this.nameMissingHooks(delivery);
+      if (claim.crashes > 0) this.warnOfMissingHooks(delivery);
       const untilDeadlineMs = delivery.deadline === null ? Infinity : delivery.deadline.getTime() - startedAt;
-      const timeoutMs = Math.min(lease.timeout(), Math.max(1, untilDeadlineMs));
+      const timeoutMs = Math.min(lease.attemptTimeoutMs(), Math.max(1, untilDeadlineMs));
       claim.calledAt = performance.now();
       const { errorDetails } = this.parts;
       const { outcome, returning } = await send(channel.instance, lease, timeoutMs, this.shutdown, errorDetails);
@@ -324,9 +330,9 @@ export class AttemptRunner {
     claim.enterLimit = async (maxWaitMs) => {
       const askedAt = performance.now();
       const hasEntered = await limit.enter(claim.delivery, maxWaitMs);
-      if (!hasEntered) return waitedInVain(claim);
+      if (!hasEntered) return markWaitTimedOut(claim);
       // Attempts that were held up after their turns would otherwise start together.
-      return performance.now() - askedAt > missesTurn ? waitForRate() : undefined;
+      return performance.now() - askedAt > missedTurnAfterMs ? waitForRate() : undefined;
     };
     return claim.enterLimit(limitTimeoutMs);
   }
@@ -335,22 +341,22 @@ export class AttemptRunner {
    * Warns once that the application has no shutdown hooks, when a handler's delivery runs again after a crash. After a
    * deployment to other hosts, that is the first sign that the old processes were cut off.
    */
-  private nameMissingHooks({ id, channel, destination }: Delivery): void {
-    if (this.hasNamedHooks || !hasHandlers(channel) || hasShutdownHooks()) return;
-    this.hasNamedHooks = true;
+  private warnOfMissingHooks({ id, channel, destination }: Delivery): void {
+    if (this.hasWarnedOfMissingHooks || !hasHandlers(channel) || hasShutdownHooks()) return;
+    this.hasWarnedOfMissingHooks = true;
     this.logger.warn(
       `Delivery ${id} for ${JSON.stringify(handlerNameOf(destination))} runs again, because an earlier attempt never ended. ${shutdownHooksAdvice}`,
     );
   }
 
   /** Returns a claim to the queue with its old due time, without counting an attempt. */
-  private async giveBack(claim: Claim): Promise<Ended> {
+  private async giveBack(claim: Claim): Promise<AttemptResult> {
     await this.parts.claimer.giveBack([claim], ({ wasDueAt }) => wasDueAt);
     return { delivery: claim.delivery, result: 'lost' };
   }
 
   /** Returns a claim whose wait for a seat or a limit has timed out, and makes the worker claim it again. */
-  private async returnToPlace(claim: Claim, slot?: SlotEvents): Promise<Ended> {
+  private async returnToPlace(claim: Claim, slot?: SlotEvents): Promise<AttemptResult> {
     await this.giveBack(claim);
     slot?.returned(claim);
     this.parts.observer.mayFallDue?.();
@@ -361,7 +367,7 @@ export class AttemptRunner {
    * Puts off a `latestOnly` delivery that an incoming one may replace. It returns the claim without counting an
    * attempt, so that its slot is free for other handlers.
    */
-  private async waitForBacklog(claim: Claim, { delay, holdsHandler, endsSoon }: BacklogWait): Promise<Ended> {
+  private async waitForBacklog(claim: Claim, { delay, holdsHandler, endsSoon }: BacklogWait): Promise<AttemptResult> {
     const { claimer, holds, observer } = this.parts;
     const { channel, lane, destination } = claim.delivery;
     if (holdsHandler && lane !== null) holds.hold({ channel, lane }, 'postponed', delay, delay);
@@ -381,17 +387,17 @@ export class AttemptRunner {
   private async postpone(
     { channel, claim }: Lease,
     { delay, keepPlace }: Postponed,
-    { startedAt, times }: Attempted,
+    { startedAt, times }: FinishedSend,
     slot?: SlotEvents,
-  ): Promise<Ended> {
+  ): Promise<AttemptResult> {
     const { claimer, holds, observer } = this.parts;
     const { lane } = claim.delivery;
     // Without times, the channel was not called: the handler's rate limit has postponed the delivery.
     const isPaced = times === undefined;
     const heldLane = lane !== null && (isPaced || holdsLanes(channel)) ? { channel: channel.name, lane } : undefined;
-    const holdMs = Math.min(delay, longestHold);
+    const holdMs = Math.min(delay, maxHoldMs);
     if (heldLane) holds.hold(heldLane, 'postponed', holdMs, holdMs);
-    const isBrief = heldLane !== undefined && delay <= briefHold;
+    const isBrief = heldLane !== undefined && delay <= maxBriefHoldMs;
     // If the first delivery of a key was claimed despite a hold and kept its place, it would be claimed again at once.
     const keepsPlace = isBrief && keepPlace && !(isOrdered(claim) && claim.inHeldLane);
     if (keepsPlace) slot?.keptPlace(claim);
@@ -409,7 +415,7 @@ export class AttemptRunner {
    * Puts off one postponed delivery, without counting an attempt or holding its lane. Only a claim ends an expired
    * delivery, so this one is due again when it expires at the latest.
    */
-  private async postponeAlone({ channel, claim }: Lease, { delay }: Postponed): Promise<Ended> {
+  private async postponeAlone({ channel, claim }: Lease, { delay }: Postponed): Promise<AttemptResult> {
     const { delivery, waitingSince } = claim;
     const expiresAt = Math.min(waitingSince + channel.maxAge, delivery.deadline?.getTime() ?? Infinity);
     const dueAtMs = Math.min(databaseNow(claim) + delay, expiresAt + 1);
@@ -423,12 +429,17 @@ export class AttemptRunner {
    * Hands an attempt's outcome to the settler, and reports the attempt once it is written, lost or given up. Never
    * rejects.
    */
-  private write(lease: Lease, sent: Attempted, settlement: Settlement, afterwards: Afterwards): Promise<Ended> {
+  private write(
+    lease: Lease,
+    sent: FinishedSend,
+    settlement: Settlement,
+    afterwards: AfterAttempt,
+  ): Promise<AttemptResult> {
     const { channel, claim } = lease;
     const { delivery } = claim;
     this.settling.begin();
     return new Promise((resolve) => {
-      const onWritten = ({ result, next }: Pick<Ended, 'next'> & { readonly result: SettleResult }): void => {
+      const onWritten = ({ result, next }: Pick<AttemptResult, 'next'> & { readonly result: SettleResult }): void => {
         this.report(lease, settlement, sent.times, result);
         // The chain only continues after a success. With `latestOnly`, a newer delivery also follows a failure.
         const isKeyFree =
@@ -447,9 +458,9 @@ export class AttemptRunner {
   /** Collects what the settler stores about an attempt, and how urgently it must do so. */
   private outcomeToWrite(
     lease: Lease,
-    sent: Attempted,
+    sent: FinishedSend,
     settlement: Settlement,
-    afterwards: Afterwards,
+    afterwards: AfterAttempt,
   ): OutcomeToWrite {
     const { channel, claim } = lease;
     const { delivery, token, attempt } = claim;
@@ -463,9 +474,9 @@ export class AttemptRunner {
       took: handlerChannels.includes(channel.name) ? sent.times?.took : undefined,
       giveUpAt: lease.endsAt - Math.min(1_000, channel.lease / 10),
       chainLease: afterwards === 'chain' ? channel.lease : undefined,
-      stillSending: isOrdered(claim) && sent.returning !== undefined && lease.left() > 0,
+      stillSending: isOrdered(claim) && sent.returning !== undefined && lease.remainingMs() > 0,
       isInterrupted: sent.outcome.type === 'interrupted',
-      mayWait: settlement.status === 'succeeded' && afterwards === 'refill' ? this.successMayWait(lease) : 0,
+      mayWait: settlement.status === 'succeeded' && afterwards === 'refill' ? this.maxSuccessWaitMs(lease) : 0,
       withHook: this.hookedWrite(channel, claim, settlement),
       gaveUp: settlement.status === 'failed' ? this.parts.reactions.to(delivery) : undefined,
     };
@@ -475,12 +486,12 @@ export class AttemptRunner {
    * How long the write of a success may wait to share a commit with others. A crash during that time would repeat the
    * delivery.
    */
-  private successMayWait(lease: Lease): number {
+  private maxSuccessWaitMs(lease: Lease): number {
     const { channel, claim } = lease;
     if (isOrdered(claim)) return 0;
     const { successesWait = 0 } = channel.instance[tuning] ?? {};
-    const waitsLong = claim.attempt === 1 && !this.stopping && lease.left() > 10 * successesWait;
-    return Math.max(waitsLong ? successesWait : 0, this.sending.now > 1 ? gatherFor : 0);
+    const waitsLong = claim.attempt === 1 && !this.stopping && lease.remainingMs() > 10 * successesWait;
+    return Math.max(waitsLong ? successesWait : 0, this.sending.size > 1 ? successGatherMs : 0);
   }
 
   /**
@@ -503,7 +514,7 @@ export class AttemptRunner {
     if (settlement.status === 'cancelled' && settlement.attempt.error === channel.instance[tuning]?.filteredKind) {
       return this.parts.observer.mayFallDue?.();
     }
-    const outcome = result === 'lost' ? 'lease_lost' : countedAs[settlement.status];
+    const outcome = result === 'lost' ? 'lease_lost' : countedOutcomeByStatus[settlement.status];
     const isDropped = settlement.status === 'cancelled' && delivery.lane !== null;
     this.parts.observer.ended(delivery, attempt, outcome, settlement.attempt?.error, times, isDropped);
   }
@@ -514,14 +525,14 @@ export class AttemptRunner {
   }
 
   /** Resolves when no send is in flight. */
-  returned(): Promise<void> {
-    return this.sending.none();
+  whenSendsEnded(): Promise<void> {
+    return this.sending.whenEmpty();
   }
 
   /** Writes the outcomes that wait, and resolves when every one is written, lost or given up. */
-  settled(): Promise<void> {
-    void this.parts.settler.hurry();
-    return this.settling.none();
+  whenOutcomesWritten(): Promise<void> {
+    void this.parts.settler.flush();
+    return this.settling.whenEmpty();
   }
 }
 
@@ -549,10 +560,13 @@ function isUnknownDestination({ lanes, declared }: Channel, { destination }: Del
 }
 
 /** The result for a `latestOnly` delivery that is skipped, because a newer one has replaced it. */
-const asReplaced = (claim: Claim): Attempted => ({ outcome: skipped(replacedError), startedAt: databaseNow(claim) });
+const replacedResult = (claim: Claim): FinishedSend => ({
+  outcome: skipped(replacedError),
+  startedAt: databaseNow(claim),
+});
 
 /** The limit that the claim's handler must enter before it starts, such as the number of open transactions. */
-function limitOf({ instance }: Channel, { delivery: { lane } }: Claim): StartLimit | undefined {
+function findStartLimit({ instance }: Channel, { delivery: { lane } }: Claim): StartLimit | undefined {
   const limit = instance[tuning]?.handlers?.limit;
   return lane !== null && limit?.handlers.has(lane) ? limit : undefined;
 }
@@ -564,16 +578,16 @@ const holdsLanes = ({ instance }: Channel): boolean => instance[tuning]?.handler
 async function waitForChannel(lease: Lease, returned: Promise<void>): Promise<void> {
   const timer = new AbortController();
   // `ref: false`, because a process that is shutting down no longer needs the slot.
-  const leaseEnd = sleep(Math.max(0, lease.left()), undefined, { signal: timer.signal, ref: false });
+  const leaseEnd = sleep(Math.max(0, lease.remainingMs()), undefined, { signal: timer.signal, ref: false });
   await Promise.race([returned, leaseEnd]).finally(() => timer.abort());
 }
 
 /** Decides the next state of an attempt's delivery, by calling {@link decideSettlement} with the current times. */
-function decide(lease: Lease, { outcome, returning }: Attempted): Settlement {
+function decideNextState(lease: Lease, { outcome, returning }: FinishedSend): Settlement {
   const { channel, claim } = lease;
   // A channel that has not returned may still be sending until the lease expires. After a shutdown, only its key waits
   // for that.
-  const busyFor = returning && (isOrdered(claim) || outcome.type !== 'interrupted') ? lease.left() : 0;
+  const busyFor = returning && (isOrdered(claim) || outcome.type !== 'interrupted') ? lease.remainingMs() : 0;
   const now = databaseNow(claim);
   const { deadline } = claim.delivery;
   const ages = {

@@ -1,7 +1,7 @@
 import type { Channel } from '../channel/channel-registry';
 import type { Claim } from '../delivery/row';
 import type { LaneHolds } from '../pause/lane-holds';
-import { backoff, longestHold, type Settlement } from '../settle/decide-settlement';
+import { backoff, maxHoldMs, type Settlement } from '../settle/decide-settlement';
 import type { SendTimes } from './attempt-observer';
 
 /**
@@ -24,7 +24,7 @@ export function updateLaneHold(
   const isUnanswered = !succeeded && !/^\d+$/.test(settlement.attempt.error);
   // The code of a declared lane may call anything, so one timeout says little about its next delivery.
   const hasHung =
-    isUnanswered && !channel.declared && (times?.took ?? 0) >= longWait(channel, settlement.attempt.error);
+    isUnanswered && !channel.declared && (times?.took ?? 0) >= hangThresholdMs(channel, settlement.attempt.error);
   // Extra attempts that hang must not hold the regular ones.
   const isHungExtraAttempt = hasHung && plannedAt !== null;
   const isSilent = !isHungExtraAttempt && holds.isSilent(lane, hasHung && !stopping);
@@ -34,7 +34,7 @@ export function updateLaneHold(
   } else if (settlement.holdLaneFor !== undefined) {
     holds.hold(lane, 'retry_after', settlement.holdLaneFor, probeInMs, delivery.id);
   } else if (isSilent) {
-    holds.hold(lane, 'timeouts', longestHold, probeInMs, delivery.id);
+    holds.hold(lane, 'timeouts', maxHoldMs, probeInMs, delivery.id);
   } else if (inHeldLane && times && !hasHung && !settlement.attempt.error.startsWith('timeout') && !stopping) {
     // A prompt failure ends the hold too. Otherwise, deliveries that the receiver rejects would delay all others by one
     // probe each. A timeout doesn't, because it can come early, for example at the delivery's deadline.
@@ -46,5 +46,5 @@ export function updateLaneHold(
  * The duration from which an attempt without a response counts as hanging. DNS and connecting have shorter time limits
  * than the send, and a host that drops packets reaches only those.
  */
-const longWait = ({ sendTimeout }: Channel, error: string): number =>
+const hangThresholdMs = ({ sendTimeout }: Channel, error: string): number =>
   Math.min(sendTimeout / 2, /^timeout:(connect|resolve)$/.test(error) ? 1_000 : Infinity);

@@ -1,11 +1,11 @@
 import type { WorkerDatabase } from '../database/worker-database';
 import { arrayOf } from '../delivery/row';
 import { Loop } from '../process/loop';
-import { type Confirmed, confirmSql } from './lease.sql';
+import { type ConfirmationRow, confirmSql } from './lease.sql';
 import type { LeasedEvent } from './leased-event';
 
 /** The longest time between two queries about the same open transaction. */
-const longestPause = 1_000;
+const maxConfirmIntervalMs = 1_000;
 
 /**
  * Finds out whether leased events have committed, when their connection doesn't prove it. It queries PostgreSQL about
@@ -15,15 +15,15 @@ export class Confirmations {
   /** The leased events whose commit is not certain yet. */
   private readonly events = new Set<LeasedEvent>();
   private readonly loop = new Loop(() => this.confirmDue());
-  private readonly text: string;
+  private readonly confirmText: string;
 
   /** @param onEnded called when an event's transaction has ended, with a row for each of its deliveries */
   constructor(
     private readonly database: WorkerDatabase,
     schema: string,
-    private readonly onEnded: (leased: LeasedEvent, rows: readonly Confirmed[]) => void,
+    private readonly onEnded: (leased: LeasedEvent, rows: readonly ConfirmationRow[]) => void,
   ) {
-    this.text = confirmSql(schema);
+    this.confirmText = confirmSql(schema);
   }
 
   /**
@@ -62,25 +62,25 @@ export class Confirmations {
     // Timers can fire up to a millisecond early.
     const due = [...this.events].filter(({ confirmAt }) => confirmAt <= now + 1);
     // With this backoff, a confirmation is late by at most about half as long as the transaction went on.
-    for (const leased of due) leased.confirmAt = now + Math.min(longestPause, (now - leased.askedAt) / 2);
+    for (const leased of due) leased.confirmAt = now + Math.min(maxConfirmIntervalMs, (now - leased.askedAt) / 2);
     if (due.length > 0) await this.confirm(due, now);
     for (const leased of this.events) this.add(leased);
   }
 
   /** Reads the state of these events' transactions and leases in one statement, and reports those that have ended. */
   private async confirm(due: readonly LeasedEvent[], now: number): Promise<void> {
-    const asked = due.map((leased) => ({ leased, xid: leased.xid, deliveries: leased.deliveries }));
+    const snapshots = due.map((leased) => ({ leased, xid: leased.xid, deliveries: leased.deliveries }));
     const values = [
-      asked.flatMap(({ xid = 'NULL', deliveries }) => deliveries.map(() => xid)),
-      asked.flatMap(({ deliveries }) => deliveries.map(({ id }) => id)),
-      asked.flatMap(({ leased, deliveries }) => deliveries.map(() => leased.token)),
+      snapshots.flatMap(({ xid = 'NULL', deliveries }) => deliveries.map(() => xid)),
+      snapshots.flatMap(({ deliveries }) => deliveries.map(({ id }) => id)),
+      snapshots.flatMap(({ leased, deliveries }) => deliveries.map(() => leased.token)),
     ];
     // The connection reports an outage, and the next pass asks again.
     const rows = await this.database
-      .query<Confirmed>('deliveries_confirm', this.text, values.map(arrayOf), { mayRepeat: true })
+      .query<ConfirmationRow>('deliveries_confirm', this.confirmText, values.map(arrayOf), { mayRepeat: true })
       .catch(() => undefined);
     if (!rows) return;
-    for (const { leased, xid, deliveries } of asked) {
+    for (const { leased, xid, deliveries } of snapshots) {
       // The statement returns a row for each delivery, and an event has at least one.
       const eventRows = rows.splice(0, deliveries.length);
       if (!eventRows[0]!.has_ended) {

@@ -3,7 +3,7 @@ import type { Claim } from '../delivery/row';
 /** The slots of the workers that run handlers in this process, for starting deliveries that were recorded with a lease. */
 export interface HandlerSlots {
   /** The duration of a lease, in ms. */
-  readonly lease: number;
+  readonly leaseMs: number;
   /** Whether the workers have a backlog or are draining, so that new deliveries must be claimed as usual. */
   isBehind(): boolean;
   /** How many more deliveries of a handler may start without a scan. */

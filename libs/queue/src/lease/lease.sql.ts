@@ -4,7 +4,7 @@ import { handlersChannel } from '../delivery/handler-rows';
 import { callWithStory, type StoryCall, storySql } from '../story/story.sql';
 
 /** The number of arguments of `record_leased` after the call's token. */
-const arity = 10;
+const recordLeasedArity = 10;
 
 /**
  * The two statements that call `record_leased`: as the first statement of a call, and in a transaction that was
@@ -18,18 +18,18 @@ export type LeasingStatements = Record<'entering' | 'entered', GuardedStatement>
  * @param of the function that also stores the event's subject or story, if it has one
  */
 export function leasingStatements(schema: string, of?: StoryCall['of']): LeasingStatements {
-  const values = Array.from({ length: arity }, (_, index) => `$${index + 3}`);
+  const values = Array.from({ length: recordLeasedArity }, (_, index) => `$${index + 3}`);
   const call = `${schema}.record_leased(NULL, ${values.join(', ')})`;
   return {
-    entering: enteringCall(schema, of ? storySql(schema, of, call, arity + 2) : call),
+    entering: enteringCall(schema, of ? storySql(schema, of, call, recordLeasedArity + 2) : call),
     entered: of
-      ? callWithStory(schema, 'record_leased', arity + 1, of)
-      : guardedCall(schema, 'record_leased', arity + 1),
+      ? callWithStory(schema, 'record_leased', recordLeasedArity + 1, of)
+      : guardedCall(schema, 'record_leased', recordLeasedArity + 1),
   };
 }
 
 /** A row of {@link confirmSql}: the state of one leased delivery and of the transaction that recorded it. */
-export interface Confirmed {
+export interface ConfirmationRow {
   /** Whether the transaction has committed or rolled back. */
   readonly has_ended: boolean;
   /** The due time in microseconds since 1970. Like the following columns, it is null if the delivery doesn't exist. */

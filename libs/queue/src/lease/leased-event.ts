@@ -1,7 +1,7 @@
 import { newClaimToken } from '../delivery/claim-token';
 import { handlersChannel } from '../delivery/handler-rows';
 import { arrayOf, type Claim, claimOf } from '../delivery/row';
-import { checkCounts, lapsesAfter } from './times';
+import { pauseCheckValidityMs, leaseCommitWindowMs } from './times';
 
 /** The columns of an event that is recorded with leased deliveries. Its payload is JSON text. */
 export interface EventToLease {
@@ -19,7 +19,7 @@ export interface DeliveryToLease {
 }
 
 /** Quotes a text as an element of a PostgreSQL array literal. */
-const quoted = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&')}"`;
+const quoteArrayElement = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&')}"`;
 
 /**
  * An event whose deliveries are recorded with a lease, until each has started or was returned. Times are by
@@ -33,7 +33,7 @@ export class LeasedEvent {
   /** The time just before the statement that last checked the pauses was sent. */
   checkedAt = this.askedAt;
   /** When to confirm the event's commit with PostgreSQL. Usually its deliveries have started by then. */
-  confirmAt = this.askedAt + 1.5 * lapsesAfter;
+  confirmAt = this.askedAt + 1.5 * leaseCommitWindowMs;
   /** The time from which a commit of the event can't leave a lease, because a trigger removes it. */
   lapsesAt = Infinity;
   /** Whether the event's transaction was still open at {@link lapsesAt}. */
@@ -56,7 +56,7 @@ export class LeasedEvent {
   ) {}
 
   /** The arguments of `record_leased` after the call's token. */
-  values(lease: number): (string | null)[] {
+  toParameters(leaseMs: number): (string | null)[] {
     const { event, deliveries } = this;
     return [
       event.id,
@@ -64,11 +64,11 @@ export class LeasedEvent {
       event.payload,
       event.actor,
       arrayOf(deliveries.map(({ id }) => id)),
-      arrayOf(deliveries.map(({ draft }) => quoted(draft.lane))),
-      arrayOf(deliveries.map(({ draft }) => quoted(draft.destination))),
+      arrayOf(deliveries.map(({ draft }) => quoteArrayElement(draft.lane))),
+      arrayOf(deliveries.map(({ draft }) => quoteArrayElement(draft.destination))),
       deliveries[0]!.traceparent,
       this.token,
-      String(lease),
+      String(leaseMs),
     ];
   }
 
@@ -77,27 +77,27 @@ export class LeasedEvent {
    *
    * @returns false if the function has recorded without a lease
    */
-  read(answer: string): boolean {
+  parseAnswer(answer: string): boolean {
     const match = /^(\d+) (\d+) /.exec(answer);
     if (!match) return false;
     const [prefix, xid, dueAtUs] = match;
     this.xid = xid;
     this.dueAt = Number(dueAtUs);
     this.payload = answer.slice(prefix.length);
-    this.lapsesAt = performance.now() + lapsesAfter;
+    this.lapsesAt = performance.now() + leaseCommitWindowMs;
     return true;
   }
 
   /** Whether the last check of pauses is so recent that no pause can have committed since. */
   get isChecked(): boolean {
-    return performance.now() - this.checkedAt < checkCounts;
+    return performance.now() - this.checkedAt < pauseCheckValidityMs;
   }
 
   /**
    * Builds the claim that a claim statement would have returned for this delivery. Each claim has its own copy of the
    * payload.
    */
-  claimOf({ id, traceparent, draft: { lane, destination } }: DeliveryToLease): Claim {
+  toClaim({ id, traceparent, draft: { lane, destination } }: DeliveryToLease): Claim {
     const at = this.dueAt / 1_000;
     const row = {
       id,

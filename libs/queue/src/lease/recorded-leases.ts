@@ -12,21 +12,21 @@ import type { StoryCall } from '../story/story.sql';
 import { WakeUps } from '../wake-up/wake-ups';
 import { Confirmations } from './confirmations';
 import type { HandlerSlots } from './handler-slots';
-import { type Confirmed, type LeasingStatements, leasingStatements, returnAtExitSql } from './lease.sql';
+import { type ConfirmationRow, type LeasingStatements, leasingStatements, returnAtExitSql } from './lease.sql';
 import { type DeliveryToLease, type EventToLease, LeasedEvent } from './leased-event';
-import { Starts } from './starts';
-import { lapsesAfter } from './times';
+import { LeaseStarter } from './starts';
+import { leaseCommitWindowMs } from './times';
 import { TransactionEnds } from './transaction-ends';
 
 /** How many events may have leases that have not started. That limits the memory, and what a crash leaves behind. */
-const mostEvents = 100;
+const maxLeasedEvents = 100;
 /** How long a shutdown waits for the transactions of leased events, if PostgreSQL is slow or down. */
 const stopTimeoutMs = 5_000;
 /** How often a shutdown asks whether those transactions have ended. */
 const stopPollIntervalMs = 25;
 
 /** The wake-up that makes workers claim the deliveries of an event whose leases were returned. */
-const dueWorkOf = ({ event, deliveries }: LeasedEvent): DueWork[] =>
+const toDueWork = ({ event, deliveries }: LeasedEvent): DueWork[] =>
   deliveries.map(({ draft }) => ({
     channel: handlersChannel,
     path: 'lane',
@@ -50,14 +50,14 @@ export class RecordedLeases {
   /** When the workers of handlers started, by `performance.now()`. Infinity while they don't run. */
   private openedAt = Infinity;
   private slots!: HandlerSlots;
-  private starts!: Starts;
+  private starts!: LeaseStarter;
   private readonly confirmations: Confirmations;
   /** The statements that record with a lease: for a plain event, for one with a subject, and for one with a story. */
   private readonly statements: Record<StoryCall['of'] | 'plain', LeasingStatements>;
   /** The leased events, from their offer until each of their deliveries has started or was returned. */
   private readonly events = new Set<LeasedEvent>();
   /** The leases that the next statement returns to the queue, with their events. */
-  private readonly returning: { readonly leased: LeasedEvent; readonly claims: Claim[] }[] = [];
+  private readonly leasesToReturn: { readonly leased: LeasedEvent; readonly claims: Claim[] }[] = [];
   /** Whether {@link returnAtExit} has been registered for the `exit` event of the process. */
   private watchesExit = false;
 
@@ -69,7 +69,7 @@ export class RecordedLeases {
     private readonly wakeUps: WakeUps,
   ) {
     const { schema } = queue;
-    this.confirmations = new Confirmations(database, schema, (leased, rows) => this.confirmed(leased, rows));
+    this.confirmations = new Confirmations(database, schema, (leased, rows) => this.onConfirmed(leased, rows));
     this.statements = {
       plain: leasingStatements(schema),
       record_subject: leasingStatements(schema, 'record_subject'),
@@ -80,7 +80,7 @@ export class RecordedLeases {
   /** Begins the warm-up, after which events are recorded with leases. Call it when the workers of handlers have started. */
   open(slots: HandlerSlots): void {
     this.slots = slots;
-    this.starts = new Starts(slots, this.holds, (leased) => this.finish(leased, leased.deliveries));
+    this.starts = new LeaseStarter(slots, this.holds, (leased) => this.returnUnstarted(leased, leased.deliveries));
     this.openedAt = performance.now();
   }
 
@@ -102,19 +102,19 @@ export class RecordedLeases {
     story: StoryCall | undefined,
   ): LeaseOffer | undefined {
     const { slots, events } = this;
-    if (events.size >= mostEvents || slots.isBehind() || this.handlers.incomingFor(event.type).length > 0) {
+    if (events.size >= maxLeasedEvents || slots.isBehind() || this.handlers.incomingFor(event.type).length > 0) {
       return undefined;
     }
     // Without the workers' connections, a lease could be neither settled nor returned.
-    if (!this.database.isConnected || slots.claimingFor() > lapsesAfter) return undefined;
+    if (!this.database.isConnected || slots.claimingFor() > leaseCommitWindowMs) return undefined;
     let earlierInTransaction = 0;
     for (const other of events) if (other.connection === connection) earlierInTransaction += 1;
     if (deliveries.some(({ draft }) => slots.roomFor(draft.lane) <= earlierInTransaction)) return undefined;
 
     const leased = new LeasedEvent(connection, event, deliveries);
     // The event is tracked before the write, because a statement whose answer is lost may have written.
-    this.keep(leased);
-    const values = leased.values(slots.lease);
+    this.track(leased);
+    const values = leased.toParameters(slots.leaseMs);
     if (story) values.push(...story.values);
     return { leased, statements: this.statements[story?.of ?? 'plain'], values };
   }
@@ -128,20 +128,20 @@ export class RecordedLeases {
    * @returns false if the statement has recorded without a lease
    */
   written({ leased }: LeaseOffer, answer: string, client: PoolClient | undefined, isAlone: boolean): boolean {
-    if (!leased.read(answer)) {
+    if (!leased.parseAnswer(answer)) {
       this.confirmations.delete(leased);
       this.events.delete(leased);
       return false;
     }
     // If the statement was very slow, the event has been given up, and must be tracked again.
-    this.keep(leased);
+    this.track(leased);
     const ends = TransactionEnds.of(client);
     if (isAlone && ends?.hasAutocommitted(leased.askedAt)) {
-      this.ended(leased, true);
+      this.onTransactionEnd(leased, true);
       return true;
     }
-    const isFollowed = ends?.follow(leased.askedAt, (isCommitted) => this.ended(leased, isCommitted));
-    if (!isFollowed) this.ended(leased, false);
+    const isFollowed = ends?.follow(leased.askedAt, (isCommitted) => this.onTransactionEnd(leased, isCommitted));
+    if (!isFollowed) this.onTransactionEnd(leased, false);
     return true;
   }
 
@@ -161,7 +161,7 @@ export class RecordedLeases {
   }
 
   /** Tracks a leased event, so that its commit is confirmed and its leases are returned if the process exits. */
-  private keep(leased: LeasedEvent): void {
+  private track(leased: LeasedEvent): void {
     if (!this.watchesExit) process.on('exit', this.returnAtExit);
     this.watchesExit = true;
     this.events.add(leased);
@@ -172,7 +172,7 @@ export class RecordedLeases {
    * Starts an event's deliveries if its commit is certain and its check of pauses is recent. Otherwise, it asks
    * PostgreSQL at once.
    */
-  private ended(leased: LeasedEvent, isCommitted: boolean): void {
+  private onTransactionEnd(leased: LeasedEvent, isCommitted: boolean): void {
     if (!this.confirmations.delete(leased)) return;
     if (isCommitted && leased.isChecked) this.starts.add(leased);
     else this.confirmations.add(leased, 0);
@@ -182,15 +182,15 @@ export class RecordedLeases {
    * Acts on PostgreSQL's answer about an ended transaction: forgets the event after a rollback, and otherwise starts or
    * returns its deliveries.
    */
-  private confirmed(leased: LeasedEvent, rows: readonly Confirmed[]): void {
+  private onConfirmed(leased: LeasedEvent, rows: readonly ConfirmationRow[]): void {
     const dueAt = rows.find(({ due_us }) => due_us !== null)?.due_us;
     if (!dueAt) return void this.events.delete(leased);
     // An attempt needs nearly all of its lease.
-    const isRecent = leased.checkedAt - leased.askedAt < lapsesAfter;
+    const isRecent = leased.checkedAt - leased.askedAt < leaseCommitWindowMs;
     if (isRecent && rows.every(({ is_leased, may_run }) => is_leased && may_run)) return this.starts.add(leased);
     leased.dueAt ||= dueAt;
     const withLease = leased.deliveries.filter((_, index) => rows[index]!.is_leased !== null);
-    this.finish(leased, withLease);
+    this.returnUnstarted(leased, withLease);
   }
 
   /**
@@ -198,19 +198,19 @@ export class RecordedLeases {
    *
    * @param withLease those of the deliveries that may still have a lease
    */
-  private finish(leased: LeasedEvent, withLease: readonly DeliveryToLease[]): void {
+  private returnUnstarted(leased: LeasedEvent, withLease: readonly DeliveryToLease[]): void {
     if (leased.deliveries.length === 0) return void this.events.delete(leased);
-    if (this.returning.length === 0) queueMicrotask(() => void this.giveBack());
-    this.returning.push({ leased, claims: withLease.map((delivery) => leased.claimOf(delivery)) });
+    if (this.leasesToReturn.length === 0) queueMicrotask(() => void this.giveBack());
+    this.leasesToReturn.push({ leased, claims: withLease.map((delivery) => leased.toClaim(delivery)) });
   }
 
-  /** Returns all leases in {@link returning} with one statement, and wakes the workers for their deliveries. */
+  /** Returns all leases in {@link leasesToReturn} with one statement, and wakes the workers for their deliveries. */
   private async giveBack(): Promise<void> {
-    const returned = this.returning.splice(0);
+    const returned = this.leasesToReturn.splice(0);
     const claims = returned.flatMap((entry) => entry.claims);
     if (claims.length > 0) await this.slots.giveBack(claims);
     for (const { leased } of returned) this.events.delete(leased);
-    const dueWork = returned.flatMap(({ leased }) => dueWorkOf(leased));
+    const dueWork = returned.flatMap(({ leased }) => toDueWork(leased));
     this.wakeUps.committed(new DueWorkSum().add(dueWork).take());
   }
 

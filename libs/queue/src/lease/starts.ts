@@ -8,13 +8,13 @@ import type { DeliveryToLease, LeasedEvent } from './leased-event';
  * How long a leased delivery waits for a slot before it is returned for other processes. Quick handlers free their
  * slots far sooner.
  */
-const slotPatience = 10;
+const slotTimeoutMs = 10;
 
 /** Starts the deliveries of leased events that have committed, within the limits that a claim would apply. */
-export class Starts {
+export class LeaseStarter {
   /** The committed events whose deliveries wait for a slot. */
   private readonly waiting: LeasedEvent[] = [];
-  private readonly timer = new Loop(() => this.review());
+  private readonly timer = new Loop(() => this.dropExpired());
   /** Whether a call of {@link startAll} is waiting for its turn between two claims. */
   private isPlanned = false;
 
@@ -24,19 +24,19 @@ export class Starts {
     private readonly holds: LaneHolds,
     private readonly onDone: (leased: LeasedEvent) => void,
   ) {
-    slots.onFree(() => this.plan());
+    slots.onFree(() => this.scheduleStart());
   }
 
   /** Queues a committed event, whose deliveries start in the next gap between claims. */
   add(leased: LeasedEvent): void {
     this.waiting.push(leased);
-    this.plan();
+    this.scheduleStart();
   }
 
   /** Asks for a turn between two claims in which to start the waiting deliveries. */
-  private plan(): void {
+  private scheduleStart(): void {
     if (this.waiting.length === 0) return;
-    if (this.slots.claimingFor() > 0) this.timer.wake(slotPatience);
+    if (this.slots.claimingFor() > 0) this.timer.wake(slotTimeoutMs);
     if (this.isPlanned) return;
     this.isPlanned = true;
     inOwnContext(() => this.slots.betweenClaims(() => this.startAll()));
@@ -46,12 +46,12 @@ export class Starts {
    * Gives up the waiting events whose check of pauses has expired. It doesn't wait for a turn between claims, because a
    * claim can hang for seconds while other processes have free slots.
    */
-  private review(): void {
+  private dropExpired(): void {
     for (const leased of this.waiting.splice(0)) {
       if (leased.isChecked) this.waiting.push(leased);
       else this.onDone(leased);
     }
-    this.plan();
+    this.scheduleStart();
   }
 
   /** Starts the waiting deliveries that have a slot, and gives up the events that have waited too long. */
@@ -59,12 +59,12 @@ export class Starts {
     this.isPlanned = false;
     const now = performance.now();
     for (const leased of this.waiting.splice(0)) {
-      leased.waitsUntil ??= now + slotPatience;
+      leased.waitsUntil ??= now + slotTimeoutMs;
       for (const delivery of leased.deliveries) if (this.mayStart(leased, delivery)) this.start(leased, delivery);
       if (leased.deliveries.length > 0 && now < leased.waitsUntil) this.waiting.push(leased);
       else this.onDone(leased);
     }
-    if (this.waiting.length > 0) this.timer.wake(slotPatience);
+    if (this.waiting.length > 0) this.timer.wake(slotTimeoutMs);
   }
 
   /** Whether the delivery's handler has a free slot, and can't have been paused or held since the last check. */
@@ -77,6 +77,6 @@ export class Starts {
     // The delivery is removed first, because a handler that ends the process at once has crashed, and its lease must
     // not be returned.
     leased.deliveries = leased.deliveries.filter((other) => other !== delivery);
-    this.slots.start(leased.claimOf(delivery));
+    this.slots.start(leased.toClaim(delivery));
   }
 }

@@ -1,7 +1,7 @@
 // The triggers in the migration `recorded-leases` have the same values, so these can't grow.
 
 /** How long a check of pauses allows leased deliveries to start. A pause waits this long before it commits. */
-export const checkCounts = 100;
+export const pauseCheckValidityMs = 100;
 
 /** How long after `record` a transaction may commit with its leases. At a later commit, a trigger removes them. */
-export const lapsesAfter = 1_000;
+export const leaseCommitWindowMs = 1_000;

@@ -6,10 +6,10 @@ import { listenToReplies, type ReplyListener } from '../database/pg-replies';
  *
  * @param isCommitted true if the write is certain to have committed. Otherwise it may have
  */
-type OnEnd = (isCommitted: boolean) => void;
+type OnTransactionEnd = (isCommitted: boolean) => void;
 
 /** The follower of each connection whose replies are being read. */
-const followed = new WeakMap<PoolClient, TransactionEnds>();
+const followersByClient = new WeakMap<PoolClient, TransactionEnds>();
 
 /** Follows the server's replies on a connection of `pg`, to tell whether a write has committed. */
 export class TransactionEnds {
@@ -21,7 +21,7 @@ export class TransactionEnds {
   /** When the last statement ended, if it left no transaction open. Otherwise, it is -Infinity. */
   private idleAt = -Infinity;
   /** The writes of the open transaction that wait for its end. */
-  private readonly writes: { readonly sentAt: number; readonly onEnd: OnEnd }[] = [];
+  private readonly writes: { readonly sentAt: number; readonly onEnd: OnTransactionEnd }[] = [];
 
   /**
    * The follower of a connection, which the first call creates. Undefined unless the connection is the JavaScript
@@ -29,11 +29,11 @@ export class TransactionEnds {
    */
   static of(client: PoolClient | undefined): TransactionEnds | undefined {
     if (!client) return undefined;
-    if (!followed.has(client)) {
+    if (!followersByClient.has(client)) {
       const ends = new TransactionEnds();
-      if (listenToReplies(client, ends.listener())) followed.set(client, ends);
+      if (listenToReplies(client, ends.createListener())) followersByClient.set(client, ends);
     }
-    return followed.get(client);
+    return followersByClient.get(client);
   }
 
   /**
@@ -42,7 +42,7 @@ export class TransactionEnds {
    * @param sentAt before the write was sent, by `performance.now()`
    * @returns false if it may have ended already
    */
-  follow(sentAt: number, onEnd: OnEnd): boolean {
+  follow(sentAt: number, onEnd: OnTransactionEnd): boolean {
     if (this.changedAt >= sentAt) return false;
     this.writes.push({ sentAt, onEnd });
     return true;
@@ -58,7 +58,7 @@ export class TransactionEnds {
   }
 
   /** Creates the listener that turns the server's replies into commits and rollbacks. */
-  private listener(): ReplyListener {
+  private createListener(): ReplyListener {
     return {
       // This listener goes first, so that the start is planned before the commit wakes the workers for later events of
       // the transaction.

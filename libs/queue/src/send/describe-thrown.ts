@@ -6,9 +6,9 @@ import { type Frame, framesOf, frameText } from './stack-frames';
 import { withoutSecrets } from './without-secrets';
 
 /** How many characters of a thrown error's place, message and stack are stored with an attempt. */
-const longest = { place: 200, message: 1_000, stack: 6_000 };
+const maxStoredLengths = { place: 200, message: 1_000, stack: 6_000 };
 /** How many stack frames are stored for each error in a chain of causes. */
-const mostFrames = 10;
+const maxStoredFrames = 10;
 
 /**
  * Describes a thrown error for the row of its attempt: its class, its place, and its status code if it has one. The
@@ -19,24 +19,24 @@ const mostFrames = 10;
  */
 export function describeThrown(thrown: Claim['thrown'], withDetails = false): ThrownError | undefined {
   if (!thrown) return undefined;
-  const chain = causesOf(thrown.error).map((error) => ({ error, frames: framesOfThrown(error) }));
+  const chain = causesOf(thrown.error).map((error) => ({ error, frames: parseThrownFrames(error) }));
   const origin = chain.map(({ frames }) => frames.find((frame) => frame.isOfApplication)).findLast(Boolean);
-  const place = storable(origin ? frameText(origin) : thrown.method, longest.place);
+  const place = toStorableText(origin ? frameText(origin) : thrown.method, maxStoredLengths.place);
   const described = { class: classOf(thrown.error), place };
-  const statusCode = chain.flatMap(({ error }) => statusesOf(error)).find(isStatusCode);
+  const statusCode = chain.flatMap(({ error }) => statusCandidates(error)).find(isStatusCode);
   const status = statusCode === undefined ? undefined : { statusCode };
   if (!withDetails) return status ? { ...described, details: status } : described;
-  const texts = chain.map(({ error, frames }) => stackText(error, frames));
-  const maxLengthPerCause = Math.floor(longest.stack / chain.length) - 20;
-  const stack = texts.map((text) => storable(text, maxLengthPerCause)).join('\nCaused by ');
-  return { ...described, details: { ...status, message: messageOf(thrown.error), stack } };
+  const texts = chain.map(({ error, frames }) => formatStack(error, frames));
+  const maxLengthPerCause = Math.floor(maxStoredLengths.stack / chain.length) - 20;
+  const stack = texts.map((text) => toStorableText(text, maxLengthPerCause)).join('\nCaused by ');
+  return { ...described, details: { ...status, message: safeMessage(thrown.error), stack } };
 }
 
 /** The class name of a thrown error, or the type of another thrown value, in a form that can be stored as an error kind. */
 export const classOf = (error: unknown): string => writableKind(isError(error) ? classNameOf(error) : typeof error);
 
 /** The values of an error's properties in which HTTP clients, SDKs and nodemailer keep the status of a reply. */
-export const statusesOf = (error: unknown): unknown[] =>
+export const statusCandidates = (error: unknown): unknown[] =>
   [error, propertyOf(error, 'response')].flatMap((source) =>
     ['status', 'statusCode', 'responseCode'].map((name) => propertyOf(source, name)),
   );
@@ -52,7 +52,7 @@ const isStatusCode = (value: unknown): value is number =>
  * Parses the stack of a thrown error. Other values have no frames, because the `stack` of a plain object may come from
  * a response.
  */
-function framesOfThrown(error: unknown): Frame[] {
+function parseThrownFrames(error: unknown): Frame[] {
   const stack = propertyOf(error, 'stack');
   const message = propertyOf(error, 'message');
   if (!isError(error) || typeof stack !== 'string') return [];
@@ -68,28 +68,29 @@ function framesOfThrown(error: unknown): Frame[] {
  * The message of a thrown value, shortened and without credentials. It leaves out nested values, where HTTP clients
  * keep headers and bodies.
  */
-export function messageOf(error: unknown): string {
+export function safeMessage(error: unknown): string {
   const message = typeof error === 'string' ? error : propertyOf(error, 'message');
-  if (typeof message === 'string') return shown(message);
+  if (typeof message === 'string') return sanitizeMessage(message);
   try {
-    return isError(error) ? '' : shown(inspect(error, { depth: 0, breakLength: Infinity }));
+    return isError(error) ? '' : sanitizeMessage(inspect(error, { depth: 0, breakLength: Infinity }));
   } catch {
     return '';
   }
 }
 
 /** Hides the credentials in an error message, and shortens it to the length that is stored. */
-const shown = (message: string): string => storable(withoutSecrets(message, longest.message), longest.message);
+const sanitizeMessage = (message: string): string =>
+  toStorableText(withoutSecrets(message, maxStoredLengths.message), maxStoredLengths.message);
 
 /** Formats one error like a stack trace: its class and message, and then its first frames. */
-const stackText = (error: unknown, frames: readonly Frame[]): string =>
-  [`${classOf(error)}: ${messageOf(error)}`, ...frames.slice(0, mostFrames).map(frameText)].join('\n    at ');
+const formatStack = (error: unknown, frames: readonly Frame[]): string =>
+  [`${classOf(error)}: ${safeMessage(error)}`, ...frames.slice(0, maxStoredFrames).map(frameText)].join('\n    at ');
 
 /**
  * Shortens a text, and replaces NUL and unpaired surrogates. PostgreSQL refuses those, and the outcome would be lost
  * with them.
  */
-function storable(text: string, maxLength: number): string {
+function toStorableText(text: string, maxLength: number): string {
   const shortened = text.length > maxLength ? `${text.slice(0, maxLength - 1)}…` : text;
   return shortened.replaceAll(/[\0\p{Surrogate}]/gu, '\uFFFD');
 }

@@ -1,11 +1,11 @@
 import { inspect } from 'node:util';
 import { kindPattern } from '../delivery/outcome';
 import { causesOf, isError, originalCodeOf, propertyOf } from '../process/thrown';
-import { classOf, messageOf, statusesOf } from './describe-thrown';
+import { classOf, safeMessage, statusCandidates } from './describe-thrown';
 import { withoutSecrets } from './without-secrets';
 
 /** How many characters of each error's stack frames are logged. */
-const longestFrames = 2_000;
+const maxLoggedFramesLength = 2_000;
 
 /**
  * What is logged of a thrown value. The value itself isn't, because clients attach requests, bodies and parameters to
@@ -37,18 +37,18 @@ export class LoggedError {
    */
   constructor(prefix: string, thrown: unknown, fields: object) {
     const chain = causesOf(thrown);
-    const code = chain.map(originalCodeOf).findLast(isName);
-    const status = chain.flatMap(statusesOf).find(isName);
+    const code = chain.map(originalCodeOf).findLast(isLoggableCode);
+    const status = chain.flatMap(statusCandidates).find(isLoggableCode);
     const facts = Object.entries({ code, status }).filter(([, value]) => value !== undefined);
     const suffix = facts.length > 0 ? ` (${facts.map((fact) => fact.join(' ')).join(', ')})` : '';
-    const causes = chain.slice(1).map((cause) => `\nCaused by ${headOf(cause)}${framesOf(cause)}`);
-    const headline = headOf(thrown);
-    const trace = framesOf(thrown) + causes.join('');
+    const causes = chain.slice(1).map((cause) => `\nCaused by ${formatHeadline(cause)}${loggableFrames(cause)}`);
+    const headline = formatHeadline(thrown);
+    const trace = loggableFrames(thrown) + causes.join('');
     this.msg = `${prefix}: ${headline}${suffix}`;
     this.#text = this.msg + trace;
     Object.assign(this, fields);
     const stack = headline + trace;
-    const summary: ErrorSummary = { name: classOf(thrown), message: textOf(thrown), stack, code, status };
+    const summary: ErrorSummary = { name: classOf(thrown), message: loggableMessage(thrown), stack, code, status };
     // pino takes an error's type from its constructor, and only without one from its name.
     this.err = Object.defineProperty(summary, 'constructor', { value: undefined });
   }
@@ -77,25 +77,25 @@ export class LoggedError {
 }
 
 /** Whether an error's code or status may be logged: a number or a short identifier, but no free text from a response. */
-const isName = (value: unknown): value is string | number =>
+const isLoggableCode = (value: unknown): value is string | number =>
   typeof value === 'number' || (typeof value === 'string' && kindPattern.test(value));
 
 /** Replaces the control characters in a text for the log, except line breaks and tabs. */
-const printable = (text: string): string => text.replaceAll(/[^\P{Cc}\n\t]/gu, '\uFFFD');
+const replaceControlCharacters = (text: string): string => text.replaceAll(/[^\P{Cc}\n\t]/gu, '\uFFFD');
 /** The first line of an error in the log: its class and its message. */
-const headOf = (error: unknown): string => `${classOf(error)}: ${textOf(error)}`;
+const formatHeadline = (error: unknown): string => `${classOf(error)}: ${loggableMessage(error)}`;
 
 /**
  * The message of a thrown value for the log. An object without a message may be a response, so only the names of its
  * fields are shown.
  */
-function textOf(error: unknown): string {
+function loggableMessage(error: unknown): string {
   const isData =
     typeof error === 'object' && error && !isError(error) && typeof propertyOf(error, 'message') !== 'string';
   try {
-    if (!isData) return printable(messageOf(error));
+    if (!isData) return replaceControlCharacters(safeMessage(error));
     const fields = 'length' in error ? ['length'] : Object.keys(error);
-    return printable(messageOf(`{ ${fields.slice(0, 20).join(', ')} }`));
+    return replaceControlCharacters(safeMessage(`{ ${fields.slice(0, 20).join(', ')} }`));
   } catch {
     return '';
   }
@@ -105,9 +105,9 @@ function textOf(error: unknown): string {
  * The frames of an error's stack for the log, without credentials. They stay as V8 wrote them, since source maps need
  * whole paths and columns.
  */
-function framesOf(error: unknown): string {
+function loggableFrames(error: unknown): string {
   const stack = propertyOf(error, 'stack');
   if (typeof stack !== 'string') return '';
-  const frames = stack.slice(-10 * longestFrames).match(/\n +at .*/g) ?? [];
-  return printable(withoutSecrets(frames.join(''), longestFrames));
+  const frames = stack.slice(-10 * maxLoggedFramesLength).match(/\n +at .*/g) ?? [];
+  return replaceControlCharacters(withoutSecrets(frames.join(''), maxLoggedFramesLength));
 }

@@ -14,32 +14,33 @@ import { findClaim, whileClockStopped } from './send';
  * The delay in the outcome of an attempt whose wait has timed out. A worker keeps the old due time instead, so it only
  * applies where no worker has made the attempt, as in the channel contract.
  */
-const nominalDelay = 100;
+const nominalDelayMs = 100;
 
 /** The claims whose wait for a limit of this package has timed out. */
-const inVain = new WeakSet<Claim>();
+const timedOutClaims = new WeakSet<Claim>();
 
 /**
  * Marks a claim whose wait for a limit has timed out, and returns the outcome that puts its delivery back in its place.
  * The delivery is claimed again at once, so the caller must really have waited, or prevent that claim.
  */
-export function waitedInVain(claim: Claim | undefined): Outcome {
-  if (claim) inVain.add(claim);
-  return postponed(nominalDelay);
+export function markWaitTimedOut(claim: Claim | undefined): Outcome {
+  if (claim) timedOutClaims.add(claim);
+  return postponed(nominalDelayMs);
 }
 
 /**
  * The outcome with which a channel puts a delivery back in its place in the queue, after its wait for a limit has timed
- * out; see {@link waitedInVain}.
+ * out; see {@link markWaitTimedOut}.
  */
-export const keepPlaceOf = (attempt: Attempt): Outcome => waitedInVain(findClaim(attempt));
+export const keepPlaceOf = (attempt: Attempt): Outcome => markWaitTimedOut(findClaim(attempt));
 
 /**
  * Whether a postponed attempt ended because its wait for a limit timed out.
  *
  * @param delay the delay of the attempt's outcome, which the application's code may have replaced
  */
-export const hasWaitedInVain = (claim: Claim, delay: number): boolean => inVain.has(claim) && delay === nominalDelay;
+export const hasWaitTimedOut = (claim: Claim, delay: number): boolean =>
+  timedOutClaims.has(claim) && delay === nominalDelayMs;
 
 /**
  * The callbacks through which an attempt tells its worker about waits under a rate limit. Undefined if no worker has

@@ -22,7 +22,7 @@ import { warnOfThrownOutcome } from './thrown-outcome';
  * After this many crashes a delivery fails without another attempt, since it probably crashes every process that sends
  * it.
  */
-const failAtCrashes = 6;
+const maxCrashes = 6;
 
 /**
  * The outcome of a claimed delivery that must not be sent; undefined if it should be sent. Pure.
@@ -38,14 +38,14 @@ export function refusalToSend(
   now: number,
   maxAge: number,
 ): Outcome | undefined {
-  if (crashes >= failAtCrashes) return failed('crashed');
+  if (crashes >= maxCrashes) return failed('crashed');
   const isTooOld = now - waitingSince > maxAge;
   const isPastDeadline = deadline !== null && now > deadline.getTime();
   return isTooOld || isPastDeadline ? failed('expired') : undefined;
 }
 
 /** How long a channel may take to return after its signal was aborted. */
-export const abortGrace = 1_000;
+export const abortGraceMs = 1_000;
 
 /** Result of a call to a channel's `send`. */
 export interface Sent {
@@ -58,29 +58,29 @@ export interface Sent {
  * The time before the end of a lease at which a worker stops waiting for the channel, so that it can still write the
  * outcome.
  */
-const writeMargin = 1_000;
+const writeMarginMs = 1_000;
 
 /** The lease of a claim, as far as a send needs to read and renew it. */
 export interface SendLease {
   readonly claim: Claim;
   /** The time until the lease expires, in ms. It is negative afterwards. */
-  left(): number;
+  remainingMs(): number;
   /** Queries the database whether the claim still holds. */
   isValid(): Promise<boolean>;
-  /** Renews the lease until {@link release}, if the attempt may outlast it. */
-  keep(onLost: () => void): void;
-  /** Renews the lease until {@link release}, because a wait has made the attempt longer than its time limit. */
+  /** Renews the lease until {@link stopRenewing}, if the attempt may outlast it. */
+  keepAlive(onLost: () => void): void;
+  /** Renews the lease until {@link stopRenewing}, because a wait has made the attempt longer than its time limit. */
   startRenewing(onLost: () => void): void;
-  /** Renews the lease until {@link release}, for an attempt that goes on after its timeout. */
+  /** Renews the lease until {@link stopRenewing}, for an attempt that goes on after its timeout. */
   prolong(onLost: () => void): void;
   /** Stops renewing the lease. */
-  release(): void;
-  /** Whether {@link keep} will write to the delivery's row. */
+  stopRenewing(): void;
+  /** Whether {@link keepAlive} will write to the delivery's row. */
   readonly renews: boolean;
   /** Extends the lease once for the rest of the attempt, instead of renewing it. */
   cover(remainingMs: number): Promise<void>;
   /** Logs a warning that the channel has not returned a second after its timeout. */
-  reportLate(): void;
+  warnOfLateSend(): void;
 }
 
 /**
@@ -102,23 +102,23 @@ export function send(
     const stopWaiting = (): void => {
       attempt.end();
       attempt.onProlong = undefined;
-      lease.release();
+      lease.stopRenewing();
       clearTimeout(timer);
     };
     // Resolves without the channel's result, although it may still be sending.
     const giveUp = (): void => {
       stopWaiting();
-      resolve({ outcome: aborted(attempt.abortedFor!), returning });
+      resolve({ outcome: abortedOutcome(attempt.abortedFor!), returning });
     };
     // After a timeout, a late result counts for as long as the lease holds.
     const waitLonger = (): void => {
-      lease.reportLate();
-      timer = setTimeout(giveUp, Math.max(0, lease.left() - writeMargin));
+      lease.warnOfLateSend();
+      timer = setTimeout(giveUp, Math.max(0, lease.remainingMs() - writeMarginMs));
     };
     const abort = (kind: string): void => {
       if (attempt.abortedFor !== undefined) return;
-      lease.release();
-      timer = setTimeout(kind === timeoutKind ? waitLonger : giveUp, abortGrace);
+      lease.stopRenewing();
+      timer = setTimeout(kind === timeoutKind ? waitLonger : giveUp, abortGraceMs);
       if (kind === timeoutKind) attempt.onProlong = waitFor;
       attempt.abort(kind);
     };
@@ -131,8 +131,8 @@ export function send(
       await Promise.allSettled([work]);
       prolongingWork -= 1;
       if (prolongingWork > 0 || !attempt.onProlong) return;
-      lease.release();
-      timer = setTimeout(waitLonger, abortGrace);
+      lease.stopRenewing();
+      timer = setTimeout(waitLonger, abortGraceMs);
     };
     const onShutdown = (): void => (attempt.abortedFor === undefined ? abort(shutdownKind) : giveUp());
     const attempt = new AttemptInFlight(lease, timeoutMs, abort);
@@ -142,7 +142,7 @@ export function send(
       shutdown.delete(onShutdown);
       resolve({ outcome });
     };
-    lease.keep(() => abort(claimLostKind));
+    lease.keepAlive(() => abort(claimLostKind));
     const returning = untilItReturns();
     // This comes last, because it calls `onShutdown` immediately if the grace period is over already.
     shutdown.add(onShutdown);
@@ -150,7 +150,7 @@ export function send(
 }
 
 /** The outcome of an attempt that was aborted for this reason: interrupted by a shutdown, and otherwise a retry. */
-const aborted = (kind: string): Sent['outcome'] =>
+const abortedOutcome = (kind: string): Sent['outcome'] =>
   kind === shutdownKind ? { type: 'interrupted', kind } : retry(kind);
 
 /** Calls the channel in a tracing span, outside the async context of the code that woke the worker. */
@@ -161,15 +161,15 @@ function callChannel(
   errorDetails: boolean,
 ): Promise<Sent['outcome']> {
   return inOwnContext(() =>
-    inAttemptSpan(claim, () => outcomeOf(channel, claim.delivery, attempt), {
-      givenUp: () => endOfAttempt(attempt).then(() => aborted(attempt.abortedFor ?? timeoutKind)),
+    inAttemptSpan(claim, () => awaitOutcome(channel, claim.delivery, attempt), {
+      givenUp: () => endOfAttempt(attempt).then(() => abortedOutcome(attempt.abortedFor ?? timeoutKind)),
       thrown: () => describeThrown(claim.thrown, errorDetails),
     }),
   );
 }
 
 /** Awaits `channel.send`, and turns its result or its exception into an outcome. */
-async function outcomeOf(
+async function awaitOutcome(
   channel: ChannelHandler,
   delivery: Delivery,
   attempt: AttemptInFlight,
@@ -177,14 +177,14 @@ async function outcomeOf(
   try {
     const outcome = readOutcome(await channel.send(delivery, attempt));
     // An aborted client may report a retry instead of throwing. The receiver is not at fault, so there is no backoff.
-    return outcome.type === 'retry' && attempt.abortedFor === shutdownKind ? aborted(shutdownKind) : outcome;
+    return outcome.type === 'retry' && attempt.abortedFor === shutdownKind ? abortedOutcome(shutdownKind) : outcome;
   } catch (error) {
     // Handlers log their own errors.
     if (!claimOfAttempt(attempt).thrown) warnOfThrownOutcome(channel, error);
     noteThrown(attempt, error, `${classNameOf(channel)}.send`);
     // After an abort, report its reason instead of the error that the channel threw.
     const kind = attempt.abortedFor;
-    return kind === undefined ? retry(kindOfThrown(error)) : aborted(kind);
+    return kind === undefined ? retry(kindOfThrown(error)) : abortedOutcome(kind);
   }
 }
 
@@ -192,7 +192,7 @@ async function outcomeOf(
 const maxStoppedMs = hourMs;
 
 /** The attempts that started in this turn of the event loop, and have no timer for their timeout yet. */
-let begun: AttemptInFlight[] = [];
+let attemptsWithoutTimer: AttemptInFlight[] = [];
 
 /**
  * The `Attempt` that a channel receives. Tens of thousands can start per second, and most end well before their
@@ -216,9 +216,9 @@ class AttemptInFlight implements Attempt {
   private controller: AbortController | undefined;
   private timer: NodeJS.Timeout | undefined;
   /** Why the attempt was aborted. Undefined if it was not. */
-  private kind: string | undefined;
+  private abortKind: string | undefined;
   /** The functions to call when the attempt ends. */
-  private listeners: (() => void)[] | undefined;
+  private endListeners: (() => void)[] | undefined;
 
   /**
    * @param timeoutMs the attempt's time limit, from now
@@ -235,8 +235,8 @@ class AttemptInFlight implements Attempt {
     this.manual = isManual(claim);
     this.#lease = lease;
     this.endsAt = performance.now() + timeoutMs;
-    if (begun.length === 0) setImmediate(armBegun);
-    begun.push(this);
+    if (attemptsWithoutTimer.length === 0) setImmediate(startPendingTimers);
+    attemptsWithoutTimer.push(this);
   }
 
   /** Reads the private lease of an attempt that a worker has made. */
@@ -252,14 +252,14 @@ class AttemptInFlight implements Attempt {
   get signal(): AbortSignal {
     if (!this.controller) {
       this.controller = new AbortController();
-      if (this.kind !== undefined) this.controller.abort(new AttemptAbortedError(this.kind));
+      if (this.abortKind !== undefined) this.controller.abort(new AttemptAbortedError(this.abortKind));
     }
     return this.controller.signal;
   }
 
   /** Why the signal was aborted; undefined if it was not. */
   get abortedFor(): string | undefined {
-    return this.kind;
+    return this.abortKind;
   }
 
   /** The time until the attempt times out, in ms. */
@@ -269,7 +269,7 @@ class AttemptInFlight implements Attempt {
 
   /** Aborts the attempt's signal, with `kind` as the reason. */
   abort(kind: string): void {
-    this.kind = kind;
+    this.abortKind = kind;
     // If the channel never returns, this timer would keep the process alive.
     clearTimeout(this.timer);
     this.controller?.abort(new AttemptAbortedError(kind));
@@ -279,15 +279,15 @@ class AttemptInFlight implements Attempt {
   end(): void {
     this.hasEnded = true;
     clearTimeout(this.timer);
-    this.listeners?.splice(0).forEach((listener) => listener());
+    this.endListeners?.splice(0).forEach((listener) => listener());
   }
 
   /** Calls `listener` when the attempt ends, or now if it has ended. */
   onEnd(listener: () => void): void {
     if (this.hasEnded) listener();
     else {
-      this.listeners ??= [];
-      this.listeners.push(listener);
+      this.endListeners ??= [];
+      this.endListeners.push(listener);
     }
   }
 
@@ -300,7 +300,7 @@ class AttemptInFlight implements Attempt {
     const remainingMs = this.remaining();
     const untilDeadlineMs = (lease.claim.delivery.deadline?.getTime() ?? Infinity) - Date.now();
     const spareMs = Math.min(maxStoppedMs, untilDeadlineMs - remainingMs);
-    const spareLeaseMs = Math.max(0, lease.left() - remainingMs - abortGrace - writeMargin);
+    const spareLeaseMs = Math.max(0, lease.remainingMs() - remainingMs - abortGraceMs - writeMarginMs);
     const beganAt = performance.now();
     clearTimeout(this.timer);
     this.timer = setTimeout(() => lease.startRenewing(() => this.onAbort(claimLostKind)), spareLeaseMs);
@@ -311,14 +311,15 @@ class AttemptInFlight implements Attempt {
     } finally {
       const stoppedMs = Math.max(0, Math.min(spareMs, performance.now() - beganAt));
       this.endsAt += stoppedMs;
-      this.arm();
+      this.startTimeoutTimer();
     }
   }
 
   /** Starts the timer that aborts the attempt at its timeout, unless it has ended or was aborted. */
-  arm(): void {
+  startTimeoutTimer(): void {
     clearTimeout(this.timer);
-    if (!this.hasEnded && this.kind === undefined) this.timer = setTimeout(this.onAbort, this.remaining(), timeoutKind);
+    if (!this.hasEnded && this.abortKind === undefined)
+      this.timer = setTimeout(this.onAbort, this.remaining(), timeoutKind);
   }
 }
 
@@ -380,10 +381,10 @@ export function prolong(attempt: Attempt, work: Promise<unknown>): boolean {
 }
 
 /** Starts the timeout timers of the attempts that began in the last turn of the event loop. */
-function armBegun(): void {
-  const attempts = begun;
-  begun = [];
-  for (const attempt of attempts) attempt.arm();
+function startPendingTimers(): void {
+  const attempts = attemptsWithoutTimer;
+  attemptsWithoutTimer = [];
+  for (const attempt of attempts) attempt.startTimeoutTimer();
 }
 
 /**
@@ -410,12 +411,12 @@ export class Shutdown {
   /** The functions that abort the sends in flight, one for each. */
   private readonly listeners = new Set<() => void>();
   /** Whether the grace period of the shutdown has ended. */
-  private over = false;
+  private isGraceOver = false;
 
   /** Registers the function that aborts a send. It is called at once if the grace period has ended. */
   add(listener: () => void): void {
     this.listeners.add(listener);
-    if (this.over) listener();
+    if (this.isGraceOver) listener();
   }
 
   /** Unregisters the function of a send that has returned. */
@@ -425,7 +426,7 @@ export class Shutdown {
 
   /** Ends the grace period, and aborts all sends in flight. */
   abort(): void {
-    this.over = true;
+    this.isGraceOver = true;
     for (const listener of this.listeners) listener();
   }
 }

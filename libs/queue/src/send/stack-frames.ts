@@ -18,29 +18,29 @@ export interface Frame {
  */
 const framePattern = /^\s+at (?:async )?(?:(.+?)(?: \[as [^\]]*\])? \((.+):(\d+):\d+\)|(.+):(\d+):\d+)$/;
 /** How many characters at the end of a stack are parsed. The rest is skipped, since a message can be megabytes long. */
-const readAtMost = 20_000;
+const maxParsedStackLength = 20_000;
 /** A line of a stack with more characters than this is not parsed as a frame. */
-const longestLine = 600;
+const maxFrameLineLength = 600;
 
 /** Replaces the backslashes of a Windows path with slashes. */
-const slashed = (path: string): string => path.replaceAll('\\', '/');
+const toForwardSlashes = (path: string): string => path.replaceAll('\\', '/');
 
 /** Converts the location in a stack frame, which may be a `file://` URL, to a path with forward slashes. */
-function pathOf(location: string): string {
+function locationToPath(location: string): string {
   try {
-    return slashed(location.startsWith('file://') ? fileURLToPath(location) : location);
+    return toForwardSlashes(location.startsWith('file://') ? fileURLToPath(location) : location);
   } catch {
     return location;
   }
 }
 
-/** The folders of this package's code, as stack frames name them. The first call of {@link isOwn} finds them. */
-let ownFolders: readonly string[] | undefined;
+/** The folders of this package's code, as stack frames name them. The first call of {@link isInThisPackage} finds them. */
+let packageFolders: readonly string[] | undefined;
 
 /** Whether a file belongs to this package. */
-function isOwn(path: string): boolean {
-  ownFolders ??= findPackageFolders();
-  return ownFolders.some((folder) => path.startsWith(folder));
+function isInThisPackage(path: string): boolean {
+  packageFolders ??= findPackageFolders();
+  return packageFolders.some((folder) => path.startsWith(folder));
 }
 
 /**
@@ -52,24 +52,24 @@ function findPackageFolders(): string[] {
   const stackLines = (new Error().stack ?? '').split('\n', 2);
   return [fileName, ...stackLines].flatMap((text) => {
     const [, , namedLocation, , anonymousLocation] = framePattern.exec(text) ?? [];
-    const path = pathOf(namedLocation ?? anonymousLocation ?? text);
+    const path = locationToPath(namedLocation ?? anonymousLocation ?? text);
     return /^(.+\/)queue\/src\/send\/stack-frames\.[jt]s$/.exec(path)?.[1] ?? [];
   });
 }
 
 /** Caches for each path whether it is a source file of TypeORM, because finding out reads the file system. */
-const ofTypeOrm = new Map<string, boolean>();
+const typeOrmPathCache = new Map<string, boolean>();
 
 /**
  * Whether a path is a source file of TypeORM. Its source maps point out of `node_modules`, into the application's
  * `src`.
  */
-function isOfTypeOrm(path: string): boolean {
+function isTypeOrmSource(path: string): boolean {
   const compiled = path.replace(/^(.*)\/src\/(.+)\.ts$/, '$1/node_modules/typeorm/$2.js');
   if (compiled === path || path.startsWith('//')) return false;
-  if (ofTypeOrm.size >= 1_000) ofTypeOrm.clear();
-  const isTypeOrm = ofTypeOrm.get(path) ?? (existsSync(compiled) && !existsSync(path));
-  ofTypeOrm.set(path, isTypeOrm);
+  if (typeOrmPathCache.size >= 1_000) typeOrmPathCache.clear();
+  const isTypeOrm = typeOrmPathCache.get(path) ?? (existsSync(compiled) && !existsSync(path));
+  typeOrmPathCache.set(path, isTypeOrm);
   return isTypeOrm;
 }
 
@@ -77,11 +77,11 @@ function isOfTypeOrm(path: string): boolean {
  * Makes the path of a frame relative to the working directory. A file elsewhere starts at its source or build folder,
  * or is only a name.
  */
-function shortened(path: string): string {
+function shortenPath(path: string): string {
   if (path.startsWith('node:')) return path;
   const packagedPath = /^.*\/(node_modules\/.+)$/.exec(path)?.[1] ?? /webpack:\/+(?:[^/]+\/\.\/)?(.+)$/.exec(path)?.[1];
   if (packagedPath !== undefined) return packagedPath;
-  const root = `${slashed(process.cwd())}/`;
+  const root = `${toForwardSlashes(process.cwd())}/`;
   if (path.startsWith(root)) return path.slice(root.length);
   return /^(?:.*\/)?((?:src|dist|build|lib)\/.+)$/.exec(path)?.[1] ?? path.slice(path.lastIndexOf('/') + 1);
 }
@@ -97,17 +97,17 @@ export function framesOf(stack: string, message: string): Frame[] {
   const messageStart = message === '' ? -1 : stack.indexOf(`: ${message}\n`);
   const hasFoundMessage = messageStart >= 0;
   const afterMessage = hasFoundMessage ? stack.slice(messageStart + message.length + 2) : stack;
-  const lines = afterMessage.slice(-readAtMost).split('\n');
+  const lines = afterMessage.slice(-maxParsedStackLength).split('\n');
   return lines.flatMap((text) => {
-    if (text.length > longestLine) return [];
+    if (text.length > maxFrameLineLength) return [];
     const [, functionName, namedLocation, namedLine, anonymousLocation, anonymousLine] = framePattern.exec(text) ?? [];
     const location = namedLocation ?? anonymousLocation;
     if (location === undefined || (!hasFoundMessage && message.includes(text.trim()))) return [];
-    const path = pathOf(location);
-    if (/^(eval at |node:internal\/process\/)/.test(path) || isOwn(path)) return [];
-    const isForeign = /^node:|(^|\/)node_modules\//.test(path) || isOfTypeOrm(path);
+    const path = locationToPath(location);
+    if (/^(eval at |node:internal\/process\/)/.test(path) || isInThisPackage(path)) return [];
+    const isForeign = /^node:|(^|\/)node_modules\//.test(path) || isTypeOrmSource(path);
     const name = functionName?.replace(/^(Object|Function|Proxy)\./, '').replace(/\.?<anonymous>$/, '') || undefined;
-    return [{ name, file: shortened(path), line: Number(namedLine ?? anonymousLine), isOfApplication: !isForeign }];
+    return [{ name, file: shortenPath(path), line: Number(namedLine ?? anonymousLine), isOfApplication: !isForeign }];
   });
 }
 

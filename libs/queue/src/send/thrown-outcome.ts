@@ -17,13 +17,13 @@ export function adviceForThrownOutcome(thrown: unknown): string | undefined {
 }
 
 /** The channels that have already been warned about throwing an outcome. */
-const warned = new WeakSet<object>();
+const warnedChannels = new WeakSet<object>();
 
 /** Logs a warning if a channel's `send` has thrown an outcome instead of returning it, once for each channel. */
 export function warnOfThrownOutcome(channel: object, thrown: unknown): void {
   const advice = adviceForThrownOutcome(thrown);
-  if (advice === undefined || warned.has(channel)) return;
-  warned.add(channel);
+  if (advice === undefined || warnedChannels.has(channel)) return;
+  warnedChannels.add(channel);
   new DeliveriesLogger().warn(
     `${classNameOf(channel)}.send threw an outcome, so it is retried like an error. ${advice}.`,
   );

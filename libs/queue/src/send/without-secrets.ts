@@ -1,20 +1,23 @@
 /** The text that replaces a credential in an error message. */
-const hidden = '[hidden]';
+const redactionMarker = '[hidden]';
 /** A regular expression for the names of fields, parameters and headers whose values are credentials. */
-const secretName = String.raw`(?:pass(?:word|wd|phrase)|pwd|secret|token|(?:api|access|account|private|secret)[_-]?key|signature|credentials?|authorization|cookie)`;
+const secretNamePattern = String.raw`(?:pass(?:word|wd|phrase)|pwd|secret|token|(?:api|access|account|private|secret)[_-]?key|signature|credentials?|authorization|cookie)`;
 
 /**
  * The patterns that find credentials in a text. The first group of each is the text before the credential, which is
  * kept.
  */
-const patterns: readonly RegExp[] = [
+const secretPatterns: readonly RegExp[] = [
   // Drizzle appends the values of a failed query.
   /^(Failed query: .*?\nparams: ).+/s,
   // The user and password of a URL. Passwords are often not encoded, and a token may stand alone.
   /(:\/\/)(?:[^\s/:@]*:(?!\d+[/?])\S*|[^\s/?#]+)(?=@)/g,
   /\b((?:Bearer|Basic) )(?![a-z]+(?:[\s,]|\.?$))[\w.~+/=-]{8,}/g,
-  new RegExp(String.raw`(${secretName}\\?["']? ?[:=] ?)(?:\\?"(?:\\.|[^"\\])*"?|'[^']*'?)`, 'gi'),
-  new RegExp(String.raw`((?:${secretName}|[?&](?:key|sig|pass|auth))=|\bx-[a-z-]{0,30}${secretName}: )[^\s&;]+`, 'gi'),
+  new RegExp(String.raw`(${secretNamePattern}\\?["']? ?[:=] ?)(?:\\?"(?:\\.|[^"\\])*"?|'[^']*'?)`, 'gi'),
+  new RegExp(
+    String.raw`((?:${secretNamePattern}|[?&](?:key|sig|pass|auth))=|\bx-[a-z-]{0,30}${secretNamePattern}: )[^\s&;]+`,
+    'gi',
+  ),
 ];
 
 /**
@@ -25,5 +28,5 @@ const patterns: readonly RegExp[] = [
 export function withoutSecrets(text: string, maxLength: number): string {
   // A URL that is cut off may lack the @ by which its password is recognised.
   const start = text.length > maxLength ? `${text.slice(0, maxLength).replace(/:\/\/\S*$/, '://')}…` : text;
-  return patterns.reduce((redacted, pattern) => redacted.replace(pattern, `$1${hidden}`), start);
+  return secretPatterns.reduce((redacted, pattern) => redacted.replace(pattern, `$1${redactionMarker}`), start);
 }

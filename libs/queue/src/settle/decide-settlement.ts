@@ -34,21 +34,24 @@ interface Interrupted {
 /** The next state of a delivery. */
 export type Settlement =
   | { readonly status: Extract<DeliveryStatus, 'succeeded'>; readonly attempt?: SettledAttempt }
-  | ({ readonly status: Extract<DeliveryStatus, 'failed' | 'cancelled'>; readonly attempt: SettledAttempt } & Quiet)
+  | ({
+      readonly status: Extract<DeliveryStatus, 'failed' | 'cancelled'>;
+      readonly attempt: SettledAttempt;
+    } & LaneHoldRequest)
   | ({
       readonly status: Extract<DeliveryStatus, 'pending'>;
       readonly attempt: SettledAttempt;
       readonly dueIn: number;
-    } & Quiet);
+    } & LaneHoldRequest);
 
 /** The effect of the receiver's response on its lane. */
-interface Quiet {
+interface LaneHoldRequest {
   /** How long to hold the lane because the receiver asked for a pause, in ms. */
   readonly holdLaneFor?: number;
 }
 
 /** The longest time for which a lane is held after an attempt. */
-export const longestHold = hourMs;
+export const maxHoldMs = hourMs;
 
 /** Contents of an attempt's row. A plain success has none. */
 interface SettledAttempt {
@@ -110,9 +113,9 @@ function decideRetry(
 
   const dueIn = Math.max(backoff(attempt, limits.retry, random), requestedDelayMs, ages.busyFor ?? 0);
   const holdMs = isBareRateLimit ? dueIn : requestedDelayMs;
-  const hold = holdMs > 0 ? { holdLaneFor: Math.min(holdMs, longestHold) } : {};
+  const hold = holdMs > 0 ? { holdLaneFor: Math.min(holdMs, maxHoldMs) } : {};
   const isOutOfAttempts =
-    attempt >= (limits.maxAttempts ?? Infinity) || (isList(limits.retry) && attempt > limits.retry.length);
+    attempt >= (limits.maxAttempts ?? Infinity) || (isDelayList(limits.retry) && attempt > limits.retry.length);
   const isTooLate = ages.sinceAccepted + dueIn > limits.maxAge || dueIn > (ages.untilDeadline ?? Infinity);
   return isOutOfAttempts || isTooLate
     ? { status: 'failed', attempt: { outcome: 'failed', error: kind }, ...hold }
@@ -127,7 +130,7 @@ function decideRetry(
  */
 function afterExtraAttempt(error: string, pauseMs: number, untilPlannedMs: number): Settlement {
   const dueIn = Math.max(0, untilPlannedMs);
-  const holdLaneFor = Math.min(pauseMs, dueIn, longestHold);
+  const holdLaneFor = Math.min(pauseMs, dueIn, maxHoldMs);
   return { status: 'pending', attempt: { outcome: 'retried', error }, dueIn, ...(holdLaneFor > 0 && { holdLaneFor }) };
 }
 
@@ -140,7 +143,7 @@ interface BackoffBounds {
 }
 
 /** Whether `retry` lists each delay, instead of bounds for a backoff. `Array.isArray` doesn't narrow a readonly list. */
-const isList = (retry: SettlementLimits['retry']): retry is readonly number[] => Array.isArray(retry);
+const isDelayList = (retry: SettlementLimits['retry']): retry is readonly number[] => Array.isArray(retry);
 
 /**
  * The delay before the next attempt, in ms: random, up to a bound that doubles with each attempt, and at least a tenth
@@ -151,7 +154,7 @@ const isList = (retry: SettlementLimits['retry']): retry is readonly number[] =>
  * @param random at least 0 and below 1
  */
 export function backoff(attempt: number, retry: SettlementLimits['retry'], random: number): number {
-  if (isList(retry)) return (retry[attempt - 1] ?? retry.at(-1)!) * (0.9 + random / 5);
+  if (isDelayList(retry)) return (retry[attempt - 1] ?? retry.at(-1)!) * (0.9 + random / 5);
   const { first, max } = retry;
   const bound = Math.min(max, first * 2 ** (attempt - 1));
   const floor = Math.min(first / 10, bound);
@@ -159,19 +162,23 @@ export function backoff(attempt: number, retry: SettlementLimits['retry'], rando
 }
 
 /** The names of the months in HTTP dates. */
-const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
+const monthNames = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 /** A regular expression that captures the month of an HTTP date. */
-const month = `(${months.join('|')})`;
+const monthPattern = `(${monthNames.join('|')})`;
 /** A regular expression that captures the hour, minute and second of an HTTP date. */
-const time = String.raw`(\d{2}):(\d{2}):(\d{2})`;
+const timePattern = String.raw`(\d{2}):(\d{2}):(\d{2})`;
 /** Matches the preferred format of HTTP dates, such as `Sun, 06 Nov 1994 08:49:37 GMT`. */
-const imfFixdate = new RegExp(String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun), (\d{2}) ${month} (\d{4}) ${time} GMT$`);
+const imfFixdatePattern = new RegExp(
+  String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun), (\d{2}) ${monthPattern} (\d{4}) ${timePattern} GMT$`,
+);
 /** Matches an obsolete format of HTTP dates, such as `Sunday, 06-Nov-94 08:49:37 GMT`. */
-const rfc850 = new RegExp(
-  String.raw`^(?:Mon|Tues|Wednes|Thurs|Fri|Satur|Sun)day, (\d{2})-${month}-(\d{2}) ${time} GMT$`,
+const rfc850Pattern = new RegExp(
+  String.raw`^(?:Mon|Tues|Wednes|Thurs|Fri|Satur|Sun)day, (\d{2})-${monthPattern}-(\d{2}) ${timePattern} GMT$`,
 );
 /** Matches the obsolete format of HTTP dates from C's `asctime`, such as `Sun Nov 6 08:49:37 1994`. */
-const asctime = new RegExp(String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) ${month} ([ \d]\d) ${time} (\d{4})$`);
+const asctimePattern = new RegExp(
+  String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) ${monthPattern} ([ \d]\d) ${timePattern} (\d{4})$`,
+);
 
 /**
  * The delay that the receiver asked for, in ms; undefined if it is missing or invalid.
@@ -189,7 +196,7 @@ export function retryAfterMs(value: RetryAfter | undefined, now: number): number
   if (typeof field !== 'string') return undefined;
   const text = field.replace(/^[ \t]+|[ \t]+$/g, '');
   if (/^\d+$/.test(text)) return Math.min(Number(text) * 1_000, Number.MAX_SAFE_INTEGER);
-  const date = httpDate(text, now);
+  const date = parseHttpDate(text, now);
   return date !== undefined && date > now ? date - now : undefined;
 }
 
@@ -197,21 +204,21 @@ export function retryAfterMs(value: RetryAfter | undefined, now: number): number
  * Parses an HTTP date into ms since 1970. `Date.parse` would also accept other formats, some of them in the time zone
  * of this machine.
  */
-function httpDate(text: string, now: number): number | undefined {
-  const imfMatch = imfFixdate.exec(text);
+function parseHttpDate(text: string, now: number): number | undefined {
+  const imfMatch = imfFixdatePattern.exec(text);
   if (imfMatch) {
     const [, day, monthName, year, ...clock] = imfMatch;
-    return instant(Number(year), monthName, Number(day), clock);
+    return toEpochMs(Number(year), monthName, Number(day), clock);
   }
-  const rfc850Match = rfc850.exec(text);
+  const rfc850Match = rfc850Pattern.exec(text);
   if (rfc850Match) {
     const [, day, monthName, shortYear, ...clock] = rfc850Match;
-    return instant(fullYear(Number(shortYear), now), monthName, Number(day), clock);
+    return toEpochMs(fullYear(Number(shortYear), now), monthName, Number(day), clock);
   }
-  const asctimeMatch = asctime.exec(text);
+  const asctimeMatch = asctimePattern.exec(text);
   if (asctimeMatch) {
     const [, monthName, day, hour, minute, second, year] = asctimeMatch;
-    return instant(Number(year), monthName, Number(day), [hour, minute, second]);
+    return toEpochMs(Number(year), monthName, Number(day), [hour, minute, second]);
   }
   return undefined;
 }
@@ -231,7 +238,7 @@ function fullYear(shortYear: number, now: number): number {
  *
  * @param clock the digits of the hour, minute and second
  */
-function instant(
+function toEpochMs(
   year: number,
   monthName: string | undefined,
   day: number,
@@ -242,7 +249,7 @@ function instant(
   const second = Number(clock[2]);
   // The grammar allows 60 for a leap second, which is treated as the next second.
   if (hour > 23 || minute > 59 || second > 60) return undefined;
-  const monthIndex = months.findIndex((name) => name === monthName);
+  const monthIndex = monthNames.findIndex((name) => name === monthName);
   const midnight = new Date(0).setUTCFullYear(year, monthIndex, day);
   // `Date` turns 31 April into 1 May. Reject dates that don't exist.
   if (new Date(midnight).getUTCDate() !== day) return undefined;

@@ -6,7 +6,7 @@ import { channelPaused, lanePaused } from '../pause/channel-pauses';
 import { laneHeld } from '../pause/lane-holds.sql';
 
 /** The SQL condition that the attempt of delivery `d` is an extra one, which a person has asked for. */
-const isExtra = 'd.planned_at IS NOT NULL';
+const isExtraAttemptSql = 'd.planned_at IS NOT NULL';
 
 /** SQL for the parts of {@link settleSql} in which interrupted attempts differ from others. */
 interface SettleRules {
@@ -19,10 +19,14 @@ interface SettleRules {
 }
 
 /** The SQL fragments of {@link settleSql} for a batch in which no shutdown has interrupted an attempt. */
-const usualRules: SettleRules = { keepsPlace: 'l.due_in IS NULL', isUncounted: isExtra, lastError: 'l.error' };
+const usualRules: SettleRules = {
+  keepsPlace: 'l.due_in IS NULL',
+  isUncounted: isExtraAttemptSql,
+  lastError: 'l.error',
+};
 
 /** The SQL expressions that read the class, place and details of an outcome's thrown error from the JSON list in $11. */
-const thrownValues = [`>>'class'`, `>>'place'`, `>'details'`]
+const thrownValuesSql = [`>>'class'`, `>>'place'`, `>'details'`]
   .map((field) => `, $11::jsonb->(n::integer - 1)-${field}`)
   .join('');
 
@@ -93,7 +97,7 @@ WITH outcome AS (
             l.started_at, l.chain_lease
 ), attempt AS (
   INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error${detailed ? ', error_class, place, details' : ''})
-  SELECT id, attempts, started_at, clock_timestamp(), attempt_outcome, error${detailed ? thrownValues : ''} FROM settled WHERE attempt_outcome IS NOT NULL
+  SELECT id, attempts, started_at, clock_timestamp(), attempt_outcome, error${detailed ? thrownValuesSql : ''} FROM settled WHERE attempt_outcome IS NOT NULL
 ), candidate AS MATERIALIZED (
   SELECT n.ctid, s.n AS after, s.chain_lease
     FROM settled s CROSS JOIN LATERAL (
@@ -131,7 +135,7 @@ SELECT CASE (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d
  WHERE n NOT IN (SELECT n FROM settled)`;
 
 /** The SQL condition that a shutdown has interrupted the attempt of outcome `l`. */
-const isInterrupted = '($14::boolean[])[l.n]';
+const isInterruptedSql = '($14::boolean[])[l.n]';
 
 /**
  * Writes a batch of outcomes of which a shutdown has interrupted some. It is {@link settleSql} with its details, and
@@ -143,16 +147,16 @@ const isInterrupted = '($14::boolean[])[l.n]';
  */
 export const settleInterruptedSql = (schema: string): string =>
   settleSql(schema, '_detailed', {
-    keepsPlace: `l.due_in IS NULL OR ${isInterrupted} AND l.due_in = 0 AND NOT ${isExtra}`,
-    isUncounted: `${isExtra} OR ${isInterrupted} AND ${ofHandlers('d.channel')}`,
-    lastError: `coalesce(CASE WHEN ${isInterrupted} THEN d.last_error END, l.error)`,
+    keepsPlace: `l.due_in IS NULL OR ${isInterruptedSql} AND l.due_in = 0 AND NOT ${isExtraAttemptSql}`,
+    isUncounted: `${isExtraAttemptSql} OR ${isInterruptedSql} AND ${ofHandlers('d.channel')}`,
+    lastError: `coalesce(CASE WHEN ${isInterruptedSql} THEN d.last_error END, l.error)`,
   });
 
 /** The SQL assignments that mark a delivery as succeeded and end its lease. */
-const succeeded = `status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false`;
+const setSucceededSql = `status = 'succeeded', settled_at = clock_timestamp(), last_error = NULL, claim_token = NULL, lease_expires_at = NULL, parked = false`;
 
 /** The SQL join that locks the delivery of outcome `o` if it still has the claim's token. It skips locked rows. */
-const lockClaimed = (schema: string): string => `CROSS JOIN LATERAL (
+const lockClaimedSql = (schema: string): string => `CROSS JOIN LATERAL (
       SELECT d.ctid FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token FOR UPDATE SKIP LOCKED) d`;
 
 /**
@@ -169,10 +173,10 @@ export const settleSuccessesSql = (schema: string): string => `
 WITH locked AS MATERIALIZED (
   SELECT d.ctid
     FROM (SELECT * FROM unnest($1::uuid[], $2::uuid[]) AS o (id, token) ORDER BY id) o
-   ${lockClaimed(schema)}
+   ${lockClaimedSql(schema)}
 ), settled AS (
   UPDATE ${schema}.deliveries d
-     SET ${succeeded}
+     SET ${setSucceededSql}
    WHERE d.ctid = ANY (ARRAY (SELECT ctid FROM locked))
   RETURNING d.id
 )
@@ -187,10 +191,10 @@ export const settleRunsSql = (schema: string): string => `
 WITH locked AS MATERIALIZED (
   SELECT d.ctid, o.started, o.took
     FROM unnest($1::uuid[], $2::uuid[], $3::float8[], $4::float8[]) AS o (id, token, started, took)
-   ${lockClaimed(schema)}
+   ${lockClaimedSql(schema)}
 ), settled AS (
   UPDATE ${schema}.deliveries d
-     SET ${succeeded},${storeRun('to_timestamp(l.started / 1000)', 'l.took', '$5::text')}
+     SET ${setSucceededSql},${storeRun('to_timestamp(l.started / 1000)', 'l.took', '$5::text')}
     FROM locked l
    WHERE d.ctid = l.ctid
   RETURNING d.id

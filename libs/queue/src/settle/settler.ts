@@ -79,34 +79,34 @@ export interface Settled {
 }
 
 /** An outcome that is not written yet. There can be thousands, so entries allocate nothing that they can share. */
-interface Entry {
+interface PendingOutcome {
   outcome: OutcomeToWrite;
   readonly onSettled: (settled: Settled) => void;
   /** Whether the connection broke during a write of this outcome, which may have been committed. */
-  uncertain: boolean;
+  mayBeWritten: boolean;
   /**
    * Whether the outcome was already reported as `unrecorded`. It can still be written until another claim takes over
    * the delivery.
    */
-  isLate: boolean;
+  isGivenUp: boolean;
 }
 
 /** The most outcomes that one statement writes. */
-const batchSize = 1_000;
+const maxBatchSize = 1_000;
 /**
  * A batch of this many outcomes is written at once. A smaller one waits for more, as long as the shortest `mayWait` in
  * it.
  */
-const worthWriting = 200;
+const targetBatchSize = 200;
 /**
  * A longer queue of outcomes is written in two batches at a time, if ordering keys wait for them. This process then
  * sends for one half while PostgreSQL writes the other.
  */
-const splitFrom = 30;
+const splitBatchThreshold = 30;
 /** The most unwritten outcomes before workers stop claiming. A crash would send all of these deliveries again. */
-const backlogLimit = 2_000;
+const maxUnwrittenOutcomes = 2_000;
 /** The longest backoff between two tries to write an outcome. */
-const longestPause = 3_000;
+const maxBackoffMs = 3_000;
 
 /**
  * Writes outcomes in batches. Each batch contains everything that arrived while the previous one was being written, so
@@ -114,27 +114,27 @@ const longestPause = 3_000;
  */
 export class Settler {
   /** The outcomes that PostgreSQL has refused for lack of a resource, such as disk space. */
-  readonly unstored = new UnstoredOutcomes<Entry>((entries) => this.writeAgain(entries));
+  readonly unstored = new UnstoredOutcomes<PendingOutcome>((entries) => this.writeAgain(entries));
   private readonly logger = new DeliveriesLogger();
   /** Builds the SQL text of a statement for this schema, and caches it. */
-  private readonly text: ReturnType<typeof textsFor>;
+  private readonly statementText: ReturnType<typeof textsFor>;
   /** The outcomes that wait for the next batch. */
-  private queue: Entry[] = [];
+  private queue: PendingOutcome[] = [];
   /** How many loops are writing batches: 0, 1 or 2. */
-  private writers = 0;
+  private activeWriters = 0;
   /** How long the current batch waits for more outcomes. */
-  private gathersFor = 0;
+  private gatherTimeoutMs = 0;
   /** Ends the current batch's wait for more outcomes. */
   private stopGathering: (() => void) | undefined;
-  /** The functions that resolve the calls of {@link hurry}, after the next batch. */
-  private readonly hurried: (() => void)[] = [];
+  /** The functions that resolve the calls of {@link flush}, after the next batch. */
+  private readonly flushWaiters: (() => void)[] = [];
   private closed = false;
   /** How many outcomes were handed in and not reported back yet. */
-  private unwritten = 0;
+  private unwrittenCount = 0;
   /** The current backoff while PostgreSQL can't be reached, or 0. */
-  private retryDelay = 0;
+  private retryDelayMs = 0;
   /** The functions that let workers claim again when the backlog has shrunk. */
-  private waitingForRoom: (() => void)[] = [];
+  private capacityWaiters: (() => void)[] = [];
 
   constructor(
     private readonly database: WorkerDatabase,
@@ -144,7 +144,7 @@ export class Settler {
     /** Records the events of final failures. It is needed for outcomes with `gaveUp`. */
     private readonly reactions?: Reactions,
   ) {
-    this.text = textsFor(schema);
+    this.statementText = textsFor(schema);
   }
 
   /**
@@ -154,36 +154,36 @@ export class Settler {
    * @param onSettled called once, when the outcome is written, lost or given up
    */
   settle(outcome: OutcomeToWrite, onSettled: (settled: Settled) => void): void {
-    this.unwritten += 1;
-    const entry: Entry = { outcome, onSettled, uncertain: false, isLate: false };
+    this.unwrittenCount += 1;
+    const entry: PendingOutcome = { outcome, onSettled, mayBeWritten: false, isGivenUp: false };
     if (outcome.withHook) {
       void this.writeAlone(entry, 0);
       return;
     }
     this.queue.push(entry);
-    const isMoreUrgent = (outcome.mayWait ?? 0) < this.gathersFor;
-    if (isMoreUrgent || this.queue.length === worthWriting) this.stopGathering?.();
-    const isCrowded = outcome.chainLease !== undefined && this.queue.length > splitFrom;
+    const isMoreUrgent = (outcome.mayWait ?? 0) < this.gatherTimeoutMs;
+    if (isMoreUrgent || this.queue.length === targetBatchSize) this.stopGathering?.();
+    const isCrowded = outcome.chainLease !== undefined && this.queue.length > splitBatchThreshold;
     const maxWriters = isCrowded ? 2 : 1;
-    if (this.writers < maxWriters) void this.writeQueue();
+    if (this.activeWriters < maxWriters) void this.writeQueue();
   }
 
   /** Writes the queued outcomes now, without waiting for a larger batch. Resolves after the first try. */
-  async hurry(): Promise<void> {
+  async flush(): Promise<void> {
     if (this.queue.length === 0) return;
     for (const entry of this.queue) entry.outcome = { ...entry.outcome, mayWait: 0 };
     this.stopGathering?.();
-    await new Promise<void>((resolve) => this.hurried.push(resolve));
+    await new Promise<void>((resolve) => this.flushWaiters.push(resolve));
   }
 
   /** Resolves when the backlog is small enough to claim more deliveries, usually immediately. */
   async room(): Promise<void> {
-    while (this.isFull) await new Promise<void>((resolve) => this.waitingForRoom.push(resolve));
+    while (this.isFull) await new Promise<void>((resolve) => this.capacityWaiters.push(resolve));
   }
 
   /** Whether too many outcomes wait to be written. */
   get isFull(): boolean {
-    return this.unwritten > backlogLimit;
+    return this.unwrittenCount > maxUnwrittenOutcomes;
   }
 
   /** Stops retrying, because the connections are closed. Outcomes that can't be written are reported as `unrecorded`. */
@@ -193,41 +193,41 @@ export class Settler {
 
   /** Writes the queued outcomes in batches, until none is left. */
   private async writeQueue(): Promise<void> {
-    this.writers += 1;
+    this.activeWriters += 1;
     // Collect everything that is reported in this turn of the event loop into the first batch.
     await nextTurn();
     while (this.queue.length > 0) {
-      this.gathersFor = this.patience;
-      if (this.gathersFor > 0) {
+      this.gatherTimeoutMs = this.nextGatherTimeoutMs;
+      if (this.gatherTimeoutMs > 0) {
         const gathered = new Promise<void>((resolve) => (this.stopGathering = resolve));
-        await withTimeout(this.gathersFor, gathered);
+        await withTimeout(this.gatherTimeoutMs, gathered);
         this.stopGathering = undefined;
       }
-      const sharePerWriter = Math.ceil(Math.max(this.unwritten, this.queue.length) / this.writers);
-      const batch = this.queue.splice(0, Math.min(batchSize, sharePerWriter));
-      const hurried = this.hurried.splice(0);
+      const sharePerWriter = Math.ceil(Math.max(this.unwrittenCount, this.queue.length) / this.activeWriters);
+      const batch = this.queue.splice(0, Math.min(maxBatchSize, sharePerWriter));
+      const hurried = this.flushWaiters.splice(0);
       await this.writeBatch(batch);
       for (const resolve of hurried) resolve();
       // If the batch claimed the next deliveries of its keys, those that end immediately join the next batch.
       if (batch.some(({ outcome }) => outcome.chainLease !== undefined)) await nextTurn();
     }
-    this.writers -= 1;
+    this.activeWriters -= 1;
   }
 
   /** How long the next batch may wait for more outcomes. */
-  private get patience(): number {
-    if (this.writers > 1 || this.queue.length >= worthWriting) return 0;
+  private get nextGatherTimeoutMs(): number {
+    if (this.activeWriters > 1 || this.queue.length >= targetBatchSize) return 0;
     return Math.min(...this.queue.map(({ outcome }) => outcome.mayWait ?? 0));
   }
 
   /** Writes one batch with the cheapest statement that fits, and arranges the retry if that fails. Never rejects. */
-  private async writeBatch(batch: Entry[]): Promise<void> {
+  private async writeBatch(batch: PendingOutcome[]): Promise<void> {
     try {
       if (batch.every(isPlainSuccess)) batch = await this.writeSuccesses(batch);
       if (batch.length === 0) return;
       const answers = await this.write(batch.map(({ outcome }) => outcome));
-      this.retryDelay = 0;
-      this.handleAll(batch, answers);
+      this.retryDelayMs = 0;
+      this.handleAnswers(batch, answers);
     } catch (error) {
       if (shortageOf(error)) this.waitForResources(batch);
       else if (isOutage(error)) await this.waitForDatabase(batch);
@@ -241,14 +241,14 @@ export class Settler {
    *
    * @returns the entries that it did not settle
    */
-  private async writeSuccesses(batch: Entry[]): Promise<Entry[]> {
+  private async writeSuccesses(batch: PendingOutcome[]): Promise<PendingOutcome[]> {
     const unsettled = new Map(batch.map((entry) => [entry.outcome.id, entry]));
     // The batch has two outcomes of one delivery, which was claimed again while the first one was waiting.
     if (unsettled.size < batch.length) return batch;
     const [row] = await this.querySuccesses(batch.map(({ outcome }) => outcome));
-    this.retryDelay = 0;
+    this.retryDelayMs = 0;
     for (const id of row!.ids) {
-      this.done(unsettled.get(id)!, 'settled');
+      this.reportResult(unsettled.get(id)!, 'settled');
       unsettled.delete(id);
     }
     return [...unsettled.values()];
@@ -257,11 +257,11 @@ export class Settler {
   /** Runs the statement for plain successes. Its only row has the ids of the deliveries that it has settled. */
   private querySuccesses(outcomes: readonly OutcomeToWrite[]): Promise<{ ids: string[] }[]> {
     const values = [arrayOf(outcomes.map(({ id }) => id)), arrayOf(outcomes.map(({ token }) => token))];
-    if (!outcomes.some(isRun)) {
-      return this.database.query('deliveries_settle_successes', this.text(settleSuccessesSql), values);
+    if (!outcomes.some(isHandlerRun)) {
+      return this.database.query('deliveries_settle_successes', this.statementText(settleSuccessesSql), values);
     }
     values.push(arrayOf(outcomes.map(({ startedAt }) => startedAt)), ...runParameters(outcomes));
-    return this.database.query('deliveries_settle_runs', this.text(settleRunsSql), values);
+    return this.database.query('deliveries_settle_runs', this.statementText(settleRunsSql), values);
   }
 
   /** Runs the general settle statement, and returns one answer for each outcome, in the order of the batch. */
@@ -269,20 +269,21 @@ export class Settler {
     const askedAt = performance.now();
     const chainToken = newClaimToken();
     const values = settleParameters(batch, chainToken);
-    const variant = variantFor(batch);
+    const variant = statementVariant(batch);
     const name = `deliveries_settle${variant ?? ''}`;
-    const text = variant === '_interrupted' ? this.text(settleInterruptedSql) : this.text(settleSql, variant);
+    const text =
+      variant === '_interrupted' ? this.statementText(settleInterruptedSql) : this.statementText(settleSql, variant);
     const rows = await (batch.some(({ gaveUp }) => gaveUp)
       ? this.reactions!.along<SettleRow>(text, values, (written) => storedFailures(batch, written))
       : this.database.query<SettleRow>(name, text, values));
     const answers: SettleAnswer[] = [];
-    for (const row of rows) answers[row.after - 1] = answerOf(row, chainToken, askedAt);
+    for (const row of rows) answers[row.after - 1] = toAnswer(row, chainToken, askedAt);
     return answers;
   }
 
   /** Acts on the answers for a batch, which are in the order of its entries. */
-  private handleAll(batch: readonly Entry[], answers: readonly SettleAnswer[]): void {
-    for (const [index, entry] of batch.entries()) this.handle(entry, answers[index]!, 0);
+  private handleAnswers(batch: readonly PendingOutcome[], answers: readonly SettleAnswer[]): void {
+    for (const [index, entry] of batch.entries()) this.handleAnswer(entry, answers[index]!, 0);
   }
 
   /**
@@ -290,28 +291,28 @@ export class Settler {
    *
    * @param lastDelayMs the delay before the write that got this answer
    */
-  private handle(entry: Entry, { answer, next }: SettleAnswer, lastDelayMs: number): void {
-    if (answer === 'settled') this.done(entry, 'settled', next);
+  private handleAnswer(entry: PendingOutcome, { answer, next }: SettleAnswer, lastDelayMs: number): void {
+    if (answer === 'settled') this.reportResult(entry, 'settled', next);
     else if (answer === 'locked') void this.writeAlone(entry, Math.min(500, 20 + lastDelayMs * 2));
-    else if (entry.uncertain) void this.checkIfWritten(entry);
-    else this.done(entry, 'lost');
+    else if (entry.mayBeWritten) void this.checkIfWritten(entry);
+    else this.reportResult(entry, 'lost');
   }
 
   /** Writes one outcome separately, without holding a connection between retries. */
-  private async writeAlone(entry: Entry, delayMs: number): Promise<void> {
+  private async writeAlone(entry: PendingOutcome, delayMs: number): Promise<void> {
     if (delayMs > 0) {
       /* istanbul ignore if -- the row would have to be reported as locked while the connections close */
-      if (this.isOver(entry, delayMs, 'its row stayed locked')) return;
+      if (this.giveUpIfLate(entry, delayMs, 'its row stayed locked')) return;
       await sleep(delayMs, undefined, { ref: false });
     }
     try {
-      this.handle(entry, await this.writeOne(entry.outcome), delayMs);
+      this.handleAnswer(entry, await this.writeOne(entry.outcome), delayMs);
     } catch (error) {
       if (shortageOf(error)) return this.waitForResources([entry]);
-      if (isOutage(error)) entry.uncertain = true;
-      if (isRefusal(error)) return this.giveUp(entry, codeOf(error));
+      if (isOutage(error)) entry.mayBeWritten = true;
+      if (isInvalidOutcomeError(error)) return this.giveUp(entry, codeOf(error));
       const backoffMs = nextBackoffMs(delayMs);
-      if (!this.isOver(entry, backoffMs, codeOf(error))) await this.writeAlone(entry, withJitter(backoffMs));
+      if (!this.giveUpIfLate(entry, backoffMs, codeOf(error))) await this.writeAlone(entry, withJitter(backoffMs));
     }
   }
 
@@ -319,15 +320,15 @@ export class Settler {
   private async writeOne(outcome: OutcomeToWrite): Promise<SettleAnswer> {
     const { withHook } = outcome;
     if (!withHook) return (await this.write([outcome]))[0]!;
-    const text = this.text(settleSql, variantFor([outcome]));
+    const text = this.statementText(settleSql, statementVariant([outcome]));
     return this.database.shortages.watch('deliveries_settle', () => withHook.write(text, outcome));
   }
 
   /** Sets aside outcomes that PostgreSQL has refused for lack of a resource, to be retried in the background. */
-  private waitForResources(batch: Entry[]): void {
+  private waitForResources(batch: PendingOutcome[]): void {
     for (const entry of batch) {
       // A server that can't write its log fails during the commit.
-      entry.uncertain = true;
+      entry.mayBeWritten = true;
       entry.outcome = { ...entry.outcome, chainLease: undefined };
     }
     this.unstored.add(batch);
@@ -338,35 +339,35 @@ export class Settler {
    *
    * @returns false if they go on waiting
    */
-  private async writeAgain(batch: Entry[]): Promise<boolean> {
+  private async writeAgain(batch: PendingOutcome[]): Promise<boolean> {
     const onlyEntry = batch.length === 1 ? batch[0] : undefined;
     try {
       const answers = onlyEntry
         ? [await this.writeOne(onlyEntry.outcome)]
         : await this.write(batch.map(({ outcome }) => outcome));
-      this.handleAll(batch, answers);
+      this.handleAnswers(batch, answers);
       return true;
     } catch (error) {
       if (onlyEntry && !isOutage(error)) {
         void this.writeAlone(onlyEntry, 0);
         return true;
       }
-      for (const entry of batch) this.isOver(entry, 0, codeOf(error));
+      for (const entry of batch) this.giveUpIfLate(entry, 0, codeOf(error));
       return this.closed;
     }
   }
 
   /** Puts a batch back at the front of the queue after PostgreSQL could not be reached, and waits for a backoff. */
-  private async waitForDatabase(batch: Entry[]): Promise<void> {
-    this.retryDelay = nextBackoffMs(this.retryDelay);
-    const toRetry: Entry[] = [];
+  private async waitForDatabase(batch: PendingOutcome[]): Promise<void> {
+    this.retryDelayMs = nextBackoffMs(this.retryDelayMs);
+    const toRetry: PendingOutcome[] = [];
     for (const entry of batch) {
-      entry.uncertain = true;
-      if (!this.isOver(entry, this.retryDelay, 'PostgreSQL does not respond')) toRetry.push(entry);
+      entry.mayBeWritten = true;
+      if (!this.giveUpIfLate(entry, this.retryDelayMs, 'PostgreSQL does not respond')) toRetry.push(entry);
     }
     if (toRetry.length === 0) return;
     this.queue.unshift(...toRetry);
-    await sleep(withJitter(this.retryDelay), undefined, { ref: false });
+    await sleep(withJitter(this.retryDelayMs), undefined, { ref: false });
   }
 
   /**
@@ -375,22 +376,22 @@ export class Settler {
    *
    * @returns whether to stop retrying
    */
-  private isOver(entry: Entry, delayMs: number, reason: string): boolean {
+  private giveUpIfLate(entry: PendingOutcome, delayMs: number, reason: string): boolean {
     if (this.closed || performance.now() + delayMs > entry.outcome.giveUpAt) this.giveUp(entry, reason);
     return this.closed;
   }
 
   /** Logs that an outcome could not be written, and reports it to its worker as `unrecorded`, once. */
-  private giveUp(entry: Entry, reason: string): void {
-    if (entry.isLate) return;
+  private giveUp(entry: PendingOutcome, reason: string): void {
+    if (entry.isGivenUp) return;
     // While workers are held, one line has named the cause for all, and this process won't repeat the attempt.
     if (this.closed || !this.unstored.holdsWorkers) {
       this.logger.error(
         `The outcome of delivery ${entry.outcome.id}, attempt ${entry.outcome.attempt}, could not be recorded (${reason}), so the delivery will be attempted again.`,
       );
     }
-    this.done(entry, 'unrecorded');
-    entry.isLate = true;
+    this.reportResult(entry, 'unrecorded');
+    entry.isGivenUp = true;
     // No worker is waiting for the next delivery of the key any more.
     entry.outcome = { ...entry.outcome, chainLease: undefined };
   }
@@ -399,16 +400,16 @@ export class Settler {
    * Checks whether an earlier write of an outcome, whose reply was lost, has committed. That would explain why the
    * claim's token is gone.
    */
-  private async checkIfWritten(entry: Entry): Promise<void> {
+  private async checkIfWritten(entry: PendingOutcome): Promise<void> {
     const { id, attempt: number, settlement } = entry.outcome;
     try {
       const values = [id, number, settlement.attempt?.outcome ?? null, settlement.attempt?.error ?? null];
       const [row] = await this.database.query<{ wrote: boolean }>(
         'deliveries_wrote_before',
-        this.text(wroteBeforeSql),
+        this.statementText(wroteBeforeSql),
         values,
       );
-      this.done(entry, row?.wrote ? 'settled' : 'lost');
+      this.reportResult(entry, row?.wrote ? 'settled' : 'lost');
     } catch {
       // Retry the write instead, which checks the token again.
       await this.writeAlone(entry, 100);
@@ -419,30 +420,30 @@ export class Settler {
    * Reports the result of an outcome to its worker, unless it was given up before, and lets waiting workers claim
    * again.
    */
-  private done({ outcome, onSettled, isLate }: Entry, result: SettleResult, next?: Claim): void {
+  private reportResult({ outcome, onSettled, isGivenUp }: PendingOutcome, result: SettleResult, next?: Claim): void {
     if (result === 'lost') this.onLost(outcome);
     if (result === 'settled') this.unstored.countStored();
-    if (isLate) return;
-    this.unwritten -= 1;
+    if (isGivenUp) return;
+    this.unwrittenCount -= 1;
     onSettled({ result, next });
-    if (this.waitingForRoom.length > 0 && this.unwritten <= backlogLimit) {
-      for (const resolve of this.waitingForRoom.splice(0)) resolve();
+    if (this.capacityWaiters.length > 0 && this.unwrittenCount <= maxUnwrittenOutcomes) {
+      for (const resolve of this.capacityWaiters.splice(0)) resolve();
     }
   }
 }
 
 /** Doubles the delay before a write is retried, within its bounds. */
-const nextBackoffMs = (lastDelayMs: number): number => Math.min(longestPause, Math.max(100, lastDelayMs * 2));
+const nextBackoffMs = (lastDelayMs: number): number => Math.min(maxBackoffMs, Math.max(100, lastDelayMs * 2));
 
 /** Shortens a delay by a random part of up to half, so that processes don't retry at the same time. */
 const withJitter = (delayMs: number): number => delayMs * (0.5 + Math.random() / 2);
 
 /** Whether an outcome is a success that needs no attempt row and no chain, so that the cheaper statement can write it. */
-const isPlainSuccess = ({ outcome: { settlement, chainLease, stillSending } }: Entry): boolean =>
+const isPlainSuccess = ({ outcome: { settlement, chainLease, stillSending } }: PendingOutcome): boolean =>
   settlement.status === 'succeeded' && !settlement.attempt && chainLease === undefined && !stillSending;
 
 /** Whether an outcome comes from the run of a handler, whose duration is stored. */
-const isRun = ({ took }: OutcomeToWrite): boolean => took !== undefined;
+const isHandlerRun = ({ took }: OutcomeToWrite): boolean => took !== undefined;
 
 /** The two parameters with which a settle statement stores handlers' runs: their durations, and this process. */
 const runParameters = (batch: readonly OutcomeToWrite[]): string[] => [
@@ -459,14 +460,14 @@ const storedFailures = (batch: readonly OutcomeToWrite[], rows: readonly SettleR
  * and 23 (constraint violation). Other errors are temporary: a lock, a standby that is not writable yet, a changed
  * password, a table that is being altered.
  */
-const isRefusal = (error: unknown): boolean => /^(22|23)[0-9A-Z]{3}$/.test(codeOf(error));
+const isInvalidOutcomeError = (error: unknown): boolean => /^(22|23)[0-9A-Z]{3}$/.test(codeOf(error));
 
 /**
  * Converts a row of the settle statement to an answer, with the claim of the key's next delivery if the row has one.
  *
  * @param askedAt `performance.now()` before the statement was sent
  */
-const answerOf = (row: SettleRow, chainToken: string, askedAt: number): SettleAnswer => ({
+const toAnswer = (row: SettleRow, chainToken: string, askedAt: number): SettleAnswer => ({
   answer: row.answer,
   next: row.id === null ? undefined : claimOf(row, row, chainToken, askedAt),
 });
@@ -477,7 +478,7 @@ const answerOf = (row: SettleRow, chainToken: string, askedAt: number): SettleAn
  * @param chainToken token for the next deliveries of the same ordering keys
  */
 function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string): unknown[] {
-  const variant = variantFor(batch);
+  const variant = statementVariant(batch);
   return [
     arrayOf(batch.map((entry) => entry.id)),
     arrayOf(batch.map((entry) => entry.token)),
@@ -485,7 +486,7 @@ function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string):
     batch.map(({ settlement }) => (settlement.status === 'pending' ? settlement.dueIn : null)),
     batch.map((entry) => entry.settlement.attempt?.outcome ?? null),
     batch.map((entry) => entry.settlement.attempt?.error ?? null),
-    batch.map((entry) => (entry.settlement.attempt || isRun(entry) ? new Date(entry.startedAt) : null)),
+    batch.map((entry) => (entry.settlement.attempt || isHandlerRun(entry) ? new Date(entry.startedAt) : null)),
     batch.map((entry) => entry.chainLease ?? null),
     batch.map((entry) => entry.stillSending ?? false),
     chainToken,
@@ -495,13 +496,13 @@ function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string):
 }
 
 /** The suffix of the settle statement that a batch needs: for interrupted attempts, for thrown errors or runs, or none. */
-function variantFor(batch: readonly OutcomeToWrite[]): '_interrupted' | '_detailed' | undefined {
+function statementVariant(batch: readonly OutcomeToWrite[]): '_interrupted' | '_detailed' | undefined {
   if (batch.some(({ isInterrupted }) => isInterrupted)) return '_interrupted';
-  return batch.some((outcome) => outcome.thrown ?? isRun(outcome)) ? '_detailed' : undefined;
+  return batch.some((outcome) => outcome.thrown ?? isHandlerRun(outcome)) ? '_detailed' : undefined;
 }
 
 /** How often a channel's `onFailed` is tried before the failure is written without it. */
-const hookTries = 3;
+const maxHookTries = 3;
 
 /**
  * Writes a failure and calls the channel's `onFailed`, in one transaction of the application's database client.
@@ -523,10 +524,10 @@ export class HookedWrite {
   write(text: string, outcome: OutcomeToWrite): Promise<SettleAnswer> {
     return this.open(async (tx: TransactionHandle) => {
       // Clients encode lists and times differently, so all parameters are text.
-      const values = settleParameters([outcome], newClaimToken()).map(textOf);
+      const values = settleParameters([outcome], newClaimToken()).map(toTextParameter);
       const rows = await openTransaction(tx).query(text.replaceAll(/\$\d+/g, '$&::text'), values);
       const [answer] = textColumns(rows, ['answer']) as [SettleAnswer['answer']];
-      if (answer === 'settled' && this.tries < hookTries) await this.callHook(tx, outcome);
+      if (answer === 'settled' && this.tries < maxHookTries) await this.callHook(tx, outcome);
       // There is no next delivery: the chain only continues after a success.
       return { answer };
     });
@@ -542,8 +543,8 @@ export class HookedWrite {
       await openTransaction(tx).query('SET CONSTRAINTS ALL IMMEDIATE', []);
     } catch (error) {
       this.logger.error(
-        `onFailed of delivery ${outcome.id} threw ${codeOf(error)} (try ${this.tries} of ${hookTries}${
-          this.tries === hookTries ? '; the failure is recorded without it' : ''
+        `onFailed of delivery ${outcome.id} threw ${codeOf(error)} (try ${this.tries} of ${maxHookTries}${
+          this.tries === maxHookTries ? '; the failure is recorded without it' : ''
         }).`,
       );
       throw new HookFailedError();
@@ -552,7 +553,7 @@ export class HookedWrite {
 }
 
 /** A parameter of the settle statement as text. In an array literal, values are written as in JSON. */
-const textOf = (value: unknown): string =>
+const toTextParameter = (value: unknown): string =>
   Array.isArray(value) ? `{${value.map((element) => JSON.stringify(element)).join()}}` : String(value);
 
 /**

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** The fields of a settler's entry that are needed to retry its outcome. */
-interface Unstored {
+interface UnstoredEntry {
   readonly outcome: { readonly id: string; readonly withHook?: object };
 }
 
@@ -22,7 +22,7 @@ const maxToleratedRefusals = 10;
  * so each one is a delivery that runs again after a restart. Workers therefore take nothing new while there are more
  * than a few.
  */
-export class UnstoredOutcomes<Entry extends Unstored> {
+export class UnstoredOutcomes<Entry extends UnstoredEntry> {
   /**
    * Whether workers must not claim, because too many outcomes are refused. It becomes false only after a round of
    * writes, so that no claim takes over an expired lease whose outcome is about to be stored.
@@ -32,7 +32,7 @@ export class UnstoredOutcomes<Entry extends Unstored> {
   onRelease: (() => void) | undefined;
   private readonly entries = new Set<Entry>();
   /** How many outcomes were stored since the first of the current refusals. */
-  private stored = 0;
+  private storedCount = 0;
   private isRetrying = false;
 
   /** @param write resolves to false if the entries have to be written again. Never rejects */
@@ -40,7 +40,7 @@ export class UnstoredOutcomes<Entry extends Unstored> {
 
   /** Keeps refused outcomes, and retries them in the background until they are stored. */
   add(entries: readonly Entry[]): void {
-    if (this.entries.size === 0) this.stored = 0;
+    if (this.entries.size === 0) this.storedCount = 0;
     for (const entry of entries) this.entries.add(entry);
     this.holdsWorkers ||= this.areTooMany();
     if (!this.isRetrying) void this.retry();
@@ -48,7 +48,7 @@ export class UnstoredOutcomes<Entry extends Unstored> {
 
   /** Counts an outcome that was stored, which shows that PostgreSQL doesn't refuse all writes. */
   countStored(): void {
-    this.stored += 1;
+    this.storedCount += 1;
   }
 
   /**
@@ -57,7 +57,7 @@ export class UnstoredOutcomes<Entry extends Unstored> {
    */
   private areTooMany(): boolean {
     const deliveries = new Set([...this.entries].map(({ outcome }) => outcome.id));
-    return deliveries.size > Math.min(maxToleratedRefusals, 1 + this.stored / storedPerToleratedRefusal);
+    return deliveries.size > Math.min(maxToleratedRefusals, 1 + this.storedCount / storedPerToleratedRefusal);
   }
 
   /** Writes the refused outcomes in rounds, with exponential backoff, until none is left. */

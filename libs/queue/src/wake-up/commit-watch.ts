@@ -20,15 +20,15 @@ import { SingleStatement } from '../transaction/single-statement';
 export class CommitWatch implements EntitySubscriberInterface {
   /** The deliveries that the open transaction of each TypeORM query runner has recorded. */
   private readonly recorded = new WeakMap<QueryRunner, DueWorkSum>();
-  private readonly ofPg = new PgCommits((work) => this.commits.noteCommitted(work));
-  private readonly commits: Commits;
+  private readonly pgCommits = new PgCommits((work) => this.commits.addCommitted(work));
+  private readonly commits: CommitReporter;
 
   constructor(
     private readonly queue: Queue,
     private readonly wakeUps: WakeUps,
     database: WorkerDatabase,
   ) {
-    this.commits = new Commits(database, (work) => wakeUps.committed(work));
+    this.commits = new CommitReporter(database, (work) => wakeUps.committed(work));
   }
 
   /**
@@ -51,7 +51,7 @@ export class CommitWatch implements EntitySubscriberInterface {
   /** Remembers the deliveries that become due when this transaction commits. */
   note(tx: Pick<CallerTransaction, 'connection' | 'xid' | 'pgClient'>, due: readonly DueWork[]): void {
     if (due.length === 0) return;
-    const reportCommit = (): void => this.commits.noteCommitted(new DueWorkSum().add(due).take());
+    const reportCommit = (): void => this.commits.addCommitted(new DueWorkSum().add(due).take());
     if (tx.connection instanceof SingleStatement) {
       reportCommit();
     } else if (tx.connection instanceof OwnTransaction) {
@@ -62,8 +62,8 @@ export class CommitWatch implements EntitySubscriberInterface {
       const recorded = this.recorded.get(runner) ?? new DueWorkSum();
       this.recorded.set(runner, recorded.add(due));
     } else {
-      const isWatched = this.ofPg.note(tx.pgClient, due);
-      if (!isWatched) this.commits.noteOpen(tx.xid, due);
+      const isWatched = this.pgCommits.watch(tx.pgClient, due);
+      if (!isWatched) this.commits.pollUntilEnded(tx.xid, due);
     }
   }
 
@@ -73,7 +73,7 @@ export class CommitWatch implements EntitySubscriberInterface {
     if (queryRunner.isTransactionActive) return;
     const recorded = this.recorded.get(queryRunner);
     this.recorded.delete(queryRunner);
-    if (recorded) this.commits.noteCommitted(recorded.take());
+    if (recorded) this.commits.addCommitted(recorded.take());
   }
 
   /** Forgets what a TypeORM transaction has recorded, unless only a savepoint was rolled back. */
@@ -90,28 +90,28 @@ export class CommitWatch implements EntitySubscriberInterface {
 export const statusSql = 'SELECT xid, pg_xact_status(xid::xid8) AS status FROM unnest($1::text[]) AS xid';
 
 /** The longest interval between two checks of an open transaction. One that is still open after it is left to the polls. */
-const lastPause = 512;
+const maxCheckIntervalMs = 512;
 
 /**
  * Each commit adds this much to the delay before the next wake-up, and time pays it off. Batching wake-ups is worth it,
  * because a claim with its lookups and outcomes costs as much for itself as for ten of its deliveries.
  */
-const restPerCommit = 3;
+const delayPerCommitMs = 3;
 /** How much of the delay between wake-ups is not waited for, so that bursts below 300 commits per second start at once. */
-const freeRest = 15;
+const burstAllowanceMs = 15;
 /** The longest delay between two wake-ups, which is reached above 300 commits per second. */
-const longestRest = 40;
+const maxWakeUpDelayMs = 40;
 
 /** A transaction that has recorded deliveries, and whose commit is found by querying PostgreSQL. */
-interface Open {
+interface PolledTransaction {
   readonly work: DueWorkSum;
   /**
    * The time between the next two checks. It doubles each time, so that the wake-up is late by at most about as long as
    * the transaction went on.
    */
-  pause: number;
+  intervalMs: number;
   /** When to check the transaction next, by `performance.now()`. */
-  at: number;
+  nextCheckAt: number;
 }
 
 /**
@@ -124,18 +124,18 @@ interface Open {
  * it, and 3,356 without. A limit as strict as that of notifications would start them after 5 ms instead of 1 ms at 200
  * commits per second (medians).
  */
-class Commits {
+class CommitReporter {
   /** The transactions whose status is being polled, by transaction id. */
-  private readonly open = new Map<string, Open>();
+  private readonly openTransactions = new Map<string, PolledTransaction>();
   /** The deliveries of each committed transaction that is not reported yet. */
   private committed: DueWork[][] = [];
   /** The earliest time of the next report of commits, by `performance.now()`. */
-  private restsUntil = 0;
+  private nextReportAt = 0;
   private timer: NodeJS.Timeout | undefined;
   /** When the planned check runs, by `performance.now()`. Infinity if none is planned. */
   private timerAt = Infinity;
   /** The running check of open transactions. */
-  private looking: Promise<void> | undefined;
+  private runningCheck: Promise<void> | undefined;
 
   constructor(
     private readonly database: WorkerDatabase,
@@ -143,77 +143,80 @@ class Commits {
   ) {}
 
   /** Polls an open transaction until it ends, and reports its deliveries if it commits. */
-  noteOpen(xid: string, due: readonly DueWork[]): void {
-    const work = (this.open.get(xid)?.work ?? new DueWorkSum()).add(due);
-    const entry = { work, pause: 1, at: performance.now() + 1 };
-    this.open.set(xid, entry);
-    this.plan(entry.at);
+  pollUntilEnded(xid: string, due: readonly DueWork[]): void {
+    const work = (this.openTransactions.get(xid)?.work ?? new DueWorkSum()).add(due);
+    const entry = { work, intervalMs: 1, nextCheckAt: performance.now() + 1 };
+    this.openTransactions.set(xid, entry);
+    this.scheduleCheck(entry.nextCheckAt);
   }
 
   /** Reports the deliveries of a committed transaction: now, or with others after the current delay. */
-  noteCommitted(due: DueWork[]): void {
+  addCommitted(due: DueWork[]): void {
     this.committed.push(due);
-    if (performance.now() >= this.restsUntil) this.report();
-    else this.plan(0);
+    if (performance.now() >= this.nextReportAt) this.report();
+    else this.scheduleCheck(0);
   }
 
   /** Reports what has committed by now. */
   async flush(): Promise<void> {
-    await this.looking;
-    await this.look();
+    await this.runningCheck;
+    await this.check();
   }
 
   /** Forgets all transactions, and cancels the planned check. */
   stop(): void {
     clearTimeout(this.timer);
-    this.open.clear();
+    this.openTransactions.clear();
     this.committed = [];
   }
 
   /** Plans a check for the time `earliest`, or for the end of the current delay if that is later. */
-  private plan(earliest: number): void {
-    const at = Math.max(earliest, this.restsUntil);
-    if (this.looking || at >= this.timerAt) return;
+  private scheduleCheck(earliest: number): void {
+    const at = Math.max(earliest, this.nextReportAt);
+    if (this.runningCheck || at >= this.timerAt) return;
     clearTimeout(this.timer);
     this.timerAt = at;
-    this.timer = inOwnContext(() => setTimeout(() => void this.look(), Math.max(0, at - performance.now())).unref());
+    this.timer = inOwnContext(() => setTimeout(() => void this.check(), Math.max(0, at - performance.now())).unref());
   }
 
   /** Checks the open transactions, reports what has committed, and plans the next check. Concurrent calls share one. */
-  private look(): Promise<void> {
+  private check(): Promise<void> {
     clearTimeout(this.timer);
     this.timerAt = Infinity;
-    this.looking ??= this.readStates().finally(() => {
-      this.looking = undefined;
+    this.runningCheck ??= this.readStatuses().finally(() => {
+      this.runningCheck = undefined;
       this.report();
-      const nextCheckAt = [...this.open.values()].reduce((earliest, entry) => Math.min(earliest, entry.at), Infinity);
-      this.plan(nextCheckAt);
+      const nextCheckAt = [...this.openTransactions.values()].reduce(
+        (earliest, entry) => Math.min(earliest, entry.nextCheckAt),
+        Infinity,
+      );
+      this.scheduleCheck(nextCheckAt);
     });
-    return this.looking;
+    return this.runningCheck;
   }
 
   /**
    * Queries the status of the open transactions, and keeps the deliveries of those that have committed for the next
    * report.
    */
-  private async readStates(): Promise<void> {
-    if (this.open.size === 0) return;
+  private async readStatuses(): Promise<void> {
+    if (this.openTransactions.size === 0) return;
     try {
-      const xids = [...this.open.keys()];
+      const xids = [...this.openTransactions.keys()];
       const rows = await this.database.query<{ xid: string; status: string }>('deliveries_xact_status', statusSql, [
         xids,
       ]);
       for (const { xid, status } of rows) {
-        const entry = this.open.get(xid);
+        const entry = this.openTransactions.get(xid);
         /* istanbul ignore if -- the module was stopped in the meantime */
         if (!entry) continue;
         if (status === 'committed') this.committed.push(entry.work.take());
-        if (status === 'in progress' && entry.pause <= lastPause) this.postpone(entry);
-        else this.open.delete(xid);
+        if (status === 'in progress' && entry.intervalMs <= maxCheckIntervalMs) this.postpone(entry);
+        else this.openTransactions.delete(xid);
       }
     } catch {
       // PostgreSQL can't be reached. The polls find the deliveries.
-      this.open.clear();
+      this.openTransactions.clear();
     }
   }
 
@@ -223,16 +226,16 @@ class Commits {
     const [firstCommit] = commits;
     if (!firstCommit) return;
     const now = performance.now();
-    const delayEndsAt = Math.max(this.restsUntil, now - freeRest) + restPerCommit * commits.length;
-    this.restsUntil = Math.min(now + longestRest, delayEndsAt);
+    const delayEndsAt = Math.max(this.nextReportAt, now - burstAllowanceMs) + delayPerCommitMs * commits.length;
+    this.nextReportAt = Math.min(now + maxWakeUpDelayMs, delayEndsAt);
     this.onCommit(commits.length === 1 ? firstCommit : new DueWorkSum().add(commits.flat()).take());
   }
 
   /** Plans the next check of a transaction that is still open, with exponential backoff. */
-  private postpone(entry: Open): void {
+  private postpone(entry: PolledTransaction): void {
     const now = performance.now();
-    if (entry.at > now) return;
-    entry.at = now + entry.pause;
-    entry.pause *= 2;
+    if (entry.nextCheckAt > now) return;
+    entry.nextCheckAt = now + entry.intervalMs;
+    entry.intervalMs *= 2;
   }
 }

@@ -27,7 +27,7 @@ export interface ListenConfig extends ClientConfig {
    * The option `listen.connection` without the TLS settings that it has inherited, for a server to which they don't
    * apply.
    */
-  readonly asGiven?: ClientConfig;
+  readonly withoutInheritedTls?: ClientConfig;
 }
 
 /** The intervals and timeouts of a {@link Listener}, in ms. Tests use shorter ones. */
@@ -60,21 +60,21 @@ export const listenerPace: ListenerPace = {
  */
 export class Listener {
   private readonly logger = new DeliveriesLogger();
-  private current: ListenState = 'connecting';
+  private currentState: ListenState = 'connecting';
   private client: Client | undefined;
   /** The timer of the next ping or the next attempt to connect. */
   private timer: NodeJS.Timeout | undefined;
   /** Called with the number of each of this listener's pings that arrives. */
-  private heard: ((ping: number) => void) | undefined;
+  private onPing: ((ping: number) => void) | undefined;
   /** Aborts the wait for the current ping. */
-  private probing: AbortController | undefined;
+  private pingController: AbortController | undefined;
   /** How many pings were sent, which numbers them. */
-  private pings = 0;
+  private pingCount = 0;
   /** Whether the connection goes through a pooler, which may hand its session to the application. */
   private isPooled = false;
   private stopped = false;
   /** Whether a warning has been logged since LISTEN last worked. */
-  private troubled = false;
+  private hasWarnedOfOutage = false;
   /** Called with the warning when the connection is lost or receives nothing. */
   onTrouble: ((warning: string) => void) | undefined;
 
@@ -82,9 +82,9 @@ export class Listener {
     private config: ListenConfig,
     private readonly channel: string,
     /** The sender's id in this listener's pings. */
-    private readonly name: string,
+    private readonly senderId: string,
     /** Runs NOTIFY on another connection. */
-    private readonly say: (payload: string) => Promise<unknown>,
+    private readonly notify: (payload: string) => Promise<unknown>,
     private readonly onNotification: (notification: Notification) => void,
     /** Called when listening starts. Earlier notifications were missed, so anything may be due. */
     private readonly onListening: () => void,
@@ -92,7 +92,7 @@ export class Listener {
   ) {}
 
   get state(): ListenState {
-    return this.current;
+    return this.currentState;
   }
 
   /** Connects and listens in the background, and reconnects until {@link stop} is called. */
@@ -104,7 +104,7 @@ export class Listener {
   async stop(): Promise<void> {
     this.stopped = true;
     clearTimeout(this.timer);
-    await this.drop();
+    await this.disconnect();
   }
 
   /** Opens a new connection, runs LISTEN on it, and sends the first ping. */
@@ -121,9 +121,9 @@ export class Listener {
     this.client = client;
     // An idle connection ends with an `error` and an `end` event, or with `end` alone. The second event is ignored,
     // since `this.client` has changed by then.
-    client.on('error', (error) => this.failed(client, error));
-    client.on('end', () => this.lost(client, 'connection ended'));
-    client.on('notification', ({ payload }) => this.take(decodeNotification(payload)));
+    client.on('error', (error) => this.handleError(client, error));
+    client.on('end', () => this.handleLostConnection(client, 'connection ended'));
+    client.on('notification', ({ payload }) => this.handleNotification(decodeNotification(payload)));
     try {
       await client.connect();
       // Pings are sent on another connection, so this one is always idle.
@@ -132,7 +132,7 @@ export class Listener {
       await client.query(`LISTEN ${client.escapeIdentifier(this.channel)}`);
       await this.ping(client);
     } catch (error) {
-      this.failed(client, error);
+      this.handleError(client, error);
     }
   }
 
@@ -141,19 +141,19 @@ export class Listener {
    * nothing: a pooler passes on the notifications of the same transaction, but not those of others.
    */
   private async ping(client: Client): Promise<void> {
-    const hasArrived = await this.hearsItself();
+    const hasArrived = await this.sendPingAndWait();
     if (this.client !== client) return;
-    if (hasArrived) this.isListening();
+    if (hasArrived) this.markListening();
     if (!hasArrived || this.isPooled) {
       // Find out whether the connection is dead, or only receives no notifications. Behind a pooler, this also restarts
       // the session's idle_session_timeout.
       await client.query('SELECT 1');
       if (this.client !== client) return;
-      if (hasArrived === false) return this.isDeaf(client);
+      if (hasArrived === false) return this.markDeaf(client);
       // A ping that could not be sent says nothing about this connection.
     }
     this.timer = setTimeout(() => {
-      this.ping(client).catch((error: unknown) => this.lost(client, codeOf(error)));
+      this.ping(client).catch((error: unknown) => this.handleLostConnection(client, codeOf(error)));
     }, this.pace.pingEvery);
   }
 
@@ -162,17 +162,17 @@ export class Listener {
    *
    * @returns undefined if the ping could not be sent
    */
-  private async hearsItself(): Promise<boolean | undefined> {
-    this.pings += 1;
-    const ping = this.pings;
+  private async sendPingAndWait(): Promise<boolean | undefined> {
+    this.pingCount += 1;
+    const ping = this.pingCount;
     const controller = new AbortController();
-    this.probing = controller;
+    this.pingController = controller;
     const echo = new Promise<true>((resolve) => {
-      this.heard = (number) => number === ping && resolve(true);
+      this.onPing = (number) => number === ping && resolve(true);
     });
     const timeout = sleep(this.pace.patience, false as const, { signal: controller.signal }).catch(() => undefined);
     try {
-      await Promise.race([this.say(encodeNotification({ from: this.name, probe: ping })), timeout]);
+      await Promise.race([this.notify(encodeNotification({ from: this.senderId, probe: ping })), timeout]);
       return await Promise.race([echo, timeout]);
     } catch {
       return undefined;
@@ -182,75 +182,75 @@ export class Listener {
   }
 
   /** Passes on a notification of due work, or counts one of this listener's pings as arrived. */
-  private take(notification: Notification): void {
+  private handleNotification(notification: Notification): void {
     if (!('probe' in notification)) this.onNotification(notification);
-    else if (notification.from === this.name) this.heard?.(notification.probe);
+    else if (notification.from === this.senderId) this.onPing?.(notification.probe);
   }
 
   /** Enters the state `listening`, and makes the workers check for what they have missed. */
-  private isListening(): void {
-    if (this.current === 'listening') return;
-    this.current = 'listening';
-    if (this.troubled) {
+  private markListening(): void {
+    if (this.currentState === 'listening') return;
+    this.currentState = 'listening';
+    if (this.hasWarnedOfOutage) {
       this.logger.log('LISTEN works again: deliveries of other processes are sent without waiting for a poll.');
     }
-    this.troubled = false;
+    this.hasWarnedOfOutage = false;
     this.onListening();
   }
 
   /** Handles an error of the connection. If inherited TLS settings caused it, it reconnects without them at once. */
-  private failed(client: Client, error: unknown): void {
+  private handleError(client: Client, error: unknown): void {
     if (this.client !== client || this.stopped) return;
     const tls = tlsProblemOf(error);
-    const { asGiven } = this.config;
+    const { withoutInheritedTls } = this.config;
     // A bad certificate never turns TLS off.
-    if (asGiven && (tls === tlsProblems.unsupported || (tls && readByPg(asGiven)?.ssl))) {
-      this.config = asGiven;
-      void this.drop();
+    if (withoutInheritedTls && (tls === tlsProblems.unsupported || (tls && readByPg(withoutInheritedTls)?.ssl))) {
+      this.config = withoutInheritedTls;
+      void this.disconnect();
       return void this.listen();
     }
-    this.lost(client, tls ? `${codeOf(error)}: ${obstacleInWords(tls)}` : codeOf(error));
+    this.handleLostConnection(client, tls ? `${codeOf(error)}: ${obstacleInWords(tls)}` : codeOf(error));
   }
 
   /** Warns that the connection is lost, and reconnects after a random delay. */
-  private lost(client: Client, reason: string): void {
+  private handleLostConnection(client: Client, reason: string): void {
     if (this.client !== client || this.stopped) return;
-    if (this.current !== 'deaf') {
+    if (this.currentState !== 'deaf') {
       this.warn(`LISTEN lost its connection (${reason}): polls find what is due until it is back.`);
     }
-    this.current = 'connecting';
-    void this.drop();
+    this.currentState = 'connecting';
+    void this.disconnect();
     this.timer = setTimeout(() => void this.listen(), this.pace.reconnectWithin * (0.3 + 0.7 * Math.random()));
   }
 
   /** Warns that the connection receives no notifications, closes it, and tries a new one later. */
-  private isDeaf(client: Client): void {
+  private markDeaf(client: Client): void {
     if (this.client !== client || this.stopped) return;
-    if (this.current !== 'deaf') {
+    if (this.currentState !== 'deaf') {
       this.warn(
         'LISTEN is connected and hears nothing, as behind a pooler that hands out connections by transaction: polls find what is due. ' +
           'Give it a direct connection with the option listen: { connection: { … } }, or set listen: false.',
       );
     }
-    this.current = 'deaf';
-    void this.drop();
+    this.currentState = 'deaf';
+    void this.disconnect();
     this.timer = setTimeout(() => void this.listen(), this.pace.deafFor);
   }
 
   /** Logs a warning once for each outage of LISTEN, and passes every warning to {@link onTrouble}. */
   private warn(message: string): void {
-    if (!this.troubled) this.logger.warn(message);
-    this.troubled = true;
+    if (!this.hasWarnedOfOutage) this.logger.warn(message);
+    this.hasWarnedOfOutage = true;
     this.onTrouble?.(message);
   }
 
   /** Closes the current connection, by force if it doesn't close within half a second. */
-  private async drop(): Promise<void> {
+  private async disconnect(): Promise<void> {
     const client = this.client;
     this.client = undefined;
     clearTimeout(this.timer);
     // The ping can't arrive on this connection any more, and its timer would keep the process alive.
-    this.probing?.abort();
+    this.pingController?.abort();
     if (!client) return;
     client.removeAllListeners('notification');
     client.on('error', () => undefined);

@@ -15,7 +15,7 @@ export type Notification =
  * The size limit of a notification. PostgreSQL only accepts payloads of less than 8,000 bytes (see the documentation of
  * NOTIFY).
  */
-const longestPayload = 7_900;
+const maxPayloadBytes = 7_900;
 
 /** The channel of LISTEN and NOTIFY for a schema. It is an identifier, so it has at most 63 bytes. */
 export function notificationChannel(schema: string): string {
@@ -30,7 +30,7 @@ export function notificationChannel(schema: string): string {
  */
 export function encodeNotification(notification: Notification): string {
   const text = JSON.stringify(notification);
-  return Buffer.byteLength(text) <= longestPayload ? text : JSON.stringify({ from: notification.from, work: 'any' });
+  return Buffer.byteLength(text) <= maxPayloadBytes ? text : JSON.stringify({ from: notification.from, work: 'any' });
 }
 
 /**

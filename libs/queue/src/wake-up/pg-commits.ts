@@ -15,7 +15,7 @@ export class PgCommits {
    * @returns false if the client won't report the commit: it isn't the JavaScript one of `pg`, or the transaction has
    *   ended already
    */
-  note(client: PoolClient | undefined, due: readonly DueWork[]): boolean {
+  watch(client: PoolClient | undefined, due: readonly DueWork[]): boolean {
     if (!client || client.getTransactionStatus?.() === 'I') return false;
     const work = this.recorded.get(client) ?? this.listenTo(client);
     work?.add(due);

@@ -15,14 +15,14 @@ import { type ListenConfig, Listener, listenerPace, type ListenerPace, type List
  * The usual pause after each notification. What is committed during a pause is combined, because a commit with NOTIFY
  * takes a database-wide lock.
  */
-const debounce = 10;
+const notifyPauseMs = 10;
 /** After a quiet time, this many notifications in a row go out before the first pause. */
-const burst = 5;
+const notifyBurstSize = 5;
 /**
  * The longest pause between notifications. Above 1,000 commits per second, the pause grows by one ms for each commit in
  * the last notification. That leaves such a busy process about 3 % more time for its transactions.
  */
-const longestDebounce = 25;
+const maxNotifyPauseMs = 25;
 
 /**
  * Sends a notification. It turns `synchronous_commit` off for this transaction, which saves waiting for the disk. If a
@@ -44,9 +44,9 @@ class Notifier {
   /** The due deliveries that the next notification announces. */
   private readonly pending = new DueWorkSum();
   /** How many commits the next notification combines. */
-  private commits = 0;
+  private pendingCommits = 0;
   /** When the pauses for all notifications so far are over, by `performance.now()`. */
-  private owesUntil = -Infinity;
+  private pausedUntil = -Infinity;
   private timer: NodeJS.Timeout | undefined;
   /** The NOTIFY statement that is running. */
   private sending: Promise<void> | undefined;
@@ -60,13 +60,13 @@ class Notifier {
   /** Notifies other processes of due deliveries: now, or with others after the current pause. */
   announce(work: readonly DueWork[]): void {
     if (work.length === 0) return;
-    this.commits += 1;
+    this.pendingCommits += 1;
     this.pending.add(work);
     if (!this.timer && !this.sending) inOwnContext(() => this.send());
   }
 
   /** Runs NOTIFY with this payload now, regardless of pauses. */
-  async say(payload: string): Promise<void> {
+  async notify(payload: string): Promise<void> {
     await this.database.query('deliveries_notify', notifySql, [this.channel, payload]);
   }
 
@@ -83,10 +83,10 @@ class Notifier {
   /** Sends all pending work in one notification, and then begins a pause. */
   private send(): void {
     const work = this.pending.take();
-    const pauseMs = Math.min(longestDebounce, Math.max(debounce, this.commits));
-    this.commits = 0;
+    const pauseMs = Math.min(maxNotifyPauseMs, Math.max(notifyPauseMs, this.pendingCommits));
+    this.pendingCommits = 0;
     const payload = encodeNotification({ from: this.from, work });
-    this.sending = this.say(payload)
+    this.sending = this.notify(payload)
       // If this fails, polls find the deliveries.
       .then(
         () => undefined,
@@ -94,21 +94,21 @@ class Notifier {
       )
       .finally(() => {
         this.sending = undefined;
-        this.goOnAfter(pauseMs);
+        this.resumeAfter(pauseMs);
       });
   }
 
   /** Sends the next notification after a pause. Like a token bucket, it lets a short burst through without waiting. */
-  private goOnAfter(pauseMs: number): void {
+  private resumeAfter(pauseMs: number): void {
     const now = performance.now();
-    const burstCreditMs = (burst - 1) * debounce;
-    this.owesUntil = Math.max(this.owesUntil, now - burstCreditMs) + pauseMs;
+    const burstCreditMs = (notifyBurstSize - 1) * notifyPauseMs;
+    this.pausedUntil = Math.max(this.pausedUntil, now - burstCreditMs) + pauseMs;
     const sendPending = (): void => {
       this.timer = undefined;
       if (!this.pending.isEmpty) this.send();
     };
-    if (this.owesUntil <= now) sendPending();
-    else this.timer = setTimeout(sendPending, this.owesUntil - now).unref();
+    if (this.pausedUntil <= now) sendPending();
+    else this.timer = setTimeout(sendPending, this.pausedUntil - now).unref();
   }
 }
 
@@ -119,9 +119,9 @@ class Notifier {
  * simulation, two workers with four slots each and six handlers with a backlog send 26 notifications in three seconds
  * with this limit, and 190 without. They end the same number of jobs.
  */
-const overflowEvery = 250;
+const overflowIntervalMs = 250;
 /** How long a shutdown waits for the last commits, and then for the last notification. */
-const lastWords = 1_000;
+const shutdownFlushTimeoutMs = 1_000;
 
 /**
  * Wakes workers as soon as due deliveries are committed, so that they don't wait for the next poll. It wakes the
@@ -133,7 +133,7 @@ const lastWords = 1_000;
 @Injectable()
 export class WakeUps {
   /** Identifies this process in notifications, so that it can ignore those that it has sent. */
-  private readonly name = randomUUID();
+  private readonly senderId = randomUUID();
   /** The PostgreSQL channel of LISTEN and NOTIFY. */
   private readonly channel: string;
   /** The settings of the connection for LISTEN. If undefined, the process neither listens nor sends notifications. */
@@ -147,7 +147,7 @@ export class WakeUps {
    */
   private wakeFor: ((work: DueWork) => boolean) | undefined;
   /** The channels whose overflow was just announced, with the paths for their next notification. */
-  private readonly overflowed = new Map<string, Set<ClaimPath>>();
+  private readonly recentOverflows = new Map<string, Set<ClaimPath>>();
   private stopped = false;
   /** Called at the start of {@link stop}, to report the last commits. */
   beforeStop: (() => Promise<void>) | undefined;
@@ -156,11 +156,14 @@ export class WakeUps {
     const { schema, listen } = queue.options;
     this.channel = notificationChannel(schema);
     if (typeof listen === 'object') {
-      this.listen = { ...inheriting(listen.connection, queue.connection), asGiven: withUrlMerged(listen.connection) };
+      this.listen = {
+        ...inheriting(listen.connection, queue.connection),
+        withoutInheritedTls: withUrlMerged(listen.connection),
+      };
     } else if (listen) this.listen = queue.connection;
     // No more pings than polls, so that an idle database can sleep.
     this.pace = { ...listenerPace, pingEvery: Math.max(listenerPace.pingEvery, queue.options.pollInterval) };
-    this.notifier = new Notifier(database, this.channel, this.name);
+    this.notifier = new Notifier(database, this.channel, this.senderId);
   }
 
   /**
@@ -181,15 +184,15 @@ export class WakeUps {
     this.wakeFor = wakeFor;
     if (!this.listen || this.stopped) return;
     const onNotification = (notification: Notification): void => {
-      if (notification.from === this.name || !('work' in notification)) return;
+      if (notification.from === this.senderId || !('work' in notification)) return;
       if (notification.work === 'any') wakeAll();
       else for (const work of notification.work) wakeFor(work, true);
     };
     this.listener = new Listener(
       this.listen,
       this.channel,
-      this.name,
-      (payload) => this.notifier.say(payload),
+      this.senderId,
+      (payload) => this.notifier.notify(payload),
       onNotification,
       wakeAll,
       this.pace,
@@ -208,7 +211,7 @@ export class WakeUps {
     let end!: (warning?: string) => void;
     const ended = new Promise<string | undefined>((resolve) => (end = resolve));
     const notify = (payload: string): Promise<void> =>
-      this.notifier.say(payload).catch((error: unknown) => end(`NOTIFY failed (${codeOf(error)}).`));
+      this.notifier.notify(payload).catch((error: unknown) => end(`NOTIFY failed (${codeOf(error)}).`));
     const listener = new Listener(listen, this.channel, randomUUID(), notify, () => undefined, end);
     listener.onTrouble = end;
     listener.start();
@@ -232,21 +235,21 @@ export class WakeUps {
 
   /** Notifies other processes that this one has more due deliveries than room. A call that comes too soon is postponed. */
   overflow(channel: string, paths: readonly ClaimPath[] = claimPaths): void {
-    const postponed = this.overflowed.get(channel);
+    const postponed = this.recentOverflows.get(channel);
     if (postponed) for (const path of paths) postponed.add(path);
-    else this.callOthers(channel, paths);
+    else this.announceOverflow(channel, paths);
   }
 
   /** Announces an overflow of a channel now, and collects further ones until the next notification is allowed. */
-  private callOthers(channel: string, paths: readonly ClaimPath[]): void {
+  private announceOverflow(channel: string, paths: readonly ClaimPath[]): void {
     if (!this.listen || this.stopped) return;
     const postponedPaths = new Set<ClaimPath>();
-    this.overflowed.set(channel, postponedPaths);
+    this.recentOverflows.set(channel, postponedPaths);
     this.notifier.announce(paths.map((path) => ({ channel, path, count: 1 })));
     setTimeout(() => {
-      this.overflowed.delete(channel);
-      if (postponedPaths.size > 0) this.callOthers(channel, [...postponedPaths]);
-    }, overflowEvery).unref();
+      this.recentOverflows.delete(channel);
+      if (postponedPaths.size > 0) this.announceOverflow(channel, [...postponedPaths]);
+    }, overflowIntervalMs).unref();
   }
 
   /**
@@ -259,8 +262,8 @@ export class WakeUps {
 
   /** Sends the last notifications, and stops listening. */
   async stop(): Promise<void> {
-    if (this.beforeStop) await withTimeout(lastWords, this.beforeStop());
+    if (this.beforeStop) await withTimeout(shutdownFlushTimeoutMs, this.beforeStop());
     this.stopped = true;
-    await Promise.all([withTimeout(lastWords, this.notifier.flush()), this.listener?.stop()]);
+    await Promise.all([withTimeout(shutdownFlushTimeoutMs, this.notifier.flush()), this.listener?.stop()]);
   }
 }

@@ -4,26 +4,26 @@ import type { DueWork } from '../delivery/due-work';
 import { type Claimer, DueBound } from '../claim/claimer';
 import type { Channel } from '../channel/channel-registry';
 import { type AttemptRunner, withLaneSettings } from '../attempt/attempt-runner';
-import { ClaimSchedule, longScan } from './claim-schedule';
+import { ClaimSchedule, longScanLookups } from './claim-schedule';
 import type { ClaimBackoff } from './claim-backoff';
 import { InFlightCount } from '../attempt/in-flight-count';
 import type { LaneScheduler } from './lane-scheduler';
 import type { SoloGate } from '../limits/solo-gate';
 
 /** A delivery whose workers have crashed at least this many times is sent alone, while no other send runs. */
-const soloFromCrashes = 3;
+const minCrashesToSendAlone = 3;
 /**
  * The longest backoff after a failed claim, and so the longest time until a worker notices that PostgreSQL is available
  * again. It also limits the delay of a postponed scan.
  */
-const longestPause = 3_000;
+const maxBackoffMs = 3_000;
 /**
  * How long a busy worker waits for more slots to free up before it claims. A claim and the lookups of its sends cost
  * about the same for 5 deliveries as for 50.
  */
-const gatherFor = 10;
+const slotGatherTimeoutMs = 10;
 /** Resolves in the next turn of the event loop. */
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextEventLoopTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /**
  * A worker of a channel. It claims as many due deliveries as it has free slots, sends them concurrently, and refills
@@ -33,13 +33,13 @@ export class ChannelWorker {
   /** Counts the deliveries that occupy a slot of this worker. */
   private readonly slots = new InFlightCount();
   /** Slots reserved for claimed deliveries that are about to start. */
-  private reserved = 0;
+  private reservedSlots = 0;
   /**
    * The most deliveries that one claim takes: half of the slots, but at least 50. So one half is claimed while the
    * other is started.
    */
-  private readonly claimAtMost: number;
-  private readonly schedule = new ClaimSchedule(longestPause, () => this.refill());
+  private readonly maxClaimSize: number;
+  private readonly schedule = new ClaimSchedule(maxBackoffMs, () => this.refill());
   /** The due time from which the next claim of deliveries without a lane or key reads the index. */
   private readonly dueBound = new DueBound();
   /** The running loop of claims. Undefined while the worker doesn't claim. */
@@ -49,29 +49,29 @@ export class ChannelWorker {
   /** Ends the wait of {@link gatherSlots}, as soon as half of the slots are free. */
   private onHalfFree: (() => void) | undefined;
   /** The current backoff after failed claims, or 0 after a successful one. */
-  private retryDelay = 0;
+  private retryDelayMs = 0;
   /** The timer that wakes the worker after a failed claim. The worker doesn't claim while it is set. */
   private retryTimer: NodeJS.Timeout | undefined;
-  private polling = false;
+  private isPolling = false;
   private stopping = false;
   /** One promise for each claimed batch or delivery that is neither started nor returned yet. A stop waits for them. */
-  private readonly undecided = new Set<Promise<void>>();
+  private readonly pendingStarts = new Set<Promise<void>>();
 
   constructor(
     readonly channel: Channel,
     private readonly claimer: Claimer,
     private readonly runner: AttemptRunner,
     readonly lanes: LaneScheduler,
-    private readonly contest: ClaimBackoff,
+    private readonly claimBackoff: ClaimBackoff,
     private readonly gate: SoloGate,
     /** Resolves when few enough outcomes wait to be written that the worker may claim more. */
-    private readonly roomToSettle: () => Promise<void>,
+    private readonly waitForSettler: () => Promise<void>,
     /** Called when this worker has no free slot and more deliveries may be waiting on these paths. */
     private readonly onFull: (paths: readonly ClaimPath[]) => void,
     /** Whether PostgreSQL lacks the resources to store outcomes. */
     private readonly cannotStore = (): boolean => false,
   ) {
-    this.claimAtMost = Math.max(50, Math.ceil(channel.concurrency / 2));
+    this.maxClaimSize = Math.max(50, Math.ceil(channel.concurrency / 2));
   }
 
   /** Scans these paths now, because deliveries may be due anywhere on them, also below the floors of busy lanes. */
@@ -97,18 +97,18 @@ export class ChannelWorker {
   wakeFor(work: DueWork, isFromOtherProcess = false): void {
     if (!work.events) return this.wake([work.path]);
     if (work.path === 'lane') this.lanes.floors.committed(work.events);
-    const handlers = work.handlers?.filter((name) => this.runs(name));
-    if (handlers && (handlers.length === 0 || this.lanes.awaitRoom(handlers))) return;
+    const handlers = work.handlers?.filter((name) => this.runsHandler(name));
+    if (handlers && (handlers.length === 0 || this.lanes.areAtCapacity(handlers))) return;
     if (this.freeSlots === 0) return this.scan([work.path]);
-    const lanes = (work.lanes ?? handlers)?.filter((name) => this.runs(name));
+    const lanes = (work.lanes ?? handlers)?.filter((name) => this.runsHandler(name));
     const localWork = { ...work, handlers, lanes };
-    if (isFromOtherProcess && this.contest.skips(localWork)) return;
+    if (isFromOtherProcess && this.claimBackoff.skips(localWork)) return;
     this.schedule.recorded.add([localWork]);
     this.refill();
   }
 
   /** Whether this process has the handler, and has not turned it off. */
-  private runs(handler: string): boolean {
+  private runsHandler(handler: string): boolean {
     const lane = this.channel.lanes?.get(handler);
     return lane !== undefined && !lane.declared.isOff;
   }
@@ -124,26 +124,26 @@ export class ChannelWorker {
    */
   async poll(): Promise<void> {
     if (this.retryTimer || this.freeSlots === 0) return this.wake();
-    if (this.polling) return;
-    this.polling = true;
+    if (this.isPolling) return;
+    this.isPolling = true;
     try {
       this.wake(await this.claimer.waiting(this.channel.name));
     } catch {
       // Already reported by the claimer or the database connection. The next poll tries again.
     } finally {
-      this.polling = false;
+      this.isPolling = false;
     }
   }
 
   /** How many more deliveries this worker may start now. It is 0 while the worker must not claim. */
   get freeSlots(): number {
     if (this.stopping || !this.gate.open || this.cannotStore()) return 0;
-    return this.channel.concurrency - this.slots.now - this.reserved;
+    return this.channel.concurrency - this.slots.size - this.reservedSlots;
   }
 
   /** The number of deliveries that occupy a slot of this worker. */
   get inFlight(): number {
-    return this.slots.now;
+    return this.slots.size;
   }
 
   /** Whether deliveries may be due that only a scan would find. */
@@ -153,12 +153,12 @@ export class ChannelWorker {
 
   /** Whether this worker has nothing to claim or send until it is woken. */
   get isIdle(): boolean {
-    const isClaiming = this.claiming || this.retryTimer || this.polling || !this.schedule.isEmpty;
-    return !isClaiming && this.slots.now + this.undecided.size === 0;
+    const isClaiming = this.claiming || this.retryTimer || this.isPolling || !this.schedule.isEmpty;
+    return !isClaiming && this.slots.size + this.pendingStarts.size === 0;
   }
 
   /** How long the current claim has been running, in ms, or 0 without one. All of its steps have timeouts. */
-  get claimingFor(): number {
+  get claimDurationMs(): number {
     return this.claimStartedAt === undefined ? 0 : performance.now() - this.claimStartedAt;
   }
 
@@ -172,13 +172,13 @@ export class ChannelWorker {
     await this.claiming;
     // This comes after the claim, which may have set timers.
     this.schedule.close();
-    this.contest.close();
-    await Promise.all(this.undecided);
+    this.claimBackoff.close();
+    await Promise.all(this.pendingStarts);
   }
 
   /** Resolves when no delivery occupies a slot. */
-  idle(): Promise<void> {
-    return this.slots.none();
+  whenSlotsEmpty(): Promise<void> {
+    return this.slots.whenEmpty();
   }
 
   /** Claims while slots are free and deliveries may be due. Called whenever one of the two may have changed. */
@@ -198,13 +198,13 @@ export class ChannelWorker {
       while (this.schedule.isDue && this.freeSlots > 0) {
         // A claim by id is cheap, and waiting a turn for it adds a seventh to the delay at 200 per second.
         const isWorthWaiting = this.schedule.hasScans || this.isBusy;
-        if (isWorthWaiting && this.freeSlots < this.claimAtMost) await this.gatherSlots();
+        if (isWorthWaiting && this.freeSlots < this.maxClaimSize) await this.gatherSlots();
         this.claimStartedAt = performance.now();
-        await this.roomToSettle();
+        await this.waitForSettler();
         for (const work of this.schedule.recorded.take()) await this.claimRecorded(work);
-        for (const path of this.lanes.turns.nextPaths()) await this.claimOn(path);
+        for (const path of this.lanes.turns.nextPaths()) await this.scanAndStart(path);
       }
-      this.retryDelay = 0;
+      this.retryDelayMs = 0;
       if (this.schedule.isDue) this.onFull(this.schedule.duePaths);
     } catch {
       // The claimer or the database connection has already reported the error.
@@ -214,8 +214,8 @@ export class ChannelWorker {
 
   /** Wakes this worker after an exponential backoff. Jitter keeps processes from retrying at the same time. */
   private retryAfterBackoff(): void {
-    this.retryDelay = Math.min(longestPause, Math.max(100, this.retryDelay * 2));
-    const jitteredDelayMs = this.retryDelay * (0.5 + Math.random() / 2);
+    this.retryDelayMs = Math.min(maxBackoffMs, Math.max(100, this.retryDelayMs * 2));
+    const jitteredDelayMs = this.retryDelayMs * (0.5 + Math.random() / 2);
     this.retryTimer = setTimeout(() => {
       this.retryTimer = undefined;
       this.wake();
@@ -227,15 +227,15 @@ export class ChannelWorker {
   private async gatherSlots(): Promise<void> {
     if (this.isBusy) {
       const halfFree = new Promise<void>((resolve) => (this.onHalfFree = resolve));
-      await withTimeout(gatherFor, halfFree);
+      await withTimeout(slotGatherTimeoutMs, halfFree);
     }
     this.onHalfFree = undefined;
-    await nextTurn();
+    await nextEventLoopTurn();
   }
 
   /** Whether more than half of the slots are in use or reserved. */
   private get isBusy(): boolean {
-    return this.slots.now + this.reserved > this.channel.concurrency / 2;
+    return this.slots.size + this.reservedSlots > this.channel.concurrency / 2;
   }
 
   /** Claims deliveries that were just recorded and starts them, or leaves them to a scan. */
@@ -245,9 +245,9 @@ export class ChannelWorker {
     const holder = this.gate.enter();
     try {
       // If the claim fails, a scan follows, and reports the error if it persists.
-      const claimed = await this.lanes.claimRecorded(work, () => this.claimSlots()).catch(() => undefined);
+      const claimed = await this.lanes.claimRecorded(work, () => this.nextClaimSize()).catch(() => undefined);
       if (!claimed || claimed.hasMore) this.requestScan(work.path);
-      this.contest.ended(work, claimed?.wasLate ?? false);
+      this.claimBackoff.ended(work, claimed?.wasLate ?? false);
       await this.startAll(claimed?.claims ?? []);
     } finally {
       this.gate.leave(holder);
@@ -255,15 +255,16 @@ export class ChannelWorker {
   }
 
   /** Claims once on this path for the free slots, if a scan is due there, and starts the deliveries. */
-  private async claimOn(path: ClaimPath): Promise<void> {
-    if (!this.schedule.includes(path) || this.freeSlots === 0) return;
-    this.schedule.started(path);
+  private async scanAndStart(path: ClaimPath): Promise<void> {
+    if (!this.schedule.isScanDue(path) || this.freeSlots === 0) return;
+    this.schedule.markStarted(path);
     const startedAt = performance.now();
     const holder = this.gate.enter();
     try {
       const { claims, more, lookups } = await this.claim(path);
       for (const nextPath of more) this.schedule.request(nextPath);
-      if (claims.length === 0 && lookups >= longScan) this.schedule.postpone(path, performance.now() - startedAt);
+      if (claims.length === 0 && lookups >= longScanLookups)
+        this.schedule.postpone(path, performance.now() - startedAt);
       await this.startAll(claims);
     } finally {
       this.gate.leave(holder);
@@ -274,8 +275,8 @@ export class ChannelWorker {
   private async startAll(claims: readonly Claim[]): Promise<void> {
     if (claims.length === 0) return;
     if (this.stopping) await this.giveBack(claims);
-    else if (claims.length < this.claimAtMost) for (const claim of claims) this.start(claim);
-    else this.untilDecided(this.startLater(claims));
+    else if (claims.length < this.maxClaimSize) for (const claim of claims) this.start(claim);
+    else this.trackPendingStart(this.startLater(claims));
   }
 
   /**
@@ -287,8 +288,8 @@ export class ChannelWorker {
   private async claim(
     path: ClaimPath,
   ): Promise<{ claims: readonly Claim[]; more: readonly ClaimPath[]; lookups: number }> {
-    if (path !== 'plain') return this.lanes.claim(path, () => this.claimSlots());
-    const slots = this.claimSlots();
+    if (path !== 'plain') return this.lanes.claim(path, () => this.nextClaimSize());
+    const slots = this.nextClaimSize();
     const { name, lease } = this.channel;
     const claims = await this.claimer.claim(name, slots, lease, this.dueBound.next(performance.now()));
     this.dueBound.observe(slots, claims.length, claims.at(-1)?.wasDueAt ?? 0);
@@ -296,8 +297,8 @@ export class ChannelWorker {
   }
 
   /** How many deliveries the next claim may take. */
-  private claimSlots(): number {
-    return Math.min(this.freeSlots, this.claimAtMost);
+  private nextClaimSize(): number {
+    return Math.min(this.freeSlots, this.maxClaimSize);
   }
 
   /**
@@ -305,11 +306,11 @@ export class ChannelWorker {
    * the batch. Otherwise, with sends that take no time, the two spend a quarter of the time waiting for each other.
    */
   private async startLater(claims: readonly Claim[]): Promise<void> {
-    this.reserved += claims.length;
+    this.reservedSlots += claims.length;
     const holder = this.gate.enter();
     try {
-      await nextTurn();
-      this.reserved -= claims.length;
+      await nextEventLoopTurn();
+      this.reservedSlots -= claims.length;
       if (this.stopping) await this.giveBack(claims);
       else for (const claim of claims) this.start(claim);
     } finally {
@@ -319,9 +320,9 @@ export class ChannelWorker {
 
   /** Starts a delivery in a free slot. One that has crashed its workers repeatedly is sent alone, or returned. */
   start(claim: Claim): void {
-    if (claim.crashes < soloFromCrashes) void this.deliver(claim);
-    else this.untilDecided(this.gate.open ? this.deliverAlone(claim) : this.giveBackLater(claim));
-    this.contest.took(claim.delivery.eventId);
+    if (claim.crashes < minCrashesToSendAlone) void this.deliver(claim);
+    else this.trackPendingStart(this.gate.open ? this.deliverAlone(claim) : this.giveBackLater(claim));
+    this.claimBackoff.took(claim.delivery.eventId);
   }
 
   /**
@@ -333,7 +334,7 @@ export class ChannelWorker {
     return new Promise((resolve) => {
       const deliver = async (): Promise<void> => {
         // A crash would lose the outcomes of other deliveries that are not written yet.
-        await withTimeout(secondMs, this.runner.settled());
+        await withTimeout(secondMs, this.runner.whenOutcomesWritten());
         if (this.stopping) return this.giveBackLater(claim);
         resolve();
         return this.deliver(claim, true);
@@ -354,13 +355,13 @@ export class ChannelWorker {
       for (const path of this.lanes.gotTurn(claim, restMs)) this.schedule.request(path);
       this.refill();
     };
-    claim.slot = { paces: (perSecond) => this.lanes.paces(claim, perSecond), gotTurn };
+    claim.slot = { paces: (perSecond) => this.lanes.learnRate(claim, perSecond), gotTurn };
     try {
       await this.runner.deliver(this.channel, claim, {
-        sent: (took) => this.lanes.answered(claim, took),
-        keptPlace: (returned) => this.lanes.keptPlace(returned),
-        returned: (returned) => this.findAgain(returned),
-        chained: (next) => this.contest.took(next.delivery.eventId),
+        sent: (took) => this.lanes.recordSendDuration(claim, took),
+        keptPlace: (returned) => this.lanes.rewindCursorTo(returned),
+        returned: (returned) => this.rescanForReturned(returned),
+        chained: (next) => this.claimBackoff.took(next.delivery.eventId),
       });
     } finally {
       this.slots.end();
@@ -375,16 +376,16 @@ export class ChannelWorker {
    * Makes the next claim find a delivery that was returned with its old due time. The cursors of claims have already
    * passed it.
    */
-  private findAgain(claim: Claim): void {
+  private rescanForReturned(claim: Claim): void {
     const path = claimPathOf(claim);
     if (path === 'plain') this.dueBound.reset();
-    else this.lanes.keptPlace(claim);
+    else this.lanes.rewindCursorTo(claim);
     this.wake([path]);
   }
 
   /** Frees the claim's share of its lane, and requests scans for the deliveries that waited for it. */
   private leaveLane(claim: Claim): void {
-    for (const path of this.lanes.ended(claim)) this.schedule.request(path);
+    for (const path of this.lanes.release(claim)) this.schedule.request(path);
   }
 
   /** Returns claims to the queue with their old due times, without counting an attempt. */
@@ -406,9 +407,9 @@ export class ChannelWorker {
   }
 
   /** Makes {@link stop} wait for `start`, which resolves when its claims are started or returned. */
-  private untilDecided(start: Promise<void>): void {
-    const tracked = start.finally(() => this.undecided.delete(tracked));
-    this.undecided.add(tracked);
+  private trackPendingStart(start: Promise<void>): void {
+    const tracked = start.finally(() => this.pendingStarts.delete(tracked));
+    this.pendingStarts.add(tracked);
   }
 }
 

@@ -2,11 +2,11 @@ import type { DueWork } from '../delivery/due-work';
 import type { ClaimPath } from '../delivery/row';
 
 /** After losing this many claims in a row to other processes, a process leaves notifications to them. */
-const lateInARow = 3;
+const maxLostClaims = 3;
 /** How long a process that keeps losing claims waits before it scans for the work that it has skipped. */
-const restFor = 1_000;
+const catchUpDelayMs = 1_000;
 /** A process remembers at least this many of the events whose deliveries it started last, and at most twice as many. */
-const remembered = 1_000;
+const rememberedEventCount = 1_000;
 
 /**
  * Keeps all replicas from racing for each delivery that a process without workers announces. A process that keeps
@@ -18,16 +18,16 @@ const remembered = 1_000;
  */
 export class ClaimBackoff {
   /** How many claims in a row found that other processes had taken the deliveries. */
-  private late = 0;
+  private lostClaims = 0;
   /** The handlers whose deliveries this process has lost to other processes. */
   private readonly lostHandlers = new Set<string>();
   /** The paths of the notifications that were skipped since the last scan. */
-  private readonly skipped = new Set<ClaimPath>();
+  private readonly skippedPaths = new Set<ClaimPath>();
   /** The ids of the events whose deliveries this process started last. */
-  private taken = new Set<string>();
-  /** The event ids that {@link taken} had when it was last full. */
-  private takenBefore = new Set<string>();
-  private timer: NodeJS.Timeout | undefined;
+  private recentEventIds = new Set<string>();
+  /** The event ids that {@link recentEventIds} had when it was last full. */
+  private olderEventIds = new Set<string>();
+  private catchUpTimer: NodeJS.Timeout | undefined;
 
   /**
    * @param scan called with the paths of skipped work, because the other processes may have stopped, or may not run all
@@ -37,9 +37,9 @@ export class ClaimBackoff {
 
   /** Whether this process leaves the work to other processes for now. If so, a later scan looks for it. */
   skips({ path, lanes = [] }: DueWork): boolean {
-    if (this.late < lateInARow || lanes.some((handler) => !this.lostHandlers.has(handler))) return false;
-    this.skipped.add(path);
-    this.timer ??= setTimeout(() => this.catchUp(), restFor).unref();
+    if (this.lostClaims < maxLostClaims || lanes.some((handler) => !this.lostHandlers.has(handler))) return false;
+    this.skippedPaths.add(path);
+    this.catchUpTimer ??= setTimeout(() => this.catchUp(), catchUpDelayMs).unref();
     return true;
   }
 
@@ -48,12 +48,12 @@ export class ClaimBackoff {
    * that this process starts, however it was claimed.
    */
   took(eventId: string): void {
-    if (this.taken.size >= remembered) {
-      this.takenBefore = this.taken;
-      this.taken = new Set();
+    if (this.recentEventIds.size >= rememberedEventCount) {
+      this.olderEventIds = this.recentEventIds;
+      this.recentEventIds = new Set();
     }
-    this.taken.add(eventId);
-    this.takePart();
+    this.recentEventIds.add(eventId);
+    this.endBackoff();
   }
 
   /**
@@ -62,28 +62,29 @@ export class ClaimBackoff {
    * @param wasLate whether other claims were first, perhaps those of this process
    */
   ended({ events = [], lanes = [] }: DueWork, wasLate: boolean): void {
-    if (!wasLate || events.some((id) => this.taken.has(id) || this.takenBefore.has(id))) return this.takePart();
-    this.late += 1;
+    if (!wasLate || events.some((id) => this.recentEventIds.has(id) || this.olderEventIds.has(id)))
+      return this.endBackoff();
+    this.lostClaims += 1;
     for (const handler of lanes) this.lostHandlers.add(handler);
   }
 
   /** Cancels the planned scan for skipped work, when the workers stop. */
   close(): void {
-    clearTimeout(this.timer);
+    clearTimeout(this.catchUpTimer);
   }
 
   /** Ends the backoff, so that this process follows notifications again. */
-  private takePart(): void {
-    this.late = 0;
-    if (this.skipped.size > 0) this.catchUp();
+  private endBackoff(): void {
+    this.lostClaims = 0;
+    if (this.skippedPaths.size > 0) this.catchUp();
   }
 
   /** Scans the paths of the skipped notifications now. */
   private catchUp(): void {
-    clearTimeout(this.timer);
-    this.timer = undefined;
-    const paths = [...this.skipped];
-    this.skipped.clear();
+    clearTimeout(this.catchUpTimer);
+    this.catchUpTimer = undefined;
+    const paths = [...this.skippedPaths];
+    this.skippedPaths.clear();
     this.scan(paths);
   }
 }

@@ -17,29 +17,32 @@ export class ClaimByHand {
    * Claims the channel's delivery that has been due longest, preferring those without a lane. It never takes one with
    * an ordering key.
    */
-  async unordered(channel: Channel): Promise<Claim | undefined> {
+  async claimUnordered(channel: Channel): Promise<Claim | undefined> {
     await this.holds.written();
     const { name, lease } = channel;
     const [plain] = await this.claimer.claim(name, 1, lease, 0);
     if (plain) return plain;
     // This comes before the scan, since a retry may have been due for longer than the deliveries that are ready.
     await this.claimer.makeReady(name);
-    const inLane = await this.first(name, (cursor) => this.claimer.claimLanes(name, 1, lease, cursor));
+    const inLane = await this.scanUntilClaimed(name, (cursor) => this.claimer.claimLanes(name, 1, lease, cursor));
     if (inLane) return inLane;
     const [inHeldLane] = await this.claimer.claimHeld(name, 1, lease, probingOf(channel));
     return inHeldLane;
   }
 
   /** Claims one due delivery of the channel. It takes one with an ordering key only if no other is due. */
-  async any(channel: Channel): Promise<Claim | undefined> {
+  async claimAny(channel: Channel): Promise<Claim | undefined> {
     const { name, lease } = channel;
     const scanKeys = (cursor: ScanCursor): Promise<Scanned> =>
       this.claimer.claimHeads(name, 1, lease, cursor, probingOf(channel));
-    return (await this.unordered(channel)) ?? (await this.first(name, scanKeys));
+    return (await this.claimUnordered(channel)) ?? (await this.scanUntilClaimed(name, scanKeys));
   }
 
   /** Repeats `scan` until it claims a delivery or has finished its round, and does the chores in between. */
-  private async first(channel: string, scan: (cursor: ScanCursor) => Promise<Scanned>): Promise<Claim | undefined> {
+  private async scanUntilClaimed(
+    channel: string,
+    scan: (cursor: ScanCursor) => Promise<Scanned>,
+  ): Promise<Claim | undefined> {
     const cursor = new ScanCursor();
     while (!cursor.isDone) {
       const scanned = await scan(cursor);

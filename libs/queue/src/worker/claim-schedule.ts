@@ -5,9 +5,9 @@ import { type ClaimPath, claimPaths } from '../delivery/row';
  * A long scan that found nothing is repeated after this many times its own duration, so that scanning blocked keys
  * takes at most a fifth of the time.
  */
-const scanRest = 4;
+const scanDelayFactor = 4;
 /** A scan counts as long from this many index lookups. If it finds nothing, the next scan of its path is postponed. */
-export const longScan = 100;
+export const longScanLookups = 100;
 
 /**
  * What a worker claims next: deliveries that were just recorded, and the paths that need a scan. A path needs one if
@@ -17,7 +17,7 @@ export class ClaimSchedule {
   /** The deliveries that were just committed, and that the worker can claim by id. */
   readonly recorded = new DueWorkSum();
   /** The paths that need a scan, including those whose scan is postponed. */
-  private readonly requested = new Set<ClaimPath>();
+  private readonly requestedPaths = new Set<ClaimPath>();
   /** When to repeat scans of lanes and keys that found nothing, by `performance.now()`. */
   private readonly notBefore = new Map<ClaimPath, number>();
   /** The timers that end the delays of postponed scans, by path. */
@@ -28,23 +28,23 @@ export class ClaimSchedule {
    * @param onDue called when a postponed scan may be repeated
    */
   constructor(
-    private readonly longestRest: number,
+    private readonly maxScanDelayMs: number,
     private readonly onDue: () => void,
   ) {}
 
   /** Whether a claim is due on any path. */
   get isDue(): boolean {
-    return !this.recorded.isEmpty || claimPaths.some((path) => this.includes(path));
+    return !this.recorded.isEmpty || claimPaths.some((path) => this.isScanDue(path));
   }
 
   /** The paths on which a scan or a claim by id is due. */
   get duePaths(): ClaimPath[] {
-    return claimPaths.filter((path) => this.includes(path) || this.recorded.includes(path));
+    return claimPaths.filter((path) => this.isScanDue(path) || this.recorded.includes(path));
   }
 
   /** Whether any path needs a scan, now or after its delay. */
   get hasScans(): boolean {
-    return this.requested.size > 0;
+    return this.requestedPaths.size > 0;
   }
 
   /** Whether the worker has nothing to claim, not even in a postponed scan. */
@@ -53,24 +53,24 @@ export class ClaimSchedule {
   }
 
   /** Whether this path needs a scan that is not postponed. */
-  includes(path: ClaimPath): boolean {
-    return this.requested.has(path) && performance.now() >= (this.notBefore.get(path) ?? 0);
+  isScanDue(path: ClaimPath): boolean {
+    return this.requestedPaths.has(path) && performance.now() >= (this.notBefore.get(path) ?? 0);
   }
 
   /** Marks the path as needing a scan. */
   request(path: ClaimPath): void {
-    this.requested.add(path);
+    this.requestedPaths.add(path);
   }
 
   /** Clears the request for a scan of this path. Call it when the scan begins. */
-  started(path: ClaimPath): void {
-    this.requested.delete(path);
+  markStarted(path: ClaimPath): void {
+    this.requestedPaths.delete(path);
   }
 
   /** Delays the next scan of this path, after a long scan that found nothing. */
   postpone(path: ClaimPath, scanDurationMs: number): void {
     // The delay is limited, because a scan also takes long when PostgreSQL stalls.
-    const delayMs = Math.min(this.longestRest, scanRest * scanDurationMs);
+    const delayMs = Math.min(this.maxScanDelayMs, scanDelayFactor * scanDurationMs);
     this.notBefore.set(path, performance.now() + delayMs);
     clearTimeout(this.timers.get(path));
     const timer = setTimeout(() => {

@@ -21,7 +21,7 @@ import { WakeUps } from '../wake-up/wake-ups';
 import type { DeliveredByHand } from '../attempt/attempt-runner';
 import { Drain, type DrainLimits } from './drain';
 import { LeaseSlots } from './lease-slots';
-import { Polls } from './polls';
+import { PollScheduler } from './polls';
 import { SoloGate } from '../limits/solo-gate';
 import type { Turns } from '../fairness/turns';
 import { type WorkerParts, WorkerSet } from './worker-set';
@@ -30,7 +30,7 @@ import { HandlerRates } from '../limits/handler-rates';
 import { HandlerSeats } from '../limits/handler-seats';
 
 /** The delay before the check for a copied database is retried after an error. */
-const checkAgainAfter = 1_000;
+const copyCheckRetryDelayMs = 1_000;
 
 /** Health of one channel's workers in this process. */
 export interface WorkerPulse {
@@ -50,23 +50,23 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** The permanent workers of this process, as opposed to those of drains. */
   private readonly workers: WorkerSet;
   private readonly claimByHand: ClaimByHand;
-  private readonly polls: Polls;
+  private readonly polls: PollScheduler;
   /** The drains that are running. */
   private readonly drains = new Set<Drain>();
   /** The round-robin positions at which unfinished drains stopped, by channel. The next drain continues there. */
-  private readonly turnsOfDrains = new Map<string, Turns>();
+  private readonly unfinishedDrainTurns = new Map<string, Turns>();
   /** The channels whose incoming deliveries are being polled. */
-  private readonly polling = new Set<string>();
+  private readonly pollingIncoming = new Set<string>();
   /** Whether the application has started, so that workers may start too. */
   private started = false;
   /** Whether {@link byHand} has turned the workers off, so that tests send each delivery themselves. */
-  private manual = false;
+  private sendsByHand = false;
   /** Channels whose workers have not been started yet. */
-  private readonly toStart = new Set<Channel>();
+  private readonly channelsToStart = new Set<Channel>();
   /** Retries the start of the workers after the check for a copied database has failed. */
   private startTimer: NodeJS.Timeout | undefined;
   /** Whether the workers are subscribed to wake-ups. */
-  private listening = false;
+  private isSubscribed = false;
   /** The shutdown of the workers. Undefined until it begins. */
   private stopping: Promise<void> | undefined;
 
@@ -104,7 +104,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       settler,
       holds,
       handlers,
-      backlog: new BacklogCheck(database, schema, handlers, preparer, (channel) => this.prepare(channel)),
+      backlog: new BacklogCheck(database, schema, handlers, preparer, (channel) => this.prepareIncoming(channel)),
       reactions,
       rates: new HandlerRates(database, schema),
       seats: new HandlerSeats(database, schema, options.pollInterval),
@@ -114,7 +114,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       openTransaction: (work) => queue.transaction(work),
     };
     this.workers = new WorkerSet(this.parts, wakeUps);
-    this.polls = new Polls(queue, (channel) => void this.poll(channel));
+    this.polls = new PollScheduler(queue, (channel) => void this.poll(channel));
     observer.subscribe(ticker.skipped);
     observer.onFlush(() => ticker.skipped.clear());
     this.claimByHand = new ClaimByHand(claimer, holds);
@@ -124,38 +124,38 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   async onApplicationBootstrap(): Promise<void> {
     const { run } = this.queue.options;
     const channelsToRun = this.channels.all().filter(({ name, opened }) => !opened && (!run || run.includes(name)));
-    for (const channel of channelsToRun) this.toStart.add(channel);
+    for (const channel of channelsToRun) this.channelsToStart.add(channel);
     this.queue.start.afterwards(async () => {
       this.started = true;
       await this.startChannels();
-      await (this.manual ? this.recordTicks() : inOwnContext(() => this.ticker.declare()));
+      await (this.sendsByHand ? this.recordTicks() : inOwnContext(() => this.ticker.declare()));
     });
   }
 
   /** Starts the workers of a channel that was opened at run time. */
   open(channel: Channel): void {
-    this.toStart.add(channel);
+    this.channelsToStart.add(channel);
     if (this.started) void this.startChannels();
   }
 
-  /** Starts the workers of the channels in {@link toStart}, after the check for a copied database. */
+  /** Starts the workers of the channels in {@link channelsToStart}, after the check for a copied database. */
   private async startChannels(): Promise<void> {
     const { copyCheck } = this.parts.claimer;
-    const willSend = !this.manual && [...this.toStart].some(({ workers }) => workers > 0);
+    const willSend = !this.sendsByHand && [...this.channelsToStart].some(({ workers }) => workers > 0);
     if (willSend && !copyCheck.isDone) {
       try {
         await copyCheck.run();
       } catch {
         // The database connection or the check has already reported the error.
         clearTimeout(this.startTimer);
-        if (!this.stopping) this.startTimer = setTimeout(() => void this.startChannels(), checkAgainAfter);
+        if (!this.stopping) this.startTimer = setTimeout(() => void this.startChannels(), copyCheckRetryDelayMs);
         return;
       }
     }
-    for (const channel of this.toStart) {
-      if (channel.workers > 0 && !this.manual && !this.stopping) inOwnContext(() => this.startWorkers(channel));
+    for (const channel of this.channelsToStart) {
+      if (channel.workers > 0 && !this.sendsByHand && !this.stopping) inOwnContext(() => this.startWorkers(channel));
     }
-    this.toStart.clear();
+    this.channelsToStart.clear();
     await this.ticker.start(this.workers.channels);
   }
 
@@ -166,7 +166,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       this.leases.open(new LeaseSlots(this.workers.of(channel.name), this.parts, () => this.drains.size > 0));
     }
     this.polls.start(channel.name);
-    this.listen();
+    this.subscribeToWakeUps();
     this.wake(channel.name);
   }
 
@@ -174,23 +174,23 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   private async poll(channel: string): Promise<void> {
     void this.workers.idlest(channel)?.poll();
     this.ticker.lookIfStale();
-    if (!this.preparer.serves(channel) || this.polling.has(channel)) return;
-    this.polling.add(channel);
+    if (!this.preparer.serves(channel) || this.pollingIncoming.has(channel)) return;
+    this.pollingIncoming.add(channel);
     // This shares the statement of the worker's poll. The claimer reports its errors.
     const paths = await this.parts.claimer.waiting(incomingOf(channel)).catch(() => []);
-    this.polling.delete(channel);
-    if (paths.length > 0) this.prepare(channel);
+    this.pollingIncoming.delete(channel);
+    if (paths.length > 0) this.prepareIncoming(channel);
   }
 
   /** Starts preparing the channel's incoming deliveries, if this process has workers for the channel. */
-  private prepare(channel: string): void {
+  private prepareIncoming(channel: string): void {
     if (this.preparer.serves(channel) && this.workers.of(channel).length > 0) this.preparer.wake(channel);
   }
 
   /** Subscribes the workers to wake-ups. Later calls do nothing. */
-  private listen(): void {
-    if (this.listening) return;
-    this.listening = true;
+  private subscribeToWakeUps(): void {
+    if (this.isSubscribed) return;
+    this.isSubscribed = true;
     this.wakeUps.start(
       (work, isFromOtherProcess) => this.wakeFor(work, isFromOtherProcess),
       () => this.wake(),
@@ -201,7 +201,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   wake(channel?: string): void {
     inOwnContext(() => {
       for (const worker of this.workers.of(channel)) worker.wake();
-      for (const name of channel === undefined ? this.workers.channels : [channel]) this.prepare(name);
+      for (const name of channel === undefined ? this.workers.channels : [channel]) this.prepareIncoming(name);
     });
   }
 
@@ -212,14 +212,14 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    */
   private wakeFor(work: DueWork, isFromOtherProcess = false): boolean {
     if (isIncoming(work.channel)) {
-      this.prepare(preparedOf(work.channel));
+      this.prepareIncoming(preparedOf(work.channel));
       // Some may be for the handlers of other applications.
       return false;
     }
     this.ticker.lookIfStale();
     const worker = this.workers.idlest(work.channel);
     worker?.wakeFor(work, isFromOtherProcess);
-    if (work.path !== 'plain' && worker?.lanes.overflows(work.path, work.handlers)) return false;
+    if (work.path !== 'plain' && worker?.lanes.isOverflowing(work.path, work.handlers)) return false;
     const freeSlots = this.workers.of(work.channel).reduce((sum, sibling) => sum + sibling.freeSlots, 0);
     return freeSlots >= work.count;
   }
@@ -247,7 +247,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   /** Stops the workers of a channel. Resolves when none of its deliveries is being sent any more. */
   async close(channel: Channel): Promise<void> {
-    this.toStart.delete(channel);
+    this.channelsToStart.delete(channel);
     this.polls.stop(channel.name);
     const workersOfDrains = [...this.drains].map((drain) => drain.workers);
     await Promise.all([...workersOfDrains, this.workers].map((workers) => workers.close(channel.name)));
@@ -261,7 +261,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    * @returns undefined if none is due, or the application is stopping
    */
   sendNext(channel: Channel): Promise<DeliveredByHand | undefined> {
-    return this.sendOne(channel, () => this.claimByHand.unordered(channel));
+    return this.sendOne(channel, () => this.claimByHand.claimUnordered(channel));
   }
 
   /**
@@ -269,7 +269,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    * starts.
    */
   byHand(): void {
-    this.manual = true;
+    this.sendsByHand = true;
     this.inTests();
   }
 
@@ -300,7 +300,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       hasIncoming = round.hasMore;
     }
     for (const channel of channels) {
-      const delivered = await this.sendOne(channel, () => this.claimByHand.any(channel));
+      const delivered = await this.sendOne(channel, () => this.claimByHand.claimAny(channel));
       if (delivered) return delivered;
     }
     return undefined;
@@ -348,9 +348,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     channels: readonly Channel[],
     limits: DrainLimits,
   ): Promise<{ tally: AttemptTally; isComplete: boolean }> {
-    if (!this.manual && !this.stopping) await this.parts.claimer.copyCheck.run();
+    if (!this.sendsByHand && !this.stopping) await this.parts.claimer.copyCheck.run();
     if (!this.stopping && !limits.signal.aborted) await this.recordTicks(channels);
-    const drain = new Drain(channels, this.parts, this.preparer, this.turnsOfDrains);
+    const drain = new Drain(channels, this.parts, this.preparer, this.unfinishedDrainTurns);
     if (this.stopping) return { tally: drain.tally, isComplete: false };
     this.drains.add(drain);
     const isComplete = await drain.run(limits).finally(() => this.drains.delete(drain));
@@ -364,7 +364,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    * @internal
    */
   writeOutcomes(): Promise<void> {
-    return this.parts.settler.hurry();
+    return this.parts.settler.flush();
   }
 
   /** Number of deliveries that this process is sending. */
@@ -385,10 +385,10 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Health of each channel that this process polls; empty once it is stopping. */
   pulses(): WorkerPulse[] {
     if (this.stopping) return [];
-    return this.polls.times().map(({ channel, polledAt }) => ({
+    return this.polls.lastPolls().map(({ channel, polledAt }) => ({
       channel,
       sincePoll: performance.now() - polledAt,
-      claiming: Math.max(...this.workers.of(channel).map((worker) => worker.claimingFor)),
+      claiming: Math.max(...this.workers.of(channel).map((worker) => worker.claimDurationMs)),
       inFlight: this.workers.inFlight(channel),
     }));
   }

@@ -7,9 +7,9 @@ import { Turns } from '../fairness/turns';
 import { type WorkerParts, WorkerSet } from './worker-set';
 
 /** How often a drain checks whether its workers are idle. The check sends no statement. */
-const tick = 10;
+const idleCheckIntervalMs = 10;
 /** How often a busy drain looks for deliveries that have become due. */
-const pollEvery = 500;
+const pollIntervalMs = 500;
 
 /** When a drain ends. */
 export interface DrainLimits {
@@ -29,7 +29,7 @@ export class Drain {
   readonly workers: WorkerSet;
   private readonly seats: HandlerSeats;
   /** Whether deliveries may have become due since all workers were last woken. */
-  private hasChanged = true;
+  private mayHaveDueWork = true;
   /** Whether more incoming deliveries wait to be prepared. */
   private hasIncoming = false;
   /** Whether the shutdown of the process has ended this drain. */
@@ -45,24 +45,24 @@ export class Drain {
     channels: readonly Channel[],
     private readonly parts: WorkerParts,
     private readonly preparer: Preparer,
-    private readonly unfinished: Map<string, Turns>,
+    private readonly unfinishedTurns: Map<string, Turns>,
   ) {
     const ended: AttemptObserver['ended'] = (delivery, attempt, outcome, ...details) => {
       this.tally.add(delivery.channel, outcome);
-      this.hasChanged = true;
+      this.mayHaveDueWork = true;
       parts.observer.ended(delivery, attempt, outcome, ...details);
     };
     // A hold can begin and end between two idle checks, and a filtered delivery can make another one due.
     const mayFallDue = (): void => {
-      this.hasChanged = true;
+      this.mayHaveDueWork = true;
     };
     this.seats = parts.seats.forDrain();
     this.workers = new WorkerSet({ ...parts, seats: this.seats, observer: { ended, mayFallDue } });
     for (const channel of channels) {
       // The drain removes the positions from the map, because they say nothing to another drain that runs at the same
       // time.
-      const turns = unfinished.get(channel.name) ?? new Turns();
-      unfinished.delete(channel.name);
+      const turns = unfinishedTurns.get(channel.name) ?? new Turns();
+      unfinishedTurns.delete(channel.name);
       this.turns.set(channel.name, turns);
       this.workers.add({ ...channel, workers: Math.max(1, channel.workers) }, turns);
     }
@@ -77,9 +77,9 @@ export class Drain {
     const isComplete = await this.sendUntilIdle(limits);
     await this.workers.stopClaiming();
     await this.workers.finish(limits.signal);
-    await this.workers.runner.settled();
+    await this.workers.runner.whenOutcomesWritten();
     await this.parts.holds.written();
-    if (!isComplete) for (const [channel, turns] of this.turns) this.unfinished.set(channel, turns);
+    if (!isComplete) for (const [channel, turns] of this.turns) this.unfinishedTurns.set(channel, turns);
     return isComplete;
   }
 
@@ -88,15 +88,15 @@ export class Drain {
    *
    * @param graceMs how long sends in flight may continue
    */
-  interrupt(grace: number): Promise<void> {
+  interrupt(graceMs: number): Promise<void> {
     this.isInterrupted = true;
-    return this.workers.stop(grace);
+    return this.workers.stop(graceMs);
   }
 
   /** Prepares a batch of incoming deliveries for each handler. */
-  private async prepare(): Promise<void> {
+  private async prepareIncoming(): Promise<void> {
     const { count, hasMore, isBusy } = await this.preparer.round(this.workers.channels);
-    this.hasChanged ||= count > 0 || hasMore || isBusy;
+    this.mayHaveDueWork ||= count > 0 || hasMore || isBusy;
     this.hasIncoming = hasMore;
   }
 
@@ -110,17 +110,17 @@ export class Drain {
       // for a seat, or for transactions that the permanent workers or another drain have.
       const holdEndsSoon = workers.channels.some((name) => this.parts.holds.endsSoon(name));
       const mustWait = expectsMore() || this.seats.isWaiting || holdEndsSoon || backloggedWorkers.length > 0;
-      this.hasChanged ||= mustWait;
+      this.mayHaveDueWork ||= mustWait;
       if (!mustWait && workers.of().every((worker) => worker.isIdle)) {
-        await workers.runner.settled();
+        await workers.runner.whenOutcomesWritten();
         await this.parts.holds.written();
-        await this.prepare();
+        await this.prepareIncoming();
         if (signal.aborted) break;
-        if (!this.hasChanged) return true;
-        this.hasChanged = false;
+        if (!this.mayHaveDueWork) return true;
+        this.mayHaveDueWork = false;
         for (const name of workers.channels) workers.idlest(name)?.wake();
-      } else if (this.hasIncoming || performance.now() - polledAt >= pollEvery) {
-        await this.prepare();
+      } else if (this.hasIncoming || performance.now() - polledAt >= pollIntervalMs) {
+        await this.prepareIncoming();
         polledAt = performance.now();
         for (const name of workers.channels) void workers.idlest(name)?.poll();
         // Only a scan shows that other workers have taken the deliveries.
@@ -128,7 +128,7 @@ export class Drain {
       }
       // The solo gate wakes only the permanent workers when it opens.
       for (const worker of workers.of()) worker.wake([]);
-      await sleep(tick, undefined, { signal }).catch(() => undefined);
+      await sleep(idleCheckIntervalMs, undefined, { signal }).catch(() => undefined);
     }
     return false;
   }

@@ -9,7 +9,7 @@ import { type Claim, type ScanPath, scanPaths } from '../delivery/row';
 import type { LaneHolds } from '../pause/lane-holds';
 import { doChores } from './chores';
 import type { HandlerSeats } from '../limits/handler-seats';
-import { Overflows } from './overflows';
+import { OverflowingHandlers } from './overflows';
 import { LevelOrder, PriorityShares } from '../fairness/priorities';
 import { probingOf } from '../limits/probing';
 import { hasRoom, memberOf, type Rooms, scanRoom, FairShareAllocator } from '../fairness/fair-share-allocator';
@@ -19,16 +19,16 @@ import { TurnWaiters } from '../limits/turn-waiters';
 import type { ScanTurns, Turns } from '../fairness/turns';
 
 /** How long to wait before parked deliveries are woken again, if enough of them were ready the last time. */
-const wakeRest = 100;
+const wakeParkedDelayMs = 100;
 
 /** How often to look for deliveries that would expire in held lanes. */
-const lateEvery = 3_000;
+const heldLaneCheckIntervalMs = 3_000;
 
 /**
  * How many scans in a row may lose their rows to other processes before the worker stops repeating them. Replicas that
  * are woken together choose the same deliveries, and one wins each time. A row that stays locked is left to the polls.
  */
-const mostLosses = 10;
+const maxLostScans = 10;
 
 /** The result of one claim of deliveries with a lane or an ordering key. */
 export interface LaneClaims {
@@ -48,31 +48,31 @@ interface ChoresDone {
 }
 
 /** The result when no maintenance ran before a scan. */
-const nothingDone: ChoresDone = { claims: [], readied: [] };
+const noChoresDone: ChoresDone = { claims: [], readied: [] };
 
 /** The state that the scans of one path, lanes or ordering keys, keep from one claim to the next. */
-class Scans {
+class ScanState {
   readonly cursor: ScanCursor;
   /** The slow lanes that wait for a slot, in the order in which they asked. */
-  readonly line: SlowLaneQueue;
+  readonly slowLanes: SlowLaneQueue;
   /** Decides which priority level of handlers a scan serves. */
   readonly levels: LevelOrder;
-  readonly overflows = new Overflows();
+  readonly overflows = new OverflowingHandlers();
   /** Whether a scan has left due deliveries, which wait for a send to end. */
   hasMore = false;
   /**
    * The result of the last scan, until the maintenance that it asks for is done. That happens before the next claim, so
    * that it delays no send.
    */
-  chores: Scanned | undefined;
+  pendingChores: Scanned | undefined;
   /** When to look into held lanes again, by `performance.now()`. */
-  lateAt = 0;
+  nextHeldCheckAt = 0;
   /** How many scans in a row have claimed nothing of what they chose, because other processes had locked it. */
-  losses = 0;
+  lostScans = 0;
 
   constructor({ cursor, line }: ScanTurns, prioritized: ReadonlySet<string>) {
     this.cursor = cursor;
-    this.line = line;
+    this.slowLanes = line;
     this.levels = new LevelOrder(prioritized, cursor);
   }
 }
@@ -87,19 +87,19 @@ export class LaneScheduler {
   private readonly shares: FairShareAllocator;
   /** The claims that wait for a turn under a rate limit, or for a seat. */
   private readonly waiters: TurnWaiters;
-  private readonly slowStart = new SlowStart(() => this.announceRoom());
+  private readonly slowStart = new SlowStart(() => this.announceCapacity());
   /** Whether the channel runs handlers. Each handler is then a group of the scans, and its tenants are the members. */
-  private readonly isOfHandlers: boolean;
-  private readonly scans: Record<ScanPath, Scans>;
+  private readonly isHandlerChannel: boolean;
+  private readonly scans: Record<ScanPath, ScanState>;
   /** The position in the round at which each claim was taken, so that the cursor can go back if it is returned. */
-  private readonly turnOf = new WeakMap<Claim, Turn>();
+  private readonly turnsByClaim = new WeakMap<Claim, Turn>();
   /**
    * The handlers whose deliveries the last scan left because of a hold. New deliveries must not overtake those when the
    * hold ends.
    */
   private readonly heldHandlers = new Set<string>();
   /** Counts how often capacity has become free, so that a scan can tell whether that happened while it ran. */
-  private endedSends = 0;
+  private capacityReleases = 0;
   /** Whether the current round of the scans of ordering keys also reads held lanes. */
   private readsHeldKeys = false;
   /** When to wake parked deliveries again, by `performance.now()`. */
@@ -109,7 +109,7 @@ export class LaneScheduler {
   /** Called when a claim has freed its slot, before the worker claims for it. */
   onFree: (() => void) | undefined;
   /** Called when deliveries on these paths have gained capacity, although no send has ended. */
-  onRoom: ((paths: readonly ScanPath[]) => void) | undefined;
+  onCapacity: ((paths: readonly ScanPath[]) => void) | undefined;
   /** Called when a handler's deliveries begin to wait for capacity, although slots may be free. */
   onOverflow: ((path: ScanPath) => void) | undefined;
 
@@ -122,8 +122,8 @@ export class LaneScheduler {
   ) {
     const handlers = channel.instance[tuning]?.handlers;
     const prioritized = handlers?.prioritized ?? new Set();
-    this.scans = { lane: new Scans(turns.lane, prioritized), ordered: new Scans(turns.ordered, prioritized) };
-    this.isOfHandlers = handlers !== undefined;
+    this.scans = { lane: new ScanState(turns.lane, prioritized), ordered: new ScanState(turns.ordered, prioritized) };
+    this.isHandlerChannel = handlers !== undefined;
     this.waiters = new TurnWaiters(handlers, seats);
     // Each handler is a group; see `ScanLayout`.
     const settings = [channel.workers * channel.concurrency, channel.lane.share, channel.caps] as const;
@@ -144,7 +144,7 @@ export class LaneScheduler {
    * @param slots returns the number of free slots; called when it is this worker's turn
    */
   claim(path: ScanPath, slots: () => number): Promise<LaneClaims> {
-    return this.inTurn(() => this.claimNow(path, slots));
+    return this.runExclusively(() => this.claimNow(path, slots));
   }
 
   /**
@@ -154,8 +154,8 @@ export class LaneScheduler {
    */
   claimRecorded(work: DueWork, slots: () => number): Promise<RecordedClaims | undefined> {
     const { path, count, events } = work;
-    return this.inTurn(async () => {
-      const limits = this.limitsById(work);
+    return this.runExclusively(async () => {
+      const limits = this.limitsForClaimById(work);
       const capacity = Math.min(slots(), limits?.slots ?? 0);
       if (!events || !limits || count > capacity) return undefined;
       // Another worker is in the middle of a round.
@@ -164,8 +164,8 @@ export class LaneScheduler {
       const claimLimits = { ...limits, slots: capacity };
       const claimed = await this.claimer.claimRecorded(this.channel, path, events, claimLimits, heldLanes);
       const visits = claimed.claims.map((claim) => ({ ...memberOf(claim), taken: 1, hasMore: false }));
-      this.started(claimed.claims, visits);
-      if (path === 'lane') this.noteHolds(visits);
+      this.countStarts(claimed.claims, visits);
+      if (path === 'lane') this.trackHeldHandlers(visits);
       return claimed;
     });
   }
@@ -174,10 +174,10 @@ export class LaneScheduler {
    * The limits for a claim by id, or undefined if a scan has to decide. They are the quick limits if those suffice.
    * Otherwise, the handlers that the wake-up names get the capacity that a scan would give them.
    */
-  private limitsById({ count, handlers }: DueWork): QuickLimits | undefined {
+  private limitsForClaimById({ count, handlers }: DueWork): QuickLimits | undefined {
     const priorityCapacities = this.scans.lane.levels.roomsWithoutScan(count);
-    const handlerCapacities = this.isOfHandlers ? [...this.waiters.rooms(), ...priorityCapacities] : [];
-    const quickLimits = this.shares.quickLimits(this.isOfHandlers, handlerCapacities);
+    const handlerCapacities = this.isHandlerChannel ? [...this.waiters.rooms(), ...priorityCapacities] : [];
+    const quickLimits = this.shares.quickLimits(this.isHandlerChannel, handlerCapacities);
     const othersWait = scanPaths.some((path) => this.scans[path].hasMore);
     const fallback = othersWait ? undefined : quickLimits;
     if (!handlers) return fallback;
@@ -187,7 +187,7 @@ export class LaneScheduler {
 
     const scanLimits = this.limits();
     const capacities = handlers.map(
-      (handler) => [handler, Math.min(this.roomForNew(handler), scanRoom(scanLimits, handler))] as const,
+      (handler) => [handler, Math.min(this.capacityForNew(handler), scanRoom(scanLimits, handler))] as const,
     );
     if (capacities.some(([, capacity]) => capacity <= 0)) return fallback;
     const groups = new Map([...capacities, ...priorityCapacities]);
@@ -198,8 +198,8 @@ export class LaneScheduler {
    * How many new deliveries of a handler may start, apart from fair shares. It is 0 while earlier deliveries of the
    * handler may be waiting, so that new ones don't overtake them.
    */
-  private roomForNew(handler: string): number {
-    const waits = this.shares.isWaiting(handler) || scanPaths.some((path) => this.overflows(path, [handler]));
+  private capacityForNew(handler: string): number {
+    const waits = this.shares.isWaiting(handler) || scanPaths.some((path) => this.isOverflowing(path, [handler]));
     return waits || this.heldHandlers.has(handler) ? 0 : this.waiters.roomWithoutScan(handler);
   }
 
@@ -208,21 +208,21 @@ export class LaneScheduler {
    *
    * @param handlers default: all handlers
    */
-  overflows(path: ScanPath, handlers?: readonly string[]): boolean {
+  isOverflowing(path: ScanPath, handlers?: readonly string[]): boolean {
     return this.scans[path].overflows.includes(handlers);
   }
 
   /** Whether due deliveries wait for capacity in this process, or for the next turn of their lane. */
   get hasBacklog(): boolean {
-    return scanPaths.some((path) => this.overflows(path) || (this.scans[path].hasMore && this.waiters.hasRests));
+    return scanPaths.some((path) => this.isOverflowing(path) || (this.scans[path].hasMore && this.waiters.hasRests));
   }
 
   /**
    * Whether all of these handlers are at their limit with deliveries waiting, so that a scan would neither take nor
    * learn anything. The end of one of their runs triggers the next scan.
    */
-  awaitRoom(handlers: readonly string[]): boolean {
-    if (!this.scans.lane.hasMore || !handlers.every((handler) => this.overflows('lane', [handler]))) return false;
+  areAtCapacity(handlers: readonly string[]): boolean {
+    if (!this.scans.lane.hasMore || !handlers.every((handler) => this.isOverflowing('lane', [handler]))) return false;
     const limits = this.limits();
     return handlers.every((handler) => scanRoom(limits, handler) <= 0);
   }
@@ -233,13 +233,13 @@ export class LaneScheduler {
   }
 
   /** How many more deliveries of a handler may start with the lease that they were recorded with. */
-  roomWithoutScan(handler: string): number {
+  capacityWithoutScan(handler: string): number {
     const scanCapacity = (): number => scanRoom(this.limits(), handler);
-    return Math.min(this.roomForNew(handler), this.shares.leaseRoom(handler, scanCapacity));
+    return Math.min(this.capacityForNew(handler), this.shares.leaseRoom(handler, scanCapacity));
   }
 
   /** Counts a delivery against the limits of its handler when it starts with the lease that it was recorded with. */
-  startedWithoutScan(claim: Claim): void {
+  countLeasedStart(claim: Claim): void {
     this.waiters.add([claim]);
     this.slowStart.started([claim]);
     this.shares.startedUnseen(claim);
@@ -254,20 +254,20 @@ export class LaneScheduler {
   }
 
   /** Counts new claims against the rate limits, slow starts and fair shares of their lanes. */
-  private started(...[claims, visits = []]: Parameters<FairShareAllocator['started']>): void {
+  private countStarts(...[claims, visits = []]: Parameters<FairShareAllocator['started']>): void {
     this.waiters.add(claims);
     this.slowStart.started(claims);
     // A lane that waits for its turn has no use for more slots, so the others needn't keep to their shares.
     const competingVisits = visits.map((visit) => {
-      const lane = this.isOfHandlers ? visit.group : visit.member;
+      const lane = this.isHandlerChannel ? visit.group : visit.member;
       return this.waiters.roomOf(lane) > 0 ? visit : { ...visit, hasMore: false };
     });
     this.shares.started(claims, competingVisits);
   }
 
   /** Remembers which of the visited handlers are on hold, for {@link heldHandlers} and for their slow start. */
-  private noteHolds(visits: readonly Pick<Visit, 'group' | 'isHeld'>[], isAnyHoldLong = false): void {
-    if (!this.isOfHandlers) return;
+  private trackHeldHandlers(visits: readonly Pick<Visit, 'group' | 'isHeld'>[], isAnyHoldLong = false): void {
+    if (!this.isHandlerChannel) return;
     for (const { group, isHeld } of visits) {
       if (isHeld) {
         this.heldHandlers.add(group);
@@ -279,7 +279,7 @@ export class LaneScheduler {
   }
 
   /** Remembers the rate limit of a claim's lane. Call it when the channel begins to wait for a turn under that rate. */
-  paces(claim: Claim, perSecond: number): void {
+  learnRate(claim: Claim, perSecond: number): void {
     this.waiters.learnRate(claim, perSecond);
   }
 
@@ -292,28 +292,28 @@ export class LaneScheduler {
    */
   gotTurn(claim: Claim, restMs: number): ScanPath[] {
     const { lane } = claim.delivery;
-    if (restMs > 0 && lane !== null) this.waiters.rest(lane, restMs, () => this.announceRoom());
-    return this.madeRoom(claim);
+    if (restMs > 0 && lane !== null) this.waiters.rest(lane, restMs, () => this.announceCapacity());
+    return this.stopWaitingForTurn(claim);
   }
 
   /** Moves the scan cursor back to a claim that is returned with its due time, so that it is claimed again in a moment. */
-  keptPlace(claim: Claim): void {
-    const turn = this.turnOf.get(claim);
+  rewindCursorTo(claim: Claim): void {
+    const turn = this.turnsByClaim.get(claim);
     if (!turn) return;
-    const { cursor } = this.scansOf(claim);
+    const { cursor } = this.scanStateFor(claim);
     const { group, member } = memberOf(claim);
     // The tenants of a handler share its hold. The lanes of a tenant don't, and go on meanwhile.
-    if (this.isOfHandlers) cursor.returnToMember(turn, group, member);
+    if (this.isHandlerChannel) cursor.returnToMember(turn, group, member);
     if (claim.delivery.orderingKey !== null) cursor.returnToKey(turn, member, claim.delivery.orderingKey);
   }
 
   /** The scan state of the path on which this claim's delivery is found. */
-  private scansOf({ delivery }: Claim): Scans {
+  private scanStateFor({ delivery }: Claim): ScanState {
     return this.scans[delivery.orderingKey === null ? 'lane' : 'ordered'];
   }
 
   /** Runs `claim` after all earlier claims of the channel have ended. */
-  private inTurn<T>(claim: () => Promise<T>): Promise<T> {
+  private runExclusively<T>(claim: () => Promise<T>): Promise<T> {
     const claimed = this.lastClaim.then(claim);
     this.lastClaim = claimed.catch(() => undefined);
     return claimed;
@@ -323,8 +323,8 @@ export class LaneScheduler {
    * Records how long a send took, which decides whether its lane counts as slow. Call it after each send in the slot of
    * a claim.
    */
-  answered(claim: Claim, took: number): void {
-    this.shares.answered(claim, took);
+  recordSendDuration(claim: Claim, durationMs: number): void {
+    this.shares.answered(claim, durationMs);
     this.floors.sent(claim);
   }
 
@@ -333,29 +333,29 @@ export class LaneScheduler {
    *
    * @returns the paths on which deliveries may have waited for that
    */
-  ended(claim: Claim): ScanPath[] {
+  release(claim: Claim): ScanPath[] {
     if (claim.delivery.lane === null) return [];
     this.shares.freed(claim);
     this.waiters.forgetUnusedRate(claim);
     this.onFree?.();
     if (claim.inHeldLane) {
       // Look into held lanes again at once, because thousands may be about to expire in the same lane.
-      const scans = this.scansOf(claim);
-      scans.lateAt = 0;
+      const scans = this.scanStateFor(claim);
+      scans.nextHeldCheckAt = 0;
       scans.hasMore = true;
     }
-    return this.madeRoom(claim);
+    return this.stopWaitingForTurn(claim);
   }
 
   /** Stops counting the claim as waiting for a turn, and returns the paths to scan for the capacity that this frees. */
-  private madeRoom(claim: Claim): ScanPath[] {
+  private stopWaitingForTurn(claim: Claim): ScanPath[] {
     this.waiters.delete(claim);
     return this.restartWaitingPaths();
   }
 
   /** Makes a worker scan for waiting deliveries, when a rate limit or a slow start allows more. */
-  private announceRoom(): void {
-    this.onRoom?.(this.restartWaitingPaths());
+  private announceCapacity(): void {
+    this.onCapacity?.(this.restartWaitingPaths());
   }
 
   /**
@@ -363,7 +363,7 @@ export class LaneScheduler {
    * free.
    */
   private restartWaitingPaths(): ScanPath[] {
-    this.endedSends += 1;
+    this.capacityReleases += 1;
     const paths = scanPaths.filter((path) => this.scans[path].hasMore);
     for (const path of paths) this.changed(path);
     return paths;
@@ -372,63 +372,63 @@ export class LaneScheduler {
   /** Does the maintenance that the last scan asked for, and then scans, unless that has claimed deliveries itself. */
   private async claimNow(path: ScanPath, slots: () => number): Promise<LaneClaims> {
     const scans = this.scans[path];
-    const chores = slots() > 0 ? await this.doChores(path, slots) : nothingDone;
+    const chores = slots() > 0 ? await this.doChores(path, slots) : noChoresDone;
     const isScanDue = chores.claims.length === 0 && slots() > 0 && !scans.cursor.isDone;
     const found = isScanDue ? await this.scan(path, slots()) : { claims: chores.claims, lookups: 0 };
-    const isUnfinished = scans.chores !== undefined || !scans.cursor.isDone;
+    const isUnfinished = scans.pendingChores !== undefined || !scans.cursor.isDone;
     const more = scanPaths.filter((other) => (other === path ? isUnfinished : chores.readied.includes(other)));
     return { ...found, more };
   }
 
   /** Does the maintenance that the last scan of this path asked for, and claims what is due in held lanes. */
   private async doChores(path: ScanPath, slots: () => number): Promise<ChoresDone> {
-    const { chores } = this.scans[path];
-    if (!chores) return nothingDone;
-    this.scans[path].chores = undefined;
-    const holdsOver = chores.holdsOver === true && performance.now() >= this.nextWakeAt;
+    const { pendingChores } = this.scans[path];
+    if (!pendingChores) return noChoresDone;
+    this.scans[path].pendingChores = undefined;
+    const holdsOver = pendingChores.holdsOver === true && performance.now() >= this.nextWakeAt;
     // Errors are already reported, and must not keep ready deliveries from being claimed. The next scan asks again.
     const { readied, parked, woken } = await doChores(
       this.claimer,
       this.channel.name,
-      { ...chores, holdsOver },
+      { ...pendingChores, holdsOver },
       () => undefined,
     );
     if (readied.includes('lane')) this.floors.readied();
     if (parked > 0 || woken) this.floors.expire();
     for (const readiedPath of readied) this.changed(readiedPath);
     if (woken) this.changed('lane');
-    else if (woken === 0) this.nextWakeAt = performance.now() + wakeRest;
-    const claims = path === 'lane' ? await this.serveHeldLanes(chores, parked, slots).catch(() => []) : [];
+    else if (woken === 0) this.nextWakeAt = performance.now() + wakeParkedDelayMs;
+    const claims = path === 'lane' ? await this.claimInHeldLanes(pendingChores, parked, slots).catch(() => []) : [];
     return { readied, claims };
   }
 
   /** Runs the scan statement from the cursor, or from a slow lane whose turn in the queue of slow lanes has come. */
   private async claimFromCursor(path: ScanPath, free: number): Promise<Scanned> {
     const { name, lease } = this.channel;
-    const { cursor, line, levels } = this.scans[path];
+    const { cursor, slowLanes, levels } = this.scans[path];
     const floors = await this.floors.forScan(path);
     const limits = levels.beforeScan(this.limits());
-    const detour = line.next(limits, cursor.nextGroup);
+    const detour = slowLanes.next(limits, cursor.nextGroup);
     if (detour) cursor.detourTo(detour);
     const slots = Math.min(free, detour?.slots ?? free);
     if (path === 'ordered') {
       const probing = probingOf(this.channel);
-      return this.claimer.claimHeads(name, slots, lease, cursor, probing, limits, this.readsHeld(), floors);
+      return this.claimer.claimHeads(name, slots, lease, cursor, probing, limits, this.shouldReadHeldKeys(), floors);
     }
     const scanned = await this.claimer.claimLanes(name, slots, lease, cursor, limits, floors);
     if (floors) this.floors.raise(scanned.claims);
-    this.noteHolds(scanned.visits, scanned.anyHeld);
+    this.trackHeldHandlers(scanned.visits, scanned.anyHeld);
     return scanned;
   }
 
   /** Scans a path once, counts its claims against the limits, and plans the next scan and the maintenance before it. */
   private async scan(path: ScanPath, slots: number): Promise<Pick<LaneClaims, 'claims' | 'lookups'>> {
-    const releasesBefore = this.endedSends;
+    const releasesBefore = this.capacityReleases;
     const scanned = await this.claimFromCursor(path, slots);
     const { claims, visits, start, now } = scanned;
     const turn = { start, now };
-    for (const claim of claims) this.turnOf.set(claim, turn);
-    this.started(claims, visits);
+    for (const claim of claims) this.turnsByClaim.set(claim, turn);
+    this.countStarts(claims, visits);
     for (const { unknown } of visits) if (unknown) this.channel.onUnknown?.(unknown);
 
     // The limits after this scan are computed at most once, and only if a step needs them.
@@ -437,7 +437,7 @@ export class LaneScheduler {
       cachedLimits ??= this.limits();
       return cachedLimits;
     };
-    this.planNextRound(path, scanned, this.endedSends > releasesBefore, limits);
+    this.planNextRound(path, scanned, this.capacityReleases > releasesBefore, limits);
     this.updateOverflows(path, visits, limits);
     this.updateSlowLaneQueue(path, scanned, limits);
     this.planChores(path, scanned);
@@ -460,8 +460,8 @@ export class LaneScheduler {
     if (unfinishedVisits.length > 0 || holdsOver) scans.hasMore = true;
 
     const hasLostRace = claims.length === 0 && visits.some(({ taken }) => taken > 0);
-    scans.losses = hasLostRace ? scans.losses + 1 : 0;
-    const mayRetryRace = hasLostRace && scans.losses < mostLosses;
+    scans.lostScans = hasLostRace ? scans.lostScans + 1 : 0;
+    const mayRetryRace = hasLostRace && scans.lostScans < maxLostScans;
     const isWorthRepeating = claims.length > 0 || wasCapacityFreed || mayRetryRace;
 
     if (this.waiters.scanned(visits)) this.changed(path);
@@ -472,8 +472,8 @@ export class LaneScheduler {
   /** Updates which handlers have deliveries waiting for capacity, and calls {@link onOverflow} if one has begun to. */
   private updateOverflows(path: ScanPath, visits: readonly Visit[], limits: () => Limits): void {
     const scans = this.scans[path];
-    if (this.isOfHandlers) {
-      const hasNewOverflow = scans.overflows.scanned(visits, (visit) => hasRoom(limits(), visit));
+    if (this.isHandlerChannel) {
+      const hasNewOverflow = scans.overflows.update(visits, (visit) => hasRoom(limits(), visit));
       if (hasNewOverflow) this.onOverflow?.(path);
     }
     if (scans.cursor.isDone && !scans.hasMore) scans.overflows.clear();
@@ -481,22 +481,22 @@ export class LaneScheduler {
 
   /** Queues the slow lanes that a scan has left waiting, and restarts the round if only queued lanes remain in it. */
   private updateSlowLaneQueue(path: ScanPath, { visits, start, nextGroup }: Scanned, limits: () => Limits): void {
-    const { cursor, line } = this.scans[path];
-    line.update(start, this.shares.counted(visits), limits, (visit) => this.shares.isSlow(limits(), visit));
+    const { cursor, slowLanes } = this.scans[path];
+    slowLanes.update(start, this.shares.counted(visits), limits, (visit) => this.shares.isSlow(limits(), visit));
     // The round makes one step each time the queue has been served. Without the restart, a new group with an early name
     // would wait for all those steps.
     const sawLastGroup = !start.group?.isJump && nextGroup === null;
-    if (sawLastGroup && !cursor.isAtStart && line.coversRestOf(visits)) cursor.restart();
+    if (sawLastGroup && !cursor.isAtStart && slowLanes.coversRestOf(visits)) cursor.restart();
   }
 
   /** Keeps a scan's result for {@link doChores}, if it found deliveries to make ready, park, wake or probe with. */
   private planChores(path: ScanPath, scanned: Scanned): void {
     const scans = this.scans[path];
     const { visits, becameDue, probesDue, holdsOver, anyHeld } = scanned;
-    if (probesDue) scans.lateAt = 0;
-    const isTimeToProbe = (anyHeld || probesDue) && performance.now() >= scans.lateAt;
+    if (probesDue) scans.nextHeldCheckAt = 0;
+    const isTimeToProbe = (anyHeld || probesDue) && performance.now() >= scans.nextHeldCheckAt;
     if (becameDue || holdsOver || isTimeToProbe || visits.some(({ toPark, blocking }) => toPark || blocking)) {
-      scans.chores = scanned;
+      scans.pendingChores = scanned;
     }
   }
 
@@ -505,18 +505,22 @@ export class LaneScheduler {
    *
    * @param parked how many deliveries were just parked
    */
-  private async serveHeldLanes({ probesDue, anyHeld }: Scanned, parked: number, slots: () => number): Promise<Claim[]> {
+  private async claimInHeldLanes(
+    { probesDue, anyHeld }: Scanned,
+    parked: number,
+    slots: () => number,
+  ): Promise<Claim[]> {
     const { name, lease } = this.channel;
     const scans = this.scans.lane;
-    if (parked > 0) scans.lateAt = 0;
+    if (parked > 0) scans.nextHeldCheckAt = 0;
     const hasHeldLanes = anyHeld || probesDue || parked > 0;
-    if (!hasHeldLanes || performance.now() < scans.lateAt) return [];
+    if (!hasHeldLanes || performance.now() < scans.nextHeldCheckAt) return [];
     // Deliveries that would expire can't wait for a slow start.
     const limits = this.limits([]);
     const maxClaims = Math.min(slots(), this.shares.forProbes(limits));
     const claims = await this.claimer.claimHeld(name, maxClaims, lease, probingOf(this.channel), limits);
-    this.started(claims);
-    scans.lateAt = performance.now() + lateEvery;
+    this.countStarts(claims);
+    scans.nextHeldCheckAt = performance.now() + heldLaneCheckIntervalMs;
     // Each of these statements has a limit, so there may be more to do.
     if (parked > 0 || claims.length > 0) this.changed('lane');
     return claims;
@@ -526,11 +530,11 @@ export class LaneScheduler {
    * Decides whether the next scan of ordering keys also reads held lanes. Keys can't be parked, so those of a held lane
    * are read when its probe is due, and otherwise only every few seconds.
    */
-  private readsHeld(): boolean {
+  private shouldReadHeldKeys(): boolean {
     const scans = this.scans.ordered;
     if (scans.cursor.isAtStart) {
-      this.readsHeldKeys = performance.now() >= scans.lateAt;
-      if (this.readsHeldKeys) scans.lateAt = performance.now() + lateEvery;
+      this.readsHeldKeys = performance.now() >= scans.nextHeldCheckAt;
+      if (this.readsHeldKeys) scans.nextHeldCheckAt = performance.now() + heldLaneCheckIntervalMs;
     }
     return this.readsHeldKeys;
   }
@@ -540,6 +544,8 @@ export class LaneScheduler {
     const heldLanes: Rooms = this.holds.uncommitted(this.channel.name).map((lane) => [lane, 0]);
     const capacities = [...this.waiters.rooms(), ...heldLanes];
     // A handler is a group, and the lane of any other channel is a member.
-    return this.isOfHandlers ? this.shares.limits([], [...capacities, ...slowStarts]) : this.shares.limits(capacities);
+    return this.isHandlerChannel
+      ? this.shares.limits([], [...capacities, ...slowStarts])
+      : this.shares.limits(capacities);
   }
 }

@@ -8,7 +8,7 @@ import type { LaneScheduler } from './lane-scheduler';
 
 /** Gives the workers of handlers the deliveries that were recorded with their lease. */
 export class LeaseSlots implements HandlerSlots {
-  readonly lease: number;
+  readonly leaseMs: number;
   private readonly channel: Channel;
   private readonly lanes: LaneScheduler;
 
@@ -21,7 +21,7 @@ export class LeaseSlots implements HandlerSlots {
     // All workers share the channel and its scheduler.
     const { channel, lanes } = this.idlest();
     this.channel = channel;
-    this.lease = channel.lease;
+    this.leaseMs = channel.lease;
     this.lanes = lanes;
   }
 
@@ -32,11 +32,11 @@ export class LeaseSlots implements HandlerSlots {
 
   roomFor(handler: string): number {
     if (this.channel.lanes?.get(handler)?.declared.isOff) return 0;
-    return this.idlest().freeSlots > 0 ? this.lanes.roomWithoutScan(handler) : 0;
+    return this.idlest().freeSlots > 0 ? this.lanes.capacityWithoutScan(handler) : 0;
   }
 
   claimingFor(): number {
-    return this.workers.reduce((longest, worker) => Math.max(longest, worker.claimingFor), 0);
+    return this.workers.reduce((longest, worker) => Math.max(longest, worker.claimDurationMs), 0);
   }
 
   betweenClaims(work: () => void): void {
@@ -44,7 +44,7 @@ export class LeaseSlots implements HandlerSlots {
   }
 
   start(claim: Claim): void {
-    this.lanes.startedWithoutScan(claim);
+    this.lanes.countLeasedStart(claim);
     this.idlest().start(claim);
   }
 

@@ -21,7 +21,7 @@ class FarthestModule implements OnModuleDestroy {
   constructor(private readonly modules: ModulesContainer) {}
 
   async onModuleDestroy(): Promise<void> {
-    await instancesOf(this.modules, LifecycleModule)[0]?.stopAhead?.();
+    await findInstances(this.modules, LifecycleModule)[0]?.stopAhead?.();
   }
 }
 
@@ -38,7 +38,7 @@ export class LifecycleModule implements OnModuleInit, OnApplicationBootstrap, On
   /** The modules of this package that import this one. */
   private readonly importers: readonly ModuleEntry[];
   /** The shutdown hooks of the importing modules, which NestJS 10 would otherwise run before the application's. */
-  private postponed: ReturnType<typeof postponeShutdown>[] = [];
+  private postponedShutdowns: ReturnType<typeof postponeShutdown>[] = [];
   private isDestroyed = false;
 
   constructor(private readonly modules: ModulesContainer) {
@@ -53,12 +53,13 @@ export class LifecycleModule implements OnModuleInit, OnApplicationBootstrap, On
 
   /** Watches for slow bootstrap hooks of the application, which delay the workers, unless all queues are passive. */
   onModuleInit(): void {
-    if (instancesOf(this.modules, Queue).some(({ options }) => !options?.passive)) watchBootstraps(this.modules, this);
+    if (findInstances(this.modules, Queue).some(({ options }) => !options?.passive))
+      watchBootstraps(this.modules, this);
   }
 
   /** Starts the workers of every queue. Nest calls this after the bootstrap hooks of all other modules. */
   async onApplicationBootstrap(): Promise<void> {
-    await Promise.all(instancesOf(this.modules, Queue).map(async ({ start }) => start?.complete()));
+    await Promise.all(findInstances(this.modules, Queue).map(async ({ start }) => start?.complete()));
   }
 
   /**
@@ -67,7 +68,7 @@ export class LifecycleModule implements OnModuleInit, OnApplicationBootstrap, On
    */
   async stopAhead(): Promise<void> {
     if (this.isDestroyed) return;
-    this.postponed = this.importers.map(postponeShutdown).toReversed();
+    this.postponedShutdowns = this.importers.map(postponeShutdown).toReversed();
     await this.onModuleDestroy();
   }
 
@@ -75,16 +76,16 @@ export class LifecycleModule implements OnModuleInit, OnApplicationBootstrap, On
   async onModuleDestroy(): Promise<void> {
     this.isDestroyed = true;
     await Promise.all(
-      instancesOf(this.modules, DeliveryWorkers).map(async (workers) => workers.beforeApplicationShutdown?.()),
+      findInstances(this.modules, DeliveryWorkers).map(async (workers) => workers.beforeApplicationShutdown?.()),
     );
   }
 
   /** Runs the shutdown hooks that {@link stopAhead} has postponed. */
   async onApplicationShutdown(signal?: string): Promise<void> {
-    for (const shutDown of this.postponed.splice(0)) await shutDown(signal);
+    for (const shutDown of this.postponedShutdowns.splice(0)) await shutDown(signal);
   }
 }
 
 /** The instances of a provider in all modules. Their type is partial, because a test may have replaced them with mocks. */
-const instancesOf = <T>(modules: ModulesContainer, provider: Type<T>): Partial<T>[] =>
+const findInstances = <T>(modules: ModulesContainer, provider: Type<T>): Partial<T>[] =>
   [...modules.values()].flatMap(({ providers }) => (providers.get(provider)?.instance as Partial<T> | undefined) ?? []);

@@ -5,9 +5,9 @@ import type { Visit } from '../claim/scan-cursor';
  * begins, because each such notification makes all of them scan. During the wait, it notifies them of the handler's new
  * deliveries.
  */
-export class Overflows {
+export class OverflowingHandlers {
   /** The names of the handlers whose deliveries wait for capacity. */
-  private readonly handlers = new Set<string>();
+  private readonly waitingHandlers = new Set<string>();
 
   /**
    * Updates the waiting handlers from the visits of a scan. Call it after each scan.
@@ -15,12 +15,12 @@ export class Overflows {
    * @param hasRoom whether the next scan could take what a visit has left
    * @returns whether a handler has begun to wait
    */
-  scanned(visits: readonly Visit[], hasRoom: (visit: Visit) => boolean): boolean {
+  update(visits: readonly Visit[], hasRoom: (visit: Visit) => boolean): boolean {
     const unfinishedVisits = visits.filter(({ hasMore }) => hasMore);
     const handlersWithBacklog = new Set(unfinishedVisits.map(({ group }) => group));
-    for (const { group } of visits) if (!handlersWithBacklog.has(group)) this.handlers.delete(group);
-    const newlyWaiting = unfinishedVisits.filter((visit) => !this.handlers.has(visit.group) && !hasRoom(visit));
-    for (const { group } of newlyWaiting) this.handlers.add(group);
+    for (const { group } of visits) if (!handlersWithBacklog.has(group)) this.waitingHandlers.delete(group);
+    const newlyWaiting = unfinishedVisits.filter((visit) => !this.waitingHandlers.has(visit.group) && !hasRoom(visit));
+    for (const { group } of newlyWaiting) this.waitingHandlers.add(group);
     return newlyWaiting.length > 0;
   }
 
@@ -30,7 +30,7 @@ export class Overflows {
    * @param handlers default: all handlers
    */
   includes(handlers?: readonly string[]): boolean {
-    return handlers ? handlers.some((handler) => this.handlers.has(handler)) : this.handlers.size > 0;
+    return handlers ? handlers.some((handler) => this.waitingHandlers.has(handler)) : this.waitingHandlers.size > 0;
   }
 
   /**
@@ -38,6 +38,6 @@ export class Overflows {
    * whose last deliveries other processes took.
    */
   clear(): void {
-    this.handlers.clear();
+    this.waitingHandlers.clear();
   }
 }

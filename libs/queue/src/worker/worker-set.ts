@@ -2,7 +2,7 @@ import { withTimeout } from '../../../utils/src';
 import type { Channel } from '../channel/channel-registry';
 import type { ClaimPath } from '../delivery/row';
 import { DeliveriesLogger } from '../process/deliveries-logger';
-import { abortGrace, Shutdown } from '../send/send';
+import { abortGraceMs, Shutdown } from '../send/send';
 import type { WakeUps } from '../wake-up/wake-ups';
 import { AttemptRunner, type RunnerParts } from '../attempt/attempt-runner';
 import { ChannelWorker } from './channel-worker';
@@ -12,7 +12,7 @@ import type { SoloGate } from '../limits/solo-gate';
 import { Turns } from '../fairness/turns';
 
 /** How long a shutdown waits until outcomes and returned claims are written, if PostgreSQL is slow or down. */
-const writePatience = 5_000;
+const shutdownWriteTimeoutMs = 5_000;
 
 /** The services that all workers of a process share. */
 export interface WorkerParts extends RunnerParts {
@@ -23,7 +23,7 @@ export interface WorkerParts extends RunnerParts {
  * Gives the slots of all workers of a channel to a single worker. The claims of handlers take turns anyway, so one
  * worker fills all slots with fewer claims.
  */
-const inOneWorker = (channel: Channel): Channel => ({
+const mergeIntoOneWorker = (channel: Channel): Channel => ({
   ...channel,
   workers: Math.min(1, channel.workers),
   concurrency: channel.workers * channel.concurrency,
@@ -41,7 +41,7 @@ export class WorkerSet {
   /** @param wakeUps notifies other processes of deliveries that this set has no capacity for */
   constructor(
     private readonly parts: WorkerParts,
-    private readonly others?: Pick<WakeUps, 'overflow'>,
+    private readonly wakeUps?: Pick<WakeUps, 'overflow'>,
   ) {
     this.runner = new AttemptRunner(parts, this.shutdown, (channel) => this.idlest(channel)?.wake(['ordered']));
   }
@@ -50,19 +50,19 @@ export class WorkerSet {
   add(channel: Channel, turns = new Turns()): void {
     const { claimer, settler, holds, seats, gate } = this.parts;
     const lanes = new LaneScheduler(channel, claimer, holds, seats, turns);
-    lanes.onOverflow = (path) => this.others?.overflow(channel.name, [path]);
-    lanes.onRoom = (paths) => this.idlest(channel.name)?.scan(paths);
-    const contest = new ClaimBackoff((paths) => this.idlest(channel.name)?.scan(paths));
+    lanes.onOverflow = (path) => this.wakeUps?.overflow(channel.name, [path]);
+    lanes.onCapacity = (paths) => this.idlest(channel.name)?.scan(paths);
+    const claimBackoff = new ClaimBackoff((paths) => this.idlest(channel.name)?.scan(paths));
     const onFull = (paths: readonly ClaimPath[]): void => {
       const workersWithSlots = this.of(channel.name).filter((worker) => worker.freeSlots > 0);
       for (const worker of workersWithSlots) worker.scan(paths);
-      if (workersWithSlots.length === 0) this.others?.overflow(channel.name, paths);
+      if (workersWithSlots.length === 0) this.wakeUps?.overflow(channel.name, paths);
     };
     const cannotStore = (): boolean => settler.unstored.holdsWorkers;
     const waitForSettler = (): Promise<void> => settler.room();
-    const settings = channel.lanes ? inOneWorker(channel) : channel;
+    const settings = channel.lanes ? mergeIntoOneWorker(channel) : channel;
     const createWorker = (): ChannelWorker =>
-      new ChannelWorker(settings, claimer, this.runner, lanes, contest, gate, waitForSettler, onFull, cannotStore);
+      new ChannelWorker(settings, claimer, this.runner, lanes, claimBackoff, gate, waitForSettler, onFull, cannotStore);
     this.byChannel.set(channel.name, Array.from({ length: settings.workers }, createWorker));
   }
 
@@ -89,14 +89,14 @@ export class WorkerSet {
    * no slot.
    */
   inFlight(channel?: string): number {
-    return this.of(channel).reduce((sum, worker) => sum + worker.inFlight, this.runner.prolonged(channel));
+    return this.of(channel).reduce((sum, worker) => sum + worker.inFlight, this.runner.countProlonged(channel));
   }
 
   /** Stops and removes the workers of a channel. Resolves when none of its deliveries is being sent any more. */
   async close(channel: string): Promise<void> {
     const workers = this.of(channel);
     await Promise.all(workers.map((worker) => worker.stop()));
-    await Promise.all(workers.map((worker) => worker.idle()));
+    await Promise.all(workers.map((worker) => worker.whenSlotsEmpty()));
     if (this.byChannel.get(channel) === workers) this.byChannel.delete(channel);
   }
 
@@ -111,9 +111,9 @@ export class WorkerSet {
    * aborted and all other sends have ended.
    */
   async finish(signal: AbortSignal): Promise<void> {
-    const sendsEnded = this.runner.returned().then(() => true);
+    const sendsEnded = this.runner.whenSendsEnded().then(() => true);
     while (!(await withTimeout(100, sendsEnded))) {
-      if (signal.aborted && this.inFlight() === this.runner.prolonged()) this.shutdown.abort();
+      if (signal.aborted && this.inFlight() === this.runner.countProlonged()) this.shutdown.abort();
     }
   }
 
@@ -121,17 +121,17 @@ export class WorkerSet {
    * Stops claiming, waits for running sends, aborts those that take longer than `graceMs`, and waits until their
    * outcomes are written.
    */
-  async stop(grace: number): Promise<void> {
+  async stop(graceMs: number): Promise<void> {
     // This runs at the same time as the sends, so that a claim that hangs doesn't use up their grace period.
     const claimsEnded = this.stopClaiming();
-    await withTimeout(grace, this.runner.returned());
+    await withTimeout(graceMs, this.runner.whenSendsEnded());
     if (this.inFlight() > 0) {
       new DeliveriesLogger().warn(
         `${this.inFlight()} ${this.inFlight() === 1 ? 'delivery is' : 'deliveries are'} still being sent at the end of the grace period, and will be aborted.`,
       );
       this.shutdown.abort();
-      await withTimeout(abortGrace + 100, this.runner.returned());
+      await withTimeout(abortGraceMs + 100, this.runner.whenSendsEnded());
     }
-    await withTimeout(writePatience, Promise.all([claimsEnded, this.runner.settled()]));
+    await withTimeout(shutdownWriteTimeoutMs, Promise.all([claimsEnded, this.runner.whenOutcomesWritten()]));
   }
 }
