@@ -574,7 +574,7 @@ function findStartLimit({ instance }: Channel, { delivery: { lane } }: Claim): S
 /** Whether the outcomes of this channel's sends can put their lane on hold. */
 const holdsLanes = ({ instance }: Channel): boolean => instance[tuning]?.handlers?.holdsLanes ?? true;
 
-/** Waits until a channel that ignores its signal has returned, or its lease has expired. It keeps its slot meanwhile. */
+/** Keeps the slot until a channel that ignores its signal has returned, or the lease has expired. */
 async function waitForChannel(lease: Lease, returned: Promise<void>): Promise<void> {
   const timer = new AbortController();
   // `ref: false`, because a process that is shutting down no longer needs the slot.

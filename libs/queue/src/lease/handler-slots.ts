@@ -1,6 +1,6 @@
 import type { Claim } from '../delivery/row';
 
-/** The slots of the workers that run handlers in this process, for starting deliveries that were recorded with a lease. */
+/** The slots of this process's handler workers, in which deliveries start that were recorded with a lease. */
 export interface HandlerSlots {
   /** The duration of a lease, in ms. */
   readonly leaseMs: number;

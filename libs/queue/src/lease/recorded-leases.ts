@@ -42,7 +42,7 @@ export interface LeaseOffer {
   readonly values: readonly (string | null)[];
 }
 
-/** Records deliveries of handlers with their lease, which saves the claim. The README of this folder has the invariants. */
+/** Records deliveries of handlers with their lease, which saves the claim. See this folder's README for invariants. */
 @Injectable()
 export class RecordedLeases {
   /** How long the workers run before the first lease, in ms. Most scripts have ended by then. */
@@ -77,7 +77,7 @@ export class RecordedLeases {
     };
   }
 
-  /** Begins the warm-up, after which events are recorded with leases. Call it when the workers of handlers have started. */
+  /** Begins the warm-up, after which events are recorded with leases. Call it when the handlers' workers start. */
   open(slots: HandlerSlots): void {
     this.slots = slots;
     this.starts = new LeaseStarter(slots, this.holds, (leased) => this.returnUnstarted(leased, leased.deliveries));

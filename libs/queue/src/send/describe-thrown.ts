@@ -32,7 +32,7 @@ export function describeThrown(thrown: Claim['thrown'], withDetails = false): Th
   return { ...described, details: { ...status, message: safeMessage(thrown.error), stack } };
 }
 
-/** The class name of a thrown error, or the type of another thrown value, in a form that can be stored as an error kind. */
+/** The class name of a thrown error, or the type of another thrown value, as a valid error kind. */
 export const classOf = (error: unknown): string => writableKind(isError(error) ? classNameOf(error) : typeof error);
 
 /** The values of an error's properties in which HTTP clients, SDKs and nodemailer keep the status of a reply. */

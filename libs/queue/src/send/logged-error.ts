@@ -76,7 +76,7 @@ export class LoggedError {
   }
 }
 
-/** Whether an error's code or status may be logged: a number or a short identifier, but no free text from a response. */
+/** Whether an error's code or status may be logged: a number or a short identifier, but no free text. */
 const isLoggableCode = (value: unknown): value is string | number =>
   typeof value === 'number' || (typeof value === 'string' && kindPattern.test(value));
 

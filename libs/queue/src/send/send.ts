@@ -329,7 +329,7 @@ export const leaseOfAttempt = (attempt: Attempt): SendLease => AttemptInFlight.l
 /** The claim of an attempt that a channel has received. */
 export const claimOfAttempt = (attempt: Attempt): Claim => AttemptInFlight.claimOf(attempt);
 
-/** The claim of an attempt, or undefined if the application or the testing kit has made the attempt instead of a worker. */
+/** The claim of an attempt, or undefined if the application or the testing kit has made it, and not a worker. */
 export const findClaim = (attempt: Attempt): Claim | undefined =>
   attempt instanceof AttemptInFlight ? claimOfAttempt(attempt) : undefined;
 

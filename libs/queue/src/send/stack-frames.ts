@@ -34,7 +34,7 @@ function locationToPath(location: string): string {
   }
 }
 
-/** The folders of this package's code, as stack frames name them. The first call of {@link isInThisPackage} finds them. */
+/** The folders of this package's code, as stack frames name them. They are found on first use. */
 let packageFolders: readonly string[] | undefined;
 
 /** Whether a file belongs to this package. */

@@ -142,7 +142,7 @@ interface BackoffBounds {
   readonly max: number;
 }
 
-/** Whether `retry` lists each delay, instead of bounds for a backoff. `Array.isArray` doesn't narrow a readonly list. */
+/** Whether `retry` is a list of delays, and not bounds. `Array.isArray` doesn't narrow a readonly list. */
 const isDelayList = (retry: SettlementLimits['retry']): retry is readonly number[] => Array.isArray(retry);
 
 /**

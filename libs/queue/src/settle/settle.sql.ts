@@ -25,7 +25,7 @@ const usualRules: SettleRules = {
   lastError: 'l.error',
 };
 
-/** The SQL expressions that read the class, place and details of an outcome's thrown error from the JSON list in $11. */
+/** SQL that reads the class, place and details of an outcome's thrown error from the JSON list in $11. */
 const thrownValuesSql = [`>>'class'`, `>>'place'`, `>'details'`]
   .map((field) => `, $11::jsonb->(n::integer - 1)-${field}`)
   .join('');
@@ -33,12 +33,12 @@ const thrownValuesSql = [`>>'class'`, `>>'place'`, `>'details'`]
 /**
  * Writes a batch of outcomes. One statement, one commit.
  *
- * - Outcomes find their rows by id and token only. The claim's token is a fencing token: a worker that has lost its lease
+ * - Outcomes find their rows by id and token only. The claim's token is a fencing token, so a worker that was replaced
  *   can't write. A condition on the status would let the planner use the partial index of due deliveries instead of the
  *   primary key. While a snapshot is held open elsewhere, that takes 45 to 85 ms instead of 0.8 ms.
- * - Rows are locked with SKIP LOCKED, so that two statements can't deadlock and a locked row delays only its own outcome.
- * - Rows that were already read are found by their position (`ctid`), which saves three look-ups in the primary key. That
- *   skips a row that has changed since the snapshot, as if it were locked.
+ * - Rows are locked with SKIP LOCKED, so two statements can't deadlock, and a locked row delays only its outcome.
+ * - Rows already read are found by their position (`ctid`), which saves three lookups in the primary key. This skips a
+ *   row that has changed since the snapshot, as if it were locked.
  * - Each outcome gets one of three answers: `settled`; `locked`, which says nothing about the token and is retried;
  *   `gone`, which is final, since the committed row no longer has this token and tokens are never reused.
  *

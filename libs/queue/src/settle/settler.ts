@@ -186,7 +186,7 @@ export class Settler {
     return this.unwrittenCount > maxUnwrittenOutcomes;
   }
 
-  /** Stops retrying, because the connections are closed. Outcomes that can't be written are reported as `unrecorded`. */
+  /** Stops retrying, because the connections are closed. Unwritten outcomes are reported as `unrecorded`. */
   close(): void {
     this.closed = true;
   }
@@ -438,7 +438,7 @@ const nextBackoffMs = (lastDelayMs: number): number => Math.min(maxBackoffMs, Ma
 /** Shortens a delay by a random part of up to half, so that processes don't retry at the same time. */
 const withJitter = (delayMs: number): number => delayMs * (0.5 + Math.random() / 2);
 
-/** Whether an outcome is a success that needs no attempt row and no chain, so that the cheaper statement can write it. */
+/** Whether an outcome is a success that needs no attempt row and no chain, and so fits the cheaper statement. */
 const isPlainSuccess = ({ outcome: { settlement, chainLease, stillSending } }: PendingOutcome): boolean =>
   settlement.status === 'succeeded' && !settlement.attempt && chainLease === undefined && !stillSending;
 
@@ -495,7 +495,7 @@ function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string):
   ];
 }
 
-/** The suffix of the settle statement that a batch needs: for interrupted attempts, for thrown errors or runs, or none. */
+/** The suffix of the settle statement that a batch needs for its interrupted attempts, thrown errors or runs. */
 function statementVariant(batch: readonly OutcomeToWrite[]): '_interrupted' | '_detailed' | undefined {
   if (batch.some(({ isInterrupted }) => isInterrupted)) return '_interrupted';
   return batch.some((outcome) => outcome.thrown ?? isHandlerRun(outcome)) ? '_detailed' : undefined;

@@ -89,7 +89,7 @@ export class CommitWatch implements EntitySubscriberInterface {
  */
 export const statusSql = 'SELECT xid, pg_xact_status(xid::xid8) AS status FROM unnest($1::text[]) AS xid';
 
-/** The longest interval between two checks of an open transaction. One that is still open after it is left to the polls. */
+/** The longest interval between two checks of an open transaction. After that, it is left to the polls. */
 const maxCheckIntervalMs = 512;
 
 /**
@@ -97,7 +97,7 @@ const maxCheckIntervalMs = 512;
  * because a claim with its lookups and outcomes costs as much for itself as for ten of its deliveries.
  */
 const delayPerCommitMs = 3;
-/** How much of the delay between wake-ups is not waited for, so that bursts below 300 commits per second start at once. */
+/** The part of the delay between wake-ups that is skipped, so that bursts below 300 commits a second don't wait. */
 const burstAllowanceMs = 15;
 /** The longest delay between two wake-ups, which is reached above 300 commits per second. */
 const maxWakeUpDelayMs = 40;

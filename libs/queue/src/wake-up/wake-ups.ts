@@ -35,9 +35,9 @@ export const notifySql = `SELECT set_config('synchronous_commit', 'off', true), 
 /**
  * Notifies other processes of due deliveries, on the workers' connections and never inside a caller's transaction.
  *
- * Its pauses matter between 100 and 300 commits per second, where {@link Commits} still reports each commit at once. In
- * the simulation, 292 jobs at 200 commits per second take 154 notifications and 654 statements with the pauses, and 276
- * and 870 without. They cost 4 ms of the median delay. Unlike a longer delay between reports of commits, they don't
+ * Its pauses matter between 100 and 300 commits per second, where `CommitReporter` still reports each commit at once.
+ * In the simulation, 292 jobs at 200 commits per second take 154 notifications and 654 statements with the pauses, and
+ * 276 and 870 without. They cost 4 ms of the median delay. Unlike a longer delay between reports of commits, they don't
  * delay local workers.
  */
 class Notifier {
@@ -233,7 +233,7 @@ export class WakeUps {
     if (this.listen) this.notifier.announce(forOthers);
   }
 
-  /** Notifies other processes that this one has more due deliveries than room. A call that comes too soon is postponed. */
+  /** Notifies other processes that this one has more due deliveries than room. Calls that come too soon wait. */
   overflow(channel: string, paths: readonly ClaimPath[] = claimPaths): void {
     const postponed = this.recentOverflows.get(channel);
     if (postponed) for (const path of paths) postponed.add(path);

@@ -2,7 +2,7 @@ import type { Claimer, Scanned } from '../claim/claimer';
 import { emailHandlersChannel } from '../delivery/handler-rows';
 import type { ScanPath } from '../delivery/row';
 
-/** How many batches of due emails are made ready between two scans. Each takes about 25 ms, in which nothing is claimed. */
+/** How many batches of due emails are made ready between two scans. Each delays claims by about 25 ms. */
 const maxEmailBatches = 10;
 
 /** What the maintenance after a scan has changed. */

@@ -170,7 +170,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     this.wake(channel.name);
   }
 
-  /** Runs one poll of a channel: for due deliveries, for the state of schedules, and for incoming deliveries to prepare. */
+  /** Runs one poll of a channel: for due deliveries, the state of schedules, and incoming deliveries. */
   private async poll(channel: string): Promise<void> {
     void this.workers.idlest(channel)?.poll();
     this.ticker.lookIfStale();
@@ -265,8 +265,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Keeps workers from starting, so that only {@link sendDue} sends deliveries. Call it in tests, before the application
-   * starts.
+   * Keeps workers from starting, so that only {@link sendDue} sends deliveries.
+   *
+   * Call it in tests, before the application starts.
    */
   byHand(): void {
     this.sendsByHand = true;

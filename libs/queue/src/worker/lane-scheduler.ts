@@ -78,8 +78,8 @@ class ScanState {
 }
 
 /**
- * Claims the deliveries of a channel that have a lane or an ordering key. The {@link FairShareAllocator} limits how many
- * each tenant and lane gets. All workers of the channel share one scheduler.
+ * Claims the deliveries of a channel that have a lane or an ordering key. The {@link FairShareAllocator} decides the
+ * share of each tenant and lane. All workers of the channel share one scheduler.
  */
 export class LaneScheduler {
   /** The index positions at which scans enter busy lanes. */
@@ -296,7 +296,7 @@ export class LaneScheduler {
     return this.stopWaitingForTurn(claim);
   }
 
-  /** Moves the scan cursor back to a claim that is returned with its due time, so that it is claimed again in a moment. */
+  /** Moves the scan cursor back to a claim that is returned with its due time, so that it is claimed again soon. */
   rewindCursorTo(claim: Claim): void {
     const turn = this.turnsByClaim.get(claim);
     if (!turn) return;
@@ -539,7 +539,7 @@ export class LaneScheduler {
     return this.readsHeldKeys;
   }
 
-  /** How many deliveries the next scan may take for each tenant and lane, given shares, rates, holds and slow starts. */
+  /** How many deliveries a scan may take per tenant and lane, given shares, rates, holds and slow starts. */
   private limits(slowStarts = this.slowStart.rooms()): Limits {
     const heldLanes: Rooms = this.holds.uncommitted(this.channel.name).map((lane) => [lane, 0]);
     const capacities = [...this.waiters.rooms(), ...heldLanes];

@@ -86,6 +86,6 @@ export class LifecycleModule implements OnModuleInit, OnApplicationBootstrap, On
   }
 }
 
-/** The instances of a provider in all modules. Their type is partial, because a test may have replaced them with mocks. */
+/** The instances of a provider in all modules. They are partial, because a test may have mocked them. */
 const findInstances = <T>(modules: ModulesContainer, provider: Type<T>): Partial<T>[] =>
   [...modules.values()].flatMap(({ providers }) => (providers.get(provider)?.instance as Partial<T> | undefined) ?? []);
