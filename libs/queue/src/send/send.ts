@@ -318,8 +318,8 @@ class AttemptInFlight implements Attempt {
   /** Starts the timer that aborts the attempt at its timeout, unless it has ended or was aborted. */
   startTimeoutTimer(): void {
     clearTimeout(this.timer);
-    if (!this.hasEnded && this.abortKind === undefined)
-      this.timer = setTimeout(this.onAbort, this.remaining(), timeoutKind);
+    if (this.hasEnded || this.abortKind !== undefined) return;
+    this.timer = setTimeout(this.onAbort, this.remaining(), timeoutKind);
   }
 }
 

@@ -263,8 +263,8 @@ export class ChannelWorker {
     try {
       const { claims, more, lookups } = await this.claim(path);
       for (const nextPath of more) this.schedule.request(nextPath);
-      if (claims.length === 0 && lookups >= longScanLookups)
-        this.schedule.postpone(path, performance.now() - startedAt);
+      const wasLongAndEmpty = claims.length === 0 && lookups >= longScanLookups;
+      if (wasLongAndEmpty) this.schedule.postpone(path, performance.now() - startedAt);
       await this.startAll(claims);
     } finally {
       this.gate.leave(holder);

@@ -62,8 +62,8 @@ export class ClaimBackoff {
    * @param wasLate whether other claims were first, perhaps those of this process
    */
   ended({ events = [], lanes = [] }: DueWork, wasLate: boolean): void {
-    if (!wasLate || events.some((id) => this.recentEventIds.has(id) || this.olderEventIds.has(id)))
-      return this.endBackoff();
+    const isStartedHere = (id: string): boolean => this.recentEventIds.has(id) || this.olderEventIds.has(id);
+    if (!wasLate || events.some(isStartedHere)) return this.endBackoff();
     this.lostClaims += 1;
     for (const handler of lanes) this.lostHandlers.add(handler);
   }

@@ -53,8 +53,8 @@ export class LifecycleModule implements OnModuleInit, OnApplicationBootstrap, On
 
   /** Watches for slow bootstrap hooks of the application, which delay the workers, unless all queues are passive. */
   onModuleInit(): void {
-    if (findInstances(this.modules, Queue).some(({ options }) => !options?.passive))
-      watchBootstraps(this.modules, this);
+    const hasActiveQueue = findInstances(this.modules, Queue).some(({ options }) => !options?.passive);
+    if (hasActiveQueue) watchBootstraps(this.modules, this);
   }
 
   /** Starts the workers of every queue. Nest calls this after the bootstrap hooks of all other modules. */
