@@ -48,13 +48,13 @@ export class Lease implements SendLease {
   }
 
   /** The time until the lease expires, in ms. It is negative afterwards. */
-  remainingMs(): number {
+  left(): number {
     return this.endsAt - performance.now();
   }
 
   /** The time limit of the attempt, in ms. */
   attemptTimeoutMs(): number {
-    return this.mayBeOutlasted ? this.channel.sendTimeout : Math.min(this.channel.sendTimeout, this.remainingMs());
+    return this.mayBeOutlasted ? this.channel.sendTimeout : Math.min(this.channel.sendTimeout, this.left());
   }
 
   /** Asks PostgreSQL whether the delivery still has this claim's token. */
@@ -63,10 +63,10 @@ export class Lease implements SendLease {
   }
 
   /** Plans the next renewal, after a quarter of the time that is left, if the attempt may outlast the lease. */
-  keepAlive(onLost: () => void): void {
+  keep(onLost: () => void): void {
     if (!this.isProlonged && !this.mayBeOutlasted) return;
     const minDelayMs = this.isProlonged ? minProlongedRenewalMs : 0;
-    const delayMs = Math.max(minDelayMs, Math.min(this.remainingMs(), this.channel.lease) / 4);
+    const delayMs = Math.max(minDelayMs, Math.min(this.left(), this.channel.lease) / 4);
     this.renewalTimer = setTimeout(() => {
       this.renewing = this.renew(onLost);
     }, delayMs);
@@ -76,14 +76,14 @@ export class Lease implements SendLease {
   startRenewing(onLost: () => void): void {
     if (!this.mayBeOutlasted) {
       this.mayBeOutlasted = true;
-      this.keepAlive(onLost);
+      this.keep(onLost);
     }
   }
 
   /** Keeps renewing the lease after the attempt's timeout, and frees the worker's slot. */
   prolong(onLost: () => void): void {
     this.isProlonged = true;
-    this.keepAlive(onLost);
+    this.keep(onLost);
     this.onProlonged?.();
   }
 
@@ -104,18 +104,18 @@ export class Lease implements SendLease {
   }
 
   /** Stops renewing the lease. The lease in the database stays as it is. */
-  stopRenewing(): void {
+  release(): void {
     clearTimeout(this.renewalTimer);
     this.renewalTimer = undefined;
   }
 
   /** Logs a warning that the channel or handler is still running after its timeout. */
-  warnOfLateSend(): void {
+  reportLate(): void {
     const { name, sendTimeout, declared } = this.channel;
     if (declared?.endsAtTimeout) return;
     logger.warn(
       `${declared?.title ?? `Channel "${name}"`} is still running delivery ${this.claim.delivery.id} after its timeout of ${sendTimeout} ms. ` +
-        `Its result counts if it returns within ${Math.max(0, Math.floor(this.remainingMs() / 1_000) - 1)} s. Raise sendTimeout` +
+        `Its result counts if it returns within ${Math.max(0, Math.floor(this.left() / 1_000) - 1)} s. Raise sendTimeout` +
         `${declared ? ` in ${whereIs(declared, 'sendTimeout')}` : ''}, or pass its signal to what it waits for.`,
     );
   }
@@ -128,15 +128,15 @@ export class Lease implements SendLease {
     // Undefined means that PostgreSQL has not answered. The error is logged elsewhere.
     let isRenewed = await request.catch(() => undefined);
     if (isRenewed && !isCovered) {
-      const hadExpired = this.remainingMs() <= 0;
+      const hadExpired = this.left() <= 0;
       this.renewedAt = askedAt;
       if (hadExpired && this.onRegained) isRenewed = await this.onRegained();
     }
     if (this.renewalTimer === undefined) return;
     // Without an answer, the attempt gives up before another worker can take over. A prolonged one goes on, because
     // giving up would not stop its work.
-    const mayContinue = isRenewed ?? (this.isProlonged || this.remainingMs() > this.channel.lease / 10);
-    if (mayContinue) this.keepAlive(onLost);
+    const mayContinue = isRenewed ?? (this.isProlonged || this.left() > this.channel.lease / 10);
+    if (mayContinue) this.keep(onLost);
     else onLost();
   }
 }

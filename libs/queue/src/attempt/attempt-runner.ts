@@ -285,7 +285,7 @@ export class AttemptRunner {
         if (perSecond !== undefined || seat === 'more') claim.slot?.gotTurn();
         startedAt = databaseNow(claim);
       }
-      const left = lease.remainingMs();
+      const left = lease.left();
       if (left <= 0) {
         this.logger.warn(
           `Delivery ${delivery.id}: not attempted yet, because PostgreSQL answered too late. A worker will take it again.`,
@@ -474,7 +474,7 @@ export class AttemptRunner {
       took: handlerChannels.includes(channel.name) ? sent.times?.took : undefined,
       giveUpAt: lease.endsAt - Math.min(1_000, channel.lease / 10),
       chainLease: afterwards === 'chain' ? channel.lease : undefined,
-      stillSending: isOrdered(claim) && sent.returning !== undefined && lease.remainingMs() > 0,
+      stillSending: isOrdered(claim) && sent.returning !== undefined && lease.left() > 0,
       isInterrupted: sent.outcome.type === 'interrupted',
       mayWait: settlement.status === 'succeeded' && afterwards === 'refill' ? this.maxSuccessWaitMs(lease) : 0,
       withHook: this.hookedWrite(channel, claim, settlement),
@@ -490,7 +490,7 @@ export class AttemptRunner {
     const { channel, claim } = lease;
     if (isOrdered(claim)) return 0;
     const { successesWait = 0 } = channel.instance[tuning] ?? {};
-    const waitsLong = claim.attempt === 1 && !this.stopping && lease.remainingMs() > 10 * successesWait;
+    const waitsLong = claim.attempt === 1 && !this.stopping && lease.left() > 10 * successesWait;
     return Math.max(waitsLong ? successesWait : 0, this.sending.size > 1 ? successGatherMs : 0);
   }
 
@@ -578,7 +578,7 @@ const holdsLanes = ({ instance }: Channel): boolean => instance[tuning]?.handler
 async function waitForChannel(lease: Lease, returned: Promise<void>): Promise<void> {
   const timer = new AbortController();
   // `ref: false`, because a process that is shutting down no longer needs the slot.
-  const leaseEnd = sleep(Math.max(0, lease.remainingMs()), undefined, { signal: timer.signal, ref: false });
+  const leaseEnd = sleep(Math.max(0, lease.left()), undefined, { signal: timer.signal, ref: false });
   await Promise.race([returned, leaseEnd]).finally(() => timer.abort());
 }
 
@@ -587,7 +587,7 @@ function decideNextState(lease: Lease, { outcome, returning }: FinishedSend): Se
   const { channel, claim } = lease;
   // A channel that has not returned may still be sending until the lease expires. After a shutdown, only its key waits
   // for that.
-  const busyFor = returning && (isOrdered(claim) || outcome.type !== 'interrupted') ? lease.remainingMs() : 0;
+  const busyFor = returning && (isOrdered(claim) || outcome.type !== 'interrupted') ? lease.left() : 0;
   const now = databaseNow(claim);
   const { deadline } = claim.delivery;
   const ages = {

@@ -64,23 +64,23 @@ const writeMarginMs = 1_000;
 export interface SendLease {
   readonly claim: Claim;
   /** The time until the lease expires, in ms. It is negative afterwards. */
-  remainingMs(): number;
+  left(): number;
   /** Queries the database whether the claim still holds. */
   isValid(): Promise<boolean>;
-  /** Renews the lease until {@link stopRenewing}, if the attempt may outlast it. */
-  keepAlive(onLost: () => void): void;
-  /** Renews the lease until {@link stopRenewing}, because a wait has made the attempt longer than its time limit. */
+  /** Renews the lease until {@link release}, if the attempt may outlast it. */
+  keep(onLost: () => void): void;
+  /** Renews the lease until {@link release}, because a wait has made the attempt longer than its time limit. */
   startRenewing(onLost: () => void): void;
-  /** Renews the lease until {@link stopRenewing}, for an attempt that goes on after its timeout. */
+  /** Renews the lease until {@link release}, for an attempt that goes on after its timeout. */
   prolong(onLost: () => void): void;
   /** Stops renewing the lease. */
-  stopRenewing(): void;
-  /** Whether {@link keepAlive} will write to the delivery's row. */
+  release(): void;
+  /** Whether {@link keep} will write to the delivery's row. */
   readonly renews: boolean;
   /** Extends the lease once for the rest of the attempt, instead of renewing it. */
   cover(remainingMs: number): Promise<void>;
   /** Logs a warning that the channel has not returned a second after its timeout. */
-  warnOfLateSend(): void;
+  reportLate(): void;
 }
 
 /**
@@ -102,7 +102,7 @@ export function send(
     const stopWaiting = (): void => {
       attempt.end();
       attempt.onProlong = undefined;
-      lease.stopRenewing();
+      lease.release();
       clearTimeout(timer);
     };
     // Resolves without the channel's result, although it may still be sending.
@@ -112,12 +112,12 @@ export function send(
     };
     // After a timeout, a late result counts for as long as the lease holds.
     const waitLonger = (): void => {
-      lease.warnOfLateSend();
-      timer = setTimeout(giveUp, Math.max(0, lease.remainingMs() - writeMarginMs));
+      lease.reportLate();
+      timer = setTimeout(giveUp, Math.max(0, lease.left() - writeMarginMs));
     };
     const abort = (kind: string): void => {
       if (attempt.abortedFor !== undefined) return;
-      lease.stopRenewing();
+      lease.release();
       timer = setTimeout(kind === timeoutKind ? waitLonger : giveUp, abortGraceMs);
       if (kind === timeoutKind) attempt.onProlong = waitFor;
       attempt.abort(kind);
@@ -131,7 +131,7 @@ export function send(
       await Promise.allSettled([work]);
       prolongingWork -= 1;
       if (prolongingWork > 0 || !attempt.onProlong) return;
-      lease.stopRenewing();
+      lease.release();
       timer = setTimeout(waitLonger, abortGraceMs);
     };
     const onShutdown = (): void => (attempt.abortedFor === undefined ? abort(shutdownKind) : giveUp());
@@ -142,7 +142,7 @@ export function send(
       shutdown.delete(onShutdown);
       resolve({ outcome });
     };
-    lease.keepAlive(() => abort(claimLostKind));
+    lease.keep(() => abort(claimLostKind));
     const returning = untilItReturns();
     // This comes last, because it calls `onShutdown` immediately if the grace period is over already.
     shutdown.add(onShutdown);
@@ -300,7 +300,7 @@ class AttemptInFlight implements Attempt {
     const remainingMs = this.remaining();
     const untilDeadlineMs = (lease.claim.delivery.deadline?.getTime() ?? Infinity) - Date.now();
     const spareMs = Math.min(maxStoppedMs, untilDeadlineMs - remainingMs);
-    const spareLeaseMs = Math.max(0, lease.remainingMs() - remainingMs - abortGraceMs - writeMarginMs);
+    const spareLeaseMs = Math.max(0, lease.left() - remainingMs - abortGraceMs - writeMarginMs);
     const beganAt = performance.now();
     clearTimeout(this.timer);
     this.timer = setTimeout(() => lease.startRenewing(() => this.onAbort(claimLostKind)), spareLeaseMs);
