@@ -10,6 +10,7 @@ import { findDatabase } from './find-database';
 import { reportFailure } from './output';
 import { runCommands } from './run-commands';
 
+/** Finds the database, and runs the command from `process.argv` in a minimal Nest application. */
 async function main(): Promise<void> {
   const fromFile = loadEnvFile('.env', process.env);
   // The module needs these before commander parses the arguments.

@@ -7,6 +7,7 @@ import {
   readConditions as readFields,
 } from '../../operations/src';
 
+/** The options of a command, as commander has parsed them. */
 type Given = Readonly<Record<string, unknown>>;
 
 /** Adds the options that select deliveries. */
@@ -14,15 +15,21 @@ export function addConditions(command: Command): void {
   for (const name of conditionNames) {
     const { description, value, example, choices } = conditionTexts[name];
     const flag = name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-    const examples = choices ? `: ${choices.join(', ')}` : example === undefined ? '' : `, such as ${example}`;
+    const forExample = example === undefined ? '' : `, such as ${example}`;
+    const examples = choices ? `: ${choices.join(', ')}` : forExample;
     command.option(`--${flag} <${value}>`, description + examples);
   }
 }
 
-/** @throws InvalidRequestError */
+/**
+ * Validates the options that select deliveries, and returns them as conditions.
+ *
+ * @throws InvalidRequestError
+ */
 export const readConditions = (given: Given): DeliveryConditions =>
   readFields(Object.fromEntries(conditionNames.map((name) => [name, given[name]])), { keepEmpty: true });
 
+/** The flag and help text of `--actor`, for commands that change something. */
 export const actorOption = ['--actor <name>', 'your name for the audit trail; default: the user of the shell'] as const;
 
 /** The user for the audit trail: `--actor`, or else the operating system's user. */
@@ -30,6 +37,7 @@ export function actorOf({ actor }: Given): string {
   return typeof actor === 'string' ? actor : systemUser();
 }
 
+/** Returns the name of the operating system's user who runs this process. */
 function systemUser(): string {
   try {
     return userInfo().username;

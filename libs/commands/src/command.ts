@@ -1,20 +1,25 @@
 import type { Command } from 'commander';
 import { reportFailure } from './output';
 
-/** A command of the command line. */
+/** The arguments of a command with one required argument. Commander refuses to run the command without it. */
+export type OneArgument = [argument: string];
+
+/** The base class of all commands of the command line. */
 export abstract class DeliveriesCommand {
   /** The name and its arguments, such as `show <id>`. */
   protected abstract readonly usage: string;
   protected abstract readonly description: string;
   /**
-   * Whether it needs the application's channels. Such commands are missing in `npx nest-deliveries`, which doesn't know
-   * them.
+   * Whether the command needs the application's channels. Such commands are missing in `npx nest-deliveries`, which
+   * doesn't know them.
    */
   readonly needsChannels: boolean = false;
+  /** The commander object of this command, which {@link addTo} creates. */
   protected command!: Command;
 
+  /** The word that runs the command, without its arguments. */
   get name(): string {
-    return this.usage.split(' ')[0]!;
+    return this.usage.replace(/ .*/, '');
   }
 
   /** Adds the command's options. */
@@ -23,11 +28,12 @@ export abstract class DeliveriesCommand {
   /** Runs the command. Errors are printed as one line on standard error and set the exit code. */
   protected abstract perform(given: string[], options: Record<string, unknown>): Promise<void>;
 
-  /** The error to print instead of one that `perform` has thrown. */
+  /** Returns the error to print instead of one that `perform` has thrown, so that a command can add advice. */
   protected explain(error: unknown): Promise<unknown> {
     return Promise.resolve(error);
   }
 
+  /** Registers the command, its options and its action with a commander program. */
   addTo(program: Command): void {
     this.command = program.command(this.usage).description(this.description).allowExcessArguments(false);
     this.describe(this.command);

@@ -2,16 +2,17 @@ import { readByPg } from '../../queue/src';
 
 /** The variables of psql that select a database, with their options in `pg`. */
 export const selectingVariables = { PGHOST: 'host', PGPORT: 'port', PGDATABASE: 'database', PGUSER: 'user' } as const;
-/** These select one too, but `pg` doesn't read them. */
+/** The variables of psql that also select a database, but that `pg` doesn't read. */
 const unsupportedVariables = ['PGSERVICE', 'PGHOSTADDR'];
 
+/** Names an environment variable for a message, and adds "in .env" if it came from that file. */
 export const withOrigin = (name: string, fromFile: ReadonlySet<string>): string =>
   fromFile.has(name) ? `${name} in .env` : name;
 
 /**
- * Names the database if the variables suggest that the user meant another one.
+ * Returns a note that names the chosen database, if the environment variables suggest that the user meant another one.
  *
- * @param url that of `DATABASE_URL`, if it is set
+ * @param url the value of `DATABASE_URL`, if it is set
  */
 export function choiceNote(
   url: string | undefined,
@@ -37,7 +38,10 @@ export function choiceNote(
   );
 }
 
-/** A password can look like a variable, so this is no error, and doesn't quote the name. */
+/**
+ * Returns a note if `DATABASE_URL` seems to contain a variable that was not expanded. A password can look like one, so
+ * this is not an error, and the note doesn't quote the name.
+ */
 export function variableNote(url: string, env: NodeJS.ProcessEnv, fromFile: ReadonlySet<string>): string | undefined {
   const hasVariable = [...url.matchAll(/\$\{\w+[}:?]|\$(\w{2,})/g)].some(([, name]) => !name || name in env);
   if (!hasVariable) return undefined;

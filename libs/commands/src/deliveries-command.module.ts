@@ -53,6 +53,7 @@ export const commands: readonly Type<DeliveriesCommand>[] = [
   DeleteChannelCommand,
 ];
 
+/** The validation rules for the options of `DeliveriesCommandModule.forRoot`. */
 const commandOptions = { name: placeOptions.name };
 
 /** Options of `DeliveriesCommandModule.forRoot`: the name of the `DeliveriesModule`, if it has one. */
@@ -60,12 +61,16 @@ export interface DeliveriesCommandOptions extends Given<typeof commandOptions>, 
 
 /**
  * Provides the command line. Import it in a module together with `DeliveriesModule` and the channels, and run that
- * module with {@link runCommands}. Commands connect to the database when they need it, and don't use the `DataSource` of
+ * module with {@link runCommands}. Commands connect to the database on demand, and don't use the `DataSource` of
  * `TypeOrmModule`: if channels inject it, import it with `manualInitialization`.
  */
 @Module({})
 export class DeliveriesCommandModule {
-  /** @throws DeliveriesOptionsError for an unknown option or an invalid value */
+  /**
+   * Provides the commands for a `DeliveriesModule`.
+   *
+   * @throws DeliveriesOptionsError for an unknown option or an invalid value
+   */
   static forRoot(options: DeliveriesCommandOptions = {}): DynamicModule {
     const place = new OptionPath('DeliveriesCommandModule', DeliveriesOptionsError);
     const { name, ...deprecated } = place.read({ ...commandOptions, ...deprecatedOptions }, options);

@@ -1,4 +1,4 @@
-// What only command lines written for 0.1.0 need.
+// Support for command lines that were written for 0.1.0.
 import {
   type INestApplicationContext,
   Inject,
@@ -35,6 +35,7 @@ export const exitAfterUsage: (error: Error) => never = output.exitAfterUsage;
 /** @deprecated Use `runCommands`, which reports failures. */
 export const reportFailure: (error: unknown) => void = output.reportFailure;
 
+/** The options that `DeliveriesCommandModule.forRoot` had in 0.1.0. */
 export interface DeprecatedCommandOptions {
   /**
    * The schema that `migrate` works on.
@@ -50,23 +51,32 @@ export interface DeprecatedCommandOptions {
   readonly dataSource?: InjectionToken;
 }
 
-/** Without defaults, since those of `DeliveriesModule` apply. */
+/**
+ * The validation rules for the deprecated `schema` and `dataSource`. They have no defaults, since those of
+ * `DeliveriesModule` apply.
+ */
 export const deprecatedOptions = { schema: { read: placeOptions.schema.read }, dataSource: placeOptions.dataSource };
 
+/** The options of `DeliveriesCommandModule` and its command classes, as the providers for 0.1.0 need them. */
 interface Setup extends DeprecatedCommandOptions {
   readonly name?: string;
   readonly commands: readonly Type<DeliveriesCommand>[];
 }
 
+/** The injection token of the options and command classes that the providers for 0.1.0 need. */
 const setupToken = Symbol('nest-deliveries commands: setup');
 
+/** Returns the providers that keep command lines written for 0.1.0 working. */
 export const deprecatedProviders = (setup: Setup): Provider[] => [
   { provide: setupToken, useValue: setup },
   StandaloneSchema,
   NestCommanderCommands,
 ];
 
-/** A provider that may be missing, such as those of `DeliveriesModule` in a command line that only migrates. */
+/**
+ * Returns a provider, or undefined if it is missing, as those of `DeliveriesModule` are in a command line that only
+ * migrates.
+ */
 export function optional<T>(
   modules: ModuleRef | INestApplicationContext,
   token: InjectionToken<T> | undefined,
@@ -79,7 +89,7 @@ export function optional<T>(
 }
 
 /**
- * The schema for `migrate` if there is no `DeliveriesModule`, or if the commands have their own `schema` or
+ * Provides the schema for `migrate` if there is no `DeliveriesModule`, or if the commands have their own `schema` or
  * `dataSource`.
  */
 @Injectable()
@@ -92,6 +102,8 @@ export class StandaloneSchema implements OnApplicationShutdown {
   ) {}
 
   /**
+   * Returns the schema that the deprecated options select, with its own connection.
+   *
    * @returns undefined if the schema of `DeliveriesModule` applies
    * @throws DeliveriesOptionsError
    */
@@ -111,6 +123,7 @@ export class StandaloneSchema implements OnApplicationShutdown {
     return new QueueSchema(this.database, { options: { schema: schema ?? ofModule?.name ?? defaultSchema } } as Queue);
   }
 
+  /** Closes the connection that was opened for `migrate`, if any. */
   async onApplicationShutdown(): Promise<void> {
     await this.database?.onApplicationShutdown();
   }
@@ -126,8 +139,8 @@ function loadedNestCommander(): typeof NestCommander | undefined {
 }
 
 /**
- * The program of nest-commander, if it runs this application. Only this private field has the program of a
- * `@RootCommand`.
+ * Returns the commander program of nest-commander, if that package runs this application. It reads a private field,
+ * because only that has the program of a `@RootCommand`.
  */
 const programOf = (modules: ModuleRef | INestApplicationContext): Command | undefined =>
   optional<{ commander: Command }>(modules, loadedNestCommander()?.CommandRunnerService)?.commander;
@@ -140,6 +153,7 @@ class NestCommanderCommands implements OnApplicationBootstrap {
     @Inject(setupToken) private readonly setup: Setup,
   ) {}
 
+  /** Adds each of our commands to nest-commander's program, unless its name is taken. */
   onApplicationBootstrap(): void {
     const program = programOf(this.modules);
     if (!program) return;
@@ -154,7 +168,7 @@ class NestCommanderCommands implements OnApplicationBootstrap {
 }
 
 /**
- * Starts an application that has loaded nest-commander with that package, because it may have commands of its own or
+ * Starts the application with nest-commander if it has loaded that package, because it may have its own commands or
  * inject the program.
  *
  * @returns undefined for other applications
@@ -176,8 +190,8 @@ export function addSpreadOver(command: Command): void {
 }
 
 /**
- * `retry --spread-over`: unlike `--over`, it has retried all deliveries when it ends, and only their due times are
- * spread.
+ * Runs `retry --spread-over`. Unlike with `--over`, all deliveries have been retried when it ends, and only their due
+ * times are spread.
  */
 export async function retrySpreadOver(
   operations: DeliveryOperations,
@@ -203,12 +217,12 @@ export async function retrySpreadOver(
 }
 
 /**
- * Further fields of `retry --json` and `cancel --json`. An operation waits for locked deliveries, so none is left as
- * `busy`.
+ * Adds the fields of 0.1.0 to the output of `retry --json` and `cancel --json`. An operation waits for locked
+ * deliveries, so none is left as `busy`.
  */
 export const withBulkReport = (operation: Operation): object => ({ ...operation, changed: operation.done, busy: 0 });
 
-/** Further fields of `stats --json`. */
+/** Adds the fields of 0.1.0 to each channel in the output of `stats --json`. */
 export async function withQueueStats(
   operations: DeliveryOperations,
   states: readonly ChannelState[],

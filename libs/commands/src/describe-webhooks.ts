@@ -3,8 +3,8 @@ import { codeOf, deliveriesToken, QueueSeam } from '../../queue/src';
 import { EndpointDescriber } from '../../webhooks/src';
 
 /**
- * The role of an application without `WebhooksModule` has no rights on its tables (42501), and there is nothing in
- * them.
+ * Turns "permission denied" (42501) into an empty result. The role of an application without `WebhooksModule` has no
+ * rights on its tables, which are empty anyway.
  */
 function nothingWithoutRights(error: unknown): never[] {
   if (codeOf(error) === '42501') return [];

@@ -32,12 +32,14 @@ export class DoctorCommand extends DeliveriesCommand {
   }
 }
 
+/** Returns the last line of `doctor`, which counts the problems and notes. */
 function summaryOf(problems: number, findings: readonly Finding[]): string {
   const notes = findings.filter(({ status }) => status === 'note').length;
   const found = `${['No problems', '1 problem'][problems] ?? `${problems} problems`} found.`;
   return notes === 0 ? found : `${found} See the ${notes === 1 ? 'note' : `${notes} notes`} above.`;
 }
 
+/** Formats one finding of `doctor`: its status, topic and text, and what to do. */
 function linesOf({ status, topic, text, action }: Finding): string {
   const head = `${(status === 'problem' ? 'PROBLEM' : status).padEnd(9)}${topic.padEnd(12)}`;
   // SQL statements get a line each.

@@ -4,6 +4,7 @@ import { cleanUpInWords, InvalidRequestError, Obstacles } from '../../queue/src'
 import { OperationsCommand } from './operations';
 import { exitCodes, print, printJson, printNote } from './output';
 
+/** The signals that make `drain` stop claiming deliveries. */
 const endSignals = ['SIGTERM', 'SIGINT'] as const;
 
 /** `drain`: sends what is due, for hosts without a long-running process. */
@@ -42,7 +43,7 @@ export class DrainCommand extends OperationsCommand {
     ];
     if (options.json) printJson(report);
     else print(`${parts.filter((part) => typeof part === 'string' && part !== '').join('. ')}.\n`);
-    // Commands have no log.
+    // Commands have no log, so the obstacles are printed here.
     for (const { problem, action, isNote, isStored } of obstacles.current) {
       printNote(`${problem} ${action}`);
       if (!isNote && !isStored) process.exitCode = exitCodes.failed;

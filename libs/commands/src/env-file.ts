@@ -1,22 +1,30 @@
 import { readFileSync, statSync } from 'node:fs';
 
+/** A pattern for a value in double quotes, single quotes or backticks. */
 const inQuotes = ['"', "'", '`'].map((quote) => String.raw`${quote}(?:\\${quote}|[^${quote}])*${quote}`).join('|');
+/** A pattern for white space other than a line break. */
 const blank = String.raw`[^\S\n]`;
+/** Matches one `NAME=value` of a `.env` file, and captures the name and the value. */
 const assignment = new RegExp(
   String.raw`^${blank}*(?:export\s+)?([\w.-]+)(?:${blank}*=|:${blank})${blank}*(${inQuotes}|[^#\n]*)${blank}*(?:#.*)?$`,
   'gm',
 );
 
-/** Reads the format of dotenv. `parseEnv` of Node 20 loses the variable after a line of spaces or an indented comment. */
+/**
+ * Parses the text of a `.env` file, in the format of dotenv. `parseEnv` of Node 20 loses the variable after a line of
+ * spaces or an indented comment.
+ */
 function variablesIn(text: string): Map<string, string> {
   const variables = new Map<string, string>();
   for (const [, name, written] of text.replaceAll(/\r\n?/g, '\n').matchAll(assignment)) {
-    const value = written!.trim().replace(/^(["'`])(.*)\1$/s, '$2');
-    variables.set(name!, written!.startsWith('"') ? value.replaceAll('\\n', '\n').replaceAll('\\r', '\r') : value);
+    if (name === undefined || written === undefined) continue;
+    const value = written.trim().replace(/^(["'`])(.*)\1$/s, '$2');
+    variables.set(name, written.startsWith('"') ? value.replaceAll('\\n', '\n').replaceAll('\\r', '\r') : value);
   }
   return variables;
 }
 
+/** Returns the value of an environment variable, or undefined if it is not set. */
 type Lookup = (name: string) => string | undefined;
 
 /**
@@ -24,18 +32,26 @@ type Lookup = (name: string) => string | undefined;
  * so it stays.
  */
 function expanded(text: string, valueOf: Lookup): string {
-  const open = [''];
+  // The text before each `${` that is still open, from the outermost.
+  const enclosing: string[] = [];
+  let current = '';
   for (const part of text.split(/(\$\{|\})/)) {
-    if (part === '${') open.push(part);
-    else {
-      const next = part === '}' && open.length > 1 ? substituted(open.pop()! + part, valueOf) : part;
-      open.push(open.pop()! + next);
+    if (part === '${') {
+      enclosing.push(current);
+      current = part;
+      continue;
     }
+    current += part;
+    const before = part === '}' ? enclosing.pop() : undefined;
+    if (before !== undefined) current = before + substituted(current, valueOf);
   }
-  return open.join('');
+  return enclosing.join('') + current;
 }
 
-/** As in a shell, except that a reference without a value stays as it is. */
+/**
+ * Returns the value of one reference such as `${NAME:-default}`, as a shell would. A reference without a value stays as
+ * it is.
+ */
 function substituted(reference: string, valueOf: Lookup): string {
   const [, name, colon, operator, word = ''] = /^\$\{(\w+)(?:(:?)([-=+?])(.*))?\}$/s.exec(reference) ?? [];
   if (name === undefined) return reference;
@@ -44,7 +60,7 @@ function substituted(reference: string, valueOf: Lookup): string {
   return value ?? (operator === '-' || operator === '=' ? word : reference);
 }
 
-/** By byte order mark. Windows PowerShell writes UTF-16. */
+/** The encodings of a `.env` file, by its byte order mark. Windows PowerShell writes UTF-16. */
 const encodings: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' };
 
 /**

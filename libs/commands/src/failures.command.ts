@@ -32,13 +32,17 @@ export class FailuresCommand extends OperationsCommand {
   }
 }
 
-/** Only the newest attempt is read, and the others may have another status or message. */
+/**
+ * Returns the line that gives the status of a failure group's newest attempt. It is marked as an example, because the
+ * others may have another status or message.
+ */
 function exampleOf({ retrying, failed, statusCode, stack }: FailureGroup): string[] {
   const status = statusCode === undefined ? '' : ` status ${statusCode}`;
   if (retrying + failed === 1) return status ? [` ${status}`] : [];
   return status || stack !== undefined ? [`  For example, the latest:${status}`] : [];
 }
 
+/** Formats a group of failures: the error, its counts, and the commands that show and retry it. */
 function linesOf(group: FailureGroup): string[] {
   const { receiver, error, place, retrying, failed, capped, lastAt, deliveryId, conditions } = group;
   const count = (value: number): string => `${value}${capped && value > 0 ? '+' : ''}`;

@@ -8,8 +8,8 @@ import { choiceNote, selectingVariables, variableNote, withOrigin } from './data
 import { printNote } from './output';
 
 /**
- * The database of `npx nest-deliveries`: that of `--url`, of `DATABASE_URL`, or of the variables of psql. Without any,
- * only connecting fails, because some commands need no database.
+ * Returns the connection for `npx nest-deliveries`, from `--url`, `DATABASE_URL` or the variables of psql. Without any
+ * of them, the error is only thrown on connecting, because some commands need no database.
  *
  * @param fromFile the variables that came from `.env`
  */
@@ -47,7 +47,10 @@ export async function findDatabase(
   };
 }
 
-/** The module checks it too, but would blame its option `connection`, which the user hasn't written. */
+/**
+ * Validates a database URL, with errors that name its `source`. The module checks it too, but would blame its option
+ * `connection`, which the user hasn't written.
+ */
 const checkedUrl = (url: string, source: string): string =>
   databaseUrlIn(url, {
     refuseUnseen(problem, advice): never {
@@ -55,16 +58,20 @@ const checkedUrl = (url: string, source: string): string =>
     },
   });
 
+/** Validates `PGPORT`, and returns it or the default 5432. */
 function portOf({ PGPORT }: NodeJS.ProcessEnv): number {
   const port = Number(PGPORT || 5432);
   if (Number.isInteger(port) && port >= 0 && port < 65_536) return port;
   throw new Error('PGPORT must be a port number, such as 5432.');
 }
 
-/** Those of libpq, and `no-verify` of `pg`. */
+/** The accepted values of `PGSSLMODE`: those of libpq, and `no-verify` of `pg`. */
 const tlsModes = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full', 'no-verify'] as const;
 
-/** `pg` takes most modes for `verify-full`, and reads no variables for certificates. */
+/**
+ * Returns the TLS options for `pg` that match `PGSSLMODE` and the certificate variables of psql. `pg` itself treats
+ * most modes as `verify-full`, and reads no variables for certificates.
+ */
 async function tlsOf(env: NodeJS.ProcessEnv): Promise<PoolConfig['ssl']> {
   const trustsSystem = env.PGSSLROOTCERT === 'system';
   const mode = read.choice(env.PGSSLMODE || (trustsSystem ? 'verify-full' : 'prefer'), 'PGSSLMODE', tlsModes);
@@ -80,10 +87,13 @@ async function tlsOf(env: NodeJS.ProcessEnv): Promise<PoolConfig['ssl']> {
 
 /** The message `SSLRequest` of PostgreSQL's protocol. */
 const tlsRequest = Buffer.from('0000000804d2162f', 'hex');
-/** In ms. */
+/** How long to wait for the server to say whether it supports TLS. */
 const answerPatience = 2_000;
 
-/** False if the server doesn't answer, which the command's own connection then reports. */
+/**
+ * Asks the server whether it supports TLS, and returns true if it says no. If it doesn't respond, the result is false,
+ * and the command's own connection reports the problem.
+ */
 async function lacksTls(host: string, port: number): Promise<boolean> {
   const socket = connect({ host, port });
   socket.setTimeout(answerPatience);

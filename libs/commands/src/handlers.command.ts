@@ -11,6 +11,7 @@ import { durationText, emailHandlersChannel } from '../../queue/src';
 import { OperationsCommand } from './operations';
 import { printJson, printLines, printTable } from './output';
 
+/** The column headings of the table that `handlers` prints. */
 const headings = [
   'HANDLER',
   'STATUS',
@@ -29,6 +30,7 @@ export class HandlersCommand extends OperationsCommand {
   protected readonly usage = 'handlers';
   protected readonly description = 'List all handlers with their deliveries and recent runs, those in trouble first';
 
+  /** Registers the command, and lists `--event` after `--json` in its help. */
   override addTo(program: Command): void {
     super.addTo(program);
     this.command.option('--event <type>', 'only the handlers that run on this event type');
@@ -44,9 +46,11 @@ export class HandlersCommand extends OperationsCommand {
   }
 }
 
+/** Returns a handler's cells in the table that `handlers` prints. */
 function rowOf(handler: HandlerView): unknown[] {
   const { name, channel, label, running, due, retrying, scheduled, failed, capped, averageMs, schedule } = handler;
-  const when = schedule ? [schedule.off ? 'off' : `next at ${schedule.nextAt.toISOString()}`] : timingWords(handler);
+  const nextRun = schedule && (schedule.off ? 'off' : `next at ${schedule.nextAt.toISOString()}`);
+  const when = nextRun ? [nextRun] : timingWords(handler);
   return [
     channel === emailHandlersChannel ? `${name} (email)` : name,
     label,

@@ -17,19 +17,28 @@ import {
   wasReplaced,
 } from '../../queue/src';
 import { addConditions, readConditions } from './command-options';
+import type { OneArgument } from './command';
 import { withQueueStats } from './deprecated';
 import { OperationsCommand } from './operations';
 import { countText, print, printFields, printJson, printNote, printStack, printTable } from './output';
 import { deliveryCells, deliveryHeadings } from './search.command';
 
+/** Formats a duration in ms for a table, or returns null if it is unknown. */
 const lengthOf = (ms: number | null | undefined): string | null => (typeof ms === 'number' ? durationText(ms) : null);
 
-/** A replaced delivery is stored as a success, although it may have failed. */
+/**
+ * Returns the status to print for a delivery. A replaced one says `replaced`, because it is stored as a success
+ * although it may have failed.
+ */
 const statusOf = (delivery: DeliverySummary): string => (wasReplaced(delivery) ? 'replaced' : delivery.status);
 
+/** Whether a delivery is postponed: its state is `due`, but its due time is in the future. */
 const isPostponed = ({ state, dueAt }: DeliverySummary): boolean => state === 'due' && dueAt > new Date();
 
-/** Ticks and messages of the inbox have no `deliveryEvent` that could give them a subject. */
+/**
+ * Whether a delivery is a failed handler's run for a recorded event, which could have a subject. Ticks and inbox
+ * messages have no `deliveryEvent` that could give them one.
+ */
 function isFailedJob(delivery: DeliverySummary): boolean {
   const { status, destination } = delivery;
   const handler = handlerOf(delivery);
@@ -37,22 +46,28 @@ function isFailedJob(delivery: DeliverySummary): boolean {
   return destination !== scheduleDestination(handler) && inboxSenderOf(destination) === undefined;
 }
 
-/** It is left out if it is empty. */
-type Column = readonly [heading: string, of: (delivery: DeliverySummary) => unknown];
+/** An optional column of `list`, which is left out if all of its cells are empty. */
+interface Column {
+  readonly heading: string;
+  readonly cell: (delivery: DeliverySummary) => unknown;
+}
 
-/** Scripts cut these by position, so further columns need a flag. */
+/** The optional columns that `list` prints by default. Scripts cut them by position, so further columns need a flag. */
 const descriptions: readonly Column[] = [
-  ['RECEIVER', ({ lane, receiverName }) => lane && receiverName],
-  ['TYPE', ({ title }) => title],
-  ['SUBJECT', ({ subject }) => subject],
+  { heading: 'RECEIVER', cell: ({ lane, receiverName }) => lane && receiverName },
+  { heading: 'TYPE', cell: ({ title }) => title },
+  { heading: 'SUBJECT', cell: ({ subject }) => subject },
 ];
 
-/** With `--state` or `--handler`. */
+/** The optional columns that `list` prints with `--state` or `--handler`. */
 const runDescriptions: readonly Column[] = [
-  ['STATE', ({ state }) => state],
-  ['HANDLER', handlerOf],
-  ['TOOK', ({ durationMs }) => lengthOf(durationMs)],
-  ['RECEIVER', ({ channel, lane, receiverName }) => (hasHandlers(channel) ? null : lane && receiverName)],
+  { heading: 'STATE', cell: ({ state }) => state },
+  { heading: 'HANDLER', cell: handlerOf },
+  { heading: 'TOOK', cell: ({ durationMs }) => lengthOf(durationMs) },
+  {
+    heading: 'RECEIVER',
+    cell: ({ channel, lane, receiverName }) => (hasHandlers(channel) ? null : lane && receiverName),
+  },
   ...descriptions.slice(1),
 ];
 
@@ -91,7 +106,7 @@ export class ListCommand extends OperationsCommand {
     if (options.json) return printJson({ deliveries, next });
     if (deliveries.length === 0) return print('No delivery matches.\n');
     const columns = conditions.state || conditions.handler ? runDescriptions : descriptions;
-    const described = columns.filter(([, of]) => deliveries.some((each) => of(each)));
+    const described = columns.filter(({ cell }) => deliveries.some((delivery) => cell(delivery)));
     printTable(
       [
         'CREATED',
@@ -102,7 +117,7 @@ export class ListCommand extends OperationsCommand {
         'ATTEMPTS',
         'ERROR',
         'DUE',
-        ...described.map(([heading]) => heading),
+        ...described.map(({ heading }) => heading),
         'ID',
       ],
       deliveries.map((each) => [
@@ -114,7 +129,7 @@ export class ListCommand extends OperationsCommand {
         each.attempts,
         each.lastError,
         each.status === 'pending' ? each.dueAt : null,
-        ...described.map(([, of]) => of(each)),
+        ...described.map(({ cell }) => cell(each)),
         each.id,
       ]),
     );
@@ -138,9 +153,9 @@ export class ShowCommand extends OperationsCommand {
     command.option('--raw', 'print only the exact body of a webhook or a received message');
   }
 
-  protected async perform([id]: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform([id]: OneArgument, options: Record<string, unknown>): Promise<void> {
     const operations = await this.operations();
-    const found = await this.answer(operations.show(id!));
+    const found = await this.answer(operations.show(id));
     if (options.raw) return printBody(found);
     const delivery = options.payload ? found : withoutPayload(found);
     if (options.json) return printJson(delivery);
@@ -174,7 +189,10 @@ export class ShowCommand extends OperationsCommand {
   }
 }
 
-/** A terminal gets text that can't act on it. A pipe or a file gets the bytes. */
+/**
+ * Prints the body of a webhook or received message for `show --raw`. A terminal gets it with control characters
+ * escaped, and a pipe or a file gets the exact bytes.
+ */
 function printBody({ body }: DeliveryDetail): void {
   if (!body) {
     const rule = 'needs a stored webhook or received message, and a command line with your WebhooksModule and handlers';
@@ -184,8 +202,10 @@ function printBody({ body }: DeliveryDetail): void {
   else process.stdout.write(Buffer.from(body.text, body.encoding));
 }
 
+/** Returns the cells for an operator's change to a delivery, in the table that `show` prints. */
 const operationOf = ({ type, actor, occurredAt }: EventView): unknown[] => [type, actor, occurredAt];
 
+/** Returns the labels and values that `show` prints for a delivery. */
 function fieldsOf(delivery: DeliveryDetail, withPayload: boolean): [string, unknown][] {
   const { blockedBy, event } = delivery;
   const run: [string, unknown][] = [
@@ -242,6 +262,10 @@ export class StatsCommand extends OperationsCommand {
     if (channels.length === 0) return print('There are no channels or deliveries.\n');
     // `npx nest-deliveries` knows no channels.
     const unknown = channels.some(({ known }) => known) ? 'not known here' : null;
+    const stateLabel = (state: (typeof channels)[number]): string | null => {
+      if (state.pauses.length > 0) return 'paused';
+      return state.known ? 'running' : unknown;
+    };
     printTable(
       ['CHANNEL', 'DELIVERED', 'WAITING', 'SINCE', 'GONE AT', 'FAILED', 'STATE'],
       channels.map((each) => [
@@ -251,7 +275,7 @@ export class StatsCommand extends OperationsCommand {
         each.oldestWaitingSince,
         each.backlog?.goneAt,
         each.failed,
-        each.pauses.length > 0 ? 'paused' : each.known ? 'running' : unknown,
+        stateLabel(each),
       ]),
     );
     if (pauses.length === 0) return;
@@ -260,6 +284,7 @@ export class StatsCommand extends OperationsCommand {
   }
 }
 
+/** Returns a pause's cells in the table that `stats` prints. */
 const rowOf = ({ channel, lane, reason, actor, since, until }: PauseView): unknown[] => [
   channel,
   lane,

@@ -6,13 +6,14 @@ import { read } from '../../operations/src';
 import { InvalidRequestError, QueueSchema } from '../../queue/src';
 import { findProvider } from './operations';
 import { numberIn, printable } from '../../options/src';
+import { dayMs } from '../../utils/src';
 import { DeliveriesCommand } from './command';
 import { StandaloneSchema } from './deprecated';
 import { explainMissingRight } from './missing-right';
 import { exitCodes, print, printLines } from './output';
 
-/** PostgreSQL's `lock_timeout` ends at 24.8 days. In ms. */
-const longestTimeout = 24 * 86_400_000;
+/** The largest value of `migrate --timeout`. PostgreSQL's `lock_timeout` ends at 24.8 days. */
+const longestTimeout = 24 * dayMs;
 
 /** `migrate`: migrates the schema, shows its version, or prints the SQL to run by hand. */
 @Injectable()
@@ -52,16 +53,19 @@ export class MigrateCommand extends DeliveriesCommand {
     await (status ? this.printStatus(schema) : this.apply(schema, timeoutOf(timeout)));
   }
 
+  /** Adds the role and advice to a "permission denied" of a migration. */
   protected override explain(error: unknown): Promise<unknown> {
     const cure =
       'Use the role that owns the tables or may create them, or let an administrator run the output of "migrate --sql".';
     return explainMissingRight(error, () => this.schema(), cure);
   }
 
+  /** Returns the schema to migrate: that of the deprecated options, or else that of `DeliveriesModule`. */
   private schema(): QueueSchema {
     return this.standalone.find() ?? findProvider(this.modules, QueueSchema);
   }
 
+  /** Validates `--from`, and returns it as a schema version. */
   private versionOf(from: string | undefined): number | undefined {
     if (from === undefined) return undefined;
     const version = numberIn(from) ?? NaN;
@@ -69,6 +73,7 @@ export class MigrateCommand extends DeliveriesCommand {
     return this.refuse(`--from must be a version from 0 to ${currentVersion}; got ${printable(JSON.stringify(from))}`);
   }
 
+  /** Applies the missing migrations, and prints each one and the resulting version. */
   private async apply(schema: QueueSchema, timeout: number | undefined): Promise<void> {
     const applied = await schema.migrate({
       timeout,
@@ -79,6 +84,10 @@ export class MigrateCommand extends DeliveriesCommand {
     print(`Schema "${schema.name}" is at version ${version}${applied.length === 0 ? ': nothing to do' : ''}.\n`);
   }
 
+  /**
+   * Prints the schema's version for `--status`. If it is outdated, sets the exit code and lists what makes writers
+   * wait.
+   */
   private async printStatus(schema: QueueSchema): Promise<void> {
     const { applied, needed } = await schema.status();
     const behind = (applied ?? 0) < needed;
@@ -94,11 +103,13 @@ export class MigrateCommand extends DeliveriesCommand {
     printLines(...(stalls.length > 0 ? stalls : ['The missing migrations are online: they read no large table.']));
   }
 
+  /** Prints a usage error, and exits with code 2. */
   private refuse(message: string): never {
     return this.command.error(`error: ${message}`);
   }
 }
 
+/** Validates `migrate --timeout`, and returns it in ms. */
 function timeoutOf(given: unknown): number | undefined {
   if (given === undefined) return undefined;
   const ms = read.duration(given, 'timeout');

@@ -1,6 +1,6 @@
 import { codeOf, type QueueSchema } from '../../queue/src';
 
-/** Adds the role and the cure to PostgreSQL's "permission denied". Returns other errors as they are. */
+/** Adds the role's name and advice to PostgreSQL's "permission denied". Returns other errors as they are. */
 export async function explainMissingRight(error: unknown, schema: () => QueueSchema, cure: string): Promise<unknown> {
   // 42501: insufficient_privilege
   if (codeOf(error) !== '42501') return error;

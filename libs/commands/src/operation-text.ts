@@ -1,9 +1,10 @@
 import { hasSucceeded, type Operation, resultsText, selectsHandlers } from '../../operations/src';
 import { deliveriesInWords } from '../../queue/src';
 
+/** The verb with which each kind of bulk operation reports its progress. */
 const past = { retry: 'Retried', send: 'Queued', cancel: 'Cancelled', restore: 'Restored' } as const;
 
-/** Says how far an operation is, and what it left out. */
+/** Returns the lines that say how far a bulk operation has got, and which deliveries it left out. */
 export function operationText(operation: Operation): string[] {
   const { kind, done, expected, endedAt, gaveUp, skipped, id } = operation;
   const sent = selectsHandlers(operation.conditions) ? 'Ran' : 'Sent';

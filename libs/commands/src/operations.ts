@@ -24,7 +24,7 @@ import {
   type PauseTarget,
   read,
 } from '../../operations/src';
-import { DeliveriesCommand } from './command';
+import { DeliveriesCommand, type OneArgument } from './command';
 import { addSpreadOver, retrySpreadOver, withBulkReport } from './deprecated';
 import { countText, exitCodes, print, printJson, printLines, printNote } from './output';
 import { explainMissingRight } from './missing-right';
@@ -36,8 +36,8 @@ import { choiceIn, didYouMean, pasted, uuidIn } from '../../options/src';
 export const commandModuleToken = Symbol('nest-deliveries commands: module');
 
 /**
- * Timeout of a query on the client, in ms. The server cancels reads after 3 s, but a frozen connection never reports
- * that.
+ * How long a command waits for PostgreSQL to respond. The server cancels reads after 3 s, but a frozen connection never
+ * reports that.
  */
 const answerPatience = 6_000;
 
@@ -65,28 +65,34 @@ export abstract class OperationsCommand extends DeliveriesCommand {
     super();
   }
 
+  /** Registers the command, with the option `--json` and the exit codes in its help. */
   override addTo(program: Command): void {
     super.addTo(program);
     this.command.option('--json', 'print JSON instead of text');
     this.command.addHelpText('after', '\nExit codes: 0 success; 1 failed or rejected; 2 wrong usage.');
   }
 
+  /** Adds the role and advice to PostgreSQL's "permission denied". */
   protected override explain(error: unknown): Promise<unknown> {
     const cure =
       'Use the role of your workers, or run "npx nest-deliveries doctor", which prints the missing GRANT statements.';
     return explainMissingRight(error, () => findProvider(this.modules, QueueSchema), cure);
   }
 
-  /** Returns the operations, after a check of the schema. */
+  /** Returns the `DeliveryOperations` service, after checking that the schema is up to date. */
   protected operations(): Promise<DeliveryOperations> {
     return this.ready(DeliveryOperations);
   }
 
+  /** Returns the `DeliveryCleaner` service, after checking that the schema is up to date. */
   protected cleaner(): Promise<DeliveryCleaner> {
     return this.ready(DeliveryCleaner);
   }
 
-  /** For a result without deliveries. An unknown channel is no error: another application may have it. */
+  /**
+   * Prints a "did you mean" note if an empty result may be due to a misspelled channel. An unknown channel is not an
+   * error, because another application may have it.
+   */
   protected async suggestChannel(operations: DeliveryOperations, channel: string | undefined): Promise<void> {
     if (channel === undefined) return;
     const known = (await this.answer(operations.channelStates())).map((each) => each.channel);
@@ -94,7 +100,10 @@ export abstract class OperationsCommand extends DeliveriesCommand {
     if (suggestion) printNote(`No channel "${channel}" is known${suggestion}.`);
   }
 
-  /** The same for the names in conditions. The deliveries of a handler can outlast its report. */
+  /**
+   * Prints notes if an empty result may be due to a misspelled channel or handler. An unknown handler is not an error,
+   * because its deliveries can outlast the reports of its processes.
+   */
   protected async suggestNames(
     operations: DeliveryOperations,
     { channel, handler }: DeliveryConditions,
@@ -121,12 +130,13 @@ export abstract class OperationsCommand extends DeliveriesCommand {
     const lists = (['pending', 'failed', undefined] as const).map((status) => operations.list({ lane, status }));
     const found = (await this.answer(Promise.all(lists))).flatMap(({ deliveries }) => deliveries);
     const channels = new Set(found.map(({ channel }) => channel));
-    if (channels.size === 1) return { channel: found[0]!.channel, lane: found[0]!.lane ?? lane };
+    const [first] = found;
+    if (first && channels.size === 1) return { channel: first.channel, lane: first.lane ?? lane };
     const reason = channels.size > 1 ? 'several channels have this lane' : 'no recent delivery has this lane';
     throw new InvalidRequestError('channel', `must be given, because ${reason}`);
   }
 
-  /** Rejects if there is no answer in time: on a frozen connection, the promise would never settle. */
+  /** Waits for a database call, and rejects if it doesn't finish in time. On a frozen connection, it would never settle. */
   protected async answer<T>(answer: Promise<T>, patience = answerPatience): Promise<T> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
@@ -136,15 +146,16 @@ export abstract class OperationsCommand extends DeliveriesCommand {
     return Promise.race([answer, late]).finally(() => clearTimeout(timer));
   }
 
+  /** Returns a provider of `DeliveriesModule`, after checking that the schema is up to date. */
   protected async ready<T>(type: Type<T>): Promise<T> {
     await this.answer(findProvider(this.modules, QueueSchema).requireCurrent());
     return findProvider(this.modules, type);
   }
 }
 
-/** How often a command looks at the progress of an operation, in ms. */
+/** How often a command polls the progress of a bulk operation. */
 const progressEvery = 200;
-/** Timeout for the beginning of an operation, in ms. It stores the ids of all that match. */
+/** How long a command waits for a bulk operation to begin, which stores the ids of all matching deliveries. */
 const beginPatience = 60_000;
 
 /** Base class of the commands that change all deliveries that match. */
@@ -158,29 +169,33 @@ export abstract class ManyCommand extends OperationsCommand {
   ): Promise<void> {
     checkDryRun(options);
     const operations = await this.operations();
-    const results: (Operation | CappedCount)[] = [];
+    const steps: { kind: OperationKind; result: Operation | CappedCount }[] = [];
     for (const kind of kinds) {
       const result = options.dryRun
         ? this.answer(operations.preview(kind, conditions))
         : this.answer(operations.begin(kind, conditions, { actor: actorOf(options), ...given }), beginPatience);
-      results.push(await result);
+      steps.push({ kind, result: await result });
     }
-    const sizes = results.map((each) => ('count' in each ? each.count : each.expected));
+    const sizes = steps.map(({ result }) => ('count' in result ? result.count : result.expected));
     const isEmpty = sizes.every((size) => size === 0);
     if (isEmpty) await this.suggestNames(operations, conditions);
     const json: object[] = [];
-    for (const [at, begun] of results.entries()) {
-      // This process helps, but it doesn't stay for hours.
-      const result = 'count' in begun || given.over || given.startIn ? begun : await this.ended(operations, begun);
+    for (const [index, { kind, result: begun }] of steps.entries()) {
+      // This process works on the operation while it waits, but it doesn't stay for one that is spread or delayed.
+      const isAwaited = !('count' in begun) && !given.over && !given.startIn;
+      const result = isAwaited ? await this.ended(operations, begun) : begun;
       if ('gaveUp' in result && result.gaveUp.length > 0) process.exitCode = exitCodes.failed;
+      // Kinds without a match are not printed, except for the last one if nothing matches at all.
+      const isSilent = isEmpty ? index < kinds.length - 1 : sizes[index] === 0;
       if (options.json) json.push('count' in result ? result : withBulkReport(result));
-      else if (isEmpty ? at < kinds.length - 1 : sizes[at] === 0) continue;
-      else if ('count' in result) printDryRun(kinds[at]!, result, options);
+      else if (isSilent) continue;
+      else if ('count' in result) printDryRun(kind, result, options);
       else printLines(...operationText(result));
     }
     if (options.json) printJson(json.length === 1 ? json[0] : json);
   }
 
+  /** Polls a bulk operation until it has ended, and shows its progress in a terminal. */
   private async ended(operations: DeliveryOperations, operation: Operation): Promise<Operation> {
     while (operation.endedAt === null) {
       await sleep(progressEvery);
@@ -193,6 +208,7 @@ export abstract class ManyCommand extends OperationsCommand {
 
 /** Base class of `retry` and `cancel`, for one delivery by id or all that match. */
 abstract class BulkCommand extends ManyCommand {
+  /** The kind of change that this command makes. */
   protected abstract readonly operation: 'retry' | 'cancel';
 
   /** Changes one delivery, and describes the result. */
@@ -203,7 +219,7 @@ abstract class BulkCommand extends ManyCommand {
     options: Record<string, unknown>,
   ): Promise<{ done: object; words: string }>;
 
-  /** Options for an operation on many. */
+  /** Returns the options with which this command begins a bulk operation, from its flags. */
   protected abstract manyOptions(options: Record<string, unknown>): Partial<BeginOptions>;
 
   protected override describe(command: Command): void {
@@ -218,8 +234,8 @@ abstract class BulkCommand extends ManyCommand {
     if (many === (id !== undefined)) {
       throw new InvalidRequestError('id', `must be given, or options that select the deliveries to ${this.operation}`);
     }
-    const ofMany = options.dryRun ? 'dry-run' : options.waiting ? 'waiting' : options.startIn && 'start-in';
-    if (id !== undefined && ofMany) throw new InvalidRequestError(ofMany as string, 'can only be used without an id');
+    const bulkFlag = findBulkOnlyFlag(options);
+    if (id !== undefined && bulkFlag) throw new InvalidRequestError(bulkFlag, 'can only be used without an id');
     const operations = await this.operations();
     if (id === undefined) return this.all(operations, conditions, options);
     const { done, words } = await this.answer(this.one(operations, id, actorOf(options), options));
@@ -227,6 +243,7 @@ abstract class BulkCommand extends ManyCommand {
     else printLines(words);
   }
 
+  /** Retries or cancels all deliveries that match the conditions. */
   private async all(
     operations: DeliveryOperations,
     conditions: DeliveryConditions,
@@ -246,7 +263,7 @@ abstract class BulkCommand extends ManyCommand {
       return this.change(['send', this.operation], conditions, options, given);
     }
     const mayMiss = this.operation === 'retry' && !conditions.status && !options.json;
-    // Only for a hint, which must not keep the retry from running.
+    // The count only serves a hint, so its failure must not keep the retry from running.
     const waiting = mayMiss && (await this.answer(operations.preview('send', conditions)).catch(() => undefined));
     await this.change([this.operation], conditions, options, given);
     if (waiting && waiting.count > 0) {
@@ -259,13 +276,22 @@ abstract class BulkCommand extends ManyCommand {
   }
 }
 
+/** Returns the name of the first flag that was passed and that makes no sense for a single delivery. */
+function findBulkOnlyFlag({ dryRun, waiting, startIn }: Record<string, unknown>): string | undefined {
+  if (dryRun) return 'dry-run';
+  if (waiting) return 'waiting';
+  return startIn ? 'start-in' : undefined;
+}
+
+/** Prints how many deliveries a command would change without `--dry-run`. */
 function printDryRun(operation: string, counted: CappedCount, { json }: Record<string, unknown>): void {
   if (json) printJson(counted);
   else print(`It would ${operation} ${deliveriesInWords(countText(counted))}. Nothing was changed.\n`);
 }
 
 /**
- * A preview takes no durations, but must not approve a command that would then be refused.
+ * Validates the duration flags of a dry run. A preview doesn't use them, but must not approve a command that would then
+ * be refused.
  *
  * @throws InvalidRequestError
  */
@@ -276,11 +302,14 @@ export function checkDryRun({ dryRun, over, startIn, spreadOver }: Record<string
   if (spreadOver !== undefined) read.duration(spreadOver, 'spreadOver');
 }
 
+/** The flag and help text of `--dry-run`. */
 export const dryRunOption = ['--dry-run', 'only count them'] as const;
+/** The flag and help text of `--over`, which spreads a bulk operation over time. */
 export const overOption = [
   '--over <duration>',
   'spread all that match over this long, such as 10m, in the background',
 ] as const;
+/** Returns `--over` as an option of a bulk operation, if it was passed. */
 export const overOf = ({ over }: Record<string, unknown>): Partial<BeginOptions> =>
   over === undefined ? {} : { over: over as never };
 
@@ -375,13 +404,13 @@ export class DeleteChannelCommand extends OperationsCommand {
     command.option(...actorOption);
   }
 
-  protected async perform([channel]: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform([channel]: OneArgument, options: Record<string, unknown>): Promise<void> {
     const operations = await this.operations();
     if (options.dryRun) {
-      return printDryRun('delete', await this.answer(operations.count({ channel: channel! })), options);
+      return printDryRun('delete', await this.answer(operations.count({ channel })), options);
     }
     // No timeout: it deletes batch by batch until nothing is left.
-    const deleted = await operations.deleteChannel(channel!, { actor: actorOf(options) });
+    const deleted = await operations.deleteChannel(channel, { actor: actorOf(options) });
     if (options.json) printJson({ deleted });
     else print(`Deleted ${deliveriesInWords(deleted)}.\n`);
   }

@@ -10,22 +10,17 @@ export const printJson = (value: unknown): void => print(`${JSON.stringify(value
  * would draw boxes and quote every text.
  */
 export function printTable(headings: readonly string[], rows: readonly (readonly unknown[])[], widest = 48): void {
-  const most = process.stdout.isTTY ? widest : Infinity;
-  const cells = [headings, ...rows].map((row) => row.map((cell) => cut(textOf(cell), most)));
+  const maxWidth = process.stdout.isTTY ? widest : Infinity;
+  const cells = [headings, ...rows].map((row) => row.map((cell) => cut(textOf(cell), maxWidth)));
   const widths = headings.map((_, column) => Math.max(...cells.map((row) => row[column]!.length)));
-  print(
-    cells
-      .map(
-        (row) =>
-          `${row
-            .map((cell, column) => cell.padEnd(widths[column]!))
-            .join('  ')
-            .trimEnd()}\n`,
-      )
-      .join(''),
-  );
+  const formatRow = (row: readonly string[]): string => {
+    const padded = row.map((cell, column) => cell.padEnd(widths[column]!));
+    return `${padded.join('  ').trimEnd()}\n`;
+  };
+  print(cells.map(formatRow).join(''));
 }
 
+/** Formats a count, with `+` if counting stopped at its limit. */
 export const countText = ({ count, capped }: CappedCount): string => `${count}${capped ? '+' : ''}`;
 
 /** Prints one name and value per line. */
@@ -34,26 +29,32 @@ export function printFields(fields: readonly (readonly [string, unknown])[]): vo
   print(fields.map(([name, value]) => `${name.padEnd(width)}${textOf(value)}\n`).join(''));
 }
 
-/** Escapes all that could act on a terminal, except line breaks. For lines with users' text, use {@link printLines}. */
+/**
+ * Prints text with all control characters escaped, except line breaks. For lines with users' text, use
+ * {@link printLines}.
+ */
 export const print = (text: string): void => void process.stdout.write(text.split('\n').map(printable).join('\n'));
 
 /** Prints each text as one line, even if it contains line breaks. */
 export const printLines = (...lines: readonly string[]): void =>
   print(lines.map((line) => `${printable(line)}\n`).join(''));
 
-/** Indents each line, so that none of a message can pass for the command's own output. */
+/** Prints an error's stack with each line indented, so that its message can't pass for the command's own output. */
 export const printStack = (stack: string): void => printLines(...stack.split('\n').map((line) => `  | ${line}`));
 
 /** Prints one line on standard error. */
 export const printNote = (text: string): void => void process.stderr.write(`deliveries: ${printable(text)}\n`);
 
+/** Formats a value for a table cell or a field: `-` if it is missing, dates in ISO form, and objects as JSON. */
 function textOf(value: unknown): string {
   if (value === null || value === undefined) return '-';
   if (value instanceof Date) return value.toISOString();
   return printable(typeof value === 'string' ? value : JSON.stringify(value));
 }
 
-const cut = (text: string, most: number): string => (text.length > most ? `${text.slice(0, most - 1)}…` : text);
+/** Shortens a text to `maxLength` characters, with an ellipsis at its end. */
+const cut = (text: string, maxLength: number): string =>
+  text.length > maxLength ? `${text.slice(0, maxLength - 1)}…` : text;
 
 /** Exit codes of the commands. */
 export const exitCodes = { done: 0, failed: 1, usage: 2 } as const;
@@ -86,7 +87,7 @@ function reasonOf(error: unknown): string {
   return printable(reason.replaceAll(/\s+/g, ' ').trim());
 }
 
-/** How long open connections may take to close after all output is written, in ms. A frozen connection never closes. */
+/** How long open connections may take to close after all output is written. A frozen connection never closes. */
 const closePatience = 500;
 
 /** Exits after all output is written, even if a frozen connection would keep the process alive. */
@@ -95,6 +96,6 @@ export function endAfterOutput(): void {
   process.stdout.write('', () => process.stderr.write('', end));
 }
 
-/** For a POSIX shell. */
+/** Quotes a text as one argument for a POSIX shell, if it needs quotes. */
 export const shellQuoted = (text: string): string =>
   /^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;

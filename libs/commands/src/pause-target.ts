@@ -2,7 +2,7 @@ import { type ListedHandler, type PauseTarget, read } from '../../operations/src
 import { choiceIn, didYouMean } from '../../options/src';
 import { everyChannel, InvalidRequestError } from '../../queue/src';
 
-/** What `pause` and `resume` were given. The argument is a channel or a handler. */
+/** The argument and flags of `pause` and `resume`. The argument is a channel or a handler. */
 export interface PauseArguments {
   readonly argument: string | undefined;
   readonly lane?: string;
@@ -10,16 +10,19 @@ export interface PauseArguments {
   readonly all?: boolean;
 }
 
+/** The channels and handlers that the argument of `pause` and `resume` can name. */
 export interface KnownNames {
   readonly channels: readonly string[];
   readonly handlers: readonly ListedHandler[];
 }
 
 /**
- * A channel comes before a handler of the same name.
+ * Resolves the arguments of `pause` or `resume` to a channel and a lane. A channel takes precedence over a handler of
+ * the same name.
  *
- * @returns with `handler` if it was found by its name
- * @throws InvalidRequestError for what contradicts itself or names no single handler. The operations validate the rest.
+ * @returns the target, and the `handler` if it was found by its name
+ * @throws InvalidRequestError if the arguments contradict each other or name no single handler. The operations validate
+ *   the rest.
  */
 export async function pauseTargetOf(
   { argument, lane, handler, all }: PauseArguments,
@@ -43,14 +46,21 @@ export async function pauseTargetOf(
   return oneOf(named(name, handlers)) ?? { target };
 }
 
+/** Returns the distinct names of these handlers. */
 export const namesOf = (handlers: readonly ListedHandler[]): string[] => [...new Set(handlers.map(({ name }) => name))];
 
+/** Returns the handlers with the name that the user has typed. */
 function named(given: string, handlers: readonly ListedHandler[]): ListedHandler[] {
   const name = choiceIn(given, namesOf(handlers));
   return handlers.filter((each) => each.name === name);
 }
 
-/** @param handlers of one name: an email handler may have that of another handler */
+/**
+ * Picks the handler to pause or resume among those of one name, since an email handler may share its name with another
+ * handler.
+ *
+ * @throws InvalidRequestError if `channel` is needed and missing, or has no such handler
+ */
 function oneOf(
   handlers: readonly ListedHandler[],
   channel?: string,

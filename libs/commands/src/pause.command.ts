@@ -7,6 +7,7 @@ import { OperationsCommand } from './operations';
 import { print, printJson, printNote } from './output';
 import { type KnownNames, namesOf, pauseTargetOf } from './pause-target';
 
+/** Base class of `pause` and `resume`, which both take a channel, a lane or a handler. */
 abstract class TargetCommand extends OperationsCommand {
   protected override describe(command: Command): void {
     command.option('--handler <name>', 'only this handler; its name also works in place of the channel');
@@ -15,10 +16,12 @@ abstract class TargetCommand extends OperationsCommand {
     command.option(...actorOption);
   }
 
+  /** Resolves the command's argument and flags to the channel and lane to pause or resume. */
   protected targetOf([argument]: string[], options: object): ReturnType<typeof pauseTargetOf> {
     return pauseTargetOf({ ...options, argument }, () => this.knownNames());
   }
 
+  /** Reads the names of all channels and handlers from the database. */
   protected async knownNames(): Promise<KnownNames> {
     return this.answer((await this.operations()).knownNames());
   }
@@ -50,7 +53,10 @@ export class PauseCommand extends TargetCommand {
     if (paused.warning !== undefined && !options.json) printNote(paused.warning);
   }
 
-  /** An unknown channel may be a misspelled handler. */
+  /**
+   * Rethrows an error of `pause`. An unknown channel may be a misspelled handler, so the nearest handler's name is
+   * suggested.
+   */
   private async suggestHandler(error: unknown, name: string): Promise<never> {
     const isUnknown = error instanceof InvalidRequestError && error.path === 'channel';
     const suggestion = isUnknown && didYouMean(name, namesOf((await this.knownNames()).handlers));
@@ -72,7 +78,7 @@ export class ResumeCommand extends TargetCommand {
   }
 }
 
-/** Without a lane or a schedule, a pause by its name would hold back nothing. */
+/** Throws if a handler has neither a lane nor a schedule, because a pause by its name would then hold back nothing. */
 function requirePausable(handler: ListedHandler): void {
   const { name, channel, otherDestinations } = handler;
   if (!lacksLane(handler) || otherDestinations.includes(scheduleDestination(name))) return;
@@ -80,6 +86,7 @@ function requirePausable(handler: ListedHandler): void {
   throw new InvalidRequestError('handler', rule);
 }
 
+/** Validates `--until` and `--for`, and returns when the pause ends. */
 function endOf(options: Record<string, unknown>): { until?: Date; for?: number } {
   if (options.until !== undefined) {
     if (options.for !== undefined) throw new InvalidRequestError('for', 'and --until cannot be combined');

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { unsubscribedText, workOf } from '../../operations/src';
 import { eventDestination } from '../../queue/src';
+import type { OneArgument } from './command';
 import { actorOf, actorOption } from './command-options';
 import { OperationsCommand } from './operations';
 import { printJson, printLines, printTable, shellQuoted } from './output';
@@ -30,12 +31,16 @@ export class ProcessesCommand extends OperationsCommand {
   }
 }
 
+/** The warnings that `unsubscribe` prints after its result. */
 const consequences = [
   "What this cancels can't be retried. If the handler returns, replay its events; with latestOnly, record them again.",
   'Their payloads stay until the retention of cancelled deliveries, and then that of events, has passed, even if the person was purged.',
 ];
 
-/** Selects by destination, because the handler may keep other event types, and an email handler may have no lane. */
+/**
+ * Returns the commands that cancel an unsubscribed handler's remaining deliveries. They select by destination, because
+ * the handler may keep other event types, and an email handler may have no lane.
+ */
 const cancelAdvice = (handler: string, types: readonly string[]): string[] => [
   'Deliveries that a worker has already prepared stay, including scheduled ones. If the handler has moved or will return, keep them. Otherwise, cancel them:',
   ...types.map((type) => `npx nest-deliveries cancel --destination ${shellQuoted(eventDestination(handler, type))}`),
@@ -51,15 +56,15 @@ export class UnsubscribeCommand extends OperationsCommand {
     command.option(...actorOption);
   }
 
-  protected async perform([handler]: string[], options: Record<string, unknown>): Promise<void> {
-    // Its statements have their own timeout, which allows for a large backlog.
-    const result = await (await this.operations()).unsubscribe(handler!, { actor: actorOf(options) });
+  protected async perform([handler]: OneArgument, options: Record<string, unknown>): Promise<void> {
+    // No timeout here: the statements have their own, which allows for a large backlog.
+    const result = await (await this.operations()).unsubscribe(handler, { actor: actorOf(options) });
     if (options.json) printJson(result);
     else {
       printLines(
         unsubscribedText(result),
         ...consequences,
-        ...(result.ended.length > 0 ? cancelAdvice(handler!, result.ended) : []),
+        ...(result.ended.length > 0 ? cancelAdvice(handler, result.ended) : []),
       );
     }
   }

@@ -13,9 +13,9 @@ import { actorOf, actorOption } from './command-options';
 import { checkDryRun, dryRunOption, OperationsCommand, overOf, overOption } from './operations';
 import { countText, exitCodes, printJson, printLines, printNote, printTable } from './output';
 
-/** Timeout for counting the events, in ms. */
+/** How long `replay` waits for the matching events to be counted. */
 const countPatience = 30_000;
-/** How often the command looks at the progress, in ms. */
+/** How often `replay` polls its progress. */
 const progressEvery = 200;
 
 /** `replay`: gives stored events to a handler. */
@@ -63,7 +63,7 @@ export class ReplayCommand extends OperationsCommand {
     }
   }
 
-  /** This process helps, but it doesn't wait for a handler that stands still. */
+  /** Polls a replay until it ends, while this process also works on it. It stops waiting if the handler has stalled. */
   private async follow(operations: DeliveryOperations, replay: Replay): Promise<Replay> {
     while (replay.status === 'running' && !replay.stalled) {
       await sleep(progressEvery);

@@ -6,9 +6,13 @@ import { commands } from './deliveries-command.module';
 import { optional, startWithNestCommander } from './deprecated';
 import { endAfterOutput, exitAfterUsage, exitCodes, reportFailure } from './output';
 
-/** Timeout of the application's start, in ms. An application that waits for its database prints nothing. */
+/**
+ * How long the command line waits for the application to start. Without a limit, one that waits for its database would
+ * print nothing.
+ */
 const startPatience = 9_000;
 
+/** The description at the top of the command line's help. */
 const description = 'Manages the deliveries in the PostgreSQL database of DATABASE_URL.';
 
 /**
@@ -47,6 +51,7 @@ export async function runCommands(module: Type, addOptions?: (program: Command) 
   }
 }
 
+/** Starts the application without nest-commander, and creates a commander program with the commands that it can run. */
 async function start(module: Type): Promise<{ app: INestApplicationContext; program: Command }> {
   const app = await NestFactory.createApplicationContext(module, { logger: false, abortOnError: false });
   const hasChannels = (optional<ChannelRegistry>(app, ChannelRegistry)?.all().length ?? 0) > 0;

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { eitherDayText, type ScheduleView } from '../../operations/src';
+import type { OneArgument } from './command';
 import { actorOf, actorOption } from './command-options';
 import { OperationsCommand } from './operations';
 import { printJson, printLines, printTable } from './output';
@@ -22,11 +23,13 @@ export class SchedulesCommand extends OperationsCommand {
   }
 }
 
+/** Returns a schedule's cell in the column NEXT: the time of its next tick, `off` or `paused`. */
 function nextOf({ off, paused, nextAt }: ScheduleView): Date | string {
   if (off) return 'off';
   return paused ? 'paused' : nextAt;
 }
 
+/** Returns the notes that `schedules` prints about a schedule: a day that matches in two ways, or a skipped run. */
 function notesOf({ handler, expression, skippedAt }: ScheduleView): string[] {
   const eitherDay = eitherDayText(expression);
   return [
@@ -44,9 +47,9 @@ export class RunNowCommand extends OperationsCommand {
     command.option('--channel <name>', 'only if two channels have this handler').option(...actorOption);
   }
 
-  protected async perform([handler]: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform([handler]: OneArgument, options: Record<string, unknown>): Promise<void> {
     const request = { actor: actorOf(options), channel: options.channel as string | undefined };
-    const run = await (await this.operations()).runNow(handler!, request);
+    const run = await (await this.operations()).runNow(handler, request);
     if (options.json) return printJson(run);
     printLines(
       `Queued a run of ${run.handler}. Its schedule stays as it is.`,

@@ -8,6 +8,7 @@ import {
   searchLimit,
   type SearchOptions,
 } from '../../operations/src';
+import type { OneArgument } from './command';
 import { OperationsCommand } from './operations';
 import { print, printJson, printTable } from './output';
 import { printStory, statusWords } from './story.command';
@@ -22,14 +23,14 @@ export class SearchCommand extends OperationsCommand {
     command.option('--after <cursor>', 'continue after this value, printed by the previous search');
   }
 
-  protected async perform([text]: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform([text]: OneArgument, options: Record<string, unknown>): Promise<void> {
     const { customer, after } = options as SearchOptions;
     const narrowed = { ...(customer !== undefined && { customer }), ...(after !== undefined && { after }) };
     const operations = await this.operations();
     const isPlain = !options.json && customer === undefined && after === undefined;
-    const found = isPlain ? await this.answer(operations.story(text!)) : undefined;
+    const found = isPlain ? await this.answer(operations.story(text)) : undefined;
     const story = found && isWorthTelling(found) ? found : undefined;
-    const all = await this.answer(operations.search(story?.text ?? text!, { ...narrowed, recipients: true }));
+    const all = await this.answer(operations.search(story?.text ?? text, { ...narrowed, recipients: true }));
     if (options.json) return printJson(all);
     if (!story && all.length === 0) return print(`Nothing found. ${searchLimit}\n`);
     const hits = story ? hitsBeside(story, all) : all;
@@ -41,20 +42,25 @@ export class SearchCommand extends OperationsCommand {
     for (const { kind } of others.filter(({ more }) => more)) {
       print(`More of the kind "${kind.replace('_', ' ')}" match. Search for a longer text.\n`);
     }
-    if (messages.length === 0) return;
+    const oldest = messages.at(-1);
+    if (!oldest) return;
     if (others.length > 0) print('\n');
     printTable(
       ['CREATED', 'CUSTOMER', 'TYPE', 'SUBJECT', ...deliveryHeadings],
       messages.flatMap(({ message }) => messageRows(message)),
     );
-    const { next } = messages.at(-1)!;
+    const { next } = oldest;
     if (next !== undefined) print(`Older messages with --after ${next}\n`);
   }
 }
 
+/** The column headings for the deliveries of a message, in `search` and `show`. */
 export const deliveryHeadings = ['RECEIVER', 'STATUS', 'ERROR', 'ID'];
 
-/** A deleted delivery has no id to look up. */
+/**
+ * Returns the cells for one delivery of a message, under {@link deliveryHeadings}. A deleted delivery has no id to look
+ * up.
+ */
 export const deliveryCells = (each: MessageDelivery): unknown[] => [
   each.receiver.name,
   statusWords(each),
@@ -62,11 +68,13 @@ export const deliveryCells = (each: MessageDelivery): unknown[] => [
   each.isDeleted ? '(deleted)' : each.id,
 ];
 
+/** Returns the rows that `search` prints for a message, one for each of its deliveries. */
 function messageRows({ createdAt, customer, title, subject, deliveries }: MessageView): unknown[][] {
   const states = deliveries.length > 0 ? deliveries.map(deliveryCells) : [[null, 'unknown', null, '(deleted)']];
   return states.map((cells) => [createdAt, customer, title, subject, ...cells]);
 }
 
+/** Returns the row for a search hit other than a message: its kind, its value, and the command that shows more. */
 function rowOf(hit: Exclude<SearchHit, { kind: 'message' }>): unknown[] {
   if (hit.kind === 'delivery') return [hit.kind, hit.id, `show ${hit.id}`];
   if (hit.kind === 'receiver') {

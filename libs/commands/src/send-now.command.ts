@@ -5,6 +5,7 @@ import { actorOf, actorOption, addConditions, readConditions } from './command-o
 import { dryRunOption, ManyCommand, overOf, overOption } from './operations';
 import { exitCodes, printJson, printLines } from './output';
 
+/** Returns the sentence that reports the outcome of `send-now`. */
 const textOf = ({ outcome, error }: SentNow, channel = ''): string =>
   ({
     succeeded: hasHandlers(channel) ? 'It succeeded.' : 'It arrived.',
@@ -13,7 +14,17 @@ const textOf = ({ outcome, error }: SentNow, channel = ''): string =>
     nothing: 'Nothing waits for it.',
   })[outcome];
 
+/** The result of `send-now` when no delivery was sent. */
 const nothing: SentNow = { id: null, outcome: 'nothing', error: null, nextAttemptAt: null };
+
+/** How long `send-now --failing` waits for the outcomes of all receivers. */
+const failingReceiversTimeoutMs = 20_000;
+
+/** Returns the name of `--over` or `--dry-run` if one was passed, since both need `--all`. */
+function findBulkFlag(over: unknown, dryRun: unknown): string | undefined {
+  if (over !== undefined) return 'over';
+  return dryRun ? 'dry-run' : undefined;
+}
 
 /** `send-now`: sends a waiting delivery, to find out whether its receiver answers again, or all that match. */
 export class SendNowCommand extends ManyCommand {
@@ -37,11 +48,7 @@ export class SendNowCommand extends ManyCommand {
       throw new InvalidRequestError('all', 'and an id or --failing cannot be combined');
     }
     if (all) return this.change(['send'], conditions, options, overOf(options));
-    const [needsAll] = [
-      ...Object.keys(others),
-      ...(over === undefined ? [] : ['over']),
-      ...(dryRun ? ['dry-run'] : []),
-    ];
+    const needsAll = Object.keys(others)[0] ?? findBulkFlag(over, dryRun);
     if (needsAll) throw new InvalidRequestError(needsAll, 'can only be used with --all');
     if ((id === undefined) === ((channel ?? lane) === undefined)) {
       throw new InvalidRequestError('id', 'or --channel must be given');
@@ -56,25 +63,28 @@ export class SendNowCommand extends ManyCommand {
       : this.answer(operations.sendNow({ id }, by)));
     if (json) printJson(sent);
     else {
-      printLines(
-        textOf(sent, sent.outcome === 'succeeded' ? (await this.answer(operations.show(sent.id!))).channel : channel),
-      );
+      const sentIn = sent.outcome === 'succeeded' ? (await this.answer(operations.show(sent.id!))).channel : channel;
+      printLines(textOf(sent, sentIn));
     }
     if (sent.outcome === 'failed') process.exitCode = exitCodes.failed;
   }
 
+  /** Sends the next waiting delivery of a lane, or of any lane in the channel if none is given. */
   private async next(
     operations: DeliveryOperations,
     { channel, lane }: { channel?: string; lane?: string },
     by: { actor: string },
   ): Promise<SentNow> {
-    const sent = await this.answer(operations.sendNow({ channel: channel!, lane }, by));
+    const sendNext = (inLane: string | undefined): Promise<SentNow> =>
+      this.answer(operations.sendNow({ channel: channel!, lane: inLane }, by));
+    const sent = await sendNext(lane);
     if (sent.outcome !== 'nothing' || lane !== undefined) return sent;
     // Without a lane, `sendNow` overlooks the deliveries that wait in lanes.
     const [waiting] = (await this.answer(operations.list({ channel, status: 'pending', limit: 1 }))).deliveries;
-    return waiting?.lane ? this.answer(operations.sendNow({ channel: channel!, lane: waiting.lane }, by)) : nothing;
+    return waiting?.lane ? sendNext(waiting.lane) : nothing;
   }
 
+  /** Sends the next delivery of each failing receiver of a channel, and prints the outcomes. */
   private async tryFailing(
     operations: DeliveryOperations,
     channel: string,
@@ -89,7 +99,7 @@ export class SendNowCommand extends ManyCommand {
           return { channel, lane, name, ...sent };
         }),
       ),
-      20_000,
+      failingReceiversTimeoutMs,
     );
     if (json) printJson(tried);
     else if (tried.length === 0) printLines('No receiver has begun to fail in the last day.');
@@ -98,7 +108,10 @@ export class SendNowCommand extends ManyCommand {
   }
 }
 
-/** A receiver that is paused, for example, must not hide the answers of the others. */
+/**
+ * Treats a refused send as "nothing sent", so that a paused receiver, for example, doesn't hide the outcomes of the
+ * others.
+ */
 function unlessRefused(error: unknown): SentNow {
   if (error instanceof DeliveryStateError) return nothing;
   throw error;

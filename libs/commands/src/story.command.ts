@@ -11,6 +11,7 @@ import {
   unlistedWords,
 } from '../../operations/src';
 import { wasReplaced } from '../../queue/src';
+import type { OneArgument } from './command';
 import { OperationsCommand } from './operations';
 import { print, printJson, printTable } from './output';
 
@@ -24,10 +25,10 @@ export class StoryCommand extends OperationsCommand {
     command.option('--after <cursor>', 'continue after this value, printed by the previous story');
   }
 
-  protected async perform([text]: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform([text]: OneArgument, options: Record<string, unknown>): Promise<void> {
     const { after } = options as { after?: string };
     const operations = await this.operations();
-    const story = await this.answer(operations.story(text!, after === undefined ? {} : { after }));
+    const story = await this.answer(operations.story(text, after === undefined ? {} : { after }));
     if (options.json) return printJson(story);
     if (story.entries.length > 0) return printStory(story);
     print(
@@ -36,6 +37,7 @@ export class StoryCommand extends OperationsCommand {
   }
 }
 
+/** Prints a subject's timeline as a table, with hints on how to see what it leaves out. */
 export function printStory(story: Story): void {
   const rows = story.entries.flatMap((entry) => rowsOf(entry, story));
   printTable(['TIME', 'WHAT', 'STATUS', 'ERROR', 'ID'], rows, 80);
@@ -46,6 +48,7 @@ export function printStory(story: Story): void {
   if (story.next !== null) print(`Older entries with the command story and --after ${story.next}\n`);
 }
 
+/** Describes the status of a message's delivery for a table, such as `in flight` or `replaced by …`. */
 export function statusWords(delivery: MessageDelivery): string {
   const { status, inFlight, isLatest, scheduledFor, replacedBy } = delivery;
   if (replacedBy) return `replaced by ${replacedBy}`;
@@ -54,6 +57,7 @@ export function statusWords(delivery: MessageDelivery): string {
   return `${inFlight ? 'in flight' : status}${isLatest ? '' : ', sent again'}`;
 }
 
+/** Returns the table rows for one entry of a timeline: its heading, its deliveries, and the counts of further ones. */
 function rowsOf(entry: StoryEntry, story: Story): unknown[][] {
   const { verb, title, origin, note } = entryWords(entry, story);
   const unlisted = unlistedWords(entry);

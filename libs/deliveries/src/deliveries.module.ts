@@ -51,10 +51,11 @@ export interface DeliveriesAsyncOptions extends Pick<ModuleMetadata, 'imports'>,
   readonly dataSource?: InjectionToken;
   /** The admin routes, which Nest must know before the factory runs. Default: none. */
   readonly admin?: Admin.AdminOptions;
+  /** Returns the remaining options at startup. It gets the providers from `inject`. */
   readonly useFactory: (...injected: never[]) => LateOptions | Promise<LateOptions>;
 }
 
-/** The options that a factory can return. */
+/** The options that the factory of `forRootAsync` can return: all but those that Nest needs before it runs. */
 type LateOptions = Omit<DeliveriesOptions, 'name' | 'dataSource' | 'admin'>;
 
 /**
@@ -74,12 +75,20 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
     private readonly obstacles: Obstacles,
   ) {}
 
-  /** @throws DeliveriesOptionsError at startup, for an unknown or invalid option */
+  /**
+   * Sets up the queue with options that are known at import time.
+   *
+   * @throws DeliveriesOptionsError at startup, for an unknown or invalid option
+   */
   static forRoot(options: DeliveriesOptions = {}): DynamicModule {
     return build(options ?? {}, { useFactory: () => options });
   }
 
-  /** @throws DeliveriesOptionsError at startup, for an unknown or invalid option */
+  /**
+   * Sets up the queue with options from a factory, which can inject providers such as `ConfigService`.
+   *
+   * @throws DeliveriesOptionsError at startup, for an unknown or invalid option
+   */
   static forRootAsync({ imports, inject, useFactory, ...early }: DeliveriesAsyncOptions): DynamicModule {
     return build(early, {
       imports,
@@ -92,11 +101,16 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
     });
   }
 
+  /** Stops watching the application's commits, which wakes the workers. */
   onApplicationShutdown(): void {
     this.commits.stop();
   }
 
-  /** @throws ChannelDefinitionError, DeliveriesOptionsError, SchemaBehindError */
+  /**
+   * Validates the channels, checks the database and its schema, and migrates if the option `migrate` is set.
+   *
+   * @throws ChannelDefinitionError, DeliveriesOptionsError, SchemaBehindError
+   */
   async onModuleInit(): Promise<void> {
     const { dataSource, options } = this.queue;
     warnOfOutdatedPeers();
@@ -118,11 +132,17 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
   }
 }
 
+/** The providers of each library that `DeliveriesModule` puts together. */
 const libraries = [queueProviders, operationsProviders, monitoringProviders];
+/** The providers that applications can inject. */
 const exported = [...libraries.flatMap((library) => library.exported), DeliveryHandlers];
+/** The providers that only `DeliveriesModule` itself uses. */
 const internal = libraries.flatMap((library) => library.internal);
 
-/** @param late the factory of the remaining options, called at startup */
+/**
+ * Builds the dynamic module for `forRoot` and `forRootAsync`. The first argument has the options that Nest needs at
+ * once, and the second the factory of the remaining ones, which is called at startup.
+ */
 function build(
   { name, dataSource, admin: adminOptions }: Pick<DeliveriesOptions, 'name' | 'dataSource' | 'admin'>,
   { imports = [], inject = [], useFactory }: Pick<DeliveriesAsyncOptions, 'imports' | 'inject' | 'useFactory'>,
@@ -133,14 +153,14 @@ function build(
   const queue: Provider = {
     provide: Queue,
     inject: [
-      // Without TypeORM there is no token. This one is never provided.
+      // Without TypeORM there is no token, so a symbol that is never provided stands in.
       { token: dataSource ?? dataSourceClass() ?? Symbol('no TypeORM'), optional: true },
       { token: schedulerClass() ?? Symbol('no scheduler'), optional: true },
       ...inject,
     ],
     useFactory: async (source?: DataSource, scheduler?: Scheduler, ...injected: never[]) => {
       const options = resolveOptions(await useFactory(...injected), name);
-      // Importing ScheduleModule here would run each `@Cron` of an application that imports it too twice.
+      // Importing ScheduleModule here would run each `@Cron` twice in an application that also imports it.
       const timers = scheduler ?? ownScheduler();
       return new Queue(options, checkDataSource(source, dataSource, options.connection), timers);
     },
@@ -164,8 +184,9 @@ function build(
 }
 
 /**
- * The admin routes, if enabled. They are loaded with `require` on demand: their templates and OpenAPI decorators are a
- * fifth of what this library loads, and many processes have no admin routes.
+ * Returns the imports, controllers and providers of the admin routes, if they are enabled. They are loaded with
+ * `require` on demand: their templates and OpenAPI decorators are a fifth of what this library loads, and many
+ * processes have no admin routes.
  */
 function adminOf(
   options: Admin.AdminOptions | undefined,

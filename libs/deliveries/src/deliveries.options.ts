@@ -2,6 +2,7 @@ import type { AdminOptions } from '../../admin/src';
 import { defaultsOf, type Given, object } from '../../options/src';
 import { modulePlace, queueOptions, type ResolvedOptions, resolveQueueOptions } from '../../queue/src';
 
+/** The validation rule for the option `admin`, which the queue's own options don't include. */
 const routeOptions = {
   /** The operators' routes: dashboard and JSON API. They require guards. Default: no routes. */
   admin: object<AdminOptions>('Write admin: { guards: [YourAdminGuard] }'),
@@ -17,6 +18,8 @@ export interface DeliveriesOptions extends Given<typeof deliveriesOptions> {}
 export const optionDefaults = defaultsOf(deliveriesOptions);
 
 /**
+ * Validates the options of `DeliveriesModule`, and fills in their defaults.
+ *
  * @param name the module's name, if it is not part of the options
  * @throws DeliveriesOptionsError for an unknown or invalid option
  */

@@ -207,7 +207,7 @@ export {
   UnknownChannelError,
 } from '../../queue/src';
 
-// Machinery that releases have exported. Its declarations are marked as internal, which keeps it out of the API
+// Internals that earlier releases have exported. They are marked as internal, which keeps them out of the API
 // reference.
 export { QueueCounter, type PendingCount } from '../../monitoring/src';
 export {

@@ -4,7 +4,7 @@ import { DeliveriesOptionsError, emailHandlersChannel, otherHandlers, type Overr
 import type { Handler } from './find-handlers';
 import { deliveryHandlerKind, handlersOf } from './handler.decorator';
 
-/** The handler with what its entry of `handlers.byName` overrides. */
+/** Returns the handler with the settings from its entry in `handlers.byName` applied. */
 export function overridden(handler: Handler, byName: OverridesByName = {}): Handler {
   // `hasOwn`, because a handler may have the name of an inherited property, such as `constructor`.
   const key = Object.hasOwn(byName, handler.name) && byName[handler.name] ? handler.name : otherHandlers;
@@ -25,7 +25,10 @@ export function overridden(handler: Handler, byName: OverridesByName = {}): Hand
 }
 
 /**
- * @param local the handlers of the module, of all kinds
+ * Checks that each name in the option `handlers.byName` belongs to a handler.
+ *
+ * @param local the module's handlers, of all kinds
+ * @param replaced returns the names of handlers that a test may have replaced with mocks
  * @throws DeliveriesOptionsError if `handlers.byName` has a name that no `@DeliveryHandler` has
  */
 export function requireNamed(
@@ -48,8 +51,8 @@ export function requireNamed(
 }
 
 /**
- * The names that classes declare which serve as injection tokens. A test may have replaced such a class with a mock,
- * which has no handlers.
+ * Returns the names of the handlers that are declared on classes which serve as injection tokens. A test may have
+ * replaced such a class with a mock, which has no handlers.
  */
 export const namesOfTokens = (discovery: DiscoveryService, module: string | undefined): string[] =>
   discovery

@@ -17,22 +17,35 @@ import {
 import type { Handler } from './find-handlers';
 import type { Handling } from './handler.decorator';
 
-/** What a handler is called with. */
+/** The payload that a handler is called with, and the event or inbox message that it came from. */
 export interface OpenedMessage extends Pick<Handling, 'message' | 'event'> {
   readonly payload: unknown;
 }
 
-/** A handler that returns one of these without calling it has not done its work. */
+/**
+ * The functions that create an outcome other than success, by name. A handler that returns one without calling it has
+ * not done its work.
+ */
 const unsuccessful = Object.entries({ retry, failed, cancelled, postponed });
 
-export async function callHandler(...call: Parameters<typeof resultOfHandler>): Promise<Outcome> {
-  const result = await resultOfHandler(...call);
+/**
+ * Calls a handler's method, and turns its result into an outcome. A result that is not an outcome counts as success.
+ *
+ * @throws TypeError if the method returns a function such as `retry` without calling it
+ */
+export async function callHandler(
+  handler: Handler,
+  opened: OpenedMessage,
+  delivery: Delivery,
+  attempt: Attempt,
+  tx?: unknown,
+): Promise<Outcome> {
+  const result = await resultOfHandler(handler, opened, delivery, attempt, tx);
   const [name] = unsuccessful.find(([, create]) => create === result) ?? [];
   if (name) {
     throw new TypeError(`The handler returned the function ${name} without calling it. Write return ${name}(…).`);
   }
   const outcome = isOutcome(result) ? result : succeeded();
-  const [handler, , delivery, attempt] = call;
   // An abort rolls a transactional handler back, whatever it returns.
   if (outcome.type === 'succeeded' && !handler.transactional) warnIfCutShort(handler, delivery, attempt);
   return outcome;
@@ -41,6 +54,7 @@ export async function callHandler(...call: Parameters<typeof resultOfHandler>): 
 /** The attempts whose handler has read its signal. No other handler can have stopped because of it. */
 const withSignal = new WeakSet<Attempt>();
 
+/** Warns if a handler returned normally after its signal was aborted, because its unfinished work counts as a success. */
 function warnIfCutShort({ name }: Handler, { id }: Delivery, attempt: Attempt): void {
   const kind = abortOfOpenAttempt(attempt);
   if (kind === undefined || !withSignal.has(attempt)) return;
@@ -50,6 +64,7 @@ function warnIfCutShort({ name }: Handler, { id }: Delivery, attempt: Attempt): 
   );
 }
 
+/** Calls a handler's method, and returns its raw result, or the last value of an observable. */
 export function resultOfHandler(
   handler: Handler,
   { payload, message, event }: OpenedMessage,
@@ -64,15 +79,22 @@ export function resultOfHandler(
   });
 }
 
-/** Unsubscribes with an error, so that an observable that was cut off never looks like a success. */
+/**
+ * Waits for the last value of a handler's observable. An abort unsubscribes with an error, so that an observable that
+ * was cut off never looks like a success.
+ */
 function lastValueOf(results: Observable<unknown>, attempt: Attempt): Promise<unknown> {
   const cutOff = endOfAttempt(attempt).then(() => attempt.signal.throwIfAborted());
   return lastValueFrom(results.pipe(takeUntil(cutOff)), { defaultValue: undefined });
 }
 
-/** Creating a signal is expensive, so it is only done for handlers that read it. */
+/**
+ * The second argument of a handler's method. It creates the abort signal only if the handler reads it, because that is
+ * expensive.
+ */
 class HandlerCall implements Handling<unknown> {
   readonly attempt: number;
+  /** The attempt in progress, which provides the abort signal. */
   readonly #running: Attempt;
 
   constructor(

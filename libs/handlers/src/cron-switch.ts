@@ -4,15 +4,15 @@ import type { DiscoveryService } from '@nestjs/core';
 const scheduleOptionsToken = 'SCHEDULE_MODULE_OPTIONS';
 
 /**
- * A method that was moved from `@Cron()` no longer follows `cronJobs: false`.
+ * Returns a warning if `ScheduleModule` has `cronJobs: false` while scheduled handlers run. A method that was moved
+ * from `@Cron()` no longer follows that option.
  *
- * @param names of the scheduled handlers that this process runs, and for which neither of our switches is set
- * @returns the warning, if `ScheduleModule` has its cron jobs off
+ * @param names the scheduled handlers that this process runs, and for which neither `schedules` nor `disabled` is set
  */
 export function cronSwitchWarning(discovery: DiscoveryService, names: readonly string[]): string | undefined {
   if (names.length === 0) return undefined;
   const options = discovery.getProviders().find(({ token }) => token === scheduleOptionsToken)?.instance as unknown;
-  // Like the package, it takes any falsy value as off.
+  // Like `@nestjs/schedule`, treat any falsy value as off.
   if (!('cronJobs' in Object(options)) || Object(options).cronJobs) return undefined;
   return (
     `ScheduleModule has cronJobs: false, which does not stop the schedule of ${names.map((name) => `handler "${name}"`).join(', ')}. ` +

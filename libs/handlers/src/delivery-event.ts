@@ -13,7 +13,7 @@ export type Stored<T> = unknown extends T
 
 /** What a handler can listen to: an event from {@link deliveryEvent}, or messages of the inbox. */
 export interface Handled<Payload = unknown> {
-  /** Only carries the type; never set. */
+  /** This member only carries the payload's type, and is never set. */
   readonly handledPayload?: () => Payload;
 }
 
@@ -23,7 +23,10 @@ export type PayloadOf<Event> = Event extends Handled<infer Payload> ? Payload : 
 /** {@link PayloadOf} for an event or a list of events. */
 export type PayloadOfAny<Events> = PayloadOf<Events extends readonly unknown[] ? Events[number] : Events>;
 
-/** An event or a list of events, as given. `Parameters<>` gives none, and sees a list. */
+/**
+ * The type of a decorator's first argument: an event or a list of events, as passed. `Parameters<>` passes none, and
+ * gets a list.
+ */
 export type EventOrList<Events> = Handled | readonly Handled[] extends Events ? readonly Handled[] : Events;
 
 /** An event as a handler receives it. */
@@ -76,6 +79,11 @@ export function deliveryEvent<Payload = void>(
   return Object.assign(create, { type, is: (event?: DeliveryEvent) => event?.type === type }) as TypedEvent<Payload>;
 }
 
+/**
+ * Validates the options of `deliveryEvent`.
+ *
+ * @throws HandlerDefinitionError
+ */
 function checkOptions(type: string, options: unknown): void {
   const refuse = (problem: string): never => {
     throw new HandlerDefinitionError(
@@ -91,10 +99,10 @@ function checkOptions(type: string, options: unknown): void {
   }
 }
 
-/** The messages of a sender, which the inbox stores. */
+/** The inbox messages that a handler listens to, as `received(…)` selects them. */
 export interface InboxSelection {
   readonly sender: string;
-  /** Undefined for all of its messages. */
+  /** The kind of message, or undefined for all of the sender's messages. */
   readonly kind: string | undefined;
   readonly parse: (body: Buffer) => unknown;
 }

@@ -26,19 +26,20 @@ import { HandlerDefinitionError } from './errors';
 import { findHandlers, type Handler, sendersOf } from './find-handlers';
 import { checkReactions } from './gave-up';
 import { deliveryHandlerKind, type HandlerKind, handlerKinds } from './handler.decorator';
-import { draftsOf } from './handler-draft';
+import { draftForEvent } from './handler-draft';
 import { HandlerMetric } from './handler-metric';
 import { HandlerRunner } from './handler-runner';
 import { HandlersChannel, type StoredMessages } from './handlers.channel';
 import { missingForHandlers } from './missing-handlers';
 import { askFor } from './placement';
 
+/** The callback that `ChannelRegistry.declare` calls to get a channel. */
 type DeclareChannel = Parameters<ChannelRegistry['declare']>[0];
 
 /** The default size of the pools of `pg`, TypeORM and Prisma. */
 const usualPoolSize = 10;
 
-/** What the queue needs to report a handler, and to prepare its incoming deliveries. */
+/** Describes a handler to the queue, which needs that to report the handler and to prepare its incoming deliveries. */
 const localHandler = (channel: string, handler: Handler, { options }: Queue): LocalHandler => ({
   channel,
   name: handler.name,
@@ -62,16 +63,18 @@ const localHandler = (channel: string, handler: Handler, { options }: Queue): Lo
     destination: source.destination,
     type: handler.schedule ? null : (source.type ?? null),
     reactsTo: source.reactsTo,
-    draftOf: (payload, occurredAt) => draftsOf([[handler, source]], { type: source.type!, payload }, occurredAt)[0]!,
+    draftOf: (payload, occurredAt) => draftForEvent(handler, source, { type: source.type!, payload }, occurredAt),
     notBeforeOf: (payload) => askFor.notBefore(handler, () => payload),
   })),
 });
 
+/** Returns the option that switches a scheduled handler's schedule off in this process, if any. */
 function offByOf({ isDisabled }: Handler, schedules = true): LocalHandler['offBy'] {
   if (!schedules) return 'schedules';
   return isDisabled ? 'disabled' : undefined;
 }
 
+/** Returns what can make a handler's deliveries wait: an ordering key, `notBefore` or a delay. */
 function timingOf({ orderingKey, notBefore, delay }: Handler): HandlerTiming | undefined {
   if (orderingKey) return { isOrdered: true };
   if (notBefore) return { hasNotBefore: true };
@@ -84,10 +87,13 @@ function timingOf({ orderingKey, notBefore, delay }: Handler): HandlerTiming | u
  */
 @Injectable()
 export class DeliveryHandlers implements OnModuleInit {
-  /** See `ChannelRegistry.declare`. */
+  /** Marks this provider as one that declares channels in its constructor. See `ChannelRegistry.declare`. */
   static readonly declaresChannels = true;
+  /** The channel of all `@DeliveryHandler` methods, once they have been discovered. */
   private channel: HandlersChannel | undefined;
+  /** Reads the inbox's stored messages. It is undefined if the application has no inbox. */
   private messages: StoredMessages | undefined;
+  /** The kinds of handlers for which an imported module provides a channel. */
   private readonly served = new Set([deliveryHandlerKind]);
 
   constructor(
@@ -108,14 +114,15 @@ export class DeliveryHandlers implements OnModuleInit {
       for (const [name, handler] of handlers) handlers.set(name, overridden(handler, queue.options.handlers?.byName));
       known.declare([...handlers.values()].map((handler) => localHandler(handlersChannel, handler, queue)));
       const timeoutOf = (name: string): number => channels.of(HandlersChannel).lanes!.get(name)!.sendTimeout;
-      const channel = (this.channel = new HandlersChannel(
+      const channel = new HandlersChannel(
         handlers,
         sends,
         this.mostTransactions(),
         this.messages,
         timeoutOf,
         this.runner(),
-      ));
+      );
+      this.channel = channel;
       return {
         options: { name: handlersChannel, ...this.settings([...handlers.values()]) },
         instance: channel,
@@ -127,7 +134,11 @@ export class DeliveryHandlers implements OnModuleInit {
     }, findMissing);
   }
 
-  /** @throws HandlerDefinitionError, DeliveriesOptionsError */
+  /**
+   * Checks the handlers against each other and against the module's options, and registers their count of attempts.
+   *
+   * @throws HandlerDefinitionError, DeliveriesOptionsError
+   */
   onModuleInit(): void {
     this.requireModules();
     checkReactions(this.known.local);
@@ -158,11 +169,16 @@ export class DeliveryHandlers implements OnModuleInit {
     });
   }
 
-  /** @param context of its log entries */
+  /**
+   * Creates a runner that calls handlers inside `handlers.around`.
+   *
+   * @param context the logger context of its entries
+   */
   runner(context?: string): HandlerRunner {
     return new HandlerRunner(this.queue.options.handlers, new DeliveriesLogger(context), this.outputs);
   }
 
+  /** Throws if a handler's decorator, such as `@EmailHandler`, needs a module that is not imported. */
   private requireModules(): void {
     for (const kind of handlerKinds) {
       const [idle] = this.served.has(kind) ? [] : findHandlers(this.discovery, this.queue.options.name, kind).values();
@@ -173,6 +189,10 @@ export class DeliveryHandlers implements OnModuleInit {
     }
   }
 
+  /**
+   * Warns if `@nestjs/schedule` has `cronJobs: false` while this process runs scheduled handlers, which ignore that
+   * option.
+   */
   private warnOfCronSwitch(): void {
     const { name: module, handlers, passive } = this.queue.options;
     if (passive || handlers?.schedules !== undefined || !this.known.local.some(({ schedule }) => schedule)) return;
@@ -188,6 +208,7 @@ export class DeliveryHandlers implements OnModuleInit {
     if (warning) new DeliveriesLogger().warn(warning);
   }
 
+  /** Throws if a handler listens to received webhooks, but the application has no inbox. */
   private requireInbox(): void {
     const waiting = this.all().find((handler) => sendersOf(handler).length > 0);
     if (!waiting || this.messages) return;
@@ -197,23 +218,28 @@ export class DeliveryHandlers implements OnModuleInit {
     );
   }
 
+  /** Returns all `@DeliveryHandler` methods of this module, and discovers them first if needed. */
   all(): Handler[] {
     this.channels.discover();
     return [...(this.channel?.handlers.values() ?? [])];
   }
 
-  /** Call it from a constructor, so that it is set before handlers are looked for. */
+  /**
+   * Sets the reader of the inbox's stored messages. Call it from a constructor, so that it is set before handlers are
+   * discovered.
+   */
   readMessagesWith(messages: StoredMessages): void {
     this.messages = messages;
   }
 
+  /** Stores deliveries for handlers in the caller's transaction, without an event. The inbox uses it. */
   enqueue(tx: Transaction, drafts: readonly DeliveryDraft[]): Promise<RecordedDelivery[]> {
     return this.recorder.enqueue(tx, HandlersChannel, drafts);
   }
 
   /**
-   * A channel's `concurrency` counts per worker, so a single worker makes that of the option `handlers` count per
-   * process.
+   * Returns the settings of the handlers' channel. A channel's `concurrency` counts per worker, so with
+   * `handlers.concurrency` it gets a single worker, which makes the limit count per process.
    */
   private settings(all: readonly Handler[]): ChannelSettings & Pick<DeliveryChannelOptions, 'maxAge'> {
     const { channelDefaults } = this.queue.options;
@@ -223,11 +249,15 @@ export class DeliveryHandlers implements OnModuleInit {
     return { sendTimeout, maxAttempts, retry, maxAge, concurrency, workers: runsAny ? workers : 0 };
   }
 
-  /** Half of the application's pool, so that requests and the other queries of handlers still get connections. */
+  /**
+   * Returns how many transactional handlers may run at once. The default is half of the application's pool, so that
+   * requests and the other queries of handlers still get connections.
+   */
   private mostTransactions(): number {
     const { options, dataSource, connection } = this.queue;
     const { poolSize, extra } = (dataSource?.options ?? {}) as { poolSize?: number; extra?: { max?: number } };
-    const pool = dataSource ? (extra?.max ?? poolSize) : options.transaction ? undefined : connection.max;
+    const sizeWithoutTypeOrm = options.transaction ? undefined : connection.max;
+    const pool = dataSource ? (extra?.max ?? poolSize) : sizeWithoutTypeOrm;
     return options.handlerTransactions ?? Math.max(1, Math.floor((pool ?? usualPoolSize) / 2));
   }
 }

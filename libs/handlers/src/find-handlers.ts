@@ -18,6 +18,7 @@ import { HandlerDefinitionError } from './errors';
 import { GaveUp, readGaveUp } from './gave-up';
 import {
   type Declared,
+  type DeliveryHandlerOptions,
   deliveryHandlerKind,
   type HandlerKind,
   handlerOptions,
@@ -31,21 +32,21 @@ export interface Source {
   readonly type: string | undefined;
   readonly messages: InboxSelection | undefined;
   /**
-   * Of its deliveries. It names what the handler listens to, so a payload can't reach a handler that now expects
-   * another one.
+   * The destination of the handler's deliveries from this source. It names the source, so a payload can't reach a
+   * handler that now expects another one.
    */
   readonly destination: string;
-  /** For `gaveUp`: the destination whose failures it gets. */
+  /** The destination whose failures the handler gets, if the source is a `gaveUp`. */
   readonly reactsTo?: string;
 }
 
-/** A checked handler. All of its sources have either a `type` or `messages`. */
+/** A decorated method with its validated options. All of its sources have either a `type` or `messages`. */
 export interface Handler {
   readonly name: string;
-  /** `Class.method`, for errors. */
+  /** The method as `Class.method`, for error messages. */
   readonly place: string;
   readonly sources: readonly Source[];
-  /** If it has one, its only source is its own ticks. */
+  /** The schedule of a scheduled handler, whose only source is its ticks. */
   readonly schedule: Schedule | undefined;
   /** The option `disabled` of its schedule. */
   readonly isDisabled: boolean | undefined;
@@ -54,24 +55,25 @@ export interface Handler {
   readonly isolation: Isolation | undefined;
   readonly orderingKey: ((payload: unknown) => unknown) | undefined;
   readonly latestOnly: ((payload: unknown) => unknown) | undefined;
-  /** In ms. */
+  /** How long after the event the handler runs, in ms. */
   readonly delay: number | undefined;
   readonly notBefore: ((payload: unknown) => unknown) | undefined;
   readonly tenant: ((payload: unknown) => unknown) | undefined;
   readonly priority: ((payload: unknown) => unknown) | undefined;
   readonly perSecond: number | undefined;
   readonly globalConcurrency: number | undefined;
-  /** In ms. */
+  /** How long after its event or scheduled time a delivery counts as late, in ms. */
   readonly lateAfter: number | undefined;
   readonly recipient: ((payload: unknown) => unknown) | undefined;
   readonly module: string | undefined;
   readonly call: (payload: unknown, handling: Handling<unknown>) => unknown;
 }
 
+/** Nest's wrapper of a provider or controller, as `DiscoveryService` returns it. */
 type Provided = ReturnType<DiscoveryService['getProviders']>[number];
 
 /**
- * The handlers of one `DeliveriesModule`, by name.
+ * Finds and validates the handlers of one kind that belong to a `DeliveriesModule`, and returns them by name.
  *
  * @throws HandlerDefinitionError
  */
@@ -103,7 +105,10 @@ export function findHandlers(
   return found;
 }
 
-/** That of the instance, or of the class for which Nest creates instances later. A mock has neither, and so no handlers. */
+/**
+ * Returns the prototype on which a provider declares handlers: that of its instance, or of the class that Nest
+ * instantiates later. A mock has neither, and so has no handlers.
+ */
 function decoratedPrototypeOf({ instance, metatype }: Provided, kind: HandlerKind): object | undefined {
   const candidates: unknown[] = [instance && Object.getPrototypeOf(instance), metatype?.prototype];
   return candidates.find(
@@ -111,6 +116,7 @@ function decoratedPrototypeOf({ instance, metatype }: Provided, kind: HandlerKin
   );
 }
 
+/** Throws if a provider with handlers is transient or request-scoped. */
 function requireSingleton(provider: Provided, className: string, { decorator }: HandlerKind): void {
   if (!provider.isTransient && provider.isDependencyTreeStatic()) return;
   throw new HandlerDefinitionError(
@@ -128,21 +134,27 @@ const contradictions = [
   ['priority', 'tenant', 'tenants take turns, and priorities do not. Remove one, or give urgent work its own handler'],
 ] as const;
 
+/**
+ * Validates one use of a handler decorator, and builds the handler from it.
+ *
+ * @throws HandlerDefinitionError
+ */
 function checked(
-  { method, event, options }: Declared,
+  { method, event, options: declaredOptions }: Declared,
   className: string,
   instance: object,
   { decorator }: HandlerKind,
 ): Handler {
+  const options: Partial<DeliveryHandlerOptions<never>> = declaredOptions ?? {};
   const place = `${className}.${String(method)}`;
   const subject =
-    typeof options?.name === 'string' ? `Handler ${shown(options.name)} (${place})` : `@${decorator} on ${place}`;
+    typeof options.name === 'string' ? `Handler ${shown(options.name)} (${place})` : `@${decorator} on ${place}`;
   const at = new OptionPath(subject, HandlerDefinitionError);
   refuseJobOptions(options, subject);
-  const read = at.read(handlerOptions, options ?? {}, undefined, laneSettingNames);
+  const read = at.read(handlerOptions, options, undefined, laneSettingNames);
   const sources = sourcesOf(event, read.name, subject);
-  const { schedule, isDisabled } = event instanceof Scheduled ? readSchedule(event, options!, refuserOf(subject)) : {};
-  if (sources[0]!.messages && read.recipient) {
+  const { schedule, isDisabled } = event instanceof Scheduled ? readSchedule(event, options, refuserOf(subject)) : {};
+  if (read.recipient && sources.some(({ messages }) => messages)) {
     throw new HandlerDefinitionError(
       `${subject}: recipient is only for recorded events, not for received(…). Remove it.`,
     );
@@ -180,27 +192,32 @@ function checked(
       where: 'its @DeliveryHandler',
       endsAtTimeout: read.transactional,
       place: at,
-      settings: Object.fromEntries(laneSettingNames.map((name) => [name, options![name]])),
+      settings: Object.fromEntries(laneSettingNames.map((name) => [name, options[name]])),
     },
     // Looked up for each call, so that spies and decorators that wrap the method later take effect.
     call: (payload, handling) => methods[method]!(payload, handling),
   };
 }
 
-/** The nearest of our names is rarely the right one for an option of another queue. */
-function refuseJobOptions(options: unknown, subject: string): void {
-  for (const name of Object.keys(options ?? {})) {
+/**
+ * Throws with specific advice if a handler has an option of another job queue. The usual "did you mean" would rarely
+ * suggest the right one.
+ */
+function refuseJobOptions(options: object, subject: string): void {
+  for (const name of Object.keys(options)) {
     const advice = Object.hasOwn(handlerOptions, name) ? undefined : adviceForJobOption(name);
     if (advice) refuserOf(subject)(`there is no option "${name}". ${advice}`);
   }
 }
 
+/** Returns a function that throws a `HandlerDefinitionError` whose message begins with `subject`. */
 const refuserOf =
   (subject: string) =>
   (problem: string): never => {
     throw new HandlerDefinitionError(`${subject}: ${problem}.`);
   };
 
+/** Validates the first argument of a handler's decorator, and returns the events, schedule or messages that it names. */
 function sourcesOf(given: unknown, name: string, subject: string): Source[] {
   if (given instanceof Scheduled) {
     return [{ type: tickType, messages: undefined, destination: scheduleDestination(name) }];
@@ -236,8 +253,8 @@ function sourcesOf(given: unknown, name: string, subject: string): Source[] {
       'a list can have either recorded events or received(…). Let another handler record an event for the message',
     );
   }
-  const names = sources.map(
-    ({ type, messages }) => type ?? `${messages!.kind ?? 'everything'} from ${messages!.sender}`,
+  const names = sources.map(({ type, messages }) =>
+    messages ? `${messages.kind ?? 'everything'} from ${messages.sender}` : type,
   );
   const twice = names.find((each, index) => names.indexOf(each) < index);
   if (twice !== undefined) refuse(`the list has ${shown(twice)} twice. Remove one`);
@@ -248,21 +265,23 @@ function sourcesOf(given: unknown, name: string, subject: string): Source[] {
 export const ratesOf = (handlers: readonly Handler[]): Map<string, number> =>
   new Map(handlers.flatMap(({ name, perSecond }) => (perSecond === undefined ? [] : [[name, perSecond]])));
 
-/** The same for `globalConcurrency`. */
+/** The `globalConcurrency` of the handlers that have one, by name. */
 export const seatsOf = (handlers: readonly Handler[]): Map<string, number> =>
-  new Map(handlers.flatMap(({ name, globalConcurrency: most }) => (most === undefined ? [] : [[name, most]])));
+  new Map(handlers.flatMap(({ name, globalConcurrency: limit }) => (limit === undefined ? [] : [[name, limit]])));
 
 /** The senders whose messages a handler gets. */
 export const sendersOf = ({ sources }: Handler): string[] => [
   ...new Set(sources.flatMap(({ messages }) => messages?.sender ?? [])),
 ];
 
+/** Creates the error for a handler whose option `module` names no `DeliveriesModule`. */
 const unknownModule = ({ place, module }: Handler, { decorator }: HandlerKind): Error =>
   new HandlerDefinitionError(
     `${place} is a handler of the DeliveriesModule ${module === undefined ? 'without a name' : `named ${shown(module)}`}, which does not ` +
       `exist. Correct the option module in @${decorator}.`,
   );
 
+/** Creates the error for two handlers with the same name. */
 const sameName = ({ name, place }: Handler, other: Handler, { decorator }: HandlerKind): Error =>
   new HandlerDefinitionError(
     place === other.place

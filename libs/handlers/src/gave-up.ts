@@ -5,6 +5,7 @@ import { HandlerDefinitionError } from './errors';
 
 /** The arguments of {@link gaveUp}. They are checked at startup, where an error can name the handler. */
 export class GaveUp {
+  /** This member only makes the class fit `Handled`, and is never set. */
   declare readonly handledPayload?: () => never;
 
   constructor(
@@ -68,7 +69,7 @@ export function readGaveUp(
 }
 
 /**
- * Call it when all providers exist.
+ * Checks that each `gaveUp` names an existing handler and one of its events. Call it when all providers exist.
  *
  * @throws HandlerDefinitionError if a reaction could never run
  */
@@ -81,6 +82,10 @@ export function checkReactions(handlers: readonly LocalHandler[]): void {
   }
 }
 
+/**
+ * Describes the mistake if a `gaveUp` names a handler that doesn't exist, or an event that the handler doesn't listen
+ * to.
+ */
 function problemOf(destination: string, handlers: readonly LocalHandler[]): string | undefined {
   const name = handlerNameOf(destination);
   const known = handlers.filter((each) => each.name === name).flatMap(({ sources }) => sources);

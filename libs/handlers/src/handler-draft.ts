@@ -13,30 +13,42 @@ import type { Handler, Source } from './find-handlers';
 import { askFor, type Placement } from './placement';
 
 /**
- * The deliveries of a recorded event, for the handlers that listen to it.
+ * Builds the deliveries of a recorded event, one for each handler that listens to it.
  *
- * @param occurredAt from when a `delay` counts. Default: now
+ * @param occurredAt the time from which a `delay` counts. Default: now
  * @throws InvalidDraftError
  */
 export const draftsOf = (
   listening: readonly (readonly [Handler, Source])[],
+  event: DeliveryEvent,
+  occurredAt?: Date,
+): DeliveryDraft[] => listening.map(([handler, source]) => draftForEvent(handler, source, event, occurredAt));
+
+/**
+ * Builds one handler's delivery of a recorded event, by calling its functions such as `orderingKey` and `tenant`.
+ *
+ * @param occurredAt the time from which a `delay` counts. Default: now
+ * @throws InvalidDraftError
+ */
+export function draftForEvent(
+  handler: Handler,
+  source: Source,
   { payload = null }: DeliveryEvent,
   occurredAt?: Date,
-): DeliveryDraft[] =>
-  listening.map(([handler, source]) => {
-    // The handler's functions get the payload in the same form as the handler.
-    const stored = (): unknown => JSON.parse(JSON.stringify(payload));
-    const placement: Placement = {
-      key: askFor.latestOnly(handler, stored) ?? askFor.orderingKey(handler, stored),
-      tenant: askFor.tenant(handler, stored),
-      priority: askFor.priority(handler, stored),
-      notBefore: askFor.notBefore(handler, stored),
-    };
-    const draft = handlerDraft(handler, source, payload, placement, occurredAt);
-    return handler.recipient ? { ...draft, recipient: handler.recipient(stored()) ?? null } : draft;
-  });
+): DeliveryDraft {
+  // The handler's functions get the payload in the same form as the handler.
+  const stored = (): unknown => JSON.parse(JSON.stringify(payload));
+  const placement: Placement = {
+    key: askFor.latestOnly(handler, stored) ?? askFor.orderingKey(handler, stored),
+    tenant: askFor.tenant(handler, stored),
+    priority: askFor.priority(handler, stored),
+    notBefore: askFor.notBefore(handler, stored),
+  };
+  const draft = handlerDraft(handler, source, payload, placement, occurredAt);
+  return handler.recipient ? { ...draft, recipient: handler.recipient(stored()) ?? null } : draft;
+}
 
-/** The delivery for one handler. */
+/** Builds a handler's delivery from a payload and the key, tenant, priority and time that its functions returned. */
 export function handlerDraft(
   handler: Handler,
   source: Source,
@@ -60,7 +72,7 @@ export function handlerDraft(
   };
 }
 
-/** The key and the tenant as the handler's functions returned them, for operators' searches. */
+/** Returns a draft's ordering key and tenant as the handler's functions returned them, for operators' searches. */
 export const handlerNames = (channel: string, { orderingKey, lane, tenant }: DeliveryDraft): Names => ({
   ordering_key: plainKey(orderingKey),
   account: handlerTenantOf(channel, lane ?? null, tenant ?? null),

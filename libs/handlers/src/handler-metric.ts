@@ -7,8 +7,10 @@ import {
   type SendSubscriber,
 } from '../../queue/src';
 
+/** A handler's numbers of attempts, by outcome. */
 type Counts = Record<EndedSend['outcome'], number>;
 
+/** Returns the inbox senders whose messages a handler gets, for the metric's label `sender`. */
 const sendersOf = ({ sources }: LocalHandler): string[] =>
   sources.flatMap(({ type, destination }) => (type === null ? (inboxSenderOf(destination) ?? []) : []));
 
@@ -21,29 +23,44 @@ export class HandlerMetric implements SendSubscriber, MetricDefinition {
   readonly help = 'Attempts of this process by handler and outcome. For handlers of the inbox, also by sender.';
   readonly type = 'counter';
   readonly aggregator = 'sum';
-  /** An application with only email handlers may use the name, because it had no such metric up to 1.2.0. */
+  /**
+   * Whether a clash of names only leaves this metric out. An application with only email handlers may use the name,
+   * because it had no such metric up to 1.2.0.
+   */
   readonly isOptional: boolean;
-  /** By channel and name, since a handler and an email handler may have the same name. */
+  /**
+   * The attempts of each handler, by channel and then by name, since a handler and an email handler may have the same
+   * name.
+   */
   private readonly counts = new Map<string, Map<string | undefined, Counts>>();
 
-  constructor(private readonly handlers: readonly LocalHandler[]) {
+  /** Each handler with its counts of attempts, in the order of the metric's series. */
+  private readonly entries: { readonly handler: LocalHandler; readonly counts: Counts }[] = [];
+
+  constructor(handlers: readonly LocalHandler[]) {
     this.isOptional = handlers.every(({ channel }) => channel !== handlersChannel);
-    for (const { channel, name } of handlers) {
+    for (const handler of handlers) {
+      const { channel, name } = handler;
+      const counts: Counts = { succeeded: 0, retried: 0, failed: 0 };
       const ofChannel = this.counts.get(channel) ?? new Map<string | undefined, Counts>();
-      this.counts.set(channel, ofChannel.set(name, { succeeded: 0, retried: 0, failed: 0 }));
+      this.counts.set(channel, ofChannel.set(name, counts));
+      this.entries.push({ handler, counts });
     }
   }
 
+  /** Counts a finished attempt for its handler. */
   add({ channel, handler, outcome }: EndedSend): void {
     const counts = this.counts.get(channel)?.get(handler);
     if (counts) counts[outcome] += 1;
   }
 
+  /** Does nothing, because the counts are only kept in memory. */
   async close(): Promise<void> {}
 
+  /** Returns one sample for each handler and outcome. */
   read(): ReturnType<MetricDefinition['read']> {
-    return this.handlers.flatMap((handler) =>
-      Object.entries(this.counts.get(handler.channel)!.get(handler.name)!).map(([outcome, value]) => ({
+    return this.entries.flatMap(({ handler, counts }) =>
+      Object.entries(counts).map(([outcome, value]) => ({
         labels: { handler: handler.name, sender: [...new Set(sendersOf(handler))].join(), outcome },
         value,
       })),

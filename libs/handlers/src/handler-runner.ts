@@ -29,10 +29,11 @@ export interface HandlerRun {
   readonly attempt: Attempt;
   /** The handler's own `sendTimeout` in ms, if it can have one. */
   readonly timeout?: number;
-  /** What `work` has done can't be taken back and must not be repeated: a commit, or an email. */
+  /** Whether the effect of `work` can't be undone and must not be repeated: a commit, or an email. */
   readonly isFinal: boolean;
-  /** Returns an outcome instead if there is nothing to call the handler with. */
+  /** Loads the payload for the handler. It returns an outcome instead if there is nothing to call the handler with. */
   open(): OpenedMessage | Promise<OpenedMessage | Outcome>;
+  /** Calls the handler with the loaded payload. */
   work(opened: OpenedMessage): Promise<Outcome>;
 }
 
@@ -44,10 +45,12 @@ export class HandlerRunner {
     private readonly outputs: Outputs,
   ) {}
 
+  /** Whether the application has set `handlers.around`. */
   get hasAround(): boolean {
     return this.options?.around !== undefined;
   }
 
+  /** Runs one attempt of a handler, and returns its outcome. A timeout of the application's pool becomes a retry. */
   async run(run: HandlerRun): Promise<Outcome> {
     nameHandlerInSpan(run.handler.name);
     this.outputs.open(run.delivery, run.attempt, outputModeOf(run.handler));
@@ -66,8 +69,8 @@ export class HandlerRunner {
   }
 
   /**
-   * Keeps the handler's result itself, so that an `around` that forgets to wait, return or rethrow can't turn a failure
-   * into a success.
+   * Runs a handler inside `handlers.around`. It keeps the handler's result itself, so that an `around` that forgets to
+   * wait, return or rethrow can't turn a failure into a success.
    */
   private async inside(around: AroundHandler, run: HandlerRun, opened: OpenedMessage): Promise<Outcome> {
     const { handler, delivery, attempt } = run;
@@ -97,7 +100,8 @@ export class HandlerRunner {
     const [outer] = await Promise.allSettled([Promise.race([call(), overdue])]);
     hasReturned = true;
     const [inner] = started ? await Promise.allSettled([started]) : [];
-    if (outer.status === 'rejected' && !(inner?.status === 'rejected' && inner.reason === outer.reason)) {
+    const isRethrown = outer.status === 'rejected' && inner?.status === 'rejected' && inner.reason === outer.reason;
+    if (outer.status === 'rejected' && !isRethrown) {
       this.report(run, outer.reason, true);
     }
     if (inner?.status === 'fulfilled' && run.isFinal) return inner.value;
@@ -106,6 +110,7 @@ export class HandlerRunner {
     throw outer.reason;
   }
 
+  /** Runs a step of an attempt. If it throws, the error is attached to the attempt, logged and rethrown. */
   private async reporting<T>(run: HandlerRun, step: () => T | Promise<T>): Promise<T> {
     try {
       return await step();
@@ -116,7 +121,10 @@ export class HandlerRunner {
     }
   }
 
-  /** By default, the tables keep only the error's class and place. */
+  /**
+   * Logs what a handler or `handlers.around` threw. The log has the details, since by default the tables keep only the
+   * error's class and place.
+   */
   private report({ handler, delivery, attempt, timeout }: HandlerRun, error: unknown, isOfAround = false): void {
     const { name, transactional } = handler;
     const which = `delivery ${delivery.id}, attempt ${attempt.number}`;
@@ -142,11 +150,16 @@ export class HandlerRunner {
   }
 }
 
+/**
+ * Returns when a handler's output is stored: never for inbox messages, with the commit if transactional, or else at
+ * once.
+ */
 function outputModeOf({ sources, transactional }: Handler): OutputMode {
-  if (sources[0]!.messages) return 'never';
+  if (sources[0]?.messages) return 'never';
   return transactional ? 'with_success' : 'at_once';
 }
 
+/** Creates the error for a `handlers.around` that returned without calling `run`. */
 const notCalled = (): Error =>
   new DeliveriesOptionsError(
     'handlers.around returned before it called run, so the handler did not run. Return the promise of run(), or an outcome such as skipped(…).',

@@ -5,25 +5,26 @@ import { HandlerDefinitionError } from './errors';
 
 /** The second parameter of a handler. `Tx` is the transaction type of your database client. */
 export interface Handling<Tx = undefined> {
-  /** With `transactional: true`, the transaction that commits together with the delivery's success. */
+  /** The transaction that commits together with the delivery's success, if the handler has `transactional: true`. */
   readonly tx: Tx;
   /** Aborts after `sendTimeout`, and at the end of the grace period when the application shuts down. */
   readonly signal: AbortSignal;
-  /** Its `id` is the same on every attempt, so it can serve as an idempotency key. */
+  /** The delivery that is being handled. Its `id` is the same on every attempt, so it can serve as an idempotency key. */
   readonly delivery: Delivery;
   /** Number of the attempt, from 1. */
   readonly attempt: number;
-  /** For a recorded event: which one it is. `orderPaid.is(event)` gives its payload a type. */
+  /** The recorded event, if the handler runs for one. `orderPaid.is(event)` gives its payload a type. */
   readonly event?: StoredEvent | undefined;
   /**
-   * For a message of the inbox: the sender's id of it, its kind, and the headers of a broker's message or those from
-   * `verify`.
+   * The inbox message, if the handler runs for one: the sender's id of it, its kind, and the headers of a broker's
+   * message or those from `verify`.
    */
   readonly message?:
     | { readonly id: string; readonly kind: string | undefined; readonly headers?: Readonly<Record<string, string>> }
     | undefined;
 }
 
+/** The options of `@DeliveryHandler`. */
 export interface DeliveryHandlerOptions<Payload = unknown> {
   /**
    * The handler's permanent id, which the dashboard, commands and metrics show: 1 to 100 of `A-Z a-z 0-9 . _ : -`. Keep
@@ -97,9 +98,11 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
   readonly module?: string;
 }
 
+/** Creates the validation rule for an option that must be a function of the payload. */
 const ofPayload = (example: string): Rule<(payload: unknown) => unknown, (payload: unknown) => unknown> =>
   like((value) => typeof value === 'function', 'must be a function', `Write, for example, ${example}`);
 
+/** The validation rules for the options of `@DeliveryHandler`, apart from those that override settings of the channel. */
 export const handlerOptions = {
   name: required(
     text(
@@ -121,14 +124,14 @@ export const handlerOptions = {
   module: text(/./, 'must be the name of a DeliveriesModule', 'Leave it out for the one without a name'),
 };
 
-/** Accepts only methods whose parameters fit. */
+/** The method decorator that `DeliveryHandler` returns. It accepts only methods whose parameters fit. */
 export type HandlerDecorator<Payload, Tx> = <Method extends (payload: Payload, handling: Handling<Tx>) => unknown>(
   target: object,
   method: string | symbol,
   descriptor: TypedPropertyDescriptor<Method>,
 ) => void;
 
-/** One use of the decorator. It is checked at startup. */
+/** The unvalidated arguments of one use of a handler decorator. They are checked at startup. */
 export interface Declared {
   readonly method: string | symbol;
   readonly event: unknown;
@@ -137,23 +140,25 @@ export interface Declared {
 
 /** A decorator of handlers. The methods of each kind are found separately, and run in their own channel. */
 export interface HandlerKind {
-  /** Its name, without `@`. */
+  /** The decorator's name, without `@`. */
   readonly decorator: string;
-  /** The module that runs its methods. */
+  /** The name of the Nest module that must be imported to run these handlers. */
   readonly needs: string;
   /** The channel of their deliveries. */
   readonly channel: string;
 }
 
+/** The kind of the methods with `@DeliveryHandler`. */
 export const deliveryHandlerKind: HandlerKind = {
   decorator: 'DeliveryHandler',
   needs: 'DeliveriesModule',
   channel: handlersChannel,
 };
 
-/** The kinds that have been used so far. */
+/** The kinds of handlers whose decorator the application has used so far. */
 export const handlerKinds = new Set<HandlerKind>();
 
+/** Returns the `reflect-metadata` key under which a prototype lists its handlers of this kind. */
 const keyOf = (kind: HandlerKind): string =>
   `nest-deliveries:${kind === deliveryHandlerKind ? 'handlers' : kind.decorator}`;
 
@@ -198,8 +203,8 @@ export function declareHandler(kind: HandlerKind, event: unknown, options: Deliv
         `@${kind.decorator} is on ${target.name}${method === undefined ? '' : `.${String(method)}`}, which is not a method of an instance. Move it to one.`,
       );
     }
-    // On the prototype, because other decorators may replace the method. A subclass can declare an inherited handler
-    // again.
+    // The metadata is on the prototype, because other decorators may replace the method. A subclass can declare an
+    // inherited handler again.
     const inherited = Reflect.hasOwnMetadata(metadataKey, target)
       ? []
       : handlersOf(target, kind).map((each) => ({ ...each, isInherited: true }));

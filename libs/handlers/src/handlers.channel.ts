@@ -28,17 +28,21 @@ import { TransactionLimit } from './transaction-limit';
 /** Reads the messages of the inbox. */
 export interface StoredMessages {
   /**
-   * Returns an outcome instead if the message can't be read.
+   * Loads and parses the inbox message of a delivery. It returns an outcome instead if the message can't be read.
    *
-   * @param selections of its sender
+   * @param selections what the handler listens to from the message's sender
    */
   open(delivery: Delivery, selections: readonly InboxSelection[], handler: Handler): Promise<OpenedMessage | Outcome>;
+  /** Returns the raw body of a delivery's inbox message, for operators. */
   bodyOf(delivery: Delivery): Promise<Uint8Array | null>;
 }
 
-/** The channel of all handlers. Each has a lane. */
+/** The channel that runs all `@DeliveryHandler` methods. Each handler is one of its lanes. */
 export class HandlersChannel implements ChannelHandler {
-  /** Messages of the inbox have no recorded event that could name them. */
+  /**
+   * Describes deliveries for the dashboard and the commands. Inbox messages get their title here, because they have no
+   * recorded event.
+   */
   readonly forOperators: ChannelDescriber = {
     isIndexed: true,
     describe: (deliveries, { inDetail }) =>
@@ -52,16 +56,19 @@ export class HandlersChannel implements ChannelHandler {
       ),
   };
 
+  /** Tells the workers the handlers' rate limits, concurrency limits and priorities. */
   readonly [tuning]: Tuning;
 
   private readonly logger = new DeliveriesLogger();
+  /** The handlers that listen to each event type. */
   private readonly byType = new Map<string, [Handler, Source][]>();
   private readonly limit: TransactionLimit;
+  /** The destinations without a handler in this process that a warning has already named. */
   private readonly reportedMissing = new Set<string>();
 
   /**
-   * @param transactions maximum number of open transactions
-   * @param timeoutOf a handler, in ms
+   * @param transactions the maximum number of open transactions
+   * @param timeoutOf returns a handler's `sendTimeout`, in ms
    */
   constructor(
     readonly handlers: ReadonlyMap<string, Handler>,
@@ -91,12 +98,14 @@ export class HandlersChannel implements ChannelHandler {
     }
   }
 
+  /** Builds a recorded event's deliveries, one for each handler that listens to it. */
   deliveries(event: DeliveryEvent): DeliveryDraft[] {
     return draftsOf(this.byType.get(event.type) ?? [], event);
   }
 
+  /** Runs one attempt of the delivery's handler, in a transaction if the handler is transactional. */
   send(delivery: Delivery, attempt: Attempt): Promise<Outcome> {
-    // Workers only pass on what a handler of this process can run.
+    // Workers only pass on deliveries whose handler this process has.
     const handler = this.handlers.get(delivery.lane!)!;
     const mayWaitFirst = handler.transactional && this.runner.hasAround;
     const place = mayWaitFirst ? lendPlaceIfUnused(attempt, () => this.limit.withdraw(delivery)) : undefined;
@@ -115,10 +124,11 @@ export class HandlersChannel implements ChannelHandler {
     return place ? outcome.finally(() => place.close()) : outcome;
   }
 
+  /** Returns the name that operators see for each lane: the handler's name, with its inbox senders if it has any. */
   receiverNames(lanes: readonly string[]): Map<string, string> {
     const nameOf = (lane: string): string => {
       const handler = this.handlers.get(lane);
-      // It may belong to another application.
+      // The lane may be a handler of another application.
       if (!handler) return lane;
       const senders = sendersOf(handler);
       return senders.length > 0 ? `${lane} (from ${senders.join(', ')})` : lane;
@@ -126,12 +136,13 @@ export class HandlersChannel implements ChannelHandler {
     return new Map(lanes.map((lane) => [lane, nameOf(lane)]));
   }
 
-  /** The id that the sender gave a received message. */
+  /** Returns the id that the sender gave a delivery's inbox message, or undefined for a recorded event. */
   private messageIdOf({ lane, payload }: Delivery | DeliveryDraft): string | undefined {
-    const isReceived = this.handlers.get(lane!)?.sources[0]!.messages !== undefined;
+    const isReceived = this.handlers.get(lane!)?.sources[0]?.messages !== undefined;
     return isReceived ? String(Object(payload).id) : undefined;
   }
 
+  /** Returns the payload that the handler is called with: the delivery's own for an event, or the parsed inbox message. */
   private open(handler: Handler, delivery: Delivery): OpenedMessage | Promise<OpenedMessage | Outcome> {
     const { destination, payload } = delivery;
     const sources = handler.sources.filter((source) => source.destination === destination);
@@ -139,11 +150,16 @@ export class HandlersChannel implements ChannelHandler {
     if (type !== undefined) return { payload, event: { type, payload, isStored: true } };
     return this.messages!.open(
       delivery,
-      sources.map(({ messages }) => messages!),
+      sources.flatMap(({ messages }) => messages ?? []),
       handler,
     );
   }
 
+  /**
+   * Calls a transactional handler in the transaction that also stores its success.
+   *
+   * @param place the attempt's slot in the limit on transactions, which it may have lent to others during `around`
+   */
   private async inTransaction(
     handler: Handler,
     opened: OpenedMessage,
@@ -181,7 +197,10 @@ export class HandlersChannel implements ChannelHandler {
     }
   }
 
-  /** During a deployment, other processes have the handler. */
+  /**
+   * Warns once about a destination whose handler this process lacks. That is no error, because other processes may have
+   * the handler during a deployment.
+   */
   reportUnknown(destination: string): void {
     if (this.reportedMissing.has(destination)) return;
     this.reportedMissing.add(destination);

@@ -3,10 +3,11 @@ import { isCreated } from '../../queue/src';
 import { type HandlerKind, handlerKinds, handlersOf } from './handler.decorator';
 
 /**
- * While Nest creates providers: the name of one without which a handler would miss an event. A class that Nest
- * instantiates itself is not needed, because the decorators of its prototype decide its deliveries.
+ * Returns the name of a provider or module that Nest has not created yet, and without which a handler would miss an
+ * event that is recorded now. A class that Nest instantiates itself is not needed, because the decorators of its
+ * prototype decide its deliveries.
  *
- * @param served the kinds whose module has added its channel
+ * @param served the kinds of handlers whose module has added its channel
  */
 export function missingForHandlers(
   discovery: DiscoveryService,

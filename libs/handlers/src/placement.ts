@@ -2,27 +2,30 @@ import { types } from 'node:util';
 import { InvalidDraftError, priorities } from '../../queue/src';
 import type { Handler } from './find-handlers';
 
-/** What a handler's functions have returned for one payload. */
+/** The ordering key, tenant, priority and start time that a handler's functions have returned for one payload. */
 export interface Placement {
-  /** From `latestOnly` or `orderingKey`. */
+  /** The key that `latestOnly` or `orderingKey` has returned. */
   readonly key?: string | undefined;
   readonly tenant?: string | undefined;
   readonly priority?: number | undefined;
   readonly notBefore?: Date | undefined;
 }
 
-/** In characters. With the handler's name, it fits the column. */
+/** The most characters in the name of a handler's tenant. Together with the handler's name, it must fit the column. */
 const longestTenant = 150;
 
+/** Throws an `InvalidDraftError` that names the rule which a function's result has broken. */
 type Refuse = (rule: string) => never;
 
 /**
- * Calls one of a handler's functions. Undefined if the handler doesn't have it, or if it returns nothing.
+ * Calls one of a handler's option functions with the payload, and validates the result. It returns undefined if the
+ * handler doesn't have that function, or if the function returns nothing.
  *
  * @throws InvalidDraftError
  */
 type Ask<T> = (handler: Handler, payload: () => unknown) => T | undefined;
 
+/** Creates the function that calls a handler's `option`, such as `tenant`, and validates the result with `check`. */
 const asking =
   <T>(
     option: 'latestOnly' | 'tenant' | 'priority' | 'notBefore',
@@ -34,7 +37,7 @@ const asking =
     try {
       value = handler[option]?.(payload());
     } catch (cause) {
-      // Its message may quote the payload.
+      // The cause's message is left out, because it may quote the payload.
       throw Object.assign(invalid(`threw ${types.isNativeError(cause) ? cause.name : typeof cause}`), { cause });
     }
     if (value === undefined || value === null) return undefined;
@@ -45,7 +48,10 @@ const asking =
     });
   };
 
-/** Unlike the others, it accepts any text or number, and passes on what the function throws. Programs rely on both. */
+/**
+ * Calls a handler's `orderingKey`. Unlike with the other options, any text or number is accepted, and an error of the
+ * function is passed on unchanged. Applications rely on both.
+ */
 const orderingKey: Ask<string> = (handler, payload) => {
   const key = handler.orderingKey?.(payload());
   if (key === undefined || key === null) return undefined;
@@ -57,6 +63,7 @@ const orderingKey: Ask<string> = (handler, payload) => {
   );
 };
 
+/** The functions that call a handler's `orderingKey`, `tenant` and similar options, and validate their results. */
 export const askFor = {
   orderingKey,
   latestOnly: asking('latestOnly', textOf),
@@ -84,6 +91,10 @@ export const askFor = {
   }),
 };
 
+/**
+ * Validates the key or tenant that a handler's function has returned, and converts it to text that PostgreSQL can
+ * store.
+ */
 function textOf(value: unknown, refuse: Refuse): string {
   if (typeof value === 'number') {
     return Number.isFinite(value) ? String(value) : refuse(`must return a finite number; got ${value}`);
@@ -94,4 +105,5 @@ function textOf(value: unknown, refuse: Refuse): string {
   return isStorable ? value : refuse('must return text without U+0000 or half of a surrogate pair');
 }
 
+/** Names the type of an invalid result for an error message. */
 const kindOf = (value: unknown): string => (types.isPromise(value) ? 'a promise' : typeof value);

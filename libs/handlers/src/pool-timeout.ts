@@ -3,19 +3,21 @@ import { type Attempt, type AttemptAbortedError, causesOf, propertyOf, saysPoolT
 /** The kind of an attempt that failed because the application's pool gave it no connection in time. */
 export const poolTimeoutKind = 'pool_timeout';
 
+/** Replaces the timeout of an attempt that spent most of its time waiting for a database connection. */
 class PoolTimeoutError extends Error {
   override readonly name = 'PoolTimeoutError';
 }
 
+/** Whether an error, or one of its causes, says that the application's pool gave no connection in time. */
 export const isPoolTimeout = (thrown: unknown): boolean =>
   causesOf(thrown).some((error) => propertyOf(error, 'name') === 'PoolTimeoutError' || saysPoolTimeout(error));
 
 /**
- * Most pools let callers wait without a limit. So a timeout is put down to the pool if the transaction took most of the
- * time to begin.
+ * Runs a handler's transaction, and turns a timeout into a `PoolTimeoutError` if beginning the transaction took most of
+ * the time. Most pools let callers wait without a limit, and so throw no error themselves.
  *
- * @param timeout of the attempt, in ms
- * @param transaction calls `onBegun` before the handler
+ * @param timeout the time limit of the attempt, in ms
+ * @param transaction must call `onBegun` before it calls the handler
  */
 export async function watchingPool<T>(
   attempt: Attempt,
@@ -25,7 +27,9 @@ export async function watchingPool<T>(
   const leftBefore = attempt.remaining();
   let leftAfter = 0;
   try {
-    return await transaction(() => (leftAfter ||= attempt.remaining()));
+    return await transaction(() => {
+      leftAfter ||= attempt.remaining();
+    });
   } catch (error) {
     const waited = Math.round(leftBefore - leftAfter);
     const abort = attempt.signal.reason as AttemptAbortedError | undefined;

@@ -29,11 +29,13 @@ export function scheduled(
   return new Scheduled(expression, options) as Handled<{ at: string }>;
 }
 
+/** Throws a `HandlerDefinitionError` for a problem with a handler's schedule. */
 type Refuse = (problem: string) => never;
 
+/** The example of a cron expression that error messages end with. */
 const example = "Write, for example, '0 6 * * *' for 06:00 each day";
 
-/** Advice for the syntax of other schedulers. The first match counts. */
+/** Patterns for the syntax of other schedulers, each with advice for the error message. The first match counts. */
 const dialects: readonly (readonly [RegExp, string])[] = [
   [/^(CRON_)?TZ=/i, "Pass the time zone as an option: { timeZone: 'Europe/Berlin' }"],
   [/^["'`].*["'`]$/, 'Remove the quotes inside the text'],
@@ -53,6 +55,7 @@ const dialects: readonly (readonly [RegExp, string])[] = [
   [/^(\S+\s+){3,4}0\b\S*\s+\S+$/, 'Months count from 1 to 12'],
 ];
 
+/** The advice for an invalid cron expression that matches no other scheduler's syntax. */
 const fields = `The fields are minute, hour, day, month and weekday, with optional seconds first. ${example}`;
 
 /** Options of handlers that a schedule excludes, with the reason and what to do. */
@@ -64,7 +67,10 @@ const excluded = {
   recipient: 'a tick is about no person. Let the handler record an event for each recipient',
 };
 
-/** Checks the arguments of `scheduled`, and the handler's options that depend on it. */
+/**
+ * Validates the arguments of `scheduled` and the handler's options that conflict with it, and returns the parsed
+ * schedule.
+ */
 export function readSchedule(
   { expression, options }: Scheduled,
   ofHandler: object,
@@ -91,7 +97,7 @@ export function readSchedule(
     schedule = new Schedule(text, zone);
   } catch (error) {
     const { message, code } = error as NodeJS.ErrnoException;
-    // The package could not be loaded.
+    // An error with a code means that the package `cron` could not be loaded.
     if (code !== undefined) throw error;
     if (message.includes('No execution date')) return refuse(`${lead} never matches. Check its day and its month`);
     const advice = dialects.find(([pattern]) => pattern.test(text))?.[1];
@@ -104,6 +110,7 @@ export function readSchedule(
   return { schedule, isDisabled: readDisabled(Object(options).disabled, refuse) };
 }
 
+/** Validates the option `disabled` of `scheduled`. */
 function readDisabled(disabled: unknown, refuse: Refuse): boolean | undefined {
   if (disabled === undefined) return undefined;
   return (
@@ -112,18 +119,22 @@ function readDisabled(disabled: unknown, refuse: Refuse): boolean | undefined {
   );
 }
 
-/** The number of values in each field, from the last to the first, because the seconds are optional. */
+/**
+ * The number of values in each field of a cron expression, from the last field to the first, because the seconds are
+ * optional.
+ */
 const fieldSizes = Object.entries({ weekdays: 7, months: 12, days: 31, hours: 24, minutes: 60, seconds: 60 });
 
 /**
- * `cron` accepts a step of 90 minutes, and then ticks every hour.
+ * Rejects a cron expression with a step that is larger than its field. `cron` accepts a step of 90 minutes, and then
+ * ticks every hour.
  *
  * @param text a valid expression
  */
 function checkSteps(text: string, refuse: Refuse): void {
-  for (const [index, field] of text.split(' ').toReversed().entries()) {
-    const [unit, size] = fieldSizes[index]!;
-    const step = field.match(/(?<=\/)\d+/g)?.find((each) => Number(each) > size);
+  const fieldsFromLast = text.split(' ').toReversed();
+  for (const [index, [unit, size]] of fieldSizes.entries()) {
+    const step = fieldsFromLast[index]?.match(/(?<=\/)\d+/g)?.find((digits) => Number(digits) > size);
     if (step === undefined) continue;
     refuse(
       `has a step of ${step} ${unit}, but that field starts again after ${size}. Put the step in a larger field, as in ` +
@@ -132,6 +143,7 @@ function checkSteps(text: string, refuse: Refuse): void {
   }
 }
 
+/** Validates the options of `scheduled`, and returns their time zone. The default is UTC. */
 function readZone(options: unknown, refuse: Refuse): TimeZone {
   const advice = "Write, for example, { timeZone: 'Europe/Berlin' }";
   if (!isObject(options)) refuse(`the options of scheduled(…) must be an object; got ${shown(options)}. ${advice}`);

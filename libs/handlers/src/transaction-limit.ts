@@ -1,48 +1,61 @@
 import { type Delivery, slowFromMs, type StartLimit, waitsForLongerWork } from '../../queue/src';
 
 /**
- * A long handler whose transactions take longer than this only borrows the last one while quick handlers have no work,
- * in ms.
+ * While quick handlers have work, a slow handler only borrows the last free transaction if its own take at most this
+ * long on average.
  */
 const maxBorrowMs = 10_000;
 /**
- * Workers claim the deliveries that will get a transaction within this time, in ms. Otherwise, quick handlers would
- * wait for each claim.
+ * Workers claim the deliveries that will get a transaction within this time. Otherwise, quick handlers would wait for
+ * each claim.
  */
 const claimedAhead = 100;
 
 /** When the open transactions of each handler began, oldest first. A handler without any has no entry. */
 type OpenTransactions = Map<string, number[]>;
 
+/** Returns the name of a delivery's handler, which is its lane. */
+const handlerName = (delivery: Delivery): string => delivery.lane!;
+
+/** A claimed delivery that waits for a free transaction, with the callback that lets it begin. */
 interface Waiter {
   readonly delivery: Delivery;
   readonly start: () => void;
 }
 
 /**
- * Limits the open transactions of handlers. Handlers with fewer of them go first, and among those the one that has
- * waited longest. The last free one is kept for a handler that has none, and long handlers together leave it to the
- * others, unless they would wait for far longer ones.
+ * A fair semaphore for the open transactions of handlers. Handlers with fewer open transactions go first, and among
+ * those the one that has waited longest. The last free transaction is reserved for a handler that has none. Slow
+ * handlers leave it to quicker ones, unless they would wait for far longer transactions.
  */
 export class TransactionLimit implements StartLimit {
   /** When each open transaction began, oldest first. */
   private readonly open = new Map<Delivery, number>();
   private readonly waiting = new Set<Waiter>();
-  /** The handlers whose last transaction was long. */
+  /** The handlers whose last transaction was slow. */
   private readonly long = new Set<string>();
-  /** By handler: the moving average of its transactions' durations, in ms. */
+  /** The moving average of each handler's transaction durations, in ms. */
   private readonly durations = new Map<string, number>();
+  /** The `performance.now()` at which each handler last began a transaction. */
   private readonly lastStarts = new Map<string, number>();
 
-  /** @param handlers the transactional ones */
+  /** @param handlers the names of the transactional handlers that this process runs */
   constructor(
     private readonly most: number,
     readonly handlers: ReadonlySet<string>,
   ) {}
 
+  /**
+   * Returns how many deliveries of a handler a worker may claim now: its fair share of the transactions that will soon
+   * be free. A quick handler gets a multiple, since it uses each one several times.
+   *
+   * @param demands how many transactions each handler wants
+   */
   roomOf(handler: string, demands: ReadonlyMap<string, number>): number {
     const now = performance.now();
-    const staying = [...this.open].filter(([{ lane }, began]) => !this.isQuick(lane!) || now - began >= claimedAhead);
+    const staying = [...this.open].filter(
+      ([delivery, began]) => !this.isQuick(handlerName(delivery)) || now - began >= claimedAhead,
+    );
     const open = byHandler(staying);
     const unmet = new Map(demands).set(handler, Infinity);
     let share = 0;
@@ -51,12 +64,15 @@ export class TransactionLimit implements StartLimit {
       if (next === undefined) break;
       add(open, next, now);
       if (next === handler) share += 1;
-      if (unmet.get(next)! > 1) unmet.set(next, unmet.get(next)! - 1);
+      const demand = unmet.get(next);
+      if (demand !== undefined && demand > 1) unmet.set(next, demand - 1);
       else unmet.delete(next);
     }
-    return this.isQuick(handler) ? share * Math.floor(claimedAhead / this.durations.get(handler)!) : share;
+    const averageMs = this.durations.get(handler) ?? Infinity;
+    return averageMs < claimedAhead ? share * Math.floor(claimedAhead / averageMs) : share;
   }
 
+  /** Waits until the delivery may open a transaction. Resolves with false if the timeout passes first. */
   enter(delivery: Delivery, patience: number): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (hasStarted: boolean): void => {
@@ -67,15 +83,17 @@ export class TransactionLimit implements StartLimit {
       const waiter = { delivery, start: () => end(true) };
       const timer = setTimeout(end, patience, false);
       this.waiting.add(waiter);
-      // After the other deliveries of the same claim have entered, so that their order doesn't decide.
+      // Decide after the other deliveries of the same claim have entered, so that their order doesn't matter.
       process.nextTick(() => this.startWaiting());
     });
   }
 
+  /** Releases a delivery's transaction, records how long it took, and starts waiting deliveries. */
   leave(delivery: Delivery): void {
     const began = this.open.get(delivery);
     if (began === undefined) return;
-    const [handler, took] = [delivery.lane!, performance.now() - began];
+    const handler = handlerName(delivery);
+    const took = performance.now() - began;
     if (took >= slowFromMs) this.long.add(handler);
     else this.long.delete(handler);
     this.durations.set(handler, Math.max(1, 0.25 * took + 0.75 * (this.durations.get(handler) ?? took)));
@@ -83,23 +101,22 @@ export class TransactionLimit implements StartLimit {
     this.startWaiting();
   }
 
-  /**
-   * Like {@link leave}, for a delivery that has not opened its transaction. It says nothing about its handler's
-   * durations.
-   */
+  /** Releases the slot of a delivery that has not opened its transaction. Unlike {@link leave}, it records no duration. */
   withdraw(delivery: Delivery): void {
     this.open.delete(delivery);
     this.startWaiting();
   }
 
+  /** Whether a handler's transactions are, on average, shorter than the time for which workers claim ahead. */
   private isQuick(handler: string): boolean {
     return (this.durations.get(handler) ?? Infinity) < claimedAhead;
   }
 
+  /** Gives the free transactions to waiting deliveries, in fair order. */
   private startWaiting(): void {
     while (this.open.size < this.most && this.waiting.size > 0) {
       const waiters = [...this.waiting];
-      const candidates = new Set(waiters.map(({ delivery }) => delivery.lane!));
+      const candidates = new Set(waiters.map(({ delivery }) => handlerName(delivery)));
       const next = this.nextOf(candidates, byHandler(this.open), this.most - this.open.size);
       if (next === undefined) return;
       const { delivery, start } = waiters.find((waiter) => waiter.delivery.lane === next)!;
@@ -109,7 +126,7 @@ export class TransactionLimit implements StartLimit {
     }
   }
 
-  /** The handler that gets the next of the `free` transactions, if one may. */
+  /** Chooses the handler that gets the next of the `free` transactions, if any may. */
   private nextOf(candidates: Iterable<string>, open: OpenTransactions, free: number): string | undefined {
     const countOf = (handler: string): number => open.get(handler)?.length ?? 0;
     const lastStartOf = (handler: string): number => this.lastStarts.get(handler) ?? 0;
@@ -121,14 +138,16 @@ export class TransactionLimit implements StartLimit {
     );
   }
 
+  /** Whether a handler may take the last free transaction, which is reserved for quick handlers that have none open. */
   private mayTakeLast(handler: string, open: OpenTransactions): boolean {
     if (open.has(handler)) return open.size === this.handlers.size;
     if (!this.long.has(handler) || this.long.size === this.handlers.size) return true;
     // Otherwise quick handlers could pass the last transaction among themselves for ever.
     const recently = performance.now() - slowFromMs;
-    return [...open].some(([name, [oldest]]) => !this.long.has(name) && oldest! > recently);
+    return [...open].some(([name, [oldest]]) => !this.long.has(name) && oldest !== undefined && oldest > recently);
   }
 
+  /** Whether a slow handler may take the last free transaction anyway, because it would wait for far longer ones. */
   private mayBorrowLast(handler: string, open: OpenTransactions): boolean {
     const expectedMs = this.durations.get(handler) ?? 0;
     if (open.has(handler) || !waitsForLongerWork([...open.values()].flat())(expectedMs)) return false;
@@ -138,13 +157,16 @@ export class TransactionLimit implements StartLimit {
   }
 }
 
+/** Groups the start times of open transactions by handler. */
 function byHandler(transactions: Iterable<readonly [Delivery, began: number]>): OpenTransactions {
   const open: OpenTransactions = new Map();
-  for (const [{ lane }, began] of transactions) add(open, lane!, began);
+  for (const [delivery, began] of transactions) add(open, handlerName(delivery), began);
   return open;
 }
 
+/** Adds the start time of a transaction to those of its handler. */
 function add(open: OpenTransactions, handler: string, began: number): void {
-  if (open.has(handler)) open.get(handler)!.push(began);
+  const startTimes = open.get(handler);
+  if (startTimes) startTimes.push(began);
   else open.set(handler, [began]);
 }

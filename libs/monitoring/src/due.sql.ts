@@ -12,18 +12,22 @@ import {
   waits,
 } from '../../queue/src';
 
-/** Pending deliveries that a count reads at most, per channel and index: about half a second. */
+/** The most pending deliveries that a count reads per channel and index. Reading them takes about half a second. */
 export const mostCounted = 1_000_000;
 
-/** Failures and retries that are searched for heads of keys, each. Behind further ones, deliveries count as due. */
+/**
+ * The most failed deliveries, and the most retries, that a count examines per channel as heads of blocked ordering
+ * keys. Deliveries behind further heads count as due.
+ */
 export const mostHeads = 50_000;
 
+/** Repeats a SELECT, which must end in a WHERE clause, for each range of an index, and joins the copies with UNION ALL. */
 const inRanges = (ranges: readonly string[], select: string): string =>
   ranges.map((range) => `${select} AND ${range}`).join(' UNION ALL ');
 
 /**
- * SQL condition: the key of `d` is among those of a query. The planner always assumes that an array is short, and so
- * hashes it once.
+ * SQL condition: the ordering key of the delivery `d` is among those that `query` returns. It goes through an array,
+ * because the planner always assumes that an array is short, and so hashes it once.
  */
 export const hasKeyOf = (query: string): string => `(d.ordering_key IN (SELECT unnest(ARRAY (${query})))) IS TRUE`;
 
@@ -35,8 +39,8 @@ const inKeys = (schema: string, channel: string, columns: string, where: string)
   );
 
 /**
- * A query for the postponed deliveries of handlers that have an ordering key. The index of keys has no due time, so it
- * counts them as due.
+ * A query for the postponed deliveries of handlers that have an ordering key. Counts need it as a correction, because
+ * the index of keys has no due time and so shows them as due.
  *
  * @param within how far to look ahead, as an interval. Delayed deliveries are in the same index, and there may be
  *   millions
@@ -106,13 +110,13 @@ export function workloadSql(schema: string, channel: string): string {
 }
 
 /**
- * Returns the `ms` until the next minute. Without its settings, a backlog of one channel makes PostgreSQL read the
- * whole table for each of the others.
+ * Prepares the transaction that samples the workload, and returns the `ms` until the next minute. Without these planner
+ * settings, a backlog in one channel makes PostgreSQL read the whole table for each of the others.
  */
 export const beginSampleSql = `
 SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true), 60000 - date_part('milliseconds', now()) AS ms`;
 
-/** Notes how many deliveries are due in this minute, unless another process has done so. $1 channels */
+/** Stores each channel's workload for the current minute, unless another process has done so. $1 channels */
 export const sampleWorkloadSql = (schema: string): string => `
 INSERT INTO ${schema}.delivery_counts AS c (channel, lane, at, due)
 SELECT channel.name, '', date_trunc('minute', now()), (${workloadSql(schema, 'channel.name')})

@@ -1,4 +1,4 @@
-/** What an error says about a receiver. `answer`: it responded with a status code. */
+/** The categories into which a receiver's errors are sorted. `answer` means that it responded with a status code. */
 export const errorCauses = [
   'answer',
   'dns',
@@ -12,14 +12,14 @@ export const errorCauses = [
 
 export type ErrorCause = (typeof errorCauses)[number];
 
-/** Whose fault a status is. `either` may be about one message, or about the receiver. */
+/** Whether an error is the fault of one message or of its receiver. With `either`, the status doesn't tell. */
 type Fault = 'message' | 'receiver' | 'either';
 
 /**
- * The one reading of a failure: by status, by the kinds of `OutboundHttp` and of webhooks, and by the codes of Node,
- * `fetch` and OpenSSL. The first match counts. Operators are told the cause; pages choose their words by the detail.
- * Without a fault, it is the receiver's. The statuses of `message` aren't in use as replies of SMTP, whose 4xx are
- * outages.
+ * The rules that classify a stored error, each as pattern, cause, detail and fault. They match HTTP statuses, the error
+ * kinds of `OutboundHttp` and of webhooks, and the codes of Node, `fetch` and OpenSSL. The first match counts.
+ * Operators see the cause, and pages choose their wording by the detail. The fault defaults to `receiver`. SMTP, whose
+ * 4xx replies are outages, uses none of the statuses that are marked `message`.
  */
 const failures = [
   [/^3\d\d$/, 'answer', 'redirect'],
@@ -48,7 +48,7 @@ const failures = [
   [/^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)$/, 'tls', 'incomplete_chain'],
   [/^(SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_GET_ISSUER_CERT_LOCALLY)$/, 'tls', 'untrusted'],
   [/^(CERT_UNTRUSTED|CERT_REJECTED|INVALID_CA)$/, 'tls', 'untrusted'],
-  // The first bytes of the answer are no TLS record.
+  // The first bytes of the response are not a TLS record.
   [/^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/, 'tls', 'plain_http'],
   [/^(ERR_SSL_|EPROTO$)/, 'tls', 'handshake'],
   [/CERT|^ERR_TLS_|^UNABLE_TO_|^INVALID_PURPOSE$|^PATH_LENGTH_EXCEEDED$/, 'tls', 'other'],
@@ -62,29 +62,40 @@ const failures = [
   [/^/, 'other', 'not_connected'],
 ] as const satisfies readonly (readonly [RegExp, ErrorCause, detail: string, Fault?])[];
 
+/** Turns the type of a classification rule into that of its result, so that a cause narrows its details. */
 type Reading<Row> = Row extends readonly [RegExp, infer Cause, infer Detail, ...unknown[]]
   ? { readonly cause: Cause; readonly detail: Detail; readonly fault: Fault }
   : never;
 
+/** The classification of a failed attempt's error: its cause, a finer detail, and whose fault it is. */
 export type Failure = Reading<(typeof failures)[number]>;
 
-/** @param error a status, also with the receiver's code as in `400:invalid_request`, or the kind of an error */
+/**
+ * Classifies the error of a failed attempt by cause, detail and fault.
+ *
+ * @param error a status, also with the receiver's code as in `400:invalid_request`, or the kind of an error
+ */
 export function readFailure(error: string | number): Failure {
   const kind = String(error).replace(/^(\d{3}):.*/, '$1');
   const [, cause, detail, fault = 'receiver'] = failures.find(([pattern]) => pattern.test(kind))!;
   return { cause, detail, fault } as Failure;
 }
 
-/** SQL condition on a stored error. */
+/** SQL condition: the stored error in the expression `error` is classified with this fault. */
 export function isFaultOf(fault: Exclude<Fault, 'receiver'>, error: string): string {
   const patterns = failures.filter((row) => row[3] === fault).map(([pattern]) => pattern.source);
   return `split_part(${error}, ':', 1) ~ '${patterns.join('|')}'`;
 }
 
-/** @param disabledErrors as the channel declares them */
+/**
+ * Returns the category of a stored error, such as `dns` or `timeout`.
+ *
+ * @param disabledErrors the errors with which the channel reports a disabled receiver
+ */
 export const causeOf = (error: string, disabledErrors: readonly string[] = []): ErrorCause =>
   disabledErrors.includes(error) ? 'disabled' : readFailure(error).cause;
 
+/** The text that operators see before an error code, for the causes that have one. */
 const words: Partial<Record<ErrorCause, string>> = {
   dns: 'DNS lookup failed',
   refused_address: 'address not allowed',
@@ -92,7 +103,10 @@ const words: Partial<Record<ErrorCause, string>> = {
   tls: 'TLS failed',
 };
 
-/** An error with its cause, such as `DNS lookup failed (dns:ENOTFOUND)`. Status codes and other errors stay as they are. */
+/**
+ * Formats an error with its cause, such as `DNS lookup failed (dns:ENOTFOUND)`. Status codes and other errors stay as
+ * they are.
+ */
 export function errorInWords(error: string): string {
   const cause = words[causeOf(error)];
   return cause === undefined ? error : `${cause} (${error})`;

@@ -2,12 +2,12 @@ import { isOwnPause } from '../../queue/src';
 import { receiverGaugesSql } from './receivers.sql';
 import { failingSendersSql, senderTroubleSql } from './senders.sql';
 
+/** SQL expression: all rows of a query as one JSON array. */
 const asList = (query: string): string => `(SELECT coalesce(jsonb_agg(each), '[]') FROM (${query}) each)`;
 
 /**
- * The facts of the first line as gauges, in one row of lists.
- *
- * $1 channels
+ * A query for the gauges about failing receivers and inbox senders. It returns one row, with a JSON array for each. The
+ * dashboard's first line uses the same facts. $1 channels
  */
 export const gaugesSql = (schema: string, hasSenders: boolean): string => `
 SELECT ${asList(`

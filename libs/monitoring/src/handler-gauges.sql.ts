@@ -12,33 +12,34 @@ import {
 import { hasKeyOf, troubledKeysSql } from './due.sql';
 import { isDown } from './receivers.sql';
 
-/** What the tables say about a handler. Durations are in seconds. */
+/** The values of one handler's gauges, as read from the tables. Durations are in seconds. */
 export interface HandlerCount {
   readonly channel: string;
   readonly handler: string;
   /** Whether a live process runs it, or events are recorded for it without one. */
   readonly isInUse: boolean;
   readonly pending: number;
-  /** Its workload. */
+  /** The handler's workload: deliveries whose time has come, without blocked ones and those on hold. */
   readonly due: number;
-  /** The age of its oldest pending delivery, or 0. */
+  /** The age of the handler's oldest pending delivery, or 0. */
   readonly oldest: number;
   readonly paused: boolean;
-  /** How long it has had only failures, or 0. */
+  /** How long the handler has had only failures, or 0. */
   readonly failingFor: number;
-  /** Since 1970. It is 0 if only failures are known, and null if no attempt is. */
+  /** The time of the last success, in seconds since 1970. It is 0 if only failures are known, and null if no attempt is. */
   readonly lastSuccess: number | null;
 }
 
 /**
- * Emails that are counted of one index. Only their rows name their handler, and other deliveries are counted from
- * indexes alone.
+ * The most pending emails that the handlers' gauges count per index. Emails need a limit because only their table rows
+ * name their handler. Other deliveries are counted from the indexes alone.
  */
 const mostEmails = 50_000;
 
+/** SQL condition: no failed, retried or postponed delivery blocks the ordering key of `d`. */
 const isNotBlocked = `NOT ${hasKeyOf('SELECT ordering_key FROM troubled WHERE NOT is_latest_only')}`;
 
-/** The pending deliveries of the channel `c` in one index, by the column that names their handler. */
+/** A query that counts the pending deliveries of the channel `c` in one index, by the column that names their handler. */
 function inIndexSql(schema: string, { where }: (typeof waits)[keyof typeof waits], hasLanes: boolean): string {
   const isDue = where === waits.ordered.where ? `${isWaiting} AND ${isNotBlocked}` : 'd.due_at <= now()';
   return `
@@ -55,8 +56,8 @@ function inIndexSql(schema: string, { where }: (typeof waits)[keyof typeof waits
 }
 
 /**
- * The index of keys has no due times, so this adds the due retries of blocked keys, and subtracts other retries of
- * `latestOnly` keys.
+ * A query that corrects each handler's number of due deliveries, because the index of keys has no due times. It adds
+ * the due retries of blocked keys, and subtracts the retries of `latestOnly` keys that are not due.
  */
 const retriesInKeysSql = `
     SELECT destination, 0, is_due::integer - is_latest_only::integer, NULL
@@ -64,7 +65,8 @@ const retriesInKeysSql = `
      WHERE destination IS NOT NULL`;
 
 /**
- * Partial counts by handler, also of deliveries that wait to be prepared.
+ * A query for each handler's pending and due deliveries, including those that wait to be prepared. A handler has
+ * several rows, which the caller adds up.
  *
  * @param hasLanes selects the channels by `hasLanePerHandler`
  */
@@ -82,15 +84,18 @@ function partsSql(schema: string, hasLanes: boolean): string {
 }
 
 /**
- * A rate limit holds its handler for moments, and its backlog must not flicker. The minute also lets a worker start in
- * time.
+ * SQL condition: the handler `known` is on hold for more than another minute. Shorter holds are ignored, because a rate
+ * limit holds its handler for moments, and the gauge of its backlog must not flicker. The minute also lets a worker
+ * start in time.
  */
 const isHeldForLong = (schema: string): string =>
   laneHeld(schema, 'known.channel', 'known.lane', `h.held_until > now() + interval '1 minute'`);
 
 /**
- * The start of the last ten minutes in which the handler had such attempts. An email handler without a lane has no
- * receiver.
+ * SQL expression: the start of the last ten-minute period in which the handler `known` had attempts of a kind. It is
+ * needed for an email handler without a lane, which has no row as a receiver.
+ *
+ * @param attempts an SQL expression that counts those attempts in the row `c` of `delivery_counts`
  */
 const lastCounted = (schema: string, attempts: string): string => `(
   SELECT c.at
@@ -101,13 +106,20 @@ const lastCounted = (schema: string, attempts: string): string => `(
    ORDER BY c.lane DESC, c.at DESC
    LIMIT 1)`;
 
+/**
+ * SQL expression: when the handler `known` last succeeded. It is 1970 if only failures are known, and null if no
+ * attempt is.
+ */
 const lastSuccessAt = (schema: string): string => `coalesce(
   r.last_success_at,
   ${lastCounted(schema, 'c.succeeded')},
   CASE WHEN coalesce(r.last_failure_at, ${lastCounted(schema, 'c.retried + c.failed')}) IS NOT NULL
        THEN 'epoch'::timestamptz END)`;
 
-/** Rows of {@link HandlerCount}, for the handlers that processes have reported. Other lanes never become labels. */
+/**
+ * A query for rows of {@link HandlerCount}, one for each handler that a process has reported. Other lanes never become
+ * labels.
+ */
 export const handlerGaugesSql = (schema: string): string => `
 WITH known AS (
   SELECT h.channel, h.name AS lane, bool_or(h."isRun" OR h.subscribed) AS is_in_use

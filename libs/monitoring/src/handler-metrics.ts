@@ -2,10 +2,16 @@ import type { HandlerCount } from './handler-gauges.sql';
 import { histogram, type MetricDefinition, type MetricsSource } from './metric';
 import { needsAttention } from './queue-counter';
 
-/** Fewer than a channel has, because each bucket is a series for every handler. */
+/**
+ * The buckets of the histogram of a handler's run times. A channel has more, because here each bucket is a series for
+ * every handler.
+ */
 const bounds = [0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3_600] as const;
 
-/** The metrics by handler, apart from the count of attempts. That one names senders, which only `libs/handlers` knows. */
+/**
+ * The metrics that have a series per handler. The count of attempts is not among them, because it names senders, which
+ * only `libs/handlers` knows.
+ */
 export const handlerMetrics: readonly MetricDefinition[] = [
   {
     name: 'deliveries_handler_duration_seconds',
@@ -42,8 +48,8 @@ export const handlerMetrics: readonly MetricDefinition[] = [
 ];
 
 /**
- * A gauge for each handler of the queue, also if this process lacks its code: a web server must show the backlog of a
- * stopped worker. A removed handler is left out once its deliveries are gone.
+ * Defines a gauge with a series for each handler of the queue, even if this process lacks its code: a web server must
+ * show the backlog of a stopped worker. A removed handler is left out once its deliveries are gone.
  *
  * @param valueOf returns undefined to leave the series out
  */
@@ -61,13 +67,14 @@ function gauge(
     read: (source) =>
       source.counter.handlers.flatMap((count) => {
         const { channel, handler, isInUse, pending } = count;
-        const value = isInUse || pending > 0 || source.runs.of(count) ? valueOf(count, source) : undefined;
+        const isListed = isInUse || pending > 0 || source.runs.of(count) !== undefined;
+        const value = isListed ? valueOf(count, source) : undefined;
         return value === undefined ? [] : [{ labels: { channel, handler }, value }];
       }),
   };
 }
 
-/** Like `deliveries_stuck`, it is only known for the channels of this process. */
+/** Counts a handler's stuck deliveries. Like `deliveries_stuck`, the number is only known for this process's channels. */
 function stuckOf({ channel, handler }: HandlerCount, { counter }: MetricsSource): number | undefined {
   if (!counter.latest.has(channel)) return undefined;
   return counter.stuck.rows
@@ -76,7 +83,10 @@ function stuckOf({ channel, handler }: HandlerCount, { counter }: MetricsSource)
     .reduce((sum, [name, count]) => (name === handler ? sum + count : sum), 0);
 }
 
-/** The tables learn of a success up to a minute later, so this process may know a newer one. */
+/**
+ * Returns the time of a handler's last success, in seconds since 1970. Successes reach the tables up to a minute late,
+ * so this process may know a newer one.
+ */
 function lastSuccessOf(count: HandlerCount, { runs }: MetricsSource): number | undefined {
   const own = runs.of(count)?.lastSuccess;
   return own === undefined ? (count.lastSuccess ?? undefined) : Math.max(own / 1_000, count.lastSuccess ?? 0);

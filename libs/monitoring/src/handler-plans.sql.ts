@@ -1,19 +1,25 @@
 import { incomingOfSql } from '../../queue/src';
 
-/** The settings with which a handler's owner plans for waiting, and whether it keeps to them. Durations are in ms. */
+/**
+ * The settings of a handler that make waiting expected, such as a rate limit, and whether the handler is working within
+ * them. Durations are in ms.
+ */
 export interface HandlerPlan {
   readonly name: string;
   readonly maxAge: number;
-  /** This and the next two are null if a process of 1.1.0 has reported the handler. */
+  /**
+   * The time limit of one attempt. It is null, like `perSecond` and `lateAfter`, if a process of 1.1.0 has reported the
+   * handler.
+   */
   readonly sendTimeout: number | null;
   readonly perSecond: number | null;
   readonly lateAfter: number | null;
   readonly globalConcurrency: number | null;
-  /** How many attempts count towards that now. */
+  /** The number of running attempts that count towards `globalConcurrency`. */
   readonly takenSeats: number;
-  /** Whether its rate limit has just postponed a delivery. */
+  /** Whether the handler's rate limit has just postponed a delivery. */
   readonly isPaced: boolean;
-  /** Whether a live process runs it, and its last success is as recent as its rate allows. */
+  /** Whether a live process runs the handler, and its last success is as recent as its rate allows. */
   readonly makesProgress: boolean;
 }
 

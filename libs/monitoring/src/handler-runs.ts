@@ -1,25 +1,27 @@
 import { Durations, type EndedSend, type LocalHandler, type SendSubscriber } from '../../queue/src';
 
-/** The attempts of one handler in this process. */
+/** The run times and the last success of one handler in this process. */
 export interface Runs {
   readonly channel: string;
   readonly handler: string;
   readonly durations: Durations;
-  /** In ms since 1970. */
+  /** The time of the last successful attempt, in ms since 1970. */
   lastSuccess: number | undefined;
 }
 
 /** Times the attempts of the handlers whose code this process has. */
 export class HandlerRuns implements SendSubscriber {
-  /** By channel and name. */
+  /** The statistics of each handler, by channel and then by name. */
   private readonly runs = new Map<string, Map<string | undefined, Runs>>();
 
+  /** Starts to collect the run times of a handler. */
   follow({ channel, name }: LocalHandler): void {
     const ofChannel = this.runs.get(channel) ?? new Map<string | undefined, Runs>();
     ofChannel.set(name, { channel, handler: name, durations: new Durations(), lastSuccess: undefined });
     this.runs.set(channel, ofChannel);
   }
 
+  /** Records the duration of a finished attempt, and its time if it succeeded. Ignores attempts of unknown handlers. */
   add(ended: EndedSend): void {
     const runs = this.of(ended);
     if (!runs) return;
@@ -27,12 +29,15 @@ export class HandlerRuns implements SendSubscriber {
     if (ended.outcome === 'succeeded') runs.lastSuccess = Date.now();
   }
 
+  /** Does nothing, because the statistics are only kept in memory. */
   async close(): Promise<void> {}
 
+  /** Returns a handler's run times and last success, if this process has its code. */
   of({ channel, handler }: Pick<EndedSend, 'channel' | 'handler'>): Runs | undefined {
     return this.runs.get(channel)?.get(handler);
   }
 
+  /** Returns the run times and last success of each handler of this process. */
   all(): Runs[] {
     return [...this.runs.values()].flatMap((ofChannel) => [...ofChannel.values()]);
   }

@@ -21,15 +21,16 @@ import { singleFlight, withTimeout } from '../../utils/src';
 import { countInterval, QueueCounter } from './queue-counter';
 import { missingHandlerAdvice } from './missing-handler';
 
-/** Has the shape of a terminus health indicator result, but doesn't depend on terminus. */
+/** The result of a health check. It has the shape of a Terminus indicator's result, but doesn't depend on Terminus. */
 export type DeliveriesHealth<Key extends string, Status extends string> = Record<
   Key,
   { status: Status } & Readonly<Record<string, unknown>>
 >;
 
+/** The result of the health check's query: the schema version, or why PostgreSQL could not be reached. */
 type ProbeAnswer = { reached: true; schemaVersion: number } | { reached: false; reason: string };
 
-/** How long an answer is cached, in ms. */
+/** How long the result of the health check's query is cached. */
 const goodFor = 1_000;
 
 /**
@@ -41,9 +42,11 @@ const goodFor = 1_000;
 export class DatabaseProbe implements OnApplicationShutdown {
   private readonly database: OwnDatabase;
   private readonly text: string;
-  /** In ms. */
+  /** The time limit of the health check's query, from the option `health.timeout`. */
   private readonly limit: number;
+  /** Runs the health check's query, or joins the one that is running. */
   private readonly asking = singleFlight(() => this.question());
+  /** The latest result of the query, with its `performance.now()`. */
   private last: { readonly at: number; readonly answer: ProbeAnswer } | undefined;
 
   constructor({ connection, options, schema }: Queue) {
@@ -52,15 +55,21 @@ export class DatabaseProbe implements OnApplicationShutdown {
     this.limit = options.health.timeout;
   }
 
+  /**
+   * Returns whether PostgreSQL responds within the time limit, and its schema version. The result is cached for a
+   * second.
+   */
   async ask(): Promise<ProbeAnswer> {
     if (this.last && performance.now() - this.last.at < goodFor) return this.last.answer;
     return (await withTimeout(this.limit, this.asking())) ?? this.tooLate();
   }
 
+  /** Closes the health check's connection. */
   onApplicationShutdown(): Promise<void> {
     return this.database.onApplicationShutdown();
   }
 
+  /** Queries the schema version, and caches the result. It never rejects. */
   private async question(): Promise<ProbeAnswer> {
     const began = performance.now();
     const answer = await this.database.rows<{ version: number }>(this.text, [], this.limit).then(
@@ -75,6 +84,7 @@ export class DatabaseProbe implements OnApplicationShutdown {
     return this.last.answer;
   }
 
+  /** Turns an error of the health check's query into its result. A missing schema counts as reachable, at version 0. */
   private explain(error: unknown): ProbeAnswer {
     if (error instanceof RequestTimeoutError || error instanceof DatabaseUnreachableError) return this.tooLate();
     const code = codeOf(error);
@@ -84,21 +94,19 @@ export class DatabaseProbe implements OnApplicationShutdown {
       : { reached: false, reason: code };
   }
 
+  /** Returns the result for a database that has not responded within the time limit. */
   private tooLate(): ProbeAnswer {
     return { reached: false, reason: `no answer within ${this.limit} ms` };
   }
 }
 
 /**
- * Extra time for a late poll, or for a claim that ran into all of its timeouts, before a worker counts as stalled; in
- * ms.
+ * The extra time that liveness allows for a late poll, or for a claim that ran into all of its timeouts, before a
+ * worker counts as stalled.
  */
 const slack = 60_000;
 
-/**
- * Health indicators for terminus. Use `() => deliveries.liveness()` in the liveness probe and `() =>
- * deliveries.readiness()` in the readiness probe.
- */
+/** Health indicators for Terminus. Call `liveness()` in the liveness probe, and `readiness()` in the readiness probe. */
 @Injectable()
 export class DeliveriesHealthIndicator {
   constructor(
@@ -118,14 +126,13 @@ export class DeliveriesHealthIndicator {
    */
   liveness<Key extends string = 'deliveries'>(key: Key = 'deliveries' as Key): DeliveriesHealth<Key, 'up' | 'down'> {
     const stalled = this.workers.pulses().filter((pulse) => !this.isAlive(pulse));
-    return result(
-      key,
-      stalled.length === 0 ? 'up' : 'down',
-      stalled.length === 0 ? {} : { stuck: stalled.map(inWords) },
-    );
+    if (stalled.length === 0) return result(key, 'up', {});
+    return result(key, 'down', { stuck: stalled.map(inWords) });
   }
 
   /**
+   * Whether this process can store and send deliveries. The status is `up`, or one of these:
+   *
    * - `down`: PostgreSQL doesn't respond in time, or the schema is older than this version needs
    * - `degraded`: deliveries can't be sent or wait too long, notifications don't arrive, or clean-up doesn't run. The
    *   field `degraded` lists the problems and what to do. Terminus responds with 200.
@@ -136,7 +143,11 @@ export class DeliveriesHealthIndicator {
   readiness<Key extends string = 'deliveries', Degraded extends 'up' | 'degraded' | 'down' = 'degraded'>(
     key?: Key,
   ): Promise<DeliveriesHealth<Key, 'up' | 'down' | Degraded>>;
-  /** @param options.degradedAs with `'up'`, the status is never `degraded` */
+  /**
+   * Whether this process can store and send deliveries.
+   *
+   * @param options.degradedAs with `'up'`, the status is never `degraded`
+   */
   readiness<Key extends string = 'deliveries', Degraded extends 'up' | 'degraded' = 'degraded'>(
     key?: Key,
     options?: { readonly degradedAs?: Degraded },
@@ -147,9 +158,8 @@ export class DeliveriesHealthIndicator {
     options: { readonly degradedAs?: 'up' | 'degraded' } = {},
   ): Promise<DeliveriesHealth<string, string>> {
     const answer = await this.probe.ask();
-    const [notes, kept] = [true, false].map((isNote) =>
-      this.obstacles.current.filter((each) => (each.isNote ?? false) === isNote).map(obstacleInWords),
-    ) as [string[], string[]];
+    const notes = this.obstacles.current.filter(({ isNote }) => isNote).map(obstacleInWords);
+    const problems = this.obstacles.current.filter(({ isNote }) => !isNote).map(obstacleInWords);
     const detail = { listen: this.wakeUps.state, ...(notes.length > 0 ? { notes } : {}) };
     if (!answer.reached) return result(key, 'down', { ...detail, database: answer.reason });
     if (answer.schemaVersion < currentVersion) {
@@ -159,18 +169,20 @@ export class DeliveriesHealthIndicator {
         schema: `version ${answer.schemaVersion}, needs ${currentVersion}`,
       });
     }
-    const degraded = [...kept, ...(await this.waiting()), ...deafness(this.wakeUps.state), ...this.idleness()];
+    const degraded = [...problems, ...(await this.waiting()), ...deafness(this.wakeUps.state), ...this.idleness()];
     const up = { ...detail, database: 'up', schema: `version ${answer.schemaVersion}` };
     return degraded.length === 0
       ? result(key, 'up', up)
       : result(key, options.degradedAs ?? 'degraded', { ...up, degraded });
   }
 
+  /** Whether a worker has polled recently, and its current claim has not run for longer than any lease. */
   private isAlive({ sincePoll, claiming }: WorkerPulse): boolean {
     const longestLease = Math.max(0, ...this.channels.all().map(({ lease }) => lease));
     return sincePoll < 3 * this.queue.options.pollInterval + slack && claiming < longestLease + slack;
   }
 
+  /** Describes the channels whose deliveries have been due for longer than `health.maxPendingAge`, for readiness. */
   private async waiting(): Promise<string[]> {
     const { timeout, maxPendingAge } = this.queue.options.health;
     // If metrics are on, the counts are usually recent enough.
@@ -182,14 +194,15 @@ export class DeliveriesHealthIndicator {
       ({ lane, destination }) =>
         `handler "${destination ?? lane}": its deliveries are due, and no process runs it. ${missingHandlerAdvice}`,
     );
-    const late = tooOld.flatMap(([channel, { overdue }]) =>
-      channel === handlersChannel && missing.length > 0
-        ? missing
-        : `${channelInWords(channel)}: a delivery has been due for ${Math.round(overdue)} s, and no worker has ${channel === handlersChannel ? 'run' : 'claimed'} it; the limit is ${maxPendingAge / 1_000} s`,
-    );
+    const late = tooOld.flatMap(([channel, { overdue }]) => {
+      if (channel === handlersChannel && missing.length > 0) return missing;
+      const verb = channel === handlersChannel ? 'run' : 'claimed';
+      return `${channelInWords(channel)}: a delivery has been due for ${Math.round(overdue)} s, and no worker has ${verb} it; the limit is ${maxPendingAge / 1_000} s`;
+    });
     return this.counter.isComplete ? late : [...late, 'pending deliveries could not be counted'];
   }
 
+  /** Returns a line for readiness if no clean-up has run for three of its intervals. */
   private idleness(): string[] {
     const { cleanUpInterval } = this.queue.options;
     const { idleFor } = this.cleaner.lastRun;
@@ -198,6 +211,7 @@ export class DeliveriesHealthIndicator {
   }
 }
 
+/** Returns a line for readiness if PostgreSQL's notifications don't reach this process. */
 function deafness(state: WakeUps['state']): string[] {
   if (state === 'deaf') {
     return ['notifications do not arrive (a pooler in transaction mode?), so workers rely on polling'];
@@ -205,9 +219,11 @@ function deafness(state: WakeUps['state']): string[] {
   return state === 'connecting' ? ['the connection for notifications is down, so workers rely on polling'] : [];
 }
 
+/** Describes a stalled worker for the liveness response. */
 const inWords = ({ channel, sincePoll, claiming }: WorkerPulse): string =>
   `${channelInWords(channel)}: last poll ${Math.round(sincePoll / 1_000)} s ago, current claim running for ${Math.round(claiming / 1_000)} s`;
 
+/** Builds a health indicator's result from its key, status and details. */
 const result = <Key extends string, Status extends string>(
   key: Key,
   status: Status,

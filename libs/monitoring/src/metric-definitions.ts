@@ -3,10 +3,16 @@ import { histogram, type MetricDefinition, type Sample } from './metric';
 import type { ReceiverCount } from './queue-counter';
 import { queueInfo } from './queue-info';
 
-/** `deaf`: connected, but notifications don't arrive, for example because of a pooler in transaction mode. */
+/**
+ * The label values of `deliveries_listen_state`. `deaf` means connected, but notifications don't arrive, for example
+ * because of a pooler in transaction mode.
+ */
 const listenStates = ['off', 'connecting', 'listening', 'deaf'] as const satisfies readonly WakeUps['state'][];
 
-/** The metrics of every application. Label values come from fixed sets: channels, senders, outcomes, kinds and states. */
+/**
+ * The metrics that every application exports. Label values come from fixed sets: channels, senders, outcomes, kinds and
+ * states.
+ */
 export const metricDefinitions: readonly MetricDefinition[] = [
   queueInfo,
   {
@@ -83,7 +89,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   ofStuck('deliveries_stuck', 'Deliveries that keep failing, even if others succeed.', ({ stuck }) => stuck),
   ofStuck('deliveries_blocked', 'Deliveries that wait behind stuck ones.', ({ blocked }) => blocked),
   ofReceivers('deliveries_cannot_send', '1 while the channel has paused itself.', ({ cannotSend }) =>
-    Number(cannotSend),
+    cannotSend ? 1 : 0,
   ),
   {
     name: 'deliveries_sender_failing',
@@ -138,31 +144,35 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     help: 'Time of the last complete clean-up by this process, in seconds since 1970; missing before the first. Use the maximum.',
     type: 'gauge',
     aggregator: 'max',
-    read: ({ cleaner }) => known(cleaner.lastRun.completeAt, (at) => at / 1_000),
+    read: ({ cleaner: { lastRun } }) =>
+      known(lastRun.completeAt === undefined ? undefined : lastRun.completeAt / 1_000),
   },
   {
     name: 'deliveries_oldest_transaction_age_seconds',
     help: 'Age of the oldest transaction in the database. Vacuum cannot remove newer dead rows. Use the maximum.',
     type: 'gauge',
     aggregator: 'max',
-    read: ({ counter }) => known(counter.oldestTransaction, (age) => age),
+    read: ({ counter }) => known(counter.oldestTransaction),
   },
 ];
 
-/** Missing while the stuck deliveries can't be counted, since 0 would say that nothing is stuck. */
+/**
+ * Defines a gauge of each channel's stuck deliveries. It has no series while they can't be counted, since 0 would say
+ * that nothing is stuck.
+ */
 function ofStuck(...given: Parameters<typeof ofReceivers>): MetricDefinition {
   const gauge = ofReceivers(...given);
   return { ...gauge, read: (source) => (source.counter.stuck.rows ? gauge.read(source) : []) };
 }
 
-/** A gauge of the receivers of each channel, which is the same in every replica. */
+/** Defines a gauge of each channel's receivers. Its value is the same in every replica. */
 function ofReceivers(name: string, help: string, value: (count: ReceiverCount) => number): MetricDefinition {
   return {
     name,
     help: `${help} Use the maximum.`,
     type: 'gauge',
     aggregator: 'max',
-    // Channels that were closed are only missing in `latest`.
+    // Iterates over `latest`, because closed channels are removed only from there.
     read: ({ counter }) =>
       [...counter.latest.keys()].flatMap((channel) => {
         const count = counter.receivers.get(channel);
@@ -171,7 +181,7 @@ function ofReceivers(name: string, help: string, value: (count: ReceiverCount) =
   };
 }
 
-/** Counts of this process's clean-up, by kind. */
+/** Returns how many rows this process's clean-up has deleted or cancelled, by the metric's label `kind`. */
 const cleaned = ({ totals }: DeliveryCleaner): Record<string, number> => ({
   ...totals.deleted,
   abandoned_key: totals.abandoned.keys,
@@ -181,5 +191,5 @@ const cleaned = ({ totals }: DeliveryCleaner): Record<string, number> => ({
   ordering: totals.orderings,
 });
 
-const known = (value: number | undefined, of: (value: number) => number): Sample[] =>
-  value === undefined ? [] : [{ labels: {}, value: of(value) }];
+/** Returns the single sample of a metric without labels, or no sample if the value is unknown. */
+const known = (value: number | undefined): Sample[] => (value === undefined ? [] : [{ labels: {}, value }]);

@@ -29,12 +29,13 @@ export interface MetricsSource {
 export interface Sample {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
-  /** `_bucket`, `_sum` or `_count` of a histogram. */
+  /** The end of the series' name in a histogram: `_bucket`, `_sum` or `_count`. */
   readonly suffix?: string;
 }
 
+/** A Prometheus metric, with the function that reads its samples at each scrape. */
 export interface MetricDefinition {
-  /** Without the option `prefix`. */
+  /** The metric's name, without the option `prefix`. */
   readonly name: string;
   readonly help: string;
   readonly type: 'counter' | 'gauge' | 'histogram';
@@ -44,13 +45,17 @@ export interface MetricDefinition {
   /** Changes the samples after those of all applications with the same registry are merged. */
   readonly combine?: (samples: Sample[]) => Sample[];
   /**
-   * Left out if the registry has another metric with this name, instead of stopping the start. Set it for every new
-   * metric, since applications that work today may use its name.
+   * Whether the metric is left out if the registry has another one with its name, instead of failing the startup. Set
+   * it for every new metric, since applications that work today may use its name.
    */
   readonly isOptional?: boolean;
 }
 
-/** @param bounds those of `durationBounds` that get a bucket */
+/**
+ * Turns recorded durations into the samples of a Prometheus histogram: cumulative buckets, sum and count.
+ *
+ * @param bounds the values of `durationBounds` that get a bucket
+ */
 export function histogram(
   labels: Sample['labels'],
   { counts, sum }: Durations,

@@ -33,7 +33,10 @@ type Collected = Awaited<ReturnType<Metric['get']>>;
  * removes it.
  */
 class SharedMetric {
-  /** Each application has its own definition of a metric that a library adds. */
+  /**
+   * The applications that share this metric, each with its definition. The definitions differ if a library adds the
+   * metric.
+   */
   readonly sources = new Map<MetricsSource, MetricDefinition>();
   readonly help: string;
   readonly type: MetricDefinition['type'];
@@ -42,7 +45,7 @@ class SharedMetric {
 
   constructor(
     definition: MetricDefinition,
-    /** Not `readonly`: OpenMetrics registries remove the suffix `_total`. */
+    /** The name with its prefix. It is not `readonly`, because OpenMetrics registries remove the suffix `_total`. */
     public name: string,
   ) {
     this.help = definition.help;
@@ -51,6 +54,7 @@ class SharedMetric {
     this.combine = definition.combine;
   }
 
+  /** Returns the current samples in prom-client's format. The registry calls it at each scrape. */
   get(): Promise<Collected> {
     const { name, help, type, aggregator } = this;
     const values = this.samples().map(({ labels, value, suffix }) => ({
@@ -64,6 +68,7 @@ class SharedMetric {
   /** Called by `registry.resetMetrics()`. The counts belong to the applications, so they are not reset. */
   reset(): void {}
 
+  /** Reads the samples of all applications, and merges those with the same labels. */
   private samples(): Sample[] {
     const merged = new Map<string, Sample>();
     for (const [source, definition] of this.sources) {
@@ -78,6 +83,7 @@ class SharedMetric {
     return this.combine?.(samples) ?? samples;
   }
 
+  /** Combines two applications' values of one series, as the maximum or the sum. */
   private merge(a: number, b: number): number {
     return this.aggregator === 'max' ? Math.max(a, b) : a + b;
   }
@@ -112,18 +118,20 @@ function addSource(registry: Registry, definition: MetricDefinition, prefix: str
 function removeSource(registry: Registry, definition: MetricDefinition, prefix: string, source: MetricsSource): void {
   const name = prefix + definition.name;
   const metrics = metricsOf.get(registry);
-  const metric = metrics?.get(name);
+  if (!metrics) return;
+  const metric = metrics.get(name);
   if (!metric?.sources.delete(source) || metric.sources.size > 0) return;
-  metrics!.delete(name);
+  metrics.delete(name);
   if (registry.getSingleMetric(name) === (metric as unknown)) registry.removeSingleMetric(name);
 }
 
 /** Registers this application's metrics with prom-client until the application shuts down. */
 @Injectable()
 export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, OnApplicationShutdown {
-  private readonly added: (typeof metricDefinitions)[number][] = [];
+  /** The metrics that this application has registered, and must remove at shutdown. */
+  private readonly added: MetricDefinition[] = [];
 
-  /** `undefined` if metrics are off. */
+  /** The prom-client registry that holds the metrics, or `undefined` if metrics are off. */
   readonly registry: PromClient.Registry | undefined;
   private readonly prefix: string;
   private readonly source: MetricsSource;
@@ -163,7 +171,10 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
     else this.counter.onHandlers = () => this.addHandlerMetrics();
   }
 
-  /** An application without handlers only gets them if another one on its queue has some. */
+  /**
+   * Registers the metrics per handler. An application without handlers only gets them if another one on its queue has
+   * some.
+   */
   private addHandlerMetrics(): void {
     this.counter.onHandlers = undefined;
     for (const definition of handlerMetrics) this.add(definition);
@@ -185,16 +196,18 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
       addSource(registry, definition, this.prefix, this.source);
       this.added.push(definition);
     };
-    // The application's startup hooks may still register their own with that name.
+    // The application's startup hooks may still register a metric with that name.
     if (definition.isOptional) this.queue.start.afterwards(register);
     else register();
     return true;
   }
 
+  /** Starts the periodic count of pending deliveries, if metrics are on. */
   onApplicationBootstrap(): void {
     if (this.registry) this.queue.start.afterwards(() => this.counter.start());
   }
 
+  /** Removes this application's metrics from the registry. */
   onApplicationShutdown(): void {
     if (!this.registry) return;
     this.counter.onHandlers = undefined;
@@ -203,6 +216,8 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
 }
 
 /**
+ * Returns the prom-client registry that the option `metrics` selects, or `undefined` if metrics are off.
+ *
  * @param options `undefined` for the default: prom-client's global registry, if prom-client is installed
  * @throws DeliveriesOptionsError if metrics are configured but prom-client is not installed
  */

@@ -2,9 +2,12 @@ import { Injectable, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import { isOurHealthDetail } from '../../options/src';
 
+/** The results of Terminus health indicators, by their keys. */
 type Details = Record<string, { readonly status: string }>;
+/** A health indicator, as an application passes it to Terminus. */
 type Indicator = () => Details | PromiseLike<Details>;
 
+/** Terminus's result of a health check: the overall status, and the healthy and unhealthy indicators. */
 interface Summary {
   readonly status: string;
   readonly info: Details;
@@ -25,6 +28,7 @@ interface Executor {
 export class OlderTerminus implements OnModuleInit {
   constructor(private readonly discovery: DiscoveryService) {}
 
+  /** Finds Terminus's executors among the providers, and patches those that need it. */
   async onModuleInit(): Promise<void> {
     for (const { instance, metatype } of this.discovery.getProviders()) {
       // Bundlers rename the class, but not its methods.
@@ -35,9 +39,13 @@ export class OlderTerminus implements OnModuleInit {
   }
 }
 
+/** The Terminus executors that have been examined, so that none is patched twice. */
 const adapted = new WeakSet<Executor>();
 
-/** Tries what the executor does, because a bundle has no `package.json` with its version. */
+/**
+ * Patches the executor of Terminus 10 or 11 to handle our `down` and `degraded` results. It detects the version with a
+ * trial check, because a bundle has no `package.json`.
+ */
 async function adapt(executor: Executor): Promise<void> {
   if (adapted.has(executor) || typeof executor.execute !== 'function') {
     return;
@@ -52,6 +60,7 @@ async function adapt(executor: Executor): Promise<void> {
   }
 }
 
+/** Moves our `down` results from `info` to `error`, and fails the health check, as Terminus 10 does not. */
 function withDownAsError(summary: Summary): Summary {
   const entries = Object.entries(summary.info);
   const down = entries.filter(([, detail]) => isOurHealthDetail(detail) && detail.status === 'down');
@@ -66,6 +75,7 @@ function withDownAsError(summary: Summary): Summary {
   };
 }
 
+/** Wraps an indicator so that our `degraded` results say `up`, because Terminus 11 would drop them. */
 function withDegradedAsUp(indicator: Indicator): Indicator {
   return async () => {
     const entries = Object.entries(await indicator()).map(([key, detail]) => {

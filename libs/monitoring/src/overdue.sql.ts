@@ -11,21 +11,23 @@ import {
 } from '../../queue/src';
 import { handlerPlansSql, longAttempt } from './handler-plans.sql';
 
-/** Maximum number of lanes, and of ordering keys, to check. */
+/** The most lanes, and the most ordering keys, that are checked for overdue deliveries. */
 const probes = 1_000;
-/** Maximum number of deliveries per lane to search for one that is being sent. */
+/** The most deliveries per lane that are searched for one that is being sent. */
 const next = 100;
 /**
- * Maximum number of tenants of one handler to check, so that they don't hide other handlers. Their names begin with its
- * own.
+ * The most tenants of one handler that are checked for overdue deliveries, so that they don't hide other handlers.
+ * Their stored names begin with the handler's name.
  */
 const tenants = 100;
+/** SQL condition: no worker holds a lease on the delivery `d`. */
 const unclaimed = unleased('d');
+/** SQL condition: `d` is in the index of pending deliveries that have a lane and no ordering key. */
 const inLane = waits.inLane.where;
 
 /**
- * Defines the `lanes` of a channel that have unordered deliveries, and the `heads` of its keys. For use in WITH
- * RECURSIVE.
+ * Defines two expressions for WITH RECURSIVE: the `lanes` of a channel that have unordered deliveries, and the `heads`
+ * of its ordering keys.
  */
 const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS (
   (SELECT d.tenant, d.lane, 1 AS probes, 1 AS nth FROM ${schema}.deliveries d WHERE d.channel = ${channel} AND ${inLane} ORDER BY d.tenant, d.lane LIMIT 1)
@@ -48,26 +50,29 @@ const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS 
    WHERE heads.probes < ${probes}
 )`;
 
-/** Defines `planned`, the handlers that are at work, and whose settings expect deliveries to wait. */
+/**
+ * Defines the WITH expression `planned`: the handlers that are making progress, and whose settings expect deliveries to
+ * wait.
+ */
 const plannedSql = (schema: string, channel: string): string => `planned AS MATERIALIZED (
   SELECT p.name FROM (${handlerPlansSql(schema, channel)}) p
    WHERE ${ofHandlers(channel)} AND (coalesce(p."perSecond", p."lateAfter", p."globalConcurrency") IS NOT NULL OR p."sendTimeout" > ${longAttempt})
      AND (p."isPaced" OR p."makesProgress" OR p."takenSeats" > 0 OR p.name IN (SELECT lane FROM heads WHERE NOT unclaimed))
 )`;
 
-/** Checks the age first, so a healthy queue never reads the handlers' settings. */
+/**
+ * SQL condition: the settings of the lane's handler don't explain the wait since `dueAt`. It checks the age first, so a
+ * healthy queue never reads the handlers' settings.
+ */
 const isUnplanned = (dueAt: string, lane: string): string =>
   `(${dueAt} > now() - interval '10 s' OR ${lane} NOT IN (SELECT name FROM planned))`;
 
 /**
- * How long the longest-waiting delivery has been due without being claimed, in seconds, or null.
- *
- * This measures the workers, not the receivers. It ignores deliveries that wait for a retry, for an earlier delivery of
- * their key, for a paused lane, or for a lane whose receiver is busy with another delivery. Of a lane on hold, it takes
- * the time at which workers should have looked at it again, and just after a hold, its end. It also ignores a handler
- * that works as planned, such as at its rate limit.
- *
- * $1 channel
+ * A query for how long the longest-waiting delivery has been due without being claimed, in seconds, or null. This
+ * measures the workers, not the receivers. It ignores deliveries that wait for a retry, for an earlier delivery of
+ * their key, for a paused lane, or for a lane whose receiver is busy with another delivery. It also ignores a handler
+ * that works as planned, such as at its rate limit. For a lane on hold, it counts from when workers should have checked
+ * the lane again. Just after a hold, it counts from the hold's end. $1 channel
  */
 export const overdueSql = (schema: string): string => `
 WITH RECURSIVE ${lanesAndHeadsSql(schema, '$1')}, ${plannedSql(schema, '$1')}

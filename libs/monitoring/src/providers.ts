@@ -5,7 +5,7 @@ import { OlderTerminus } from './older-terminus';
 import { QueueCounter } from './queue-counter';
 import { ReceiverReports } from './receiver-reports';
 
-/** `exported` are those that applications can inject. */
+/** The Nest providers of metrics and health checks. Applications can inject the `exported` ones. */
 export const monitoringProviders: { readonly exported: readonly Type[]; readonly internal: readonly Provider[] } = {
   exported: [QueueCounter, DeliveriesMetrics, DeliveriesHealthIndicator],
   internal: [ReceiverReports, DatabaseProbe, OlderTerminus],

@@ -45,11 +45,9 @@ SELECT count(*)::float8 AS pending, extract(epoch FROM clock_timestamp() - min(w
   FROM (${inEachIndex(({ where }) => `SELECT d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND d.channel = $1`)}) waiting`;
 
 /**
- * Age of the oldest transaction in this database that may hold back vacuum, including prepared transactions. Without
- * the role `pg_read_all_stats`, only transactions of the same role are visible. It also says whether the senders may be
- * read, and whether there are handlers.
- *
- * $1 their table
+ * A query for the age of the oldest transaction in this database that may hold back vacuum, including prepared
+ * transactions. Without the role `pg_read_all_stats`, only transactions of the same role are visible. It also returns
+ * whether the inbox's senders may be read, and whether the queue has handlers. $1 the name of the table of senders
  */
 const oldestTransactionSql = (schema: string): string => `
 SELECT coalesce(extract(epoch FROM clock_timestamp() - least(
@@ -60,13 +58,13 @@ SELECT coalesce(extract(epoch FROM clock_timestamp() - least(
        ${mayReadSenders('$1')} AS "hasSenders",
        ${schema}.stored_handlers() <> '[]' AS "hasHandlers"`;
 
-/** How often each replica counts, in ms. */
+/** How often each replica counts the pending deliveries, in ms. */
 export const countInterval = 30_000;
-/** Timeout of a count, in ms. Counting a million rows takes far less. */
+/** The timeout of each statement that counts deliveries. Counting a million rows takes far less. */
 const countDeadline = 5_000;
 /**
- * How soon the identity is read again, in ms. A database can move while processes run, and they must agree before an
- * alert fires.
+ * How often the queue's identity is read again. A database can move while processes run, and they must agree on the new
+ * identity before an alert fires.
  */
 const identityInterval = 50_000;
 
@@ -95,36 +93,34 @@ export interface PendingCount {
   readonly due?: any;
 }
 
-/** The receivers of a channel, without paused ones and those that have failed for more than a day. */
+/** The gauges of a channel's receivers, without paused ones and those that have failed for more than a day. */
 export interface ReceiverCount {
   /** Receivers that accept nothing. */
   readonly failing: number;
   /** Receivers with an attempt in the last hour. */
   readonly active: number;
-  /** Seconds for which one has failed, or 0. */
+  /** The longest time for which one of the receivers has been failing, in seconds, or 0. */
   readonly longest: number;
   /** Deliveries that wait for failing receivers. */
   readonly waiting: number;
-  /**
-   * Deliveries that keep failing, and those that wait behind them. Also of receivers that have failed for more than a
-   * day.
-   */
+  /** Deliveries that keep failing. It includes those of receivers that have failed for more than a day. */
   readonly stuck: number;
+  /** Deliveries that wait behind the stuck ones. */
   readonly blocked: number;
   /** Whether the channel has paused itself. */
   readonly cannotSend: boolean;
 }
 
 /**
- * The troubles that belong to no channel of this process.
+ * The problems that belong to no channel of this process: failing inbox senders, and missing handlers.
  *
  * @internal
  */
 export interface Troubles {
   readonly senders: readonly Pick<SenderTrouble, 'source' | 'reason'>[];
-  /** None is even suspected of failing. */
+  /** Whether no sender is even suspected of failing. */
   readonly areSendersFine?: boolean;
-  /** The handlers that no process has. `destination` is set if this one has the handler, but for other events. */
+  /** The handlers that no process has. `destination` is set if this process has the handler, but for other events. */
   readonly missing: readonly { readonly lane: string; readonly destination: string | null; readonly waiting: number }[];
 }
 
@@ -138,29 +134,52 @@ export interface Troubles {
 export class QueueCounter implements BeforeApplicationShutdown {
   private readonly logger = new DeliveriesLogger();
   private readonly loop = new Loop(() => this.pass());
+  /** The query for one channel's pending, overdue and due deliveries. */
   private readonly pendingText: string;
+  /** The result of the last count, by channel. */
   private readonly counts = new Map<string, PendingCount>();
-  /** By channel; empty if the query failed. */
+  /** The gauges of each channel's receivers. The map is empty if the query failed. */
   receivers: ReadonlyMap<string, ReceiverCount> = new Map();
-  /** In seconds; `undefined` if the query failed. */
+  /** The age of the database's oldest transaction in seconds, or `undefined` if the query failed. */
   oldestTransaction: number | undefined;
-  /** `undefined` if the query failed. */
+  /** The failing inbox senders and missing handlers of the last count, or `undefined` if the query failed. */
   troubles: Troubles | undefined;
-  /** Without its `rows`, `stuck` and `blocked` of the receivers are unknown. @internal */
+  /**
+   * The stuck deliveries of the last count. Without its `rows`, `stuck` and `blocked` of the receivers are unknown.
+   *
+   * @internal
+   */
   stuck: StuckCount = { channels: [], rows: undefined };
-  /** Empty if the query failed. @internal */
+  /**
+   * The gauges of each handler from the last count. The list is empty if the query failed.
+   *
+   * @internal
+   */
   handlers: readonly HandlerCount[] = [];
   /** Called after each count that has found handlers. @internal */
   onHandlers: (() => void) | undefined;
-  /** The last one that could be read, so that alerts about the database name their queue. @internal */
+  /**
+   * The queue's database name and id, for `deliveries_queue_info`. A failed read keeps the last value, so that alerts
+   * about the database name their queue.
+   *
+   * @internal
+   */
   identity: QueueIdentity | undefined;
-  /** Runs after each count. Readiness doesn't wait for it. @internal */
+  /**
+   * A background task that runs after each count. Readiness doesn't wait for it.
+   *
+   * @internal
+   */
   follower: Pick<Loop, 'runOnce' | 'isStopped'> | undefined;
+  /** The `performance.now()` at which the last count ended. */
   private countedAt = -Infinity;
+  /** The `performance.now()` at which the queue's identity was last read. */
   private identifiedAt = -Infinity;
+  /** Whether the last count failed for at least one channel. */
   private failing = false;
+  /** Whether the counts were read since the last scheduled count was due. If not, an idle process may skip the next. */
   private wasRead = false;
-  /** Readiness also counts, and needs less. */
+  /** Whether metrics are on. Without them, only readiness triggers counts, and it needs fewer queries. */
   private hasMetrics = false;
 
   constructor(
@@ -188,11 +207,12 @@ export class QueueCounter implements BeforeApplicationShutdown {
     if (this.countedAt === -Infinity) void this.runOnce();
   }
 
+  /** Stops the periodic count, and waits for one that is running. */
   async beforeApplicationShutdown(): Promise<void> {
     await this.loop.stop();
   }
 
-  /** Counts by channel, without channels whose last count failed. */
+  /** The last counts of pending deliveries by channel, without channels whose count failed. */
   get latest(): ReadonlyMap<string, PendingCount> {
     this.wasRead = true;
     const known = new Set(this.channels.names());
@@ -206,7 +226,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
     return !this.failing && this.countedAt > -Infinity;
   }
 
-  /** Counts again if the last count is older than `maxAge` ms. */
+  /** Returns the counts by channel, after counting again if the last count is older than `maxAge` ms. */
   async atMost(maxAge: number): Promise<ReadonlyMap<string, PendingCount>> {
     if (this.loop.runOnce.running || performance.now() - this.countedAt > maxAge) await this.loop.runOnce();
     return this.latest;
@@ -218,6 +238,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
     await this.follower?.runOnce.running;
   }
 
+  /** Counts once, and replaces the values that metrics and readiness read. */
   private async pass(): Promise<void> {
     if (this.loop.isStopped) return;
     const known = this.channels.names();
@@ -246,6 +267,10 @@ export class QueueCounter implements BeforeApplicationShutdown {
     if (this.follower?.isStopped === false) void this.follower.runOnce();
   }
 
+  /**
+   * Returns the steps of one count, which write their results to `found`. Details are skipped once a channel has
+   * failed.
+   */
   private parts(channels: readonly string[], found: Found): Part[] {
     const { schema } = this.queue;
     const countOf = (channel: string): Part => ({
@@ -267,8 +292,9 @@ export class QueueCounter implements BeforeApplicationShutdown {
       ...forMetrics((run) => this.identify(run)),
       ...channels.map(countOf),
       detail(async (run) => {
-        [found.server] = await run<ServerRow>(oldestTransactionSql(schema), [`${schema}.webhook_senders`]);
-        [found.gauges] = await run<GaugesRow>(gaugesSql(schema, found.server!.hasSenders), [channels]);
+        const [server] = await run<ServerRow>(oldestTransactionSql(schema), [`${schema}.webhook_senders`]);
+        found.server = server;
+        [found.gauges] = await run<GaugesRow>(gaugesSql(schema, server!.hasSenders), [channels]);
       }),
       detail(async (run) => {
         const some = withPending(found.counts);
@@ -280,12 +306,14 @@ export class QueueCounter implements BeforeApplicationShutdown {
     ];
   }
 
+  /** Reads the queue's database name and id for `deliveries_queue_info`, unless they were read recently. */
   private async identify(run: WorkerStatement): Promise<void> {
     if (performance.now() - this.identifiedAt < identityInterval) return;
     this.identity = await readQueueIdentity(run, this.queue.schema);
     this.identifiedAt = performance.now();
   }
 
+  /** Counts the pending, due and overdue deliveries of one channel, and its pauses. */
   private async count(run: WorkerStatement, channel: string): Promise<PendingCount> {
     const [row] = await run<CountRow>(this.pendingText, [channel]);
     const { pending, oldest, overdue, pauses, lanes, due } = row!;
@@ -299,21 +327,23 @@ export class QueueCounter implements BeforeApplicationShutdown {
     };
   }
 
-  /** Readiness names them if deliveries of handlers are overdue. */
+  /**
+   * Finds the handlers that no process has, for readiness to name. It only looks if a handler's delivery is a minute
+   * overdue.
+   */
   private async missingHandlers(): Promise<Troubles['missing']> {
     if (!(this.counts.get(handlersChannel)?.overdue > 60)) return [];
     const all = await this.database.read((run) => readMismatches(run, this.queue.schema)).catch(() => []);
     const known = this.channels.get(handlersChannel)?.lanes;
     return all
       .filter(({ kind, channel }) => kind === 'missing_handler' && channel === handlersChannel)
-      .map(({ handler, destination, waiting }) => ({
-        lane: handler!,
-        destination: known?.has(handler!) ? destination! : null,
-        waiting: waiting!,
-      }));
+      .map(({ handler, destination, waiting }) => {
+        const lane = handler!;
+        return { lane, destination: known?.has(lane) ? destination! : null, waiting: waiting! };
+      });
   }
 
-  /** Logs only the first of several failed passes. */
+  /** Records whether a count failed, and logs a warning for the first failure in a row. */
   private report(failed: unknown): void {
     if (failed !== undefined && !this.failing) {
       this.logger.warn(`Pending deliveries could not be counted (${codeOf(failed)}), so their gauges are missing.`);
@@ -322,12 +352,14 @@ export class QueueCounter implements BeforeApplicationShutdown {
   }
 }
 
+/** Returns the names of the channels that have pending deliveries. */
 const withPending = (counts: Found['counts']): string[] =>
   [...counts].filter(([, { pending }]) => pending > 0).map(([channel]) => channel);
 
 /** Whether the gauges count these stuck deliveries. */
 export const needsAttention = ({ isLeftover, isPaused }: StuckRow): boolean => !isLeftover && !isPaused;
 
+/** Adds up a channel's stuck deliveries and those that they block, for the gauges. */
 function stuckIn(channel: string, all: readonly StuckRow[]): Pick<ReceiverCount, 'stuck' | 'blocked'> {
   const rows = all.filter((row) => row.channel === channel && needsAttention(row));
   return {
@@ -336,7 +368,7 @@ function stuckIn(channel: string, all: readonly StuckRow[]): Pick<ReceiverCount,
   };
 }
 
-/** What a pass has read so far. */
+/** The results that the steps of one count have read so far. */
 interface Found {
   readonly counts: Map<string, PendingCount>;
   server?: ServerRow | undefined;
@@ -346,16 +378,19 @@ interface Found {
   failed?: unknown;
 }
 
+/** The row of {@link oldestTransactionSql}. `age` is that of the oldest transaction, in seconds. */
 interface ServerRow {
   readonly age: number;
   readonly hasSenders: boolean;
   readonly hasHandlers: boolean;
 }
 
+/** The row of {@link gaugesSql}: the receivers of each channel, and the failing inbox senders. */
 interface GaugesRow extends Required<Pick<Troubles, 'senders' | 'areSendersFine'>> {
   readonly channels: readonly (Omit<ReceiverCount, 'stuck' | 'blocked'> & { readonly channel: string })[];
 }
 
+/** The row of the query that counts one channel. `oldest` and `overdue` are in seconds, and `lanes` counts paused lanes. */
 interface CountRow {
   readonly pending: number;
   readonly oldest: number | null;
@@ -365,5 +400,5 @@ interface CountRow {
   readonly due: number;
 }
 
-// After a timeout, other channels may still be countable.
+/** Whether an error shows that the database is down. A timeout doesn't, since other channels may still be countable. */
 const isAway = (error: unknown): boolean => isOutage(error) && !(error instanceof RequestTimeoutError);

@@ -1,22 +1,27 @@
 import { createHash } from 'node:crypto';
 import type { WorkerStatement } from '../../queue/src';
 
-/** What all processes of a queue have in common, however they connect to it. */
+/** The name and id of a queue's database, which are the same in all of its processes, however they connect to it. */
 export interface QueueIdentity {
   readonly database: string;
   /** Tells apart queues whose databases have the same name. It reveals nothing about the server. */
   readonly id: string;
 }
 
+/** The catalog values from which a queue's id is derived. */
 interface Row {
   readonly database: string;
   readonly oids: string;
   /** The transaction that created the table. The catalog row of `ctid` never changes. */
   readonly createdBy: string;
+  /** Whether every role may read the cluster's system identifier. */
   readonly isClusterPublic: boolean;
 }
 
-/** It reads only catalogs, so every role gets the same answer. $1 the table of deliveries */
+/**
+ * A query for the catalog values that identify a queue. Every role gets the same result. $1 the name of the table of
+ * deliveries
+ */
 const placeSql = `
 SELECT d.datname AS database,
        d.oid || ' ' || a.attrelid AS oids,
@@ -27,11 +32,13 @@ SELECT d.datname AS database,
    AND a.attrelid = $1::regclass
    AND a.attnum = -1`;
 
+/** A query for the unique identifier of the PostgreSQL cluster. */
 const clusterSql = 'SELECT system_identifier::text AS cluster FROM pg_control_system()';
 
 /**
- * Two new servers can give a table the same OIDs, so the id includes the cluster. If not every role may read that, the
- * transaction that created the table stands in. A copy of the server's files has the same id.
+ * Reads the database name and id that label a queue's metrics. Two new servers can give a table the same OIDs, so the
+ * id includes the cluster's identifier. If not every role may read that, it uses the transaction that created the table
+ * instead. A copy of the server's files has the same id.
  */
 export async function readQueueIdentity(run: WorkerStatement, schema: string): Promise<QueueIdentity> {
   const [row] = await run<Row>(placeSql, [`${schema}.deliveries`]);

@@ -1,8 +1,8 @@
 import type { MetricDefinition, Sample } from './metric';
 
 /**
- * Says which queue a process belongs to. Alerts and panels join the other series of the process with it, so those keep
- * their labels.
+ * The metric that names the queue of a process. Alerts and panels join the process's other series with it, so those
+ * need no further label.
  */
 export const queueInfo: MetricDefinition = {
   name: 'deliveries_queue_info',
@@ -19,10 +19,13 @@ export const queueInfo: MetricDefinition = {
   combine: asOneQueue,
 };
 
-/** Queues that share a registry and a prefix also share their series, and a join needs a single partner. */
+/**
+ * Merges the series of `deliveries_queue_info` into one, with labels such as `a+b`. Queues that share a registry and a
+ * prefix also share their other series, and a PromQL join needs a single series to match.
+ */
 function asOneQueue(samples: Sample[]): Sample[] {
   if (samples.length < 2) return samples;
   const joined = (label: string): string =>
-    [...new Set(samples.map(({ labels }) => labels[label]!))].toSorted().join('+');
+    [...new Set(samples.map(({ labels }) => labels[label]))].toSorted().join('+');
   return [{ labels: { queue: joined('queue'), queue_id: joined('queue_id') }, value: 1 }];
 }

@@ -1,17 +1,17 @@
 import { type OwnDatabase, RequestTimeoutError, type WorkerStatement } from '../../queue/src';
 
-/** Statements that belong together, and without which the others are still of use. */
+/** One step of {@link readInParts}: queries that belong together, and without which the other steps are still useful. */
 export interface Part {
   readonly read: (run: WorkerStatement) => Promise<unknown>;
-  /** Throws to end the whole reading, which is the default. */
+  /** Handles the step's error, so that the next steps run. If it throws or is missing, the whole read fails. */
   readonly onError?: (error: unknown) => void;
 }
 
 /**
- * Reads parts in their order, in one transaction. After one has failed, the rest gets a new one.
+ * Runs read-only steps in order, in one transaction. After a step has failed, the remaining ones get a new transaction.
  *
- * @param timeout of each statement, in ms
- * @param hurried the same after a timeout, since one locked table can hold up many parts
+ * @param timeout the time limit of each statement, in ms
+ * @param hurried replaces `timeout` once a statement has timed out, since one locked table can hold up many steps
  */
 export async function readInParts(
   database: OwnDatabase,
@@ -24,7 +24,10 @@ export async function readInParts(
   while (left.length > 0) {
     try {
       await database.read(async (run) => {
-        for (; left.length > 0; left.shift()) await left[0]!.read(run);
+        for (let part = left[0]; part; part = left[0]) {
+          await part.read(run);
+          left.shift();
+        }
       }, limit);
     } catch (error) {
       const onError = left.shift()?.onError;
@@ -36,8 +39,8 @@ export async function readInParts(
 }
 
 /**
- * Runs a statement that reads all retries of a channel. They are scattered over the table, so an index scan fetches a
- * page for each row, and a bitmap scan each page once.
+ * Runs a query with bitmap scans enabled, for reading all retries of a channel. They are scattered over the table, so
+ * an index scan fetches a page for each row, while a bitmap scan fetches each page once.
  */
 export async function readInBulk<Row extends object>(
   run: WorkerStatement,

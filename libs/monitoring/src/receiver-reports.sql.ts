@@ -73,9 +73,9 @@ ON CONFLICT (channel, lane, at) DO UPDATE
          SELECT a + b FROM unnest(c.delays, excluded.delays) WITH ORDINALITY AS d (a, b, n) ORDER BY n) END`;
 
 /**
- * The receivers that fail. `|| ''` rules out the primary key, which also holds the healthy ones.
- *
- * $1 channels · $2 only those that began to fail in the last so many ms; null for all
+ * A query for the failing receivers and their numbers of failures. `|| ''` keeps the planner off the primary key, which
+ * also holds the healthy ones. $1 channels · $2 a time in ms, to get only those that began to fail within it; null for
+ * all
  */
 export const failingReceiversSql = (schema: string): string => `
 SELECT r.channel, r.lane, r.failures FROM ${schema}.delivery_receivers r

@@ -22,28 +22,32 @@ import {
   ReceiverTally,
 } from './receiver-tally';
 
-/** How soon a receiver that starts or stops failing is written, in ms. */
+/** How soon a receiver that starts or stops failing is written to the database. */
 const tick = 1_000;
-/** How often the counts of channels are written, and the list of failing receivers is brought up to date, in ms. */
+/** How often the channels' counts are written, and the list of failing receivers is updated. */
 const countsEvery = 5_000;
 /**
- * How often the list of failing receivers is read as a whole, in ms. There may be thousands that have been dead for
+ * How often the list of failing receivers is read in full. That is rare, because thousands may have been down for
  * weeks.
  */
 const failingEvery = 600_000;
-/** How long ago a receiver can have begun to fail if it was not in the list before, in ms. */
+/**
+ * How far before the previous read an update of the failing receivers looks, since a failure is stored some time after
+ * it began.
+ */
 const begunWithin = 60_000;
-/** How often receivers are written whose state is the same, in ms. */
+/** How often the reports of receivers are written when they have neither started nor stopped failing. */
 const receiversEvery = 60_000;
 /** Maximum number of receivers per transaction, which takes about 100 ms. */
 const batchSize = 2_000;
-/** Number of batches to keep while PostgreSQL doesn't accept them. */
+/** The most batches of reports that are kept in memory while PostgreSQL doesn't accept them. */
 const backlogLimit = 100;
-/** Timeout of a statement, in ms. */
+/** The timeout of each statement that writes reports or counts. */
 const patience = 5_000;
-/** Timeout of the last write at shutdown, in ms. */
+/** How long a shutdown waits for the last reports to be written. */
 const closePatience = 1_000;
 
+/** The receivers' reports and channels' counts that one transaction writes. */
 interface Batch {
   readonly receivers: readonly ReceiverEntry[];
   readonly channels: ReadonlyMap<string, ChannelCount>;
@@ -52,9 +56,9 @@ interface Batch {
 }
 
 /**
- * Writes the health of receivers and the counts of attempts, in groups: in the statement that writes an outcome they
- * would cost each delivery a fifth more WAL. A process that is killed loses the counts of its last seconds, never a
- * delivery.
+ * Writes the health of receivers and the counts of attempts, in batches. Doing so in the statement that stores an
+ * outcome would cost each delivery a fifth more WAL. A process that is killed loses the counts of its last seconds,
+ * never a delivery.
  */
 @Injectable()
 export class ReceiverReports implements SendSubscriber {
@@ -62,17 +66,24 @@ export class ReceiverReports implements SendSubscriber {
   private readonly tally = new ReceiverTally();
   private readonly texts: Record<'merge' | 'count' | 'failing' | 'due', string>;
   private readonly loop = new Loop(() => this.writeDue());
+  /** The batches that wait to be written, oldest first. */
   private unwritten: Batch[] = [];
   private countsWrittenAt = -Infinity;
   private receiversWrittenAt = performance.now();
-  /** The failures of the receivers that fail according to all processes, by channel and lane. */
+  /** The number of failures of each failing receiver according to all processes, by channel and lane. */
   private failing = new Map<string, number>();
+  /** The `performance.now()` at which the list of failing receivers was last updated. */
   private failingReadAt = -Infinity;
+  /** The `performance.now()` at which the list of failing receivers was last read in full. */
   private allFailingReadAt = -Infinity;
-  /** The channels whose failing receivers are in the list. */
+  /** The channels that the last full read of failing receivers covered. */
   private listed: readonly string[] = [];
-  /** By channel, when the database's next minute begins. */
+  /**
+   * The `performance.now()` from which each channel's workload is sampled again: the start of the database's next
+   * minute.
+   */
   private readonly nextSampleAt = new Map<string, number>();
+  /** Whether a failed write has been logged since the last successful one. */
   private isRefused = false;
 
   constructor(
@@ -90,12 +101,13 @@ export class ReceiverReports implements SendSubscriber {
     };
   }
 
+  /** Counts a finished attempt, and schedules a write. */
   add(ended: EndedSend): void {
     this.tally.add(ended);
     this.loop.wake(tick);
   }
 
-  /** Writes everything now. */
+  /** Writes all collected reports and counts now. */
   async flush(): Promise<void> {
     await this.loop.runOnce.running;
     this.receiversWrittenAt = -Infinity;
@@ -104,18 +116,19 @@ export class ReceiverReports implements SendSubscriber {
     await this.loop.runOnce();
   }
 
-  /** Writes the rest before the connections are closed. */
+  /** Writes the remaining reports and counts at shutdown, before the connections are closed. */
   async close(): Promise<void> {
     await withTimeout(closePatience, Promise.all([this.loop.stop(), this.flush()]));
   }
 
+  /** Writes the reports and counts whose time has come, and schedules another run while any remain. */
   private async writeDue(): Promise<void> {
     try {
       const now = performance.now();
       const channels = this.tally.channelNames();
       if (channels.length > 0 && now - this.failingReadAt > countsEvery) await this.readFailing(channels);
       this.takeDue(now);
-      while (this.unwritten.length > 0) await this.writeBatch(this.unwritten[0]!);
+      for (let batch = this.unwritten[0]; batch; batch = this.unwritten[0]) await this.writeBatch(batch);
       this.isRefused = false;
     } catch (error) {
       // Claims report an outage. Other errors, such as a missing GRANT, concern only these tables.
@@ -132,6 +145,10 @@ export class ReceiverReports implements SendSubscriber {
     if (!this.tally.isEmpty || this.unwritten.length > 0) this.loop.wake(tick);
   }
 
+  /**
+   * Updates the list of failing receivers from the database: in full every ten minutes, and otherwise only with new
+   * ones.
+   */
   private async readFailing(channels: readonly string[]): Promise<void> {
     const now = performance.now();
     const isWhole = now - this.allFailingReadAt >= failingEvery || channels.some((each) => !this.listed.includes(each));
@@ -148,7 +165,7 @@ export class ReceiverReports implements SendSubscriber {
     this.failingReadAt = now;
   }
 
-  /** Moves what has to be written now from the tally to `unwritten`. */
+  /** Moves the reports and counts that must be written now from the tally into batches. */
   private takeDue(now: number): void {
     const all = now - this.receiversWrittenAt >= receiversEvery;
     const receivers = this.tally.takeReceivers((report) => all || this.isNews(report));
@@ -167,14 +184,15 @@ export class ReceiverReports implements SendSubscriber {
   }
 
   /**
-   * Whether a receiver starts or stops failing. Three failures in a row count as an outage, so the first three are
-   * written at once.
+   * Whether a report shows that its receiver starts or stops failing, and so must be written at once. Three failures in
+   * a row count as an outage, so that applies to each of the first three.
    */
   private isNews(report: ReceiverReport): boolean {
     const known = this.failing.get(keyOf(report));
     return report.failingSince === undefined ? known !== undefined : known === undefined || known < 3;
   }
 
+  /** Writes the oldest batch in one transaction, removes it from the backlog, and samples the workload of its channels. */
   private async writeBatch(batch: Batch): Promise<void> {
     let isDone = false;
     try {
@@ -191,7 +209,10 @@ export class ReceiverReports implements SendSubscriber {
     await this.sampleDue([...batch.channels.keys()]);
   }
 
-  /** Only a minute's first sample is stored, and PostgreSQL takes milliseconds to plan the statement. */
+  /**
+   * Stores the workload of these channels, once per minute. Later samples of a minute would be discarded, and
+   * PostgreSQL takes milliseconds to plan the statement.
+   */
   private async sampleDue(active: readonly string[]): Promise<void> {
     const now = performance.now();
     const channels = active.filter((channel) => now >= (this.nextSampleAt.get(channel) ?? 0));
@@ -205,8 +226,10 @@ export class ReceiverReports implements SendSubscriber {
   }
 }
 
+/** Returns the key of a receiver in the map of failing receivers. */
 const keyOf = ({ channel, lane }: { readonly channel: string; readonly lane: string }): string => `${channel} ${lane}`;
 
+/** Returns the parameters of {@link mergeReceiversSql} for these receivers: one array per column. */
 export function reportsOf(receivers: readonly ReceiverEntry[]): unknown[] {
   const now = performance.now();
   const reports = receivers.map(({ report }) => report);
@@ -232,23 +255,24 @@ export function reportsOf(receivers: readonly ReceiverEntry[]): unknown[] {
   ];
 }
 
+/** Returns the parameters of {@link addCountsSql} for the attempts of a batch, by channel, handler and lane. */
 function countsOf({ receivers, channels, at }: Batch): unknown[] {
   const lanes = receivers.filter(({ report }) => report.lane !== '' && !hasHandlers(report.channel));
-  const rows: (readonly [channel: string, lane: string, count: AttemptCount, delays: string | null])[] = [
-    ...[...channels].map(([channel, count]) => [channel, '', count, `{${count.delays.join()}}`] as const),
+  const rows: { channel: string; lane: string; count: AttemptCount; delays: string | null }[] = [
+    ...[...channels].map(([channel, count]) => ({ channel, lane: '', count, delays: `{${count.delays.join()}}` })),
     ...[...channels].flatMap(([channel, { handlers }]) =>
-      [...handlers].map(([name, count]) => [channel, name, count, null] as const),
+      [...handlers].map(([name, count]) => ({ channel, lane: name, count, delays: null })),
     ),
-    ...lanes.map(({ report: { channel, lane }, count }) => [channel, lane, count, null] as const),
+    ...lanes.map(({ report: { channel, lane }, count }) => ({ channel, lane, count, delays: null })),
   ];
   return [
-    rows.map(([channel]) => channel),
-    rows.map(([, lane]) => lane),
+    rows.map(({ channel }) => channel),
+    rows.map(({ lane }) => lane),
     performance.now() - at,
-    rows.map(([, , { succeeded }]) => succeeded),
-    rows.map(([, , { retried }]) => retried),
-    rows.map(([, , { failed }]) => failed),
-    rows.map(([, , { took }]) => Math.round(took)),
-    rows.map(([, , , delays]) => delays),
+    rows.map(({ count }) => count.succeeded),
+    rows.map(({ count }) => count.retried),
+    rows.map(({ count }) => count.failed),
+    rows.map(({ count }) => Math.round(count.took)),
+    rows.map(({ delays }) => delays),
   ];
 }

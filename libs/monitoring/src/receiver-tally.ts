@@ -9,16 +9,16 @@ export const delayBounds = [
   10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 30_000, 60_000, 300_000, 3_600_000,
 ] as const;
 
-/** What the attempts since the last report say about a receiver. Times are those of `performance.now()`. */
+/** A summary of one receiver's attempts since it was last written. Times are values of `performance.now()`. */
 export interface ReceiverReport {
   readonly channel: string;
-  /** Empty for what the channel sends without a lane. */
+  /** The receiver's lane. It is empty for deliveries without a lane. */
   readonly lane: string;
-  /** Of the last attempt. */
+  /** The delivery of the last attempt. */
   deliveryId: string;
   /** The first failure since the last success. */
   failingSince: number | undefined;
-  /** Failures since then. */
+  /** The number of failures since `failingSince`. */
   failures: number;
   /** Failures before the first success. */
   failuresBefore: number;
@@ -27,13 +27,13 @@ export interface ReceiverReport {
   lastFailure: number | undefined;
   /** The last failure after which the delivery is retried. */
   lastRetry: number | undefined;
-  /** Of the last failure. */
+  /** The error of the last failure. */
   error: string | undefined;
   /** Whether failures since `failingSince` had different errors. */
   errorsDiffer: boolean;
 }
 
-/** Attempts of a channel or a lane. */
+/** The numbers of attempts of a channel or a lane, by outcome. */
 export interface AttemptCount {
   succeeded: number;
   retried: number;
@@ -42,14 +42,15 @@ export interface AttemptCount {
   took: number;
 }
 
+/** The attempts of a whole channel, with their delays and each handler's share. */
 export interface ChannelCount extends AttemptCount {
   /** A histogram of the time from when a delivery was due until it had succeeded, by {@link delayBounds}. */
   readonly delays: number[];
-  /** By name. Handlers are few, so their counts are written as often as those of their channel. */
+  /** The attempts of each handler, by name. Handlers are few, so their counts are written as often as their channel's. */
   readonly handlers: Map<string, AttemptCount>;
 }
 
-/** A receiver with what happened since it was last written. */
+/** A receiver's health and counts of attempts since it was last written. */
 export interface ReceiverEntry {
   readonly report: ReceiverReport;
   readonly count: AttemptCount;
@@ -57,9 +58,12 @@ export interface ReceiverEntry {
 
 /** Collects the outcomes of this process's attempts until they are written. */
 export class ReceiverTally {
+  /** The unwritten entry of each receiver, by channel and then by lane. */
   private readonly receivers = new Map<string, Map<string, ReceiverEntry>>();
+  /** The unwritten counts of attempts, by channel. */
   private channels = new Map<string, ChannelCount>();
 
+  /** Adds a finished attempt to the counts of its channel, and to the report of its receiver. */
   add({ channel, lane, handler, deliveryId, outcome, error, times }: EndedSend): void {
     const receiver = (): ReceiverEntry => this.entryOf(channel, lane ?? '', deliveryId);
     const total = this.countOf(channel);
@@ -68,7 +72,8 @@ export class ReceiverTally {
     count.took += times.took;
     total[outcome] += 1;
     total.took += times.took;
-    // Otherwise, a few mistyped addresses in a row would look like an outage of a handler that rarely runs.
+    // A refused address is left out of the report. Otherwise, a few mistyped addresses in a row would look like an
+    // outage of a handler that rarely runs.
     if (channel === emailHandlersChannel && isRefusedAddress(channel, error)) {
       return;
     }
@@ -84,6 +89,7 @@ export class ReceiverTally {
     return this.channels.size === 0 && this.receivers.size === 0;
   }
 
+  /** Returns the channels that have unwritten reports of receivers. */
   channelNames(): string[] {
     return [...this.receivers.keys()];
   }
@@ -109,19 +115,28 @@ export class ReceiverTally {
     return taken;
   }
 
+  /** Returns a receiver's entry, and creates it if needed. */
   private entryOf(channel: string, lane: string, deliveryId: string): ReceiverEntry {
     let lanes = this.receivers.get(channel);
-    if (!lanes) this.receivers.set(channel, (lanes = new Map()));
+    if (!lanes) {
+      lanes = new Map();
+      this.receivers.set(channel, lanes);
+    }
     let entry = lanes.get(lane);
-    if (!entry) lanes.set(lane, (entry = { report: emptyReport(channel, lane, deliveryId), count: { ...noAttempts } }));
+    if (!entry) {
+      entry = { report: emptyReport(channel, lane, deliveryId), count: { ...noAttempts } };
+      lanes.set(lane, entry);
+    }
     return entry;
   }
 
+  /** Returns a channel's counts of attempts, and creates them if needed. */
   private countOf(channel: string): ChannelCount {
     let count = this.channels.get(channel);
     if (!count) {
       const delays = new Array<number>(delayBounds.length + 1).fill(0);
-      this.channels.set(channel, (count = { ...noAttempts, delays, handlers: new Map() }));
+      count = { ...noAttempts, delays, handlers: new Map() };
+      this.channels.set(channel, count);
     }
     return count;
   }
@@ -129,9 +144,13 @@ export class ReceiverTally {
 
 const noAttempts: AttemptCount = { succeeded: 0, retried: 0, failed: 0, took: 0 };
 
+/** Returns a handler's counts of attempts within those of its channel, and creates them if needed. */
 function countOfHandler({ handlers }: ChannelCount, name: string): AttemptCount {
   let count = handlers.get(name);
-  if (!count) handlers.set(name, (count = { ...noAttempts }));
+  if (!count) {
+    count = { ...noAttempts };
+    handlers.set(name, count);
+  }
   return count;
 }
 
@@ -150,6 +169,7 @@ const emptyReport = (channel: string, lane: string, deliveryId: string): Receive
   errorsDiffer: false,
 });
 
+/** Records a successful attempt in a receiver's report, which ends its run of failures. */
 function succeeded(report: ReceiverReport, now: number): void {
   if (report.firstSuccess === undefined) {
     report.firstSuccess = now;
@@ -161,6 +181,7 @@ function succeeded(report: ReceiverReport, now: number): void {
   report.errorsDiffer = false;
 }
 
+/** Records a failed attempt in a receiver's report. */
 function failed(report: ReceiverReport, error: string | undefined, isRetried: boolean, now: number): void {
   if (report.failures > 0 && report.error !== error) report.errorsDiffer = true;
   report.failingSince ??= now;
@@ -170,8 +191,11 @@ function failed(report: ReceiverReport, error: string | undefined, isRetried: bo
   report.error = error;
 }
 
+/** Returns the index of the histogram bucket for a delay in ms. The last bucket is for delays above all bounds. */
 function bucketOf(delay: number): number {
   let bucket = 0;
-  while (bucket < delayBounds.length && delay > delayBounds[bucket]!) bucket += 1;
+  for (const bound of delayBounds) {
+    if (delay > bound) bucket += 1;
+  }
   return bucket;
 }

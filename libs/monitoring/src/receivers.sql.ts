@@ -1,7 +1,10 @@
 import { inTenantsOf, isPaused, isWaiting, waits } from '../../queue/src';
 import { mostCounted } from './due.sql';
 
-/** The pending deliveries of the receiver `r` that have no ordering key, one condition for each range of an index. */
+/**
+ * SQL conditions for the pending deliveries `d` of the receiver `r` that have no ordering key, one for each range of an
+ * index.
+ */
 export const pendingOfReceiver = [
   waits.plain.where,
   ...inTenantsOf('r.channel', 'r.lane', 'r.tenant').map((tenant) => `${waits.inLane.where} AND ${tenant}`),
@@ -9,10 +12,11 @@ export const pendingOfReceiver = [
 ].map((where) => `${where} AND d.channel = r.channel AND d.lane = r.lane`);
 
 /**
- * A query for what waits with an ordering key, by channel and lane. Their index has no lane, so it reads whole
- * channels.
+ * A query that counts the waiting deliveries with an ordering key, by channel and lane. Their index has no lane, so it
+ * reads whole channels.
  *
- * @param of a query of channels
+ * @param of a query for the channels
+ * @param and a further SQL condition on the deliveries `d`
  */
 export const inOrderSql = (schema: string, of: string, and = 'true'): string => `
   SELECT c.channel, d.lane, count(*) AS waiting, min(d.waiting_since) AS oldest
@@ -22,10 +26,10 @@ export const inOrderSql = (schema: string, of: string, and = 'true'): string => 
    GROUP BY c.channel, d.lane`;
 
 /**
- * A table of receivers with what waits for each: `waiting`, `oldest`, the `next` attempt without a key, and the first
- * `deadline`.
+ * A subquery that adds each receiver's backlog to its row: the number `waiting`, the `oldest`, the `next` attempt
+ * without a key, and the first `deadline`.
  *
- * @param receivers name of an expression with `channel`, `tenant` and `lane`
+ * @param receivers the name of a WITH expression with `channel`, `tenant` and `lane`
  */
 export const withWaiting = (schema: string, receivers: string): string => `(
   WITH in_order AS MATERIALIZED (${inOrderSql(schema, `SELECT DISTINCT channel FROM ${receivers}`)})
@@ -43,10 +47,8 @@ export const isDown = (r: string): string =>
   `(${r}.failing_since IS NOT NULL AND ${r}.failing_since <= now() - interval '1 minute' AND ${r}.failures >= 3)`;
 
 /**
- * The receivers of each channel for the gauges. Those that have failed for more than a day are left out: nobody repairs
- * them, and they would hide one that has just failed. So are paused ones.
- *
- * $1 channels
+ * A query for the gauges of each channel's receivers. It leaves out paused receivers, and those that have failed for
+ * more than a day: they are unlikely to be repaired, and would hide one that has just failed. $1 channels
  */
 export const receiverGaugesSql = (schema: string): string => `
 WITH failing AS MATERIALIZED (

@@ -1,11 +1,19 @@
 import { emailHandlersChannel } from '../../queue/src';
 
-/** The replies of SMTP about a mailbox, and the module's errors about an address. HTTP has none of these statuses. */
+/**
+ * A pattern for SMTP's replies about a mailbox, and the email module's errors about an address. HTTP has none of these
+ * statuses.
+ */
 const emailOnlyErrors = '450|55[0-4]|invalid_email|smtputf8_unsupported';
-/** Relays and providers' APIs refuse a malformed address with these, but other servers use them too. */
+/**
+ * A pattern for the statuses with which relays and providers' APIs refuse a malformed address. Other servers use them
+ * too.
+ */
 const ambiguousErrors = '400|422|501';
 
+/** Matches the stored errors that mean a refused email address in any channel. */
 const inAnyChannel = new RegExp(`^(${emailOnlyErrors})(:|$)`);
+/** Matches the stored errors that mean a refused address in the channel of email handlers, including ambiguous statuses. */
 const inEmailHandlers = new RegExp(`^(${emailOnlyErrors}|${ambiguousErrors})(:|$)`);
 
 /**
@@ -17,6 +25,9 @@ export function isRefusedAddress(channel: string, error: string | null | undefin
   return pattern.test(error ?? '');
 }
 
-/** SQL for {@link isRefusedAddress}. The arguments are expressions. */
+/**
+ * SQL condition: a stored error is what a mistyped email address causes, as in {@link isRefusedAddress}. The arguments
+ * are SQL expressions.
+ */
 export const isRefusedAddressSql = (channel: string, error: string): string =>
   `coalesce(${error}, '') ~ CASE ${channel} WHEN '${emailHandlersChannel}' THEN '${inEmailHandlers.source}' ELSE '${inAnyChannel.source}' END`;

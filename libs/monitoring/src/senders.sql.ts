@@ -1,14 +1,14 @@
 /** A sender of the inbox whose messages are all refused or ignored, or whose broker is not consumed. */
 export interface SenderTrouble {
   readonly source: string;
-  /** As in `webhook_senders`. */
+  /** Why its messages are refused or ignored, as stored in `webhook_senders`. */
   readonly reason: string;
-  /** Of the last message. */
+  /** The kind of the last message. */
   readonly kind: string | null;
   readonly problem: string | null;
   readonly count: number;
   readonly since: Date;
-  /** How sure it is that the sender's own messages are affected, and not only those of strangers. */
+  /** How certain it is that the sender's real messages are affected, and not only requests of strangers. */
   readonly evidence: 'certain' | 'likely' | 'none';
 }
 
@@ -23,19 +23,24 @@ export const endsStreak = `a.source = s.source AND CASE WHEN a.reason = 'connect
        ELSE a.outcome = 'accepted' OR (a.outcome = 'ignored' AND ${isUnverified}) END`;
 
 /**
- * SQL condition. The role of an application without the inbox has no rights on its table.
+ * SQL condition: the current role may read the table of inbox senders. The role of an application without the inbox has
+ * no rights on it.
  *
- * @param table an SQL expression for its name
+ * @param table an SQL expression for the table's name
  */
 export const mayReadSenders = (table: string): string =>
   `coalesce(has_table_privilege(to_regclass(${table}), 'SELECT'), false)`;
 
-/** SQL expression: the longest silence within a streak of `s`. A quiet site may get no message for a weekend. */
+/**
+ * SQL expression: the longest time without a message that doesn't end the failure streak of the sender `s`. A quiet
+ * site may get no message for a weekend.
+ */
 export const longestGap = `CASE s.reason WHEN 'disconnected' THEN interval '1 hour' ELSE interval '3 days' END`;
 
 /**
- * Rows of {@link SenderTrouble}: messages in a row, the first over a minute ago. A streak is forgotten after three of
- * its own gaps, but not within an hour, so the rule is the same at any rate.
+ * A query for failing inbox senders, as rows of {@link SenderTrouble}. A sender fails if several messages in a row were
+ * not accepted, the first over a minute ago. Such a streak is forgotten after three times the average gap between its
+ * messages, but not within an hour, so the rule is the same at any rate.
  *
  * Anyone can send invalid requests between two valid ones. So two must be five minutes apart, or there must be three
  * while the sender's silence is ten times as long as usual. Kinds without a handler are normal for a sender that has
@@ -61,8 +66,8 @@ SELECT DISTINCT ON (s.source, s.outcome) s.source, s.reason, s.kind, s.problem, 
  ORDER BY s.source, s.outcome, evidence, s.last_at DESC`;
 
 /**
- * The senders of the gauge `deliveries_sender_failing`. Users' own alerts rely on it from three messages in a row on,
- * which may be too few to be certain, and know a missing signature as the reason `signature`.
+ * A query for the senders in the gauge `deliveries_sender_failing`. Users' alerts expect a series from three messages
+ * in a row, which may be too few to be certain. They also expect the reason `signature` for a missing signature.
  */
 export const failingSendersSql = (schema: string): string => `
 SELECT s.source, replace(s.reason, 'unsigned', 'signature') AS reason FROM (${senderTroubleSql(schema)}) s

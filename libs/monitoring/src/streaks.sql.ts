@@ -4,8 +4,8 @@ import { mostHeads } from './due.sql';
 export const stuckFrom = 3;
 
 /**
- * SQL for the failed attempts of `d`. A crash leaves `last_error` as it was, so it doesn't count as a failure with that
- * error.
+ * SQL expression: the number of failed attempts of the delivery `d` since an operator last retried it. A crash leaves
+ * `last_error` as it was, so it doesn't count as a failure with that error.
  */
 export const ownFailures = 'd.attempts - d.attempts_at_retry - d.crashes - (d.claim_token IS NOT NULL)::integer';
 

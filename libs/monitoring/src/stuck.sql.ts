@@ -8,19 +8,19 @@ export interface StuckRow {
   readonly channel: string;
   readonly lane: string;
   readonly error: string | null;
-  /** They have failed only during an outage that is over, so their next attempt may well succeed. */
+  /** Whether they have failed only during an outage that is over, so that their next attempt may well succeed. */
   readonly isLeftover: boolean;
-  /** Those that are retried. */
+  /** How many are still being retried. */
   readonly waiting: number;
-  /** Those that have failed and block their ordering key. */
+  /** How many have failed and block their ordering key. */
   readonly blocking: number;
-  /** Those that have failed: the blocking ones, and those that the receiver has rejected in the last day. */
+  /** How many have failed: the blocking ones, and those that the receiver has rejected in the last day. */
   readonly failed: number;
-  /** Deliveries that wait behind them. */
+  /** How many deliveries wait behind them. */
   readonly blocked: number;
   /** How many were first tried before the receiver's last success. */
   readonly overtaken: number;
-  /** How many were recorded after it. */
+  /** How many were recorded after the receiver's last success. */
   readonly newer: number;
   readonly since: Date;
   readonly next: Date | null;
@@ -40,17 +40,26 @@ export interface StuckCount {
   readonly rows: readonly StuckRow[] | undefined;
 }
 
-/** About this many deliveries of a channel have their attempts read, and at least one of each receiver and error. */
+/**
+ * The approximate number of stuck deliveries per channel whose attempts are read. At least one is read for each
+ * receiver and error.
+ */
 const mostExamined = 1_000;
+/** The number of ids of stuck deliveries that each {@link StuckRow} lists as examples. */
 const sampleSize = 20;
 
+/** SQL condition: the receiver rejected the delivery `d` for its content, such as with 400 or 422. */
 const isRejected = isFaultOf('message', 'd.last_error');
-/** A shutdown is no failure of a handler. */
+/** SQL condition: the only error of `d` is that a shutdown interrupted it, which is no failure of its handler. */
 const wasOnlyInterrupted = `(d.is_pending AND d.failures <= 0 AND d.last_error = '${shutdownKind}')`;
 
-/** The lane doesn't name the handler of an email. */
+/**
+ * SQL expression: the name of the handler of `d`, or null in other channels. It comes from the destination, because an
+ * email's lane doesn't name its handler.
+ */
 const handler = `CASE WHEN ${ofHandlers('c.channel')} THEN ${handlerNameSql('d.destination')} END COLLATE "C"`;
 
+/** The select list for a delivery `d` that may be stuck, in the parts of {@link stuckSql}. */
 const columns = `
        d.id,
        d.lane,
@@ -64,7 +73,10 @@ const columns = `
        d.attempts_at_retry,
        ${ownFailures} AS failures`;
 
-/** The same for a failing `latestOnly` key. Its first attempt is that of a replaced delivery, so none is looked up. */
+/**
+ * The select list for the delivery `d` of a failing `latestOnly` key, which may be stuck. Its first attempt is that of
+ * a replaced delivery, so none is looked up.
+ */
 const columnsOfKey = `
        d.id,
        d.lane,
@@ -82,8 +94,8 @@ const columnsOfKey = `
 const fromChannel = (schema: string): string => `FROM ${schema}.deliveries d WHERE d.channel = c.channel`;
 
 /**
- * The deliveries whose last attempt failed: retries, failing `latestOnly` keys, and those that were rejected in the
- * last day.
+ * A query for a channel's deliveries whose last attempt failed: retries, failing `latestOnly` keys, and those that were
+ * rejected in the last day.
  */
 const erredSql = (schema: string): string => `
   (SELECT ${columns}
@@ -104,9 +116,10 @@ const erredSql = (schema: string): string => `
       AND ${isRejected}
     LIMIT ${mostHeads})`;
 
+/** SQL condition: the ordering key of `d` has a delivery whose last attempt failed. */
 const hasErredKey = hasKeyOf('SELECT ordering_key FROM erred WHERE ordering_key IS NOT NULL');
 
-/** The ordering keys that have several deliveries, of which one has failed or is retried. */
+/** A query for the ordering keys that have several deliveries, of which one has failed or is retried. */
 function queuesSql(schema: string): string {
   const inRange = (range: string): string => `
   SELECT d.ordering_key,
@@ -126,8 +139,8 @@ function queuesSql(schema: string): string {
 }
 
 /**
- * Each row of `erred` with the number behind it. A FULL JOIN is never planned as a nested loop, and OFFSET 0 keeps it
- * one.
+ * A query that adds to each delivery of `erred` how many others it blocks. PostgreSQL never plans a FULL JOIN as a
+ * nested loop, and OFFSET 0 keeps it from simplifying the join.
  */
 const erredWithBlockedSql = `
   SELECT e.*,
@@ -137,7 +150,7 @@ const erredWithBlockedSql = `
     FULL JOIN queues k ON k.ordering_key = e.ordering_key
   OFFSET 0`;
 
-/** The same columns for the failed deliveries that block their key. */
+/** A query for the failed deliveries that block their ordering key, with the columns of {@link erredWithBlockedSql}. */
 const failedHeadsSql = (schema: string): string => `
   SELECT head.*, k.pending, true
     FROM (SELECT * FROM queues WHERE has_failed LIMIT ${mostHeads}) k
@@ -149,7 +162,7 @@ const failedHeadsSql = (schema: string): string => `
         AND d.ordinal = k.head
       LIMIT 1) head`;
 
-/** The stuck deliveries, with the number that each blocks. */
+/** A query for a channel's stuck deliveries, with the number that each blocks. */
 const stuckDeliveriesSql = (schema: string): string => `
   SELECT d.id,
          d.lane,
@@ -166,7 +179,10 @@ const stuckDeliveriesSql = (schema: string): string => `
      AND (d.blocked > 0 OR d.is_pending AND d.failures >= ${stuckFrom} OR ${isRejected})
      AND ${wasOnlyInterrupted} IS NOT TRUE`;
 
-/** The receivers of stuck deliveries, with the `size` of their slices. Up to {@link mostExamined} deliveries, it is 1. */
+/**
+ * A query for the receivers of stuck deliveries. `size` is how many similar deliveries form a slice, of which only one
+ * has its attempts read. Up to {@link mostExamined} deliveries, it is 1.
+ */
 const receiversSql = (schema: string): string => `
   SELECT d.lane,
          (SELECT r.last_success_at
@@ -178,7 +194,10 @@ const receiversSql = (schema: string): string => `
     FROM stuck d
    GROUP BY d.lane`;
 
-/** Numbers similar stuck deliveries, from the newest. */
+/**
+ * A query that numbers the stuck deliveries with the same receiver, handler and error, from the newest, to cut them
+ * into slices.
+ */
 const numberedSql = `
   SELECT d.*,
          row_number() OVER (PARTITION BY d.lane, d.handler, d.last_error, d.is_blocking, d.is_older ORDER BY d.id DESC) - 1 AS nth
@@ -190,7 +209,7 @@ const numberedSql = `
             FROM stuck d
             FULL JOIN receiver r ON r.lane = d.lane) d`;
 
-/** Sums up similar neighbours, under the `id` of the newest. */
+/** A query that sums up each slice, a run of similar stuck deliveries, under the `id` of its newest. */
 const slicesSql = `
   SELECT lane,
          handler,
@@ -209,7 +228,7 @@ const slicesSql = `
     FROM numbered
    GROUP BY lane, handler, last_error, is_blocking, is_older, nth / size`;
 
-/** When the first or last attempt of `d` began, of those since an operator last retried it. */
+/** SQL expression: when the first or last attempt of `d` began, of those since an operator last retried it. */
 const attemptStart = (schema: string, order: 'ASC' | 'DESC'): string => `(
   SELECT a.started_at
     FROM ${schema}.delivery_attempts a
@@ -218,7 +237,7 @@ const attemptStart = (schema: string, order: 'ASC' | 'DESC'): string => `(
    ORDER BY a.number ${order}
    LIMIT 1)`;
 
-/** Adds the time of the first attempt to the slices that are older than their receiver's last success. */
+/** A query that adds the time of the first attempt to the slices that are older than their receiver's last success. */
 const examinedSql = (schema: string): string => `
   SELECT d.*,
          CASE WHEN d.is_older
@@ -236,16 +255,15 @@ const failedOnlyInOutage = (schema: string): string => `(
      AND o.until >= ${attemptStart(schema, 'DESC')}
    LIMIT 1) IS TRUE`;
 
+/** SQL aggregate: the number of stuck deliveries in the slices that match a condition. */
 const countOf = (condition: string): string => `coalesce(sum(d.count) FILTER (WHERE ${condition}), 0)::integer`;
 
 /**
- * The one rule for trouble, as rows of {@link StuckRow}. A delivery is stuck if it has waited for a minute, its last
- * attempt failed, and it has failed three times, was rejected for its content, or blocks others. What else succeeds at
- * its receiver doesn't matter. With `latestOnly`, the failures of the deliveries that it replaced count as its own.
- *
- * `isLeftover` and `overtaken` need attempts, so among many deliveries they are estimated from one of each slice.
- *
- * $1 channels
+ * A query for the stuck deliveries, as rows of {@link StuckRow}. A delivery is stuck if it has waited for a minute, its
+ * last attempt failed, and it has failed three times, was rejected for its content, or blocks others. Other successes
+ * at its receiver don't matter. With `latestOnly`, it inherits the failures of the deliveries that it replaced.
+ * `isLeftover` and `overtaken` need attempts, so among many deliveries they are estimated from one of each slice. $1
+ * channels
  */
 export const stuckSql = (schema: string): string => `
 SELECT s.*, ${isPaused(schema, 's')} AS "isPaused"
