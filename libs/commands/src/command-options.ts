@@ -8,7 +8,7 @@ import {
 } from '../../operations/src';
 
 /** The options of a command, as commander has parsed them. */
-type Given = Readonly<Record<string, unknown>>;
+type ParsedOptions = Readonly<Record<string, unknown>>;
 
 /** Adds the options that select deliveries. */
 export function addConditions(command: Command): void {
@@ -26,14 +26,14 @@ export function addConditions(command: Command): void {
  *
  * @throws InvalidRequestError
  */
-export const readConditions = (given: Given): DeliveryConditions =>
-  readFields(Object.fromEntries(conditionNames.map((name) => [name, given[name]])), { keepEmpty: true });
+export const readConditions = (options: ParsedOptions): DeliveryConditions =>
+  readFields(Object.fromEntries(conditionNames.map((name) => [name, options[name]])), { keepEmpty: true });
 
 /** The flag and help text of `--actor`, for commands that change something. */
 export const actorOption = ['--actor <name>', 'your name for the audit trail; default: the user of the shell'] as const;
 
 /** The user for the audit trail: `--actor`, or else the operating system's user. */
-export function actorOf({ actor }: Given): string {
+export function actorName({ actor }: ParsedOptions): string {
   return typeof actor === 'string' ? actor : systemUser();
 }
 

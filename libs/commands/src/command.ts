@@ -23,23 +23,23 @@ export abstract class DeliveriesCommand {
   }
 
   /** Adds the command's options. */
-  protected describe(_command: Command): void {}
+  protected addOptions(_command: Command): void {}
 
   /** Runs the command. Errors are printed as one line on standard error and set the exit code. */
-  protected abstract perform(given: string[], options: Record<string, unknown>): Promise<void>;
+  protected abstract perform(args: string[], options: Record<string, unknown>): Promise<void>;
 
   /** Returns the error to print instead of one that `perform` has thrown, so that a command can add advice. */
-  protected explain(error: unknown): Promise<unknown> {
+  protected explainError(error: unknown): Promise<unknown> {
     return Promise.resolve(error);
   }
 
   /** Registers the command, its options and its action with a commander program. */
   addTo(program: Command): void {
     this.command = program.command(this.usage).description(this.description).allowExcessArguments(false);
-    this.describe(this.command);
+    this.addOptions(this.command);
     this.command.action(() =>
       this.perform(this.command.args, this.command.opts()).catch(async (error: unknown) =>
-        reportFailure(await this.explain(error).catch(() => error)),
+        reportFailure(await this.explainError(error).catch(() => error)),
       ),
     );
   }

@@ -14,7 +14,7 @@ export const withOrigin = (name: string, fromFile: ReadonlySet<string>): string 
  *
  * @param url the value of `DATABASE_URL`, if it is set
  */
-export function choiceNote(
+export function chosenDatabaseNote(
   url: string | undefined,
   env: NodeJS.ProcessEnv,
   fromFile: ReadonlySet<string>,
@@ -42,7 +42,11 @@ export function choiceNote(
  * Returns a note if `DATABASE_URL` seems to contain a variable that was not expanded. A password can look like one, so
  * this is not an error, and the note doesn't quote the name.
  */
-export function variableNote(url: string, env: NodeJS.ProcessEnv, fromFile: ReadonlySet<string>): string | undefined {
+export function unexpandedVariableNote(
+  url: string,
+  env: NodeJS.ProcessEnv,
+  fromFile: ReadonlySet<string>,
+): string | undefined {
   const hasVariable = [...url.matchAll(/\$\{\w+[}:?]|\$(\w{2,})/g)].some(([, name]) => !name || name in env);
   if (!hasVariable) return undefined;
   return `${withOrigin('DATABASE_URL', fromFile)} seems to have a variable that was not expanded. Only \${NAME} in .env is expanded, if NAME is set.`;

@@ -142,7 +142,7 @@ function loadedNestCommander(): typeof NestCommander | undefined {
  * Returns the commander program of nest-commander, if that package runs this application. It reads a private field,
  * because only that has the program of a `@RootCommand`.
  */
-const programOf = (modules: ModuleRef | INestApplicationContext): Command | undefined =>
+const nestCommanderProgram = (modules: ModuleRef | INestApplicationContext): Command | undefined =>
   optional<{ commander: Command }>(modules, loadedNestCommander()?.CommandRunnerService)?.commander;
 
 /** Adds the commands to those of an application that is run by nest-commander. Its own commands keep their names. */
@@ -155,7 +155,7 @@ class NestCommanderCommands implements OnApplicationBootstrap {
 
   /** Adds each of our commands to nest-commander's program, unless its name is taken. */
   onApplicationBootstrap(): void {
-    const program = programOf(this.modules);
+    const program = nestCommanderProgram(this.modules);
     if (!program) return;
     const taken = new Set(program.commands.flatMap((command) => [command.name(), ...command.aliases()]));
     for (const type of this.setup.commands) {
@@ -181,7 +181,7 @@ export async function startWithNestCommander(
     abortOnError: false,
     errorHandler: output.exitAfterUsage,
   });
-  return app && { app, program: programOf(app)! };
+  return app && { app, program: nestCommanderProgram(app)! };
 }
 
 /** Adds `--spread-over` to `retry`, without showing it in the help. */

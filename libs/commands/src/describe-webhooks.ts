@@ -6,7 +6,7 @@ import { EndpointDescriber } from '../../webhooks/src';
  * Turns "permission denied" (42501) into an empty result. The role of an application without `WebhooksModule` has no
  * rights on its tables, which are empty anyway.
  */
-function nothingWithoutRights(error: unknown): never[] {
+function emptyIfPermissionDenied(error: unknown): never[] {
   if (codeOf(error) === '42501') return [];
   throw error;
 }
@@ -26,8 +26,8 @@ export const describeWebhooks: Provider = {
         disabledErrors: describer.disabledErrors,
         removedReceivers: (lanes) => describer.removedReceivers(lanes),
         describe: (deliveries, options) => describer.describe(deliveries, options),
-        find: (query) => describer.find(query).catch(nothingWithoutRights),
-        findReceivers: (text, limit) => describer.findReceivers(text, limit).catch(nothingWithoutRights),
+        find: (query) => describer.find(query).catch(emptyIfPermissionDenied),
+        findReceivers: (text, limit) => describer.findReceivers(text, limit).catch(emptyIfPermissionDenied),
       },
     });
     return describer;

@@ -17,30 +17,30 @@ export class DoctorCommand extends DeliveriesCommand {
     super();
   }
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command
       .option('--json', 'print JSON instead of text')
       .addHelpText('after', '\nIt changes nothing. Exit codes: 0 no problem; 1 a problem; 2 wrong usage.');
   }
 
-  protected async perform(_given: string[], { json }: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], { json }: Record<string, unknown>): Promise<void> {
     const findings = await findProvider(this.modules, Doctor).examine();
     const problems = findings.filter(({ status }) => status === 'problem').length;
     if (json) printJson({ ok: problems === 0, findings });
-    else print(`${findings.map(linesOf).join('')}\n${summaryOf(problems, findings)}\n`);
+    else print(`${findings.map(formatFinding).join('')}\n${formatSummary(problems, findings)}\n`);
     if (problems > 0) process.exitCode = exitCodes.failed;
   }
 }
 
 /** Returns the last line of `doctor`, which counts the problems and notes. */
-function summaryOf(problems: number, findings: readonly Finding[]): string {
+function formatSummary(problems: number, findings: readonly Finding[]): string {
   const notes = findings.filter(({ status }) => status === 'note').length;
   const found = `${['No problems', '1 problem'][problems] ?? `${problems} problems`} found.`;
   return notes === 0 ? found : `${found} See the ${notes === 1 ? 'note' : `${notes} notes`} above.`;
 }
 
 /** Formats one finding of `doctor`: its status, topic and text, and what to do. */
-function linesOf({ status, topic, text, action }: Finding): string {
+function formatFinding({ status, topic, text, action }: Finding): string {
   const head = `${(status === 'problem' ? 'PROBLEM' : status).padEnd(9)}${topic.padEnd(12)}`;
   // SQL statements get a line each.
   const lines = [text, ...(action?.split(/(?<=;) /) ?? [])];

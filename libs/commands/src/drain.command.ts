@@ -13,18 +13,18 @@ export class DrainCommand extends OperationsCommand {
   protected readonly description = 'Send what is due, continue operations and clean up, then exit';
   override readonly needsChannels = true;
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command
       .option('--for <duration>', 'how long to take deliveries at most', '30s')
       .option('--channel <names...>', 'only send these channels')
       .option('--no-clean-up', 'delete nothing');
   }
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const ms = read.duration(options.for, 'for');
     if (!ms) throw new InvalidRequestError('for', 'must be above 0, such as 50s or 5m');
-    const drainer = await this.ready(DeliveryDrainer);
-    const obstacles = await this.ready(Obstacles);
+    const drainer = await this.checkedProvider(DeliveryDrainer);
+    const obstacles = await this.checkedProvider(Obstacles);
     // The first signal lets the sends in flight end.
     const ended = new AbortController();
     const end = (): void => ended.abort();

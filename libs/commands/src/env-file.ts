@@ -1,12 +1,14 @@
 import { readFileSync, statSync } from 'node:fs';
 
 /** A pattern for a value in double quotes, single quotes or backticks. */
-const inQuotes = ['"', "'", '`'].map((quote) => String.raw`${quote}(?:\\${quote}|[^${quote}])*${quote}`).join('|');
+const quotedValuePattern = ['"', "'", '`']
+  .map((quote) => String.raw`${quote}(?:\\${quote}|[^${quote}])*${quote}`)
+  .join('|');
 /** A pattern for white space other than a line break. */
 const blank = String.raw`[^\S\n]`;
 /** Matches one `NAME=value` of a `.env` file, and captures the name and the value. */
 const assignment = new RegExp(
-  String.raw`^${blank}*(?:export\s+)?([\w.-]+)(?:${blank}*=|:${blank})${blank}*(${inQuotes}|[^#\n]*)${blank}*(?:#.*)?$`,
+  String.raw`^${blank}*(?:export\s+)?([\w.-]+)(?:${blank}*=|:${blank})${blank}*(${quotedValuePattern}|[^#\n]*)${blank}*(?:#.*)?$`,
   'gm',
 );
 
@@ -14,7 +16,7 @@ const assignment = new RegExp(
  * Parses the text of a `.env` file, in the format of dotenv. `parseEnv` of Node 20 loses the variable after a line of
  * spaces or an indented comment.
  */
-function variablesIn(text: string): Map<string, string> {
+function parseEnvFile(text: string): Map<string, string> {
   const variables = new Map<string, string>();
   for (const [, name, written] of text.replaceAll(/\r\n?/g, '\n').matchAll(assignment)) {
     if (name === undefined || written === undefined) continue;
@@ -31,7 +33,7 @@ type Lookup = (name: string) => string | undefined;
  * Expands `${NAME}` and forms such as `${NAME:-default}`, from the inside out. Any other `$` may be part of a password,
  * so it stays.
  */
-function expanded(text: string, valueOf: Lookup): string {
+function expandVariables(text: string, valueOf: Lookup): string {
   // The text before each `${` that is still open, from the outermost.
   const enclosing: string[] = [];
   let current = '';
@@ -43,7 +45,7 @@ function expanded(text: string, valueOf: Lookup): string {
     }
     current += part;
     const before = part === '}' ? enclosing.pop() : undefined;
-    if (before !== undefined) current = before + substituted(current, valueOf);
+    if (before !== undefined) current = before + resolveReference(current, valueOf);
   }
   return enclosing.join('') + current;
 }
@@ -52,7 +54,7 @@ function expanded(text: string, valueOf: Lookup): string {
  * Returns the value of one reference such as `${NAME:-default}`, as a shell would. A reference without a value stays as
  * it is.
  */
-function substituted(reference: string, valueOf: Lookup): string {
+function resolveReference(reference: string, valueOf: Lookup): string {
   const [, name, colon, operator, word = ''] = /^\$\{(\w+)(?:(:?)([-=+?])(.*))?\}$/s.exec(reference) ?? [];
   if (name === undefined) return reference;
   const value = colon ? valueOf(name) || undefined : valueOf(name);
@@ -76,11 +78,11 @@ export function loadEnvFile(path: string, env: NodeJS.ProcessEnv): Set<string> {
   const text = new TextDecoder(encodings[bytes.toString('hex', 0, 2)] ?? 'utf-8').decode(bytes);
   // Without quotes, a `#` in the password of a URL would begin a comment.
   const quoted = text.replaceAll(/^([^#=\n]+=[ \t]*)([\w+]+:\/\/[^\s@']*#[^\s']*@[^\s']+)(?=\s|$)/gm, "$1'$2'");
-  const inFile = variablesIn(quoted);
+  const inFile = parseEnvFile(quoted);
   const set = new Map(Object.entries(env));
   const valueOf = (name: string, within: readonly string[]): string | undefined => {
     const written = within.includes(name) ? undefined : inFile.get(name);
-    return set.get(name) ?? (written && expanded(written, (other) => valueOf(other, [...within, name])));
+    return set.get(name) ?? (written && expandVariables(written, (other) => valueOf(other, [...within, name])));
   };
   for (const name of inFile.keys()) env[name] = valueOf(name, []);
   return new Set([...inFile.keys()].filter((name) => set.get(name) === undefined));

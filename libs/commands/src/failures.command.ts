@@ -8,25 +8,27 @@ export class FailuresCommand extends OperationsCommand {
   protected readonly usage = 'failures';
   protected readonly description = 'Group what has failed or is being retried, by error and place';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--channel <name>', 'only of this channel');
     command.option('--lane <lane>', 'only of this lane, or the handler or receiver with this name');
     command.option('--limit <number>', 'maximum number of groups, up to 1000; default: 50');
     command.option('--payload', 'include messages and stacks, which can contain secrets');
   }
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const { channel, lane, limit } = options as FailureFilter;
     const operations = await this.operations();
-    const of = await this.withChannel({ channel, lane });
-    const groups = await this.answer(operations.failures({ ...of, limit, details: options.payload === true }));
+    const target = await this.withChannel({ channel, lane });
+    const groups = await this.withResponseTimeout(
+      operations.failures({ ...target, limit, details: options.payload === true }),
+    );
     if (groups.length === 0) await this.suggestChannel(operations, channel);
     if (options.json) return printJson(groups);
     if (groups.length === 0) return print('No delivery has failed or is being retried.\n');
     groups.forEach((group, at) => {
       if (at > 0) print('\n');
-      printLines(...linesOf(group));
-      printLines(...exampleOf(group));
+      printLines(...failureGroupLines(group));
+      printLines(...exampleLines(group));
       if (group.stack !== undefined) printStack(group.stack);
     });
   }
@@ -36,14 +38,14 @@ export class FailuresCommand extends OperationsCommand {
  * Returns the line that gives the status of a failure group's newest attempt. It is marked as an example, because the
  * others may have another status or message.
  */
-function exampleOf({ retrying, failed, statusCode, stack }: FailureGroup): string[] {
+function exampleLines({ retrying, failed, statusCode, stack }: FailureGroup): string[] {
   const status = statusCode === undefined ? '' : ` status ${statusCode}`;
   if (retrying + failed === 1) return status ? [` ${status}`] : [];
   return status || stack !== undefined ? [`  For example, the latest:${status}`] : [];
 }
 
 /** Formats a group of failures: the error, its counts, and the commands that show and retry it. */
-function linesOf(group: FailureGroup): string[] {
+function failureGroupLines(group: FailureGroup): string[] {
   const { receiver, error, place, retrying, failed, capped, lastAt, deliveryId, conditions } = group;
   const count = (value: number): string => `${value}${capped && value > 0 ? '+' : ''}`;
   const flags = Object.entries(conditions).map(([name, value]) => `--${name} ${shellQuoted(String(value))}`);

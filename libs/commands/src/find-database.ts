@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import type { PoolConfig } from 'pg';
 import { read } from '../../operations/src';
 import { databaseUrlIn } from '../../queue/src';
-import { choiceNote, selectingVariables, variableNote, withOrigin } from './database-notes';
+import { chosenDatabaseNote, selectingVariables, unexpandedVariableNote, withOrigin } from './database-notes';
 import { printNote } from './output';
 
 /**
@@ -25,14 +25,14 @@ export async function findDatabase(
   }
   if (env.DATABASE_URL) {
     const found = checkedUrl(env.DATABASE_URL, withOrigin('DATABASE_URL', fromFile));
-    for (const note of [choiceNote(found, env, fromFile), variableNote(found, env, fromFile)]) {
+    for (const note of [chosenDatabaseNote(found, env, fromFile), unexpandedVariableNote(found, env, fromFile)]) {
       if (note) printNote(note);
     }
     return found;
   }
   if (Object.keys(selectingVariables).some((name) => env[name])) {
-    const ssl = await tlsOf(env);
-    const note = choiceNote(undefined, env, fromFile);
+    const ssl = await readTlsOptions(env);
+    const note = chosenDatabaseNote(undefined, env, fromFile);
     if (note) printNote(note);
     // `pg` reads the other variables and ~/.pgpass itself.
     return { ssl };
@@ -59,7 +59,7 @@ const checkedUrl = (url: string, source: string): string =>
   });
 
 /** Validates `PGPORT`, and returns it or the default 5432. */
-function portOf({ PGPORT }: NodeJS.ProcessEnv): number {
+function readPort({ PGPORT }: NodeJS.ProcessEnv): number {
   const port = Number(PGPORT || 5432);
   if (Number.isInteger(port) && port >= 0 && port < 65_536) return port;
   throw new Error('PGPORT must be a port number, such as 5432.');
@@ -72,12 +72,12 @@ const tlsModes = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-
  * Returns the TLS options for `pg` that match `PGSSLMODE` and the certificate variables of psql. `pg` itself treats
  * most modes as `verify-full`, and reads no variables for certificates.
  */
-async function tlsOf(env: NodeJS.ProcessEnv): Promise<PoolConfig['ssl']> {
+async function readTlsOptions(env: NodeJS.ProcessEnv): Promise<PoolConfig['ssl']> {
   const trustsSystem = env.PGSSLROOTCERT === 'system';
   const mode = read.choice(env.PGSSLMODE || (trustsSystem ? 'verify-full' : 'prefer'), 'PGSSLMODE', tlsModes);
   const host = env.PGHOST || 'localhost';
   if (mode === 'disable' || host.startsWith('/')) return false;
-  if (['allow', 'prefer'].includes(mode) && (await lacksTls(host, portOf(env)))) return false;
+  if (['allow', 'prefer'].includes(mode) && (await lacksTls(host, readPort(env)))) return false;
   const paths = [trustsSystem ? undefined : env.PGSSLROOTCERT, env.PGSSLCERT, env.PGSSLKEY];
   const [ca, cert, key] = paths.map((path) => (path ? readFileSync(path, 'utf8') : undefined));
   // Anyone can get a certificate from the system's authorities, so with them the name must match.
@@ -88,7 +88,7 @@ async function tlsOf(env: NodeJS.ProcessEnv): Promise<PoolConfig['ssl']> {
 /** The message `SSLRequest` of PostgreSQL's protocol. */
 const tlsRequest = Buffer.from('0000000804d2162f', 'hex');
 /** How long to wait for the server to say whether it supports TLS. */
-const answerPatience = 2_000;
+const tlsProbeTimeoutMs = 2_000;
 
 /**
  * Asks the server whether it supports TLS, and returns true if it says no. If it doesn't respond, the result is false,
@@ -96,7 +96,7 @@ const answerPatience = 2_000;
  */
 async function lacksTls(host: string, port: number): Promise<boolean> {
   const socket = connect({ host, port });
-  socket.setTimeout(answerPatience);
+  socket.setTimeout(tlsProbeTimeoutMs);
   for (const end of ['timeout', 'end']) socket.once(end, () => socket.destroy(new Error('No answer')));
   try {
     socket.write(tlsRequest);

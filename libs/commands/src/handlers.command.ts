@@ -36,18 +36,18 @@ export class HandlersCommand extends OperationsCommand {
     this.command.option('--event <type>', 'only the handlers that run on this event type');
   }
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const event = options.event as string | undefined;
-    const all = await this.answer((await this.operations()).handlers({ event }));
+    const all = await this.withResponseTimeout((await this.operations()).handlers({ event }));
     if (options.json) return printJson(all);
-    if (all.length > 0) return printTable(headings, activeFirst(all).map(rowOf), 100);
+    if (all.length > 0) return printTable(headings, activeFirst(all).map(handlerRow), 100);
     const none = event === undefined ? 'No handler is known' : `No handler runs on ${JSON.stringify(event)}`;
     printLines(`${none}. A handler is listed once its application has started.`);
   }
 }
 
 /** Returns a handler's cells in the table that `handlers` prints. */
-function rowOf(handler: HandlerView): unknown[] {
+function handlerRow(handler: HandlerView): unknown[] {
   const { name, channel, label, running, due, retrying, scheduled, failed, capped, averageMs, schedule } = handler;
   const nextRun = schedule && (schedule.off ? 'off' : `next at ${schedule.nextAt.toISOString()}`);
   const when = nextRun ? [nextRun] : timingWords(handler);

@@ -8,7 +8,7 @@ export class LogCommand extends OperationsCommand {
   protected readonly usage = 'log';
   protected readonly description = 'List who retried, cancelled and paused what, newest first';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--actor <name>', 'only the changes of this user');
     command.option('--type <type>', 'only of this type, such as delivery_retried');
     command.option('--delivery-id <id>', 'only the changes of this delivery by its id');
@@ -16,16 +16,16 @@ export class LogCommand extends OperationsCommand {
     command.option('--after <cursor>', 'continue after this value, printed by the previous log');
   }
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const { actor, type, deliveryId, limit, after } = options as AuditFilter;
     const operations = await this.operations();
-    const page = await this.answer(operations.audit({ actor, type, deliveryId, limit, after }));
+    const page = await this.withResponseTimeout(operations.audit({ actor, type, deliveryId, limit, after }));
     if (options.json) return printJson(page);
     if (page.events.length === 0) print('No change matches.\n');
     else {
       printTable(
         ['AT', 'ACTOR', 'TYPE', 'DELIVERY', 'DETAILS'],
-        page.events.map((each) => [each.occurredAt, each.actor, each.type, each.deliveryId, each.payload]),
+        page.events.map((row) => [row.occurredAt, row.actor, row.type, row.deliveryId, row.payload]),
       );
     }
     if (page.next !== undefined) print(`More with --after ${page.next}\n`);
@@ -37,30 +37,32 @@ export class ActivityCommand extends OperationsCommand {
   protected readonly usage = 'activity';
   protected readonly description = 'Count attempts over time, and list the outages of receivers';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--window <duration>', 'how far back, 10m to 7d; default: 1h');
     command.option('--channel <name>', 'only of this channel');
     command.option('--lane <lane>', 'only of this lane, or the handler or receiver with this name');
   }
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const { window, channel, lane } = options as ChartOptions;
     const operations = await this.operations();
-    const chart = await this.answer(operations.chart({ window, ...(await this.withChannel({ channel, lane })) }));
+    const chart = await this.withResponseTimeout(
+      operations.chart({ window, ...(await this.withChannel({ channel, lane })) }),
+    );
     if (options.json) return printJson(chart);
     const busy = chart.buckets.filter(({ succeeded, retried, failed }) => succeeded + retried + failed > 0);
     if (busy.length === 0) print(`No attempts since ${chart.from.toISOString()}.\n`);
     else {
       printTable(
         ['FROM', 'SUCCEEDED', 'RETRIED', 'FAILED', 'AVERAGE MS'],
-        busy.map((each) => [each.from, each.succeeded, each.retried, each.failed, each.averageMs?.toFixed(0)]),
+        busy.map((row) => [row.from, row.succeeded, row.retried, row.failed, row.averageMs?.toFixed(0)]),
       );
     }
     if (chart.outages.length === 0) return;
     print('\n');
     printTable(
       ['OUTAGE OF', 'CHANNEL', 'FROM', 'UNTIL', 'ERROR', 'FAILED'],
-      chart.outages.map((each) => [each.name, each.channel, each.from, each.until, each.error, each.failed]),
+      chart.outages.map((row) => [row.name, row.channel, row.from, row.until, row.error, row.failed]),
     );
   }
 }

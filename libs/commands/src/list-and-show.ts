@@ -24,13 +24,14 @@ import { countText, print, printFields, printJson, printNote, printStack, printT
 import { deliveryCells, deliveryHeadings } from './search.command';
 
 /** Formats a duration in ms for a table, or returns null if it is unknown. */
-const lengthOf = (ms: number | null | undefined): string | null => (typeof ms === 'number' ? durationText(ms) : null);
+const formatDuration = (ms: number | null | undefined): string | null =>
+  typeof ms === 'number' ? durationText(ms) : null;
 
 /**
  * Returns the status to print for a delivery. A replaced one says `replaced`, because it is stored as a success
  * although it may have failed.
  */
-const statusOf = (delivery: DeliverySummary): string => (wasReplaced(delivery) ? 'replaced' : delivery.status);
+const statusLabel = (delivery: DeliverySummary): string => (wasReplaced(delivery) ? 'replaced' : delivery.status);
 
 /** Whether a delivery is postponed: its state is `due`, but its due time is in the future. */
 const isPostponed = ({ state, dueAt }: DeliverySummary): boolean => state === 'due' && dueAt > new Date();
@@ -53,22 +54,22 @@ interface Column {
 }
 
 /** The optional columns that `list` prints by default. Scripts cut them by position, so further columns need a flag. */
-const descriptions: readonly Column[] = [
+const defaultColumns: readonly Column[] = [
   { heading: 'RECEIVER', cell: ({ lane, receiverName }) => lane && receiverName },
   { heading: 'TYPE', cell: ({ title }) => title },
   { heading: 'SUBJECT', cell: ({ subject }) => subject },
 ];
 
 /** The optional columns that `list` prints with `--state` or `--handler`. */
-const runDescriptions: readonly Column[] = [
+const handlerRunColumns: readonly Column[] = [
   { heading: 'STATE', cell: ({ state }) => state },
   { heading: 'HANDLER', cell: handlerOf },
-  { heading: 'TOOK', cell: ({ durationMs }) => lengthOf(durationMs) },
+  { heading: 'TOOK', cell: ({ durationMs }) => formatDuration(durationMs) },
   {
     heading: 'RECEIVER',
     cell: ({ channel, lane, receiverName }) => (hasHandlers(channel) ? null : lane && receiverName),
   },
-  ...descriptions.slice(1),
+  ...defaultColumns.slice(1),
 ];
 
 /** `list`: lists matching deliveries, newest first. */
@@ -76,19 +77,19 @@ export class ListCommand extends OperationsCommand {
   protected readonly usage = 'list';
   protected readonly description = 'List deliveries, newest first; with --state scheduled, soonest first';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     addConditions(command);
     command.option('--limit <number>', 'maximum number, up to 100000', '100');
     command.option('--after <cursor>', 'continue after this value, printed by the previous list');
     command.option('--count', 'only count them');
   }
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const conditions = readConditions(options);
     const limit = read.whole(options.limit, 'limit', 1, 100_000);
     const operations = await this.operations();
     if (options.count) {
-      const counted = await this.answer(operations.count(conditions));
+      const counted = await this.withResponseTimeout(operations.count(conditions));
       return options.json ? printJson(counted) : print(`${countText(counted)}\n`);
     }
     const deliveries: DeliverySummary[] = [];
@@ -98,14 +99,14 @@ export class ListCommand extends OperationsCommand {
         limit: Math.min(1_000, limit - deliveries.length),
         ...(next === undefined ? {} : { after: next }),
       };
-      const found = await this.answer(operations.list({ ...conditions, ...page }));
+      const found = await this.withResponseTimeout(operations.list({ ...conditions, ...page }));
       deliveries.push(...found.deliveries);
       next = found.next;
     } while (next !== undefined && deliveries.length < limit);
     if (deliveries.length === 0) await this.suggestNames(operations, conditions);
     if (options.json) return printJson({ deliveries, next });
     if (deliveries.length === 0) return print('No delivery matches.\n');
-    const columns = conditions.state || conditions.handler ? runDescriptions : descriptions;
+    const columns = conditions.state || conditions.handler ? handlerRunColumns : defaultColumns;
     const described = columns.filter(({ cell }) => deliveries.some((delivery) => cell(delivery)));
     printTable(
       [
@@ -120,17 +121,17 @@ export class ListCommand extends OperationsCommand {
         ...described.map(({ heading }) => heading),
         'ID',
       ],
-      deliveries.map((each) => [
-        each.createdAt,
-        each.inFlight ? 'in flight' : statusOf(each),
-        each.channel,
-        each.destination,
-        each.orderingKey,
-        each.attempts,
-        each.lastError,
-        each.status === 'pending' ? each.dueAt : null,
-        ...described.map(({ cell }) => cell(each)),
-        each.id,
+      deliveries.map((row) => [
+        row.createdAt,
+        row.inFlight ? 'in flight' : statusLabel(row),
+        row.channel,
+        row.destination,
+        row.orderingKey,
+        row.attempts,
+        row.lastError,
+        row.status === 'pending' ? row.dueAt : null,
+        ...described.map(({ cell }) => cell(row)),
+        row.id,
       ]),
     );
     if (next !== undefined) print(`More with --after ${next}\n`);
@@ -145,7 +146,7 @@ export class ShowCommand extends OperationsCommand {
   protected readonly usage = 'show <id>';
   protected readonly description = 'Show a delivery, its attempts and what it waits for';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option(
       '--payload',
       'include payload, output, recipient and error messages, which can contain personal data',
@@ -155,11 +156,11 @@ export class ShowCommand extends OperationsCommand {
 
   protected async perform([id]: OneArgument, options: Record<string, unknown>): Promise<void> {
     const operations = await this.operations();
-    const found = await this.answer(operations.show(id));
+    const found = await this.withResponseTimeout(operations.show(id));
     if (options.raw) return printBody(found);
     const delivery = options.payload ? found : withoutPayload(found);
     if (options.json) return printJson(delivery);
-    printFields(fieldsOf(delivery, options.payload === true));
+    printFields(deliveryFields(delivery, options.payload === true));
     const siblings = delivery.message?.deliveries ?? [];
     if (siblings.length > 1) {
       print('\n');
@@ -170,7 +171,7 @@ export class ShowCommand extends OperationsCommand {
       print('\n');
       printTable(
         ['ATTEMPT', 'OUTCOME', 'ERROR', 'STARTED', 'ENDED'],
-        delivery.attemptRows.map((each) => [each.number, each.outcome, each.error, each.startedAt, each.endedAt]),
+        delivery.attemptRows.map((row) => [row.number, row.outcome, row.error, row.startedAt, row.endedAt]),
       );
     }
     for (const { number, stack } of delivery.attemptRows) {
@@ -184,7 +185,7 @@ export class ShowCommand extends OperationsCommand {
     }
     if (delivery.operations.length > 0) {
       print('\n');
-      printTable(['OPERATION', 'ACTOR', 'AT'], delivery.operations.map(operationOf));
+      printTable(['OPERATION', 'ACTOR', 'AT'], delivery.operations.map(operationRow));
     }
   }
 }
@@ -203,22 +204,22 @@ function printBody({ body }: DeliveryDetail): void {
 }
 
 /** Returns the cells for an operator's change to a delivery, in the table that `show` prints. */
-const operationOf = ({ type, actor, occurredAt }: EventView): unknown[] => [type, actor, occurredAt];
+const operationRow = ({ type, actor, occurredAt }: EventView): unknown[] => [type, actor, occurredAt];
 
 /** Returns the labels and values that `show` prints for a delivery. */
-function fieldsOf(delivery: DeliveryDetail, withPayload: boolean): [string, unknown][] {
+function deliveryFields(delivery: DeliveryDetail, withPayload: boolean): [string, unknown][] {
   const { blockedBy, event } = delivery;
   const run: [string, unknown][] = [
     ['handler', handlerOf(delivery) ?? null],
     ['priority', delivery.priority ?? null],
     ['started', delivery.startedAt],
-    ['waited', lengthOf(delivery.waitedMs)],
-    ['took', lengthOf(delivery.durationMs)],
+    ['waited', formatDuration(delivery.waitedMs)],
+    ['took', formatDuration(delivery.durationMs)],
     ['process', delivery.process],
   ];
   const always: [string, unknown][] = [
     ['id', delivery.id],
-    ['status', delivery.inFlight ? 'pending, in flight' : statusOf(delivery)],
+    ['status', delivery.inFlight ? 'pending, in flight' : statusLabel(delivery)],
     ['state', delivery.state],
     ['channel', delivery.channel],
     ['type', delivery.title],
@@ -254,11 +255,12 @@ export class StatsCommand extends OperationsCommand {
   protected readonly usage = 'stats';
   protected readonly description = 'Show each channel: delivered in the last hour, waiting, failed';
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const operations = await this.operations();
-    const channels = await this.answer(operations.channelStates());
-    const pauses = await this.answer(operations.pauses());
-    if (options.json) return printJson({ ...(await this.answer(withQueueStats(operations, channels))), pauses });
+    const channels = await this.withResponseTimeout(operations.channelStates());
+    const pauses = await this.withResponseTimeout(operations.pauses());
+    if (options.json)
+      return printJson({ ...(await this.withResponseTimeout(withQueueStats(operations, channels))), pauses });
     if (channels.length === 0) return print('There are no channels or deliveries.\n');
     // `npx nest-deliveries` knows no channels.
     const unknown = channels.some(({ known }) => known) ? 'not known here' : null;
@@ -268,24 +270,24 @@ export class StatsCommand extends OperationsCommand {
     };
     printTable(
       ['CHANNEL', 'DELIVERED', 'WAITING', 'SINCE', 'GONE AT', 'FAILED', 'STATE'],
-      channels.map((each) => [
-        each.channel,
-        each.delivered,
-        each.waiting,
-        each.oldestWaitingSince,
-        each.backlog?.goneAt,
-        each.failed,
-        stateLabel(each),
+      channels.map((row) => [
+        row.channel,
+        row.delivered,
+        row.waiting,
+        row.oldestWaitingSince,
+        row.backlog?.goneAt,
+        row.failed,
+        stateLabel(row),
       ]),
     );
     if (pauses.length === 0) return;
     print('\n');
-    printTable(['PAUSED', 'LANE', 'REASON', 'BY', 'SINCE', 'UNTIL'], pauses.map(rowOf));
+    printTable(['PAUSED', 'LANE', 'REASON', 'BY', 'SINCE', 'UNTIL'], pauses.map(pauseRow));
   }
 }
 
 /** Returns a pause's cells in the table that `stats` prints. */
-const rowOf = ({ channel, lane, reason, actor, since, until }: PauseView): unknown[] => [
+const pauseRow = ({ channel, lane, reason, actor, since, until }: PauseView): unknown[] => [
   channel,
   lane,
   reason,

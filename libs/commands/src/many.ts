@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { InvalidRequestError } from '../../queue/src';
 import type { Operation } from '../../operations/src';
-import { actorOf, actorOption } from './command-options';
+import { actorName, actorOption } from './command-options';
 import { operationText } from './operation-text';
 import { OperationsCommand } from './operations';
 import { print, printJson, printLines, printTable } from './output';
@@ -11,7 +11,7 @@ export class OperationsListCommand extends OperationsCommand {
   protected readonly usage = 'operations [id]';
   protected readonly description = 'List operations on many deliveries, or show, stop or undo one';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--stop', 'stop it: the rest stays as it is');
     command.option('--restore', 'bring the deliveries of a cancel back');
     command.option(...actorOption);
@@ -21,29 +21,29 @@ export class OperationsListCommand extends OperationsCommand {
     const operations = await this.operations();
     if (id === undefined) {
       if (options.stop || options.restore) throw new InvalidRequestError('id', 'must be given');
-      const all = await this.answer(operations.operationList());
+      const all = await this.withResponseTimeout(operations.operationList());
       if (options.json) return printJson(all);
       if (all.length === 0) return print('There were no operations.\n');
       return printTable(
         ['STARTED', 'OPERATION', 'STATUS', 'DONE', 'OF', 'BY', 'ENDS', 'ID'],
-        all.map((each) => [
-          each.startedAt,
-          each.kind,
-          each.status,
-          each.done,
-          each.expected,
-          each.actor,
-          each.endedAt ?? each.endsAt,
-          each.id,
+        all.map((row) => [
+          row.startedAt,
+          row.kind,
+          row.status,
+          row.done,
+          row.expected,
+          row.actor,
+          row.endedAt ?? row.endsAt,
+          row.id,
         ]),
       );
     }
-    const by = { actor: actorOf(options) };
+    const by = { actor: actorName(options) };
     const change = (): Promise<Operation> => {
       if (options.stop) return operations.stop(id, by);
       return options.restore ? operations.restore(id, by) : operations.operation(id);
     };
-    const operation = await this.answer(change());
+    const operation = await this.withResponseTimeout(change());
     if (options.json) printJson(operation);
     else printLines(...operationText(operation));
   }

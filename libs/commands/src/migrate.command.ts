@@ -13,7 +13,7 @@ import { explainMissingRight } from './missing-right';
 import { exitCodes, print, printLines } from './output';
 
 /** The largest value of `migrate --timeout`. PostgreSQL's `lock_timeout` ends at 24.8 days. */
-const longestTimeout = 24 * dayMs;
+const maxLockTimeoutMs = 24 * dayMs;
 
 /** `migrate`: migrates the schema, shows its version, or prints the SQL to run by hand. */
 @Injectable()
@@ -28,7 +28,7 @@ export class MigrateCommand extends DeliveriesCommand {
     super();
   }
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command
       .option(
         '--status',
@@ -40,24 +40,24 @@ export class MigrateCommand extends DeliveriesCommand {
       .addHelpText('after', '\nSeveral processes can run this at once: each migration is applied once.');
   }
 
-  protected async perform(_given: string[], { status, sql, from, timeout }: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], { status, sql, from, timeout }: Record<string, unknown>): Promise<void> {
     if (status && sql) this.refuse('--status and --sql exclude each other');
     if (from !== undefined && !sql) this.refuse('--from requires --sql');
     if (timeout !== undefined && (status || sql)) this.refuse(`--timeout can't be combined with --status or --sql`);
     const schema = this.schema();
     if (sql) {
       return print(
-        migrationScript(schema.name, this.versionOf(from as string | undefined)) || '-- The schema is up to date.\n',
+        migrationScript(schema.name, this.parseVersion(from as string | undefined)) || '-- The schema is up to date.\n',
       );
     }
-    await (status ? this.printStatus(schema) : this.apply(schema, timeoutOf(timeout)));
+    await (status ? this.printStatus(schema) : this.apply(schema, parseLockTimeout(timeout)));
   }
 
   /** Adds the role and advice to a "permission denied" of a migration. */
-  protected override explain(error: unknown): Promise<unknown> {
-    const cure =
+  protected override explainError(error: unknown): Promise<unknown> {
+    const advice =
       'Use the role that owns the tables or may create them, or let an administrator run the output of "migrate --sql".';
-    return explainMissingRight(error, () => this.schema(), cure);
+    return explainMissingRight(error, () => this.schema(), advice);
   }
 
   /** Returns the schema to migrate: that of the deprecated options, or else that of `DeliveriesModule`. */
@@ -66,7 +66,7 @@ export class MigrateCommand extends DeliveriesCommand {
   }
 
   /** Validates `--from`, and returns it as a schema version. */
-  private versionOf(from: string | undefined): number | undefined {
+  private parseVersion(from: string | undefined): number | undefined {
     if (from === undefined) return undefined;
     const version = numberIn(from) ?? NaN;
     if (Number.isInteger(version) && version <= currentVersion) return version;
@@ -110,9 +110,9 @@ export class MigrateCommand extends DeliveriesCommand {
 }
 
 /** Validates `migrate --timeout`, and returns it in ms. */
-function timeoutOf(given: unknown): number | undefined {
-  if (given === undefined) return undefined;
-  const ms = read.duration(given, 'timeout');
-  if (ms && ms <= longestTimeout) return ms;
+function parseLockTimeout(value: unknown): number | undefined {
+  if (value === undefined) return undefined;
+  const ms = read.duration(value, 'timeout');
+  if (ms && ms <= maxLockTimeoutMs) return ms;
   throw new InvalidRequestError('timeout', 'must be above 0 and at most 24d, such as 30s or 10m');
 }

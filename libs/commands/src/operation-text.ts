@@ -2,17 +2,18 @@ import { hasSucceeded, type Operation, resultsText, selectsHandlers } from '../.
 import { deliveriesInWords } from '../../queue/src';
 
 /** The verb with which each kind of bulk operation reports its progress. */
-const past = { retry: 'Retried', send: 'Queued', cancel: 'Cancelled', restore: 'Restored' } as const;
+const pastTenseVerbs = { retry: 'Retried', send: 'Queued', cancel: 'Cancelled', restore: 'Restored' } as const;
 
 /** Returns the lines that say how far a bulk operation has got, and which deliveries it left out. */
 export function operationText(operation: Operation): string[] {
   const { kind, done, expected, endedAt, gaveUp, skipped, id } = operation;
   const sent = selectsHandlers(operation.conditions) ? 'Ran' : 'Sent';
-  const verb = kind === 'send' && hasSucceeded(operation) ? sent : past[kind];
+  const verb = kind === 'send' && hasSucceeded(operation) ? sent : pastTenseVerbs[kind];
   const left = [
     ...(skipped > 0 ? [`${skipped} changed in the meantime.`] : []),
     ...gaveUp.map(
-      (each) => `Stopped for ${each.name} after ${each.tried} (${each.error}): ${each.left} are as they were.`,
+      (receiver) =>
+        `Stopped for ${receiver.name} after ${receiver.tried} (${receiver.error}): ${receiver.left} are as they were.`,
     ),
     ...(gaveUp[0]?.advice ? [gaveUp[0].advice] : []),
   ];

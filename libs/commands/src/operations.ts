@@ -29,7 +29,7 @@ import { addSpreadOver, retrySpreadOver, withBulkReport } from './deprecated';
 import { countText, exitCodes, print, printJson, printLines, printNote } from './output';
 import { explainMissingRight } from './missing-right';
 import { operationText } from './operation-text';
-import { actorOf, actorOption, addConditions, readConditions } from './command-options';
+import { actorName, actorOption, addConditions, readConditions } from './command-options';
 import { choiceIn, didYouMean, pasted, uuidIn } from '../../options/src';
 
 /** Provides the name of the `DeliveriesModule` that the commands use; `undefined` for the unnamed one. */
@@ -39,7 +39,7 @@ export const commandModuleToken = Symbol('nest-deliveries commands: module');
  * How long a command waits for PostgreSQL to respond. The server cancels reads after 3 s, but a frozen connection never
  * reports that.
  */
-const answerPatience = 6_000;
+const responseTimeoutMs = 6_000;
 
 /**
  * Finds a provider of the `DeliveriesModule` that the commands work on.
@@ -73,20 +73,20 @@ export abstract class OperationsCommand extends DeliveriesCommand {
   }
 
   /** Adds the role and advice to PostgreSQL's "permission denied". */
-  protected override explain(error: unknown): Promise<unknown> {
-    const cure =
+  protected override explainError(error: unknown): Promise<unknown> {
+    const advice =
       'Use the role of your workers, or run "npx nest-deliveries doctor", which prints the missing GRANT statements.';
-    return explainMissingRight(error, () => findProvider(this.modules, QueueSchema), cure);
+    return explainMissingRight(error, () => findProvider(this.modules, QueueSchema), advice);
   }
 
   /** Returns the `DeliveryOperations` service, after checking that the schema is up to date. */
   protected operations(): Promise<DeliveryOperations> {
-    return this.ready(DeliveryOperations);
+    return this.checkedProvider(DeliveryOperations);
   }
 
   /** Returns the `DeliveryCleaner` service, after checking that the schema is up to date. */
   protected cleaner(): Promise<DeliveryCleaner> {
-    return this.ready(DeliveryCleaner);
+    return this.checkedProvider(DeliveryCleaner);
   }
 
   /**
@@ -95,7 +95,7 @@ export abstract class OperationsCommand extends DeliveriesCommand {
    */
   protected async suggestChannel(operations: DeliveryOperations, channel: string | undefined): Promise<void> {
     if (channel === undefined) return;
-    const known = (await this.answer(operations.channelStates())).map((each) => each.channel);
+    const known = (await this.withResponseTimeout(operations.channelStates())).map((state) => state.channel);
     const suggestion = choiceIn(channel, known) === undefined && didYouMean(channel, known);
     if (suggestion) printNote(`No channel "${channel}" is known${suggestion}.`);
   }
@@ -110,7 +110,7 @@ export abstract class OperationsCommand extends DeliveriesCommand {
   ): Promise<void> {
     await this.suggestChannel(operations, channel);
     if (handler === undefined) return;
-    const known = (await this.answer(operations.processes())).flatMap(({ handlers }) =>
+    const known = (await this.withResponseTimeout(operations.processes())).flatMap(({ handlers }) =>
       handlers.map(({ name }) => name),
     );
     if (!known.includes(pasted(handler))) {
@@ -128,7 +128,7 @@ export abstract class OperationsCommand extends DeliveriesCommand {
     if (lane === undefined || given.channel !== undefined) return given;
     const operations = await this.operations();
     const lists = (['pending', 'failed', undefined] as const).map((status) => operations.list({ lane, status }));
-    const found = (await this.answer(Promise.all(lists))).flatMap(({ deliveries }) => deliveries);
+    const found = (await this.withResponseTimeout(Promise.all(lists))).flatMap(({ deliveries }) => deliveries);
     const channels = new Set(found.map(({ channel }) => channel));
     const [first] = found;
     if (first && channels.size === 1) return { channel: first.channel, lane: first.lane ?? lane };
@@ -137,31 +137,31 @@ export abstract class OperationsCommand extends DeliveriesCommand {
   }
 
   /** Waits for a database call, and rejects if it doesn't finish in time. On a frozen connection, it would never settle. */
-  protected async answer<T>(answer: Promise<T>, patience = answerPatience): Promise<T> {
+  protected async withResponseTimeout<T>(answer: Promise<T>, timeoutMs = responseTimeoutMs): Promise<T> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
-      const error = new DatabaseUnreachableError(`PostgreSQL did not respond within ${patience / 1_000} s.`);
-      timer = setTimeout(() => reject(error), patience);
+      const error = new DatabaseUnreachableError(`PostgreSQL did not respond within ${timeoutMs / 1_000} s.`);
+      timer = setTimeout(() => reject(error), timeoutMs);
     });
     return Promise.race([answer, late]).finally(() => clearTimeout(timer));
   }
 
   /** Returns a provider of `DeliveriesModule`, after checking that the schema is up to date. */
-  protected async ready<T>(type: Type<T>): Promise<T> {
-    await this.answer(findProvider(this.modules, QueueSchema).requireCurrent());
+  protected async checkedProvider<T>(type: Type<T>): Promise<T> {
+    await this.withResponseTimeout(findProvider(this.modules, QueueSchema).requireCurrent());
     return findProvider(this.modules, type);
   }
 }
 
 /** How often a command polls the progress of a bulk operation. */
-const progressEvery = 200;
+const progressIntervalMs = 200;
 /** How long a command waits for a bulk operation to begin, which stores the ids of all matching deliveries. */
-const beginPatience = 60_000;
+const beginTimeoutMs = 60_000;
 
 /** Base class of the commands that change all deliveries that match. */
-export abstract class ManyCommand extends OperationsCommand {
+export abstract class BulkOperationCommand extends OperationsCommand {
   /** Begins an operation of each kind, and prints their results. With several kinds, the JSON is a list. */
-  protected async change(
+  protected async runBulkOperations(
     kinds: readonly OperationKind[],
     conditions: DeliveryConditions,
     options: Record<string, unknown>,
@@ -172,8 +172,11 @@ export abstract class ManyCommand extends OperationsCommand {
     const steps: { kind: OperationKind; result: Operation | CappedCount }[] = [];
     for (const kind of kinds) {
       const result = options.dryRun
-        ? this.answer(operations.preview(kind, conditions))
-        : this.answer(operations.begin(kind, conditions, { actor: actorOf(options), ...given }), beginPatience);
+        ? this.withResponseTimeout(operations.preview(kind, conditions))
+        : this.withResponseTimeout(
+            operations.begin(kind, conditions, { actor: actorName(options), ...given }),
+            beginTimeoutMs,
+          );
       steps.push({ kind, result: await result });
     }
     const sizes = steps.map(({ result }) => ('count' in result ? result.count : result.expected));
@@ -183,7 +186,7 @@ export abstract class ManyCommand extends OperationsCommand {
     for (const [index, { kind, result: begun }] of steps.entries()) {
       // This process works on the operation while it waits, but it doesn't stay for one that is spread or delayed.
       const isAwaited = !('count' in begun) && !given.over && !given.startIn;
-      const result = isAwaited ? await this.ended(operations, begun) : begun;
+      const result = isAwaited ? await this.waitForEnd(operations, begun) : begun;
       if ('gaveUp' in result && result.gaveUp.length > 0) process.exitCode = exitCodes.failed;
       // Kinds without a match are not printed, except for the last one if nothing matches at all.
       const isSilent = isEmpty ? index < kinds.length - 1 : sizes[index] === 0;
@@ -196,10 +199,10 @@ export abstract class ManyCommand extends OperationsCommand {
   }
 
   /** Polls a bulk operation until it has ended, and shows its progress in a terminal. */
-  private async ended(operations: DeliveryOperations, operation: Operation): Promise<Operation> {
+  private async waitForEnd(operations: DeliveryOperations, operation: Operation): Promise<Operation> {
     while (operation.endedAt === null) {
-      await sleep(progressEvery);
-      operation = await this.answer(operations.operation(operation.id));
+      await sleep(progressIntervalMs);
+      operation = await this.withResponseTimeout(operations.operation(operation.id));
       if (process.stderr.isTTY) process.stderr.write(`${operation.done} of ${operation.expected} ...\n`);
     }
     return operation;
@@ -207,12 +210,12 @@ export abstract class ManyCommand extends OperationsCommand {
 }
 
 /** Base class of `retry` and `cancel`, for one delivery by id or all that match. */
-abstract class BulkCommand extends ManyCommand {
+abstract class RetryOrCancelCommand extends BulkOperationCommand {
   /** The kind of change that this command makes. */
   protected abstract readonly operation: 'retry' | 'cancel';
 
   /** Changes one delivery, and describes the result. */
-  protected abstract one(
+  protected abstract changeOne(
     operations: DeliveryOperations,
     id: string,
     actor: string,
@@ -220,9 +223,9 @@ abstract class BulkCommand extends ManyCommand {
   ): Promise<{ done: object; words: string }>;
 
   /** Returns the options with which this command begins a bulk operation, from its flags. */
-  protected abstract manyOptions(options: Record<string, unknown>): Partial<BeginOptions>;
+  protected abstract bulkOptions(options: Record<string, unknown>): Partial<BeginOptions>;
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     addConditions(command);
     command.option(...dryRunOption);
     command.option(...actorOption);
@@ -237,14 +240,14 @@ abstract class BulkCommand extends ManyCommand {
     const bulkFlag = findBulkOnlyFlag(options);
     if (id !== undefined && bulkFlag) throw new InvalidRequestError(bulkFlag, 'can only be used without an id');
     const operations = await this.operations();
-    if (id === undefined) return this.all(operations, conditions, options);
-    const { done, words } = await this.answer(this.one(operations, id, actorOf(options), options));
+    if (id === undefined) return this.changeMatching(operations, conditions, options);
+    const { done, words } = await this.withResponseTimeout(this.changeOne(operations, id, actorName(options), options));
     if (options.json) printJson({ id: uuidIn(id), ...done });
     else printLines(words);
   }
 
   /** Retries or cancels all deliveries that match the conditions. */
-  private async all(
+  private async changeMatching(
     operations: DeliveryOperations,
     conditions: DeliveryConditions,
     options: Record<string, unknown>,
@@ -254,18 +257,19 @@ abstract class BulkCommand extends ManyCommand {
     }
     if (options.spreadOver !== undefined && !options.dryRun) {
       if (options.waiting) throw new InvalidRequestError('waiting', 'needs --over instead of --spread-over');
-      return retrySpreadOver(operations, conditions, actorOf(options), options);
+      return retrySpreadOver(operations, conditions, actorName(options), options);
     }
-    const given = this.manyOptions(options);
+    const given = this.bulkOptions(options);
     if (options.waiting) {
       if (conditions.status) throw new InvalidRequestError('waiting', 'and --status cannot be combined');
       // Waiting ones first, since retried ones would match again.
-      return this.change(['send', this.operation], conditions, options, given);
+      return this.runBulkOperations(['send', this.operation], conditions, options, given);
     }
     const mayMiss = this.operation === 'retry' && !conditions.status && !options.json;
     // The count only serves a hint, so its failure must not keep the retry from running.
-    const waiting = mayMiss && (await this.answer(operations.preview('send', conditions)).catch(() => undefined));
-    await this.change([this.operation], conditions, options, given);
+    const waiting =
+      mayMiss && (await this.withResponseTimeout(operations.preview('send', conditions)).catch(() => undefined));
+    await this.runBulkOperations([this.operation], conditions, options, given);
     if (waiting && waiting.count > 0) {
       printLines(
         countText(waiting) === '1'
@@ -310,22 +314,22 @@ export const overOption = [
   'spread all that match over this long, such as 10m, in the background',
 ] as const;
 /** Returns `--over` as an option of a bulk operation, if it was passed. */
-export const overOf = ({ over }: Record<string, unknown>): Partial<BeginOptions> =>
+export const readOverOption = ({ over }: Record<string, unknown>): Partial<BeginOptions> =>
   over === undefined ? {} : { over: over as never };
 
 /** `cancel`: cancels deliveries. */
-export class CancelCommand extends BulkCommand {
+export class CancelCommand extends RetryOrCancelCommand {
   protected readonly usage = 'cancel [id]';
   protected readonly description = 'Cancel a pending or failed delivery, or all that match';
 
   protected readonly operation = 'cancel';
 
-  protected override describe(command: Command): void {
-    super.describe(command);
+  protected override addOptions(command: Command): void {
+    super.addOptions(command);
     command.option('--start-in <duration>', 'wait this long, such as 1m, during which operations --stop undoes it');
   }
 
-  protected async one(
+  protected async changeOne(
     operations: DeliveryOperations,
     id: string,
     actor: string,
@@ -340,27 +344,27 @@ export class CancelCommand extends BulkCommand {
     };
   }
 
-  protected manyOptions({ startIn = 0 }: Record<string, unknown>): Partial<BeginOptions> {
+  protected bulkOptions({ startIn = 0 }: Record<string, unknown>): Partial<BeginOptions> {
     return { startIn: startIn as never };
   }
 }
 
 /** `retry`: retries failed deliveries. */
-export class RetryCommand extends BulkCommand {
+export class RetryCommand extends RetryOrCancelCommand {
   protected readonly usage = 'retry [id]';
   protected readonly description = 'Retry a failed delivery, or all that match';
 
   protected readonly operation = 'retry';
 
-  protected override describe(command: Command): void {
-    super.describe(command);
+  protected override addOptions(command: Command): void {
+    super.addOptions(command);
     command.option('--waiting', 'also send those that match and wait for their next attempt');
     command.option(...overOption);
     addSpreadOver(command);
     command.option('--restart-age-behind', 'also restart the age of later deliveries with the same ordering key');
   }
 
-  protected async one(
+  protected async changeOne(
     operations: DeliveryOperations,
     id: string,
     actor: string,
@@ -370,8 +374,8 @@ export class RetryCommand extends BulkCommand {
     return { done, words: `Retried: due ${done.dueAt.toISOString()}.` };
   }
 
-  protected manyOptions(options: Record<string, unknown>): Partial<BeginOptions> {
-    return { ...overOf(options), restartAgeBehind: options.restartAgeBehind === true };
+  protected bulkOptions(options: Record<string, unknown>): Partial<BeginOptions> {
+    return { ...readOverOption(options), restartAgeBehind: options.restartAgeBehind === true };
   }
 }
 
@@ -381,7 +385,7 @@ export class CleanUpCommand extends OperationsCommand {
   protected readonly description = 'Delete what is past its retention';
   override readonly needsChannels = true;
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const cleaner = await this.cleaner();
     // No timeout for the whole pass: each of its statements has one.
     const report = await cleaner.runOnce();
@@ -399,7 +403,7 @@ export class DeleteChannelCommand extends OperationsCommand {
   protected readonly description = 'Delete all deliveries of a channel whose class was removed';
   override readonly needsChannels = true;
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option(...dryRunOption);
     command.option(...actorOption);
   }
@@ -407,10 +411,10 @@ export class DeleteChannelCommand extends OperationsCommand {
   protected async perform([channel]: OneArgument, options: Record<string, unknown>): Promise<void> {
     const operations = await this.operations();
     if (options.dryRun) {
-      return printDryRun('delete', await this.answer(operations.count({ channel })), options);
+      return printDryRun('delete', await this.withResponseTimeout(operations.count({ channel })), options);
     }
     // No timeout: it deletes batch by batch until nothing is left.
-    const deleted = await operations.deleteChannel(channel, { actor: actorOf(options) });
+    const deleted = await operations.deleteChannel(channel, { actor: actorName(options) });
     if (options.json) printJson({ deleted });
     else print(`Deleted ${deliveriesInWords(deleted)}.\n`);
   }

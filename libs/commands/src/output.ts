@@ -9,9 +9,13 @@ export const printJson = (value: unknown): void => print(`${JSON.stringify(value
  * Prints a table with headings. Long cells are truncated in a terminal, but not in a file or pipe. `console.table`
  * would draw boxes and quote every text.
  */
-export function printTable(headings: readonly string[], rows: readonly (readonly unknown[])[], widest = 48): void {
-  const maxWidth = process.stdout.isTTY ? widest : Infinity;
-  const cells = [headings, ...rows].map((row) => row.map((cell) => cut(textOf(cell), maxWidth)));
+export function printTable(
+  headings: readonly string[],
+  rows: readonly (readonly unknown[])[],
+  maxCellWidth = 48,
+): void {
+  const maxWidth = process.stdout.isTTY ? maxCellWidth : Infinity;
+  const cells = [headings, ...rows].map((row) => row.map((cell) => truncate(formatValue(cell), maxWidth)));
   const widths = headings.map((_, column) => Math.max(...cells.map((row) => row[column]!.length)));
   const formatRow = (row: readonly string[]): string => {
     const padded = row.map((cell, column) => cell.padEnd(widths[column]!));
@@ -26,7 +30,7 @@ export const countText = ({ count, capped }: CappedCount): string => `${count}${
 /** Prints one name and value per line. */
 export function printFields(fields: readonly (readonly [string, unknown])[]): void {
   const width = Math.max(...fields.map(([name]) => name.length)) + 2;
-  print(fields.map(([name, value]) => `${name.padEnd(width)}${textOf(value)}\n`).join(''));
+  print(fields.map(([name, value]) => `${name.padEnd(width)}${formatValue(value)}\n`).join(''));
 }
 
 /**
@@ -46,14 +50,14 @@ export const printStack = (stack: string): void => printLines(...stack.split('\n
 export const printNote = (text: string): void => void process.stderr.write(`deliveries: ${printable(text)}\n`);
 
 /** Formats a value for a table cell or a field: `-` if it is missing, dates in ISO form, and objects as JSON. */
-function textOf(value: unknown): string {
+function formatValue(value: unknown): string {
   if (value === null || value === undefined) return '-';
   if (value instanceof Date) return value.toISOString();
   return printable(typeof value === 'string' ? value : JSON.stringify(value));
 }
 
 /** Shortens a text to `maxLength` characters, with an ellipsis at its end. */
-const cut = (text: string, maxLength: number): string =>
+const truncate = (text: string, maxLength: number): string =>
   text.length > maxLength ? `${text.slice(0, maxLength - 1)}…` : text;
 
 /** Exit codes of the commands. */
@@ -75,24 +79,24 @@ export function exitAfterUsage(error: Error): never {
 export function reportFailure(error: unknown): void {
   const cause = shortageOf(error)?.problem.slice(0, -1) ?? 'PostgreSQL cannot be reached';
   const where = !(error instanceof DeliveriesError) && isUnreachable(error) ? `${cause}: ` : '';
-  process.stderr.write(`deliveries: ${where}${reasonOf(error)}\n`);
+  process.stderr.write(`deliveries: ${where}${formatError(error)}\n`);
   process.exitCode = error instanceof InvalidRequestError ? exitCodes.usage : exitCodes.failed;
 }
 
 /** Formats an error as one line. */
-function reasonOf(error: unknown): string {
+function formatError(error: unknown): string {
   // If a host name has several addresses, Node throws an AggregateError without a message, with one error per address.
-  if (error instanceof AggregateError && error.message === '') return error.errors.map(reasonOf).join('; ');
+  if (error instanceof AggregateError && error.message === '') return error.errors.map(formatError).join('; ');
   const reason = error instanceof Error && error.message !== '' ? error.message : String(error);
   return printable(reason.replaceAll(/\s+/g, ' ').trim());
 }
 
 /** How long open connections may take to close after all output is written. A frozen connection never closes. */
-const closePatience = 500;
+const closeTimeoutMs = 500;
 
 /** Exits after all output is written, even if a frozen connection would keep the process alive. */
 export function endAfterOutput(): void {
-  const end = (): void => void setTimeout(() => process.exit(), closePatience).unref();
+  const end = (): void => void setTimeout(() => process.exit(), closeTimeoutMs).unref();
   process.stdout.write('', () => process.stderr.write('', end));
 }
 

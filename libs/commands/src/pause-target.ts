@@ -24,7 +24,7 @@ export interface KnownNames {
  * @throws InvalidRequestError if the arguments contradict each other or name no single handler. The operations validate
  *   the rest.
  */
-export async function pauseTargetOf(
+export async function resolvePauseTarget(
   { argument, lane, handler, all }: PauseArguments,
   known: () => Promise<KnownNames>,
 ): Promise<{ target: PauseTarget; handler?: ListedHandler }> {
@@ -34,8 +34,8 @@ export async function pauseTargetOf(
       throw new InvalidRequestError('handler', `and --${all ? 'all' : 'lane'} cannot be combined`);
     }
     const { handlers } = await known();
-    const rule = `must be the name of a handler${didYouMean(handler, namesOf(handlers))}. A handler is known once its application has started`;
-    return oneOf(named(handler, handlers), argument) ?? read.refuse('handler', rule);
+    const rule = `must be the name of a handler${didYouMean(handler, distinctNames(handlers))}. A handler is known once its application has started`;
+    return pickHandler(handlersNamed(handler, handlers), argument) ?? read.refuse('handler', rule);
   }
   const target = { channel: all ? everyChannel : (argument ?? ''), ...(lane !== undefined && { lane }) };
   const name = argument ?? lane;
@@ -43,15 +43,17 @@ export async function pauseTargetOf(
   if (isComplete || name === undefined) return { target };
   const { channels, handlers } = await known();
   if (argument !== undefined && choiceIn(argument, channels) !== undefined) return { target };
-  return oneOf(named(name, handlers)) ?? { target };
+  return pickHandler(handlersNamed(name, handlers)) ?? { target };
 }
 
 /** Returns the distinct names of these handlers. */
-export const namesOf = (handlers: readonly ListedHandler[]): string[] => [...new Set(handlers.map(({ name }) => name))];
+export const distinctNames = (handlers: readonly ListedHandler[]): string[] => [
+  ...new Set(handlers.map(({ name }) => name)),
+];
 
 /** Returns the handlers with the name that the user has typed. */
-function named(given: string, handlers: readonly ListedHandler[]): ListedHandler[] {
-  const name = choiceIn(given, namesOf(handlers));
+function handlersNamed(typedName: string, handlers: readonly ListedHandler[]): ListedHandler[] {
+  const name = choiceIn(typedName, distinctNames(handlers));
   return handlers.filter((each) => each.name === name);
 }
 
@@ -61,7 +63,7 @@ function named(given: string, handlers: readonly ListedHandler[]): ListedHandler
  *
  * @throws InvalidRequestError if `channel` is needed and missing, or has no such handler
  */
-function oneOf(
+function pickHandler(
   handlers: readonly ListedHandler[],
   channel?: string,
 ): { target: PauseTarget; handler: ListedHandler } | undefined {

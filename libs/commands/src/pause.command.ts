@@ -2,14 +2,14 @@ import type { Command } from 'commander';
 import { lacksLane, type ListedHandler, read } from '../../operations/src';
 import { didYouMean } from '../../options/src';
 import { InvalidRequestError, scheduleDestination } from '../../queue/src';
-import { actorOf, actorOption } from './command-options';
+import { actorName, actorOption } from './command-options';
 import { OperationsCommand } from './operations';
 import { print, printJson, printNote } from './output';
-import { type KnownNames, namesOf, pauseTargetOf } from './pause-target';
+import { type KnownNames, distinctNames, resolvePauseTarget } from './pause-target';
 
 /** Base class of `pause` and `resume`, which both take a channel, a lane or a handler. */
 abstract class TargetCommand extends OperationsCommand {
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--handler <name>', 'only this handler; its name also works in place of the channel');
     command.option('--lane <lane>', 'only this lane, or the receiver with this name');
     command.option('--all', 'all channels');
@@ -17,13 +17,13 @@ abstract class TargetCommand extends OperationsCommand {
   }
 
   /** Resolves the command's argument and flags to the channel and lane to pause or resume. */
-  protected targetOf([argument]: string[], options: object): ReturnType<typeof pauseTargetOf> {
-    return pauseTargetOf({ ...options, argument }, () => this.knownNames());
+  protected resolveTarget([argument]: string[], options: object): ReturnType<typeof resolvePauseTarget> {
+    return resolvePauseTarget({ ...options, argument }, () => this.knownNames());
   }
 
   /** Reads the names of all channels and handlers from the database. */
   protected async knownNames(): Promise<KnownNames> {
-    return this.answer((await this.operations()).knownNames());
+    return this.withResponseTimeout((await this.operations()).knownNames());
   }
 }
 
@@ -32,19 +32,21 @@ export class PauseCommand extends TargetCommand {
   protected readonly usage = 'pause [channel]';
   protected readonly description = 'Pause a handler, a channel, or one of its lanes';
 
-  protected override describe(command: Command): void {
-    super.describe(command);
+  protected override addOptions(command: Command): void {
+    super.addOptions(command);
     command.option('--until <instant>', 'resume automatically then, such as 2026-03-01T08:30:00Z');
     command.option('--for <duration>', 'resume automatically after this long, such as 30m');
   }
 
-  protected async perform(given: string[], options: Record<string, unknown>): Promise<void> {
-    const end = endOf(options);
+  protected async perform(args: string[], options: Record<string, unknown>): Promise<void> {
+    const end = readPauseEnd(options);
     const operations = await this.operations();
-    const { target, handler } = await this.targetOf(given, options);
+    const { target, handler } = await this.resolveTarget(args, options);
     if (handler) requirePausable(handler);
-    const pausing = operations.pause(target, { actor: actorOf(options), ...end });
-    const paused = await this.answer(pausing).catch((error: unknown) => this.suggestHandler(error, target.channel));
+    const pausing = operations.pause(target, { actor: actorName(options), ...end });
+    const paused = await this.withResponseTimeout(pausing).catch((error: unknown) =>
+      this.suggestHandler(error, target.channel),
+    );
     if (options.json) printJson(paused);
     else {
       const whom = paused.receiverName === undefined ? '' : ` ${paused.receiverName}`;
@@ -59,7 +61,7 @@ export class PauseCommand extends TargetCommand {
    */
   private async suggestHandler(error: unknown, name: string): Promise<never> {
     const isUnknown = error instanceof InvalidRequestError && error.path === 'channel';
-    const suggestion = isUnknown && didYouMean(name, namesOf((await this.knownNames()).handlers));
+    const suggestion = isUnknown && didYouMean(name, distinctNames((await this.knownNames()).handlers));
     throw suggestion ? new InvalidRequestError('channel', `must be a channel or a handler${suggestion}`) : error;
   }
 }
@@ -69,10 +71,10 @@ export class ResumeCommand extends TargetCommand {
   protected readonly usage = 'resume [channel]';
   protected readonly description = 'Resume a paused handler, channel or lane';
 
-  protected async perform(given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(args: string[], options: Record<string, unknown>): Promise<void> {
     const operations = await this.operations();
-    const { target } = await this.targetOf(given, options);
-    const resumed = await this.answer(operations.resume(target, { actor: actorOf(options) }));
+    const { target } = await this.resolveTarget(args, options);
+    const resumed = await this.withResponseTimeout(operations.resume(target, { actor: actorName(options) }));
     if (options.json) printJson(resumed);
     else print(resumed.length === 0 ? 'It was not paused.\n' : 'Resumed.\n');
   }
@@ -87,7 +89,7 @@ function requirePausable(handler: ListedHandler): void {
 }
 
 /** Validates `--until` and `--for`, and returns when the pause ends. */
-function endOf(options: Record<string, unknown>): { until?: Date; for?: number } {
+function readPauseEnd(options: Record<string, unknown>): { until?: Date; for?: number } {
   if (options.until !== undefined) {
     if (options.for !== undefined) throw new InvalidRequestError('for', 'and --until cannot be combined');
     return { until: read.time(options.until, 'until') };

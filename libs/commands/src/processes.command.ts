@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { unsubscribedText, workOf } from '../../operations/src';
 import { eventDestination } from '../../queue/src';
 import type { OneArgument } from './command';
-import { actorOf, actorOption } from './command-options';
+import { actorName, actorOption } from './command-options';
 import { OperationsCommand } from './operations';
 import { printJson, printLines, printTable, shellQuoted } from './output';
 
@@ -11,28 +11,28 @@ export class ProcessesCommand extends OperationsCommand {
   protected readonly usage = 'processes';
   protected readonly description = 'List the processes of the last day, with what each runs and records';
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
-    const all = await this.answer((await this.operations()).processes());
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
+    const all = await this.withResponseTimeout((await this.operations()).processes());
     if (options.json) return printJson(all);
     if (all.length === 0) return printLines('No process has reported in the last day.');
     printTable(
       ['APPLICATION', 'VERSION', 'HOST', 'PID', 'STATUS', 'STARTED', 'RUNS', 'RECORDS'],
-      all.map((each) => [
-        each.application,
-        each.version,
-        each.host,
-        each.pid,
-        each.status,
-        each.startedAt,
-        workOf(each).join(', ') || null,
-        each.records.join(', ') || null,
+      all.map((row) => [
+        row.application,
+        row.version,
+        row.host,
+        row.pid,
+        row.status,
+        row.startedAt,
+        workOf(row).join(', ') || null,
+        row.records.join(', ') || null,
       ]),
     );
   }
 }
 
 /** The warnings that `unsubscribe` prints after its result. */
-const consequences = [
+const unsubscribeWarnings = [
   "What this cancels can't be retried. If the handler returns, replay its events; with latestOnly, record them again.",
   'Their payloads stay until the retention of cancelled deliveries, and then that of events, has passed, even if the person was purged.',
 ];
@@ -52,18 +52,18 @@ export class UnsubscribeCommand extends OperationsCommand {
   protected readonly description =
     'Stop collecting events for a removed handler, and cancel its unprepared deliveries for good';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option(...actorOption);
   }
 
   protected async perform([handler]: OneArgument, options: Record<string, unknown>): Promise<void> {
     // No timeout here: the statements have their own, which allows for a large backlog.
-    const result = await (await this.operations()).unsubscribe(handler, { actor: actorOf(options) });
+    const result = await (await this.operations()).unsubscribe(handler, { actor: actorName(options) });
     if (options.json) printJson(result);
     else {
       printLines(
         unsubscribedText(result),
-        ...consequences,
+        ...unsubscribeWarnings,
         ...(result.ended.length > 0 ? cancelAdvice(handler, result.ended) : []),
       );
     }

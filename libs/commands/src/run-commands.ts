@@ -10,7 +10,7 @@ import { endAfterOutput, exitAfterUsage, exitCodes, reportFailure } from './outp
  * How long the command line waits for the application to start. Without a limit, one that waits for its database would
  * print nothing.
  */
-const startPatience = 9_000;
+const startTimeoutMs = 9_000;
 
 /** The description at the top of the command line's help. */
 const description = 'Manages the deliveries in the PostgreSQL database of DATABASE_URL.';
@@ -28,17 +28,17 @@ export async function runCommands(module: Type, addOptions?: (program: Command) 
   process.stdout.on('error', (error: NodeJS.ErrnoException) =>
     process.exit(error.code === 'EPIPE' ? exitCodes.done : exitCodes.failed),
   );
-  const late = setTimeout(() => {
+  const startTimer = setTimeout(() => {
     reportFailure(
       new Error(
-        `The application did not start within ${startPatience / 1_000} s. Check the connection to its database.`,
+        `The application did not start within ${startTimeoutMs / 1_000} s. Check the connection to its database.`,
       ),
     );
     endAfterOutput();
-  }, startPatience);
+  }, startTimeoutMs);
   try {
-    const { app, program } = (await startWithNestCommander(module)) ?? (await start(module));
-    clearTimeout(late);
+    const { app, program } = (await startWithNestCommander(module)) ?? (await startApplication(module));
+    clearTimeout(startTimer);
     addOptions?.(program);
     await program.parseAsync();
     endAfterOutput();
@@ -47,12 +47,12 @@ export async function runCommands(module: Type, addOptions?: (program: Command) 
     reportFailure(error);
     endAfterOutput();
   } finally {
-    clearTimeout(late);
+    clearTimeout(startTimer);
   }
 }
 
 /** Starts the application without nest-commander, and creates a commander program with the commands that it can run. */
-async function start(module: Type): Promise<{ app: INestApplicationContext; program: Command }> {
+async function startApplication(module: Type): Promise<{ app: INestApplicationContext; program: Command }> {
   const app = await NestFactory.createApplicationContext(module, { logger: false, abortOnError: false });
   const hasChannels = (optional<ChannelRegistry>(app, ChannelRegistry)?.all().length ?? 0) > 0;
   const program = new Command('deliveries').description(description).exitOverride(exitAfterUsage);

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { eitherDayText, type ScheduleView } from '../../operations/src';
 import type { OneArgument } from './command';
-import { actorOf, actorOption } from './command-options';
+import { actorName, actorOption } from './command-options';
 import { OperationsCommand } from './operations';
 import { printJson, printLines, printTable } from './output';
 
@@ -10,27 +10,34 @@ export class SchedulesCommand extends OperationsCommand {
   protected readonly usage = 'schedules';
   protected readonly description = 'List the scheduled handlers, with their last and next tick';
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
-    const all = await this.answer((await this.operations()).schedules());
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
+    const all = await this.withResponseTimeout((await this.operations()).schedules());
     if (options.json) return printJson(all);
     if (all.length === 0) return printLines('No handler has a schedule.');
     printTable(
       ['HANDLER', 'CHANNEL', 'EXPRESSION', 'TIME ZONE', 'LAST', 'NEXT'],
-      all.map((each) => [each.handler, each.channel, each.expression, each.timeZone, each.lastAt, nextOf(each)]),
+      all.map((schedule) => [
+        schedule.handler,
+        schedule.channel,
+        schedule.expression,
+        schedule.timeZone,
+        schedule.lastAt,
+        nextTickCell(schedule),
+      ]),
     );
-    const notes = all.flatMap(notesOf);
+    const notes = all.flatMap(scheduleNotes);
     if (notes.length > 0) printLines('', ...notes);
   }
 }
 
 /** Returns a schedule's cell in the column NEXT: the time of its next tick, `off` or `paused`. */
-function nextOf({ off, paused, nextAt }: ScheduleView): Date | string {
+function nextTickCell({ off, paused, nextAt }: ScheduleView): Date | string {
   if (off) return 'off';
   return paused ? 'paused' : nextAt;
 }
 
 /** Returns the notes that `schedules` prints about a schedule: a day that matches in two ways, or a skipped run. */
-function notesOf({ handler, expression, skippedAt }: ScheduleView): string[] {
+function scheduleNotes({ handler, expression, skippedAt }: ScheduleView): string[] {
   const eitherDay = eitherDayText(expression);
   return [
     eitherDay && `${handler} runs ${eitherDay}: one match is enough.`,
@@ -43,12 +50,12 @@ export class RunNowCommand extends OperationsCommand {
   protected readonly usage = 'run-now <handler>';
   protected readonly description = 'Run a scheduled handler now, and leave its schedule as it is';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--channel <name>', 'only if two channels have this handler').option(...actorOption);
   }
 
   protected async perform([handler]: OneArgument, options: Record<string, unknown>): Promise<void> {
-    const request = { actor: actorOf(options), channel: options.channel as string | undefined };
+    const request = { actor: actorName(options), channel: options.channel as string | undefined };
     const run = await (await this.operations()).runNow(handler, request);
     if (options.json) return printJson(run);
     printLines(

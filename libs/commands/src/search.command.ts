@@ -11,14 +11,14 @@ import {
 import type { OneArgument } from './command';
 import { OperationsCommand } from './operations';
 import { print, printJson, printTable } from './output';
-import { printStory, statusWords } from './story.command';
+import { printStory, deliveryStatusLabel } from './story.command';
 
 /** `search`: finds messages and receivers by the names that people know. */
 export class SearchCommand extends OperationsCommand {
   protected readonly usage = 'search <text>';
   protected readonly description = 'Find messages by id, subject, key, event type or customer, and receivers by name';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--customer <name>', 'only messages of this customer');
     command.option('--after <cursor>', 'continue after this value, printed by the previous search');
   }
@@ -28,9 +28,11 @@ export class SearchCommand extends OperationsCommand {
     const narrowed = { ...(customer !== undefined && { customer }), ...(after !== undefined && { after }) };
     const operations = await this.operations();
     const isPlain = !options.json && customer === undefined && after === undefined;
-    const found = isPlain ? await this.answer(operations.story(text)) : undefined;
+    const found = isPlain ? await this.withResponseTimeout(operations.story(text)) : undefined;
     const story = found && isWorthTelling(found) ? found : undefined;
-    const all = await this.answer(operations.search(story?.text ?? text, { ...narrowed, recipients: true }));
+    const all = await this.withResponseTimeout(
+      operations.search(story?.text ?? text, { ...narrowed, recipients: true }),
+    );
     if (options.json) return printJson(all);
     if (!story && all.length === 0) return print(`Nothing found. ${searchLimit}\n`);
     const hits = story ? hitsBeside(story, all) : all;
@@ -38,7 +40,7 @@ export class SearchCommand extends OperationsCommand {
     if (story && hits.length > 0) print('\n');
     const messages = hits.filter((hit) => hit.kind === 'message');
     const others = hits.filter((hit) => hit.kind !== 'message');
-    if (others.length > 0) printTable(['FOUND', 'VALUE', 'SEE'], others.map(rowOf));
+    if (others.length > 0) printTable(['FOUND', 'VALUE', 'SEE'], others.map(searchHitRow));
     for (const { kind } of others.filter(({ more }) => more)) {
       print(`More of the kind "${kind.replace('_', ' ')}" match. Search for a longer text.\n`);
     }
@@ -61,11 +63,11 @@ export const deliveryHeadings = ['RECEIVER', 'STATUS', 'ERROR', 'ID'];
  * Returns the cells for one delivery of a message, under {@link deliveryHeadings}. A deleted delivery has no id to look
  * up.
  */
-export const deliveryCells = (each: MessageDelivery): unknown[] => [
-  each.receiver.name,
-  statusWords(each),
-  each.status === 'succeeded' ? null : each.lastError,
-  each.isDeleted ? '(deleted)' : each.id,
+export const deliveryCells = (delivery: MessageDelivery): unknown[] => [
+  delivery.receiver.name,
+  deliveryStatusLabel(delivery),
+  delivery.status === 'succeeded' ? null : delivery.lastError,
+  delivery.isDeleted ? '(deleted)' : delivery.id,
 ];
 
 /** Returns the rows that `search` prints for a message, one for each of its deliveries. */
@@ -75,7 +77,7 @@ function messageRows({ createdAt, customer, title, subject, deliveries }: Messag
 }
 
 /** Returns the row for a search hit other than a message: its kind, its value, and the command that shows more. */
-function rowOf(hit: Exclude<SearchHit, { kind: 'message' }>): unknown[] {
+function searchHitRow(hit: Exclude<SearchHit, { kind: 'message' }>): unknown[] {
   if (hit.kind === 'delivery') return [hit.kind, hit.id, `show ${hit.id}`];
   if (hit.kind === 'receiver') {
     return [hit.kind, hit.receiver.name, `list --channel ${hit.receiver.channel} --lane ${hit.receiver.lane}`];

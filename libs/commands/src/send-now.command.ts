@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
 import { DeliveryStateError, hasHandlers, InvalidRequestError } from '../../queue/src';
 import { type DeliveryOperations, type SentNow, triedReceivers } from '../../operations/src';
-import { actorOf, actorOption, addConditions, readConditions } from './command-options';
-import { dryRunOption, ManyCommand, overOf, overOption } from './operations';
+import { actorName, actorOption, addConditions, readConditions } from './command-options';
+import { dryRunOption, BulkOperationCommand, readOverOption, overOption } from './operations';
 import { exitCodes, printJson, printLines } from './output';
 
 /** Returns the sentence that reports the outcome of `send-now`. */
-const textOf = ({ outcome, error }: SentNow, channel = ''): string =>
+const outcomeSentence = ({ outcome, error }: SentNow, channel = ''): string =>
   ({
     succeeded: hasHandlers(channel) ? 'It succeeded.' : 'It arrived.',
     failed: `It failed again: ${error}.`,
@@ -27,11 +27,11 @@ function findBulkFlag(over: unknown, dryRun: unknown): string | undefined {
 }
 
 /** `send-now`: sends a waiting delivery, to find out whether its receiver answers again, or all that match. */
-export class SendNowCommand extends ManyCommand {
+export class SendNowCommand extends BulkOperationCommand {
   protected readonly usage = 'send-now [id]';
   protected readonly description = 'Send a waiting delivery now, the next one of a receiver, or all that match';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--all', 'all that match and wait, instead of the next one');
     command.option('--failing', 'the next one of each failing receiver of the channel');
     addConditions(command);
@@ -47,7 +47,7 @@ export class SendNowCommand extends ManyCommand {
     if (all && (id !== undefined || failing)) {
       throw new InvalidRequestError('all', 'and an id or --failing cannot be combined');
     }
-    if (all) return this.change(['send'], conditions, options, overOf(options));
+    if (all) return this.runBulkOperations(['send'], conditions, options, readOverOption(options));
     const needsAll = Object.keys(others)[0] ?? findBulkFlag(over, dryRun);
     if (needsAll) throw new InvalidRequestError(needsAll, 'can only be used with --all');
     if ((id === undefined) === ((channel ?? lane) === undefined)) {
@@ -56,31 +56,33 @@ export class SendNowCommand extends ManyCommand {
     if (failing && (id ?? lane) !== undefined) throw new InvalidRequestError('failing', 'takes only --channel');
 
     const operations = await this.operations();
-    const by = { actor: actorOf(options) };
+    const by = { actor: actorName(options) };
     if (failing) return this.tryFailing(operations, channel!, by, json);
     const sent = await (id === undefined
-      ? this.next(operations, await this.withChannel({ channel, lane }), by)
-      : this.answer(operations.sendNow({ id }, by)));
+      ? this.sendNextWaiting(operations, await this.withChannel({ channel, lane }), by)
+      : this.withResponseTimeout(operations.sendNow({ id }, by)));
     if (json) printJson(sent);
     else {
-      const sentIn = sent.outcome === 'succeeded' ? (await this.answer(operations.show(sent.id!))).channel : channel;
-      printLines(textOf(sent, sentIn));
+      const sentIn =
+        sent.outcome === 'succeeded' ? (await this.withResponseTimeout(operations.show(sent.id!))).channel : channel;
+      printLines(outcomeSentence(sent, sentIn));
     }
     if (sent.outcome === 'failed') process.exitCode = exitCodes.failed;
   }
 
   /** Sends the next waiting delivery of a lane, or of any lane in the channel if none is given. */
-  private async next(
+  private async sendNextWaiting(
     operations: DeliveryOperations,
     { channel, lane }: { channel?: string; lane?: string },
     by: { actor: string },
   ): Promise<SentNow> {
     const sendNext = (inLane: string | undefined): Promise<SentNow> =>
-      this.answer(operations.sendNow({ channel: channel!, lane: inLane }, by));
+      this.withResponseTimeout(operations.sendNow({ channel: channel!, lane: inLane }, by));
     const sent = await sendNext(lane);
     if (sent.outcome !== 'nothing' || lane !== undefined) return sent;
     // Without a lane, `sendNow` overlooks the deliveries that wait in lanes.
-    const [waiting] = (await this.answer(operations.list({ channel, status: 'pending', limit: 1 }))).deliveries;
+    const [waiting] = (await this.withResponseTimeout(operations.list({ channel, status: 'pending', limit: 1 })))
+      .deliveries;
     return waiting?.lane ? sendNext(waiting.lane) : nothing;
   }
 
@@ -91,11 +93,11 @@ export class SendNowCommand extends ManyCommand {
     by: { actor: string },
     json: unknown,
   ): Promise<void> {
-    const failing = await this.answer(operations.receivers({ channel, failing: true, limit: 1_000 }));
-    const tried = await this.answer(
+    const failing = await this.withResponseTimeout(operations.receivers({ channel, failing: true, limit: 1_000 }));
+    const tried = await this.withResponseTimeout(
       Promise.all(
         triedReceivers(failing).map(async ({ lane, name }) => {
-          const sent = await operations.sendNow({ channel, lane: lane ?? undefined }, by).catch(unlessRefused);
+          const sent = await operations.sendNow({ channel, lane: lane ?? undefined }, by).catch(ignoreRefusal);
           return { channel, lane, name, ...sent };
         }),
       ),
@@ -103,7 +105,7 @@ export class SendNowCommand extends ManyCommand {
     );
     if (json) printJson(tried);
     else if (tried.length === 0) printLines('No receiver has begun to fail in the last day.');
-    else printLines(...tried.map((each) => `${each.name}: ${textOf(each, channel)}`));
+    else printLines(...tried.map((receiver) => `${receiver.name}: ${outcomeSentence(receiver, channel)}`));
     if (tried.some(({ outcome }) => outcome === 'failed')) process.exitCode = exitCodes.failed;
   }
 }
@@ -112,7 +114,7 @@ export class SendNowCommand extends ManyCommand {
  * Treats a refused send as "nothing sent", so that a paused receiver, for example, doesn't hide the outcomes of the
  * others.
  */
-function unlessRefused(error: unknown): SentNow {
+function ignoreRefusal(error: unknown): SentNow {
   if (error instanceof DeliveryStateError) return nothing;
   throw error;
 }

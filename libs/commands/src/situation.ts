@@ -8,14 +8,14 @@ export class SituationCommand extends OperationsCommand {
   protected readonly usage = 'situation';
   protected readonly description = 'Say what is wrong, the worst first';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--strict', 'exit with 1 for a warning too, such as a failing handler');
   }
 
-  protected async perform(_given: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const operations = await this.operations();
-    const situation = await this.answer(operations.situation());
-    const lines = [situation, ...situation.further].map((each) => plainLine(firstLine(each)));
+    const situation = await this.withResponseTimeout(operations.situation());
+    const lines = [situation, ...situation.further].map((row) => plainLine(firstLine(row)));
     if (options.json) printJson({ line: lines[0], ...situation });
     else printLines(...lines);
     const { severity } = situation;
@@ -28,31 +28,31 @@ export class ReceiversCommand extends OperationsCommand {
   protected readonly usage = 'receivers';
   protected readonly description = 'List receivers, those that fail first';
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--channel <name>', 'only of this channel');
     command.option('--failing', 'only those that fail now');
     command.option('--limit <number>', 'maximum number, up to 1000; default: 100');
   }
 
-  protected async perform(_given: string[], { channel, failing, limit, json }: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], { channel, failing, limit, json }: Record<string, unknown>): Promise<void> {
     const operations = await this.operations();
-    const of = channel === undefined ? {} : { channel: channel as string };
-    const receivers = await this.answer(
-      operations.receivers({ ...of, failing: failing === true, limit: limit as number }),
+    const filter = channel === undefined ? {} : { channel: channel as string };
+    const receivers = await this.withResponseTimeout(
+      operations.receivers({ ...filter, failing: failing === true, limit: limit as number }),
     );
     if (json) return printJson(receivers);
     if (receivers.length === 0) return print('No receiver matches.\n');
     printTable(
       ['RECEIVER', 'CHANNEL', 'LANE', 'FAILING SINCE', 'ERROR', 'WAITING', 'FAILED', 'LAST SUCCESS'],
-      receivers.map((each) => [
-        each.name,
-        each.channel,
-        each.lane,
-        each.failingSince,
-        each.failingSince && each.lastError,
-        each.waiting,
-        each.failed,
-        each.lastSuccessAt,
+      receivers.map((row) => [
+        row.name,
+        row.channel,
+        row.lane,
+        row.failingSince,
+        row.failingSince && row.lastError,
+        row.waiting,
+        row.failed,
+        row.lastSuccessAt,
       ]),
     );
   }

@@ -21,14 +21,14 @@ export class StoryCommand extends OperationsCommand {
   protected readonly description =
     "Show the timeline of a subject, a sender's id, an ordering key, an account or an id";
 
-  protected override describe(command: Command): void {
+  protected override addOptions(command: Command): void {
     command.option('--after <cursor>', 'continue after this value, printed by the previous story');
   }
 
   protected async perform([text]: OneArgument, options: Record<string, unknown>): Promise<void> {
     const { after } = options as { after?: string };
     const operations = await this.operations();
-    const story = await this.answer(operations.story(text, after === undefined ? {} : { after }));
+    const story = await this.withResponseTimeout(operations.story(text, after === undefined ? {} : { after }));
     if (options.json) return printJson(story);
     if (story.entries.length > 0) return printStory(story);
     print(
@@ -39,7 +39,7 @@ export class StoryCommand extends OperationsCommand {
 
 /** Prints a subject's timeline as a table, with hints on how to see what it leaves out. */
 export function printStory(story: Story): void {
-  const rows = story.entries.flatMap((entry) => rowsOf(entry, story));
+  const rows = story.entries.flatMap((entry) => storyEntryRows(entry, story));
   printTable(['TIME', 'WHAT', 'STATUS', 'ERROR', 'ID'], rows, 80);
   for (const entry of story.entries.filter((each) => countWords(each).length > 0)) {
     print(`The rest with the command list and --event-id ${entry.id}\n`);
@@ -49,7 +49,7 @@ export function printStory(story: Story): void {
 }
 
 /** Describes the status of a message's delivery for a table, such as `in flight` or `replaced by …`. */
-export function statusWords(delivery: MessageDelivery): string {
+export function deliveryStatusLabel(delivery: MessageDelivery): string {
   const { status, inFlight, isLatest, scheduledFor, replacedBy } = delivery;
   if (replacedBy) return `replaced by ${replacedBy}`;
   if (wasReplaced(delivery)) return 'replaced';
@@ -58,7 +58,7 @@ export function statusWords(delivery: MessageDelivery): string {
 }
 
 /** Returns the table rows for one entry of a timeline: its heading, its deliveries, and the counts of further ones. */
-function rowsOf(entry: StoryEntry, story: Story): unknown[][] {
+function storyEntryRows(entry: StoryEntry, story: Story): unknown[][] {
   const { verb, title, origin, note } = entryWords(entry, story);
   const unlisted = unlistedWords(entry);
   const counts = countWords(entry).map(({ words }, index) => [
@@ -71,7 +71,7 @@ function rowsOf(entry: StoryEntry, story: Story): unknown[][] {
   const deliveries = entry.deliveries.map((each) => {
     const { name, channel } = recipientWords(each);
     const error = each.replacedBy ? '' : (each.lastError ?? '');
-    return ['', `  ${channel}: ${name}`, statusWords(each), error, each.isDeleted ? '(deleted)' : each.id];
+    return ['', `  ${channel}: ${name}`, deliveryStatusLabel(each), error, each.isDeleted ? '(deleted)' : each.id];
   });
   return [
     [entry.at, [verb, title, origin, note && `(${note})`].filter(Boolean).join(' '), '', '', ''],

@@ -81,7 +81,7 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
    * @throws DeliveriesOptionsError at startup, for an unknown or invalid option
    */
   static forRoot(options: DeliveriesOptions = {}): DynamicModule {
-    return build(options ?? {}, { useFactory: () => options });
+    return buildModule(options ?? {}, { useFactory: () => options });
   }
 
   /**
@@ -90,7 +90,7 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
    * @throws DeliveriesOptionsError at startup, for an unknown or invalid option
    */
   static forRootAsync({ imports, inject, useFactory, ...early }: DeliveriesAsyncOptions): DynamicModule {
-    return build(early, {
+    return buildModule(early, {
       imports,
       inject,
       useFactory: async (...injected) => {
@@ -133,23 +133,23 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
 }
 
 /** The providers of each library that `DeliveriesModule` puts together. */
-const libraries = [queueProviders, operationsProviders, monitoringProviders];
+const libraryProviders = [queueProviders, operationsProviders, monitoringProviders];
 /** The providers that applications can inject. */
-const exported = [...libraries.flatMap((library) => library.exported), DeliveryHandlers];
+const exportedProviders = [...libraryProviders.flatMap((library) => library.exported), DeliveryHandlers];
 /** The providers that only `DeliveriesModule` itself uses. */
-const internal = libraries.flatMap((library) => library.internal);
+const internalProviders = libraryProviders.flatMap((library) => library.internal);
 
 /**
  * Builds the dynamic module for `forRoot` and `forRootAsync`. The first argument has the options that Nest needs at
  * once, and the second the factory of the remaining ones, which is called at startup.
  */
-function build(
+function buildModule(
   { name, dataSource, admin: adminOptions }: Pick<DeliveriesOptions, 'name' | 'dataSource' | 'admin'>,
   { imports = [], inject = [], useFactory }: Pick<DeliveriesAsyncOptions, 'imports' | 'inject' | 'useFactory'>,
 ): DynamicModule {
   checkEarlyOptions({ name, dataSource });
-  const admin = adminOf(adminOptions, name);
-  const named = exported.map((each) => ({ provide: deliveriesToken(each, name), useExisting: each }));
+  const admin = loadAdminRoutes(adminOptions, name);
+  const named = exportedProviders.map((type) => ({ provide: deliveriesToken(type, name), useExisting: type }));
   const queue: Provider = {
     provide: Queue,
     inject: [
@@ -173,13 +173,13 @@ function build(
     providers: [
       queue,
       { provide: moduleNameToken, useValue: name },
-      ...exported,
-      ...internal,
+      ...exportedProviders,
+      ...internalProviders,
       ...named,
       ...(admin.providers ?? []),
     ],
     // Only the unnamed module exports its classes: if two modules did, Nest could inject either one.
-    exports: [...named.map(({ provide }) => provide), ...(name === undefined ? exported : [])],
+    exports: [...named.map(({ provide }) => provide), ...(name === undefined ? exportedProviders : [])],
   };
 }
 
@@ -188,7 +188,7 @@ function build(
  * `require` on demand: their templates and OpenAPI decorators are a fifth of what this library loads, and many
  * processes have no admin routes.
  */
-function adminOf(
+function loadAdminRoutes(
   options: Admin.AdminOptions | undefined,
   name: string | undefined,
 ): Pick<ModuleMetadata, 'imports' | 'controllers' | 'providers'> {

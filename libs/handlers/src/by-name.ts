@@ -2,10 +2,10 @@ import type { DiscoveryService } from '@nestjs/core';
 import { didYouMean, OptionPath, shown } from '../../options/src';
 import { DeliveriesOptionsError, emailHandlersChannel, otherHandlers, type OverridesByName } from '../../queue/src';
 import type { Handler } from './find-handlers';
-import { deliveryHandlerKind, handlersOf } from './handler.decorator';
+import { deliveryHandlerKind, declaredHandlers } from './handler.decorator';
 
 /** Returns the handler with the settings from its entry in `handlers.byName` applied. */
-export function overridden(handler: Handler, byName: OverridesByName = {}): Handler {
+export function applyOverrides(handler: Handler, byName: OverridesByName = {}): Handler {
   // `hasOwn`, because a handler may have the name of an inherited property, such as `constructor`.
   const key = Object.hasOwn(byName, handler.name) && byName[handler.name] ? handler.name : otherHandlers;
   if (!byName[key]) return handler;
@@ -31,7 +31,7 @@ export function overridden(handler: Handler, byName: OverridesByName = {}): Hand
  * @param replaced returns the names of handlers that a test may have replaced with mocks
  * @throws DeliveriesOptionsError if `handlers.byName` has a name that no `@DeliveryHandler` has
  */
-export function requireNamed(
+export function checkOverrideNames(
   byName: OverridesByName,
   local: readonly { readonly channel: string; readonly name: string }[],
   replaced: () => readonly string[],
@@ -54,10 +54,12 @@ export function requireNamed(
  * Returns the names of the handlers that are declared on classes which serve as injection tokens. A test may have
  * replaced such a class with a mock, which has no handlers.
  */
-export const namesOfTokens = (discovery: DiscoveryService, module: string | undefined): string[] =>
+export const handlerNamesOnTokens = (discovery: DiscoveryService, module: string | undefined): string[] =>
   discovery
     .getProviders()
     .flatMap(({ token }) =>
-      typeof token === 'function' && token.prototype ? handlersOf(token.prototype as object, deliveryHandlerKind) : [],
+      typeof token === 'function' && token.prototype
+        ? declaredHandlers(token.prototype as object, deliveryHandlerKind)
+        : [],
     )
     .flatMap(({ options }) => (options && options.module === module ? options.name : []));

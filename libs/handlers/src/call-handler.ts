@@ -26,7 +26,7 @@ export interface OpenedMessage extends Pick<Handling, 'message' | 'event'> {
  * The functions that create an outcome other than success, by name. A handler that returns one without calling it has
  * not done its work.
  */
-const unsuccessful = Object.entries({ retry, failed, cancelled, postponed });
+const unsuccessfulOutcomeFactories = Object.entries({ retry, failed, cancelled, postponed });
 
 /**
  * Calls a handler's method, and turns its result into an outcome. A result that is not an outcome counts as success.
@@ -41,23 +41,23 @@ export async function callHandler(
   tx?: unknown,
 ): Promise<Outcome> {
   const result = await resultOfHandler(handler, opened, delivery, attempt, tx);
-  const [name] = unsuccessful.find(([, create]) => create === result) ?? [];
+  const [name] = unsuccessfulOutcomeFactories.find(([, create]) => create === result) ?? [];
   if (name) {
     throw new TypeError(`The handler returned the function ${name} without calling it. Write return ${name}(…).`);
   }
   const outcome = isOutcome(result) ? result : succeeded();
   // An abort rolls a transactional handler back, whatever it returns.
-  if (outcome.type === 'succeeded' && !handler.transactional) warnIfCutShort(handler, delivery, attempt);
+  if (outcome.type === 'succeeded' && !handler.transactional) warnIfReturnedAfterAbort(handler, delivery, attempt);
   return outcome;
 }
 
 /** The attempts whose handler has read its signal. No other handler can have stopped because of it. */
-const withSignal = new WeakSet<Attempt>();
+const attemptsThatReadSignal = new WeakSet<Attempt>();
 
 /** Warns if a handler returned normally after its signal was aborted, because its unfinished work counts as a success. */
-function warnIfCutShort({ name }: Handler, { id }: Delivery, attempt: Attempt): void {
+function warnIfReturnedAfterAbort({ name }: Handler, { id }: Delivery, attempt: Attempt): void {
   const kind = abortOfOpenAttempt(attempt);
-  if (kind === undefined || !withSignal.has(attempt)) return;
+  if (kind === undefined || !attemptsThatReadSignal.has(attempt)) return;
   new DeliveriesLogger().warn(
     `Handler "${name}" returned after a ${kind} had aborted its signal, so delivery ${id} counts as succeeded. If the handler stopped ` +
       'early, the rest of its work is not done. To stop and run again, call signal.throwIfAborted() instead of returning.',
@@ -109,7 +109,7 @@ class HandlerCall implements Handling<unknown> {
   }
 
   get signal(): AbortSignal {
-    withSignal.add(this.#running);
+    attemptsThatReadSignal.add(this.#running);
     return this.#running.signal;
   }
 }

@@ -9,7 +9,7 @@ const scheduleOptionsToken = 'SCHEDULE_MODULE_OPTIONS';
  *
  * @param names the scheduled handlers that this process runs, and for which neither `schedules` nor `disabled` is set
  */
-export function cronSwitchWarning(discovery: DiscoveryService, names: readonly string[]): string | undefined {
+export function cronJobsDisabledWarning(discovery: DiscoveryService, names: readonly string[]): string | undefined {
   if (names.length === 0) return undefined;
   const options = discovery.getProviders().find(({ token }) => token === scheduleOptionsToken)?.instance as unknown;
   // Like `@nestjs/schedule`, treat any falsy value as off.

@@ -71,9 +71,9 @@ export function deliveryEvent<Payload = void>(
   checkOptions(type, declared);
   declareEventType(type);
   const place = `the event ${shown(type)}`;
-  const create = (payload: Payload, given: Pick<DeliveryEvent, 'actor' | 'subject'> = {}): DeliveryEvent => {
-    warnOfJobOptions(given, place);
-    const { actor, subject = declared.subject?.(payload) } = given;
+  const create = (payload: Payload, eventOptions: Pick<DeliveryEvent, 'actor' | 'subject'> = {}): DeliveryEvent => {
+    warnOfJobOptions(eventOptions, place);
+    const { actor, subject = declared.subject?.(payload) } = eventOptions;
     return { type, payload, ...(actor !== undefined && { actor }), ...(subject !== undefined && { subject }) };
   };
   return Object.assign(create, { type, is: (event?: DeliveryEvent) => event?.type === type }) as TypedEvent<Payload>;

@@ -20,8 +20,8 @@ import {
   type Transaction,
   TransactionalSends,
 } from '../../queue/src';
-import { namesOfTokens, overridden, requireNamed } from './by-name';
-import { cronSwitchWarning } from './cron-switch';
+import { handlerNamesOnTokens, applyOverrides, checkOverrideNames } from './by-name';
+import { cronJobsDisabledWarning } from './cron-switch';
 import { HandlerDefinitionError } from './errors';
 import { findHandlers, type Handler, sendersOf } from './find-handlers';
 import { checkReactions } from './gave-up';
@@ -30,7 +30,7 @@ import { draftForEvent } from './handler-draft';
 import { HandlerMetric } from './handler-metric';
 import { HandlerRunner } from './handler-runner';
 import { HandlersChannel, type StoredMessages } from './handlers.channel';
-import { missingForHandlers } from './missing-handlers';
+import { findUncreatedProvider } from './missing-handlers';
 import { askFor } from './placement';
 
 /** The callback that `ChannelRegistry.declare` calls to get a channel. */
@@ -40,18 +40,18 @@ type DeclareChannel = Parameters<ChannelRegistry['declare']>[0];
 const usualPoolSize = 10;
 
 /** Describes a handler to the queue, which needs that to report the handler and to prepare its incoming deliveries. */
-const localHandler = (channel: string, handler: Handler, { options }: Queue): LocalHandler => ({
+const toLocalHandler = (channel: string, handler: Handler, { options }: Queue): LocalHandler => ({
   channel,
   name: handler.name,
   transactional: handler.transactional,
   latestOnly: handler.latestOnly !== undefined,
   isOff: handler.lane.isOff,
-  timing: timingOf(handler),
+  timing: handlerTiming(handler),
   perSecond: handler.perSecond,
   globalConcurrency: handler.globalConcurrency,
   lateAfter: handler.lateAfter,
   schedule: handler.schedule,
-  offBy: handler.schedule && offByOf(handler, options.handlers?.schedules),
+  offBy: handler.schedule && scheduleDisabledBy(handler, options.handlers?.schedules),
   recipient: handler.recipient,
   shown: {
     method: handler.place,
@@ -69,13 +69,13 @@ const localHandler = (channel: string, handler: Handler, { options }: Queue): Lo
 });
 
 /** Returns the option that switches a scheduled handler's schedule off in this process, if any. */
-function offByOf({ isDisabled }: Handler, schedules = true): LocalHandler['offBy'] {
+function scheduleDisabledBy({ isDisabled }: Handler, schedules = true): LocalHandler['offBy'] {
   if (!schedules) return 'schedules';
   return isDisabled ? 'disabled' : undefined;
 }
 
 /** Returns what can make a handler's deliveries wait: an ordering key, `notBefore` or a delay. */
-function timingOf({ orderingKey, notBefore, delay }: Handler): HandlerTiming | undefined {
+function handlerTiming({ orderingKey, notBefore, delay }: Handler): HandlerTiming | undefined {
   if (orderingKey) return { isOrdered: true };
   if (notBefore) return { hasNotBefore: true };
   return delay ? { delay } : undefined;
@@ -94,7 +94,7 @@ export class DeliveryHandlers implements OnModuleInit {
   /** Reads the inbox's stored messages. It is undefined if the application has no inbox. */
   private messages: StoredMessages | undefined;
   /** The kinds of handlers for which an imported module provides a channel. */
-  private readonly served = new Set([deliveryHandlerKind]);
+  private readonly servedKinds = new Set([deliveryHandlerKind]);
 
   constructor(
     private readonly queue: Queue,
@@ -107,24 +107,26 @@ export class DeliveryHandlers implements OnModuleInit {
     private readonly known: KnownHandlers,
     private readonly outputs: Outputs,
   ) {
-    const findMissing = (): string | undefined => missingForHandlers(discovery, queue.options.name, this.served);
+    const findMissing = (): string | undefined =>
+      findUncreatedProvider(discovery, queue.options.name, this.servedKinds);
     channels.declare(() => {
       const handlers = findHandlers(discovery, queue.options.name);
       if (handlers.size === 0) return undefined;
-      for (const [name, handler] of handlers) handlers.set(name, overridden(handler, queue.options.handlers?.byName));
-      known.declare([...handlers.values()].map((handler) => localHandler(handlersChannel, handler, queue)));
+      for (const [name, handler] of handlers)
+        handlers.set(name, applyOverrides(handler, queue.options.handlers?.byName));
+      known.declare([...handlers.values()].map((handler) => toLocalHandler(handlersChannel, handler, queue)));
       const timeoutOf = (name: string): number => channels.of(HandlersChannel).lanes!.get(name)!.sendTimeout;
       const channel = new HandlersChannel(
         handlers,
         sends,
-        this.mostTransactions(),
+        this.maxOpenTransactions(),
         this.messages,
         timeoutOf,
         this.runner(),
       );
       this.channel = channel;
       return {
-        options: { name: handlersChannel, ...this.settings([...handlers.values()]) },
+        options: { name: handlersChannel, ...this.channelSettings([...handlers.values()]) },
         instance: channel,
         lanes: [...handlers.values()].map(({ lane }) => lane),
         onUnknown: (destination) => {
@@ -143,8 +145,8 @@ export class DeliveryHandlers implements OnModuleInit {
     this.requireModules();
     checkReactions(this.known.local);
     const { name, handlers: { byName = {} } = {} } = this.queue.options;
-    requireNamed(byName, this.known.local, () => namesOfTokens(this.discovery, name));
-    this.warnOfCronSwitch();
+    checkOverrideNames(byName, this.known.local, () => handlerNamesOnTokens(this.discovery, name));
+    this.warnIfCronJobsDisabled();
     this.requireInbox();
     if (this.known.local.length === 0) return;
     const metric = new HandlerMetric(this.known.local);
@@ -158,12 +160,12 @@ export class DeliveryHandlers implements OnModuleInit {
    * @param channelFor also gets the names of the application's own channels
    */
   serve(kind: HandlerKind, channelFor: (handlers: Handler[], others: string[]) => ReturnType<DeclareChannel>): void {
-    this.served.add(kind);
+    this.servedKinds.add(kind);
     this.channels.declare(() => {
       const handlers = [...findHandlers(this.discovery, this.queue.options.name, kind).values()];
       const channel = handlers.length > 0 ? channelFor(handlers, this.channels.names()) : undefined;
       if (channel) {
-        this.known.declare(handlers.map((handler) => localHandler(channel.options.name, handler, this.queue)));
+        this.known.declare(handlers.map((handler) => toLocalHandler(channel.options.name, handler, this.queue)));
       }
       return channel;
     });
@@ -181,10 +183,12 @@ export class DeliveryHandlers implements OnModuleInit {
   /** Throws if a handler's decorator, such as `@EmailHandler`, needs a module that is not imported. */
   private requireModules(): void {
     for (const kind of handlerKinds) {
-      const [idle] = this.served.has(kind) ? [] : findHandlers(this.discovery, this.queue.options.name, kind).values();
-      if (!idle) continue;
+      const [unserved] = this.servedKinds.has(kind)
+        ? []
+        : findHandlers(this.discovery, this.queue.options.name, kind).values();
+      if (!unserved) continue;
       throw new HandlerDefinitionError(
-        `${idle.place} has an @${kind.decorator}, but ${kind.needs} is not imported for its DeliveriesModule. Import ${kind.needs}.forRoot().`,
+        `${unserved.place} has an @${kind.decorator}, but ${kind.needs} is not imported for its DeliveriesModule. Import ${kind.needs}.forRoot().`,
       );
     }
   }
@@ -193,10 +197,10 @@ export class DeliveryHandlers implements OnModuleInit {
    * Warns if `@nestjs/schedule` has `cronJobs: false` while this process runs scheduled handlers, which ignore that
    * option.
    */
-  private warnOfCronSwitch(): void {
+  private warnIfCronJobsDisabled(): void {
     const { name: module, handlers, passive } = this.queue.options;
     if (passive || handlers?.schedules !== undefined || !this.known.local.some(({ schedule }) => schedule)) return;
-    const names = [...this.served].flatMap((kind) =>
+    const names = [...this.servedKinds].flatMap((kind) =>
       [...findHandlers(this.discovery, module, kind).values()]
         .filter(
           ({ name, schedule, isDisabled }) =>
@@ -204,7 +208,7 @@ export class DeliveryHandlers implements OnModuleInit {
         )
         .map(({ name }) => name),
     );
-    const warning = cronSwitchWarning(this.discovery, names);
+    const warning = cronJobsDisabledWarning(this.discovery, names);
     if (warning) new DeliveriesLogger().warn(warning);
   }
 
@@ -241,7 +245,7 @@ export class DeliveryHandlers implements OnModuleInit {
    * Returns the settings of the handlers' channel. A channel's `concurrency` counts per worker, so with
    * `handlers.concurrency` it gets a single worker, which makes the limit count per process.
    */
-  private settings(all: readonly Handler[]): ChannelSettings & Pick<DeliveryChannelOptions, 'maxAge'> {
+  private channelSettings(all: readonly Handler[]): ChannelSettings & Pick<DeliveryChannelOptions, 'maxAge'> {
     const { channelDefaults } = this.queue.options;
     const { sendTimeout, maxAttempts, retry, maxAge = '3d', concurrency } = this.queue.options.handlers ?? {};
     const workers = concurrency === undefined ? channelDefaults.workers : Math.min(1, channelDefaults.workers);
@@ -253,7 +257,7 @@ export class DeliveryHandlers implements OnModuleInit {
    * Returns how many transactional handlers may run at once. The default is half of the application's pool, so that
    * requests and the other queries of handlers still get connections.
    */
-  private mostTransactions(): number {
+  private maxOpenTransactions(): number {
     const { options, dataSource, connection } = this.queue;
     const { poolSize, extra } = (dataSource?.options ?? {}) as { poolSize?: number; extra?: { max?: number } };
     const sizeWithoutTypeOrm = options.transaction ? undefined : connection.max;

@@ -22,7 +22,7 @@ import {
   deliveryHandlerKind,
   type HandlerKind,
   handlerOptions,
-  handlersOf,
+  declaredHandlers,
   type Handling,
 } from './handler.decorator';
 import { readSchedule, Scheduled } from './scheduled';
@@ -70,7 +70,7 @@ export interface Handler {
 }
 
 /** Nest's wrapper of a provider or controller, as `DiscoveryService` returns it. */
-type Provided = ReturnType<DiscoveryService['getProviders']>[number];
+type ProviderWrapper = ReturnType<DiscoveryService['getProviders']>[number];
 
 /**
  * Finds and validates the handlers of one kind that belong to a `DeliveriesModule`, and returns them by name.
@@ -93,12 +93,12 @@ export function findHandlers(
     seen.add(provider.instance);
     const className = prototype.constructor.name;
     requireSingleton(provider, className, kind);
-    for (const declared of handlersOf(prototype, kind)) {
-      const handler = checked(declared, className, provider.instance as object, kind);
-      if (!modules.includes(handler.module)) throw unknownModule(handler, kind);
+    for (const declared of declaredHandlers(prototype, kind)) {
+      const handler = buildHandler(declared, className, provider.instance as object, kind);
+      if (!modules.includes(handler.module)) throw unknownModuleError(handler, kind);
       if (handler.module !== module) continue;
       const other = found.get(handler.name);
-      if (other) throw sameName(handler, other, kind);
+      if (other) throw duplicateNameError(handler, other, kind);
       found.set(handler.name, handler);
     }
   }
@@ -109,15 +109,16 @@ export function findHandlers(
  * Returns the prototype on which a provider declares handlers: that of its instance, or of the class that Nest
  * instantiates later. A mock has neither, and so has no handlers.
  */
-function decoratedPrototypeOf({ instance, metatype }: Provided, kind: HandlerKind): object | undefined {
+function decoratedPrototypeOf({ instance, metatype }: ProviderWrapper, kind: HandlerKind): object | undefined {
   const candidates: unknown[] = [instance && Object.getPrototypeOf(instance), metatype?.prototype];
   return candidates.find(
-    (each): each is object => typeof each === 'object' && !!each && handlersOf(each, kind).length > 0,
+    (candidate): candidate is object =>
+      typeof candidate === 'object' && !!candidate && declaredHandlers(candidate, kind).length > 0,
   );
 }
 
 /** Throws if a provider with handlers is transient or request-scoped. */
-function requireSingleton(provider: Provided, className: string, { decorator }: HandlerKind): void {
+function requireSingleton(provider: ProviderWrapper, className: string, { decorator }: HandlerKind): void {
   if (!provider.isTransient && provider.isDependencyTreeStatic()) return;
   throw new HandlerDefinitionError(
     `${className} has a @${decorator} and is ${provider.isTransient ? 'transient' : 'request-scoped (or depends on something that is)'}, ` +
@@ -139,7 +140,7 @@ const contradictions = [
  *
  * @throws HandlerDefinitionError
  */
-function checked(
+function buildHandler(
   { method, event, options: declaredOptions }: Declared,
   className: string,
   instance: object,
@@ -149,11 +150,12 @@ function checked(
   const place = `${className}.${String(method)}`;
   const subject =
     typeof options.name === 'string' ? `Handler ${shown(options.name)} (${place})` : `@${decorator} on ${place}`;
-  const at = new OptionPath(subject, HandlerDefinitionError);
+  const optionPath = new OptionPath(subject, HandlerDefinitionError);
   refuseJobOptions(options, subject);
-  const read = at.read(handlerOptions, options, undefined, laneSettingNames);
-  const sources = sourcesOf(event, read.name, subject);
-  const { schedule, isDisabled } = event instanceof Scheduled ? readSchedule(event, options, refuserOf(subject)) : {};
+  const read = optionPath.read(handlerOptions, options, undefined, laneSettingNames);
+  const sources = parseSources(event, read.name, subject);
+  const { schedule, isDisabled } =
+    event instanceof Scheduled ? readSchedule(event, options, definitionErrorThrower(subject)) : {};
   if (read.recipient && sources.some(({ messages }) => messages)) {
     throw new HandlerDefinitionError(
       `${subject}: recipient is only for recorded events, not for received(…). Remove it.`,
@@ -191,7 +193,7 @@ function checked(
       title: `Handler "${read.name}"`,
       where: 'its @DeliveryHandler',
       endsAtTimeout: read.transactional,
-      place: at,
+      place: optionPath,
       settings: Object.fromEntries(laneSettingNames.map((name) => [name, options[name]])),
     },
     // Looked up for each call, so that spies and decorators that wrap the method later take effect.
@@ -206,29 +208,29 @@ function checked(
 function refuseJobOptions(options: object, subject: string): void {
   for (const name of Object.keys(options)) {
     const advice = Object.hasOwn(handlerOptions, name) ? undefined : adviceForJobOption(name);
-    if (advice) refuserOf(subject)(`there is no option "${name}". ${advice}`);
+    if (advice) definitionErrorThrower(subject)(`there is no option "${name}". ${advice}`);
   }
 }
 
 /** Returns a function that throws a `HandlerDefinitionError` whose message begins with `subject`. */
-const refuserOf =
+const definitionErrorThrower =
   (subject: string) =>
   (problem: string): never => {
     throw new HandlerDefinitionError(`${subject}: ${problem}.`);
   };
 
 /** Validates the first argument of a handler's decorator, and returns the events, schedule or messages that it names. */
-function sourcesOf(given: unknown, name: string, subject: string): Source[] {
-  if (given instanceof Scheduled) {
+function parseSources(argument: unknown, name: string, subject: string): Source[] {
+  if (argument instanceof Scheduled) {
     return [{ type: tickType, messages: undefined, destination: scheduleDestination(name) }];
   }
-  const refuse = refuserOf(subject);
-  const sources = (Array.isArray(given) ? given : [given]).map((event: unknown): Source => {
+  const refuse = definitionErrorThrower(subject);
+  const sources = (Array.isArray(argument) ? argument : [argument]).map((event: unknown): Source => {
     if (event instanceof Scheduled) {
       refuse('scheduled(…) cannot be in a list. Add a second decorator with another name to the method');
     }
     if (event instanceof GaveUp) {
-      const reactsTo = readGaveUp(event, (...failed) => sourcesOf(...failed, `${subject}, in gaveUp`), refuse);
+      const reactsTo = readGaveUp(event, (...failed) => parseSources(...failed, `${subject}, in gaveUp`), refuse);
       const type = gaveUpType(reactsTo);
       return { type, messages: undefined, destination: eventDestination(name, type), reactsTo };
     }
@@ -256,7 +258,7 @@ function sourcesOf(given: unknown, name: string, subject: string): Source[] {
   const names = sources.map(({ type, messages }) =>
     messages ? `${messages.kind ?? 'everything'} from ${messages.sender}` : type,
   );
-  const twice = names.find((each, index) => names.indexOf(each) < index);
+  const twice = names.find((candidate, index) => names.indexOf(candidate) < index);
   if (twice !== undefined) refuse(`the list has ${shown(twice)} twice. Remove one`);
   return sources;
 }
@@ -266,7 +268,7 @@ export const ratesOf = (handlers: readonly Handler[]): Map<string, number> =>
   new Map(handlers.flatMap(({ name, perSecond }) => (perSecond === undefined ? [] : [[name, perSecond]])));
 
 /** The `globalConcurrency` of the handlers that have one, by name. */
-export const seatsOf = (handlers: readonly Handler[]): Map<string, number> =>
+export const globalConcurrencyByHandler = (handlers: readonly Handler[]): Map<string, number> =>
   new Map(handlers.flatMap(({ name, globalConcurrency: limit }) => (limit === undefined ? [] : [[name, limit]])));
 
 /** The senders whose messages a handler gets. */
@@ -275,14 +277,14 @@ export const sendersOf = ({ sources }: Handler): string[] => [
 ];
 
 /** Creates the error for a handler whose option `module` names no `DeliveriesModule`. */
-const unknownModule = ({ place, module }: Handler, { decorator }: HandlerKind): Error =>
+const unknownModuleError = ({ place, module }: Handler, { decorator }: HandlerKind): Error =>
   new HandlerDefinitionError(
     `${place} is a handler of the DeliveriesModule ${module === undefined ? 'without a name' : `named ${shown(module)}`}, which does not ` +
       `exist. Correct the option module in @${decorator}.`,
   );
 
 /** Creates the error for two handlers with the same name. */
-const sameName = ({ name, place }: Handler, other: Handler, { decorator }: HandlerKind): Error =>
+const duplicateNameError = ({ name, place }: Handler, other: Handler, { decorator }: HandlerKind): Error =>
   new HandlerDefinitionError(
     place === other.place
       ? `${place} is declared twice as the handler "${name}". Provide its class in one module only, and give each @${decorator} its own name.`

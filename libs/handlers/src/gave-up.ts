@@ -76,7 +76,7 @@ export function readGaveUp(
 export function checkReactions(handlers: readonly LocalHandler[]): void {
   for (const { name, sources } of handlers) {
     for (const { reactsTo } of sources) {
-      const problem = reactsTo && problemOf(reactsTo, handlers);
+      const problem = reactsTo && findGaveUpProblem(reactsTo, handlers);
       if (problem) throw new HandlerDefinitionError(`Handler ${shown(name)}: ${problem}.`);
     }
   }
@@ -86,9 +86,9 @@ export function checkReactions(handlers: readonly LocalHandler[]): void {
  * Describes the mistake if a `gaveUp` names a handler that doesn't exist, or an event that the handler doesn't listen
  * to.
  */
-function problemOf(destination: string, handlers: readonly LocalHandler[]): string | undefined {
+function findGaveUpProblem(destination: string, handlers: readonly LocalHandler[]): string | undefined {
   const name = handlerNameOf(destination);
-  const known = handlers.filter((each) => each.name === name).flatMap(({ sources }) => sources);
+  const known = handlers.filter((handler) => handler.name === name).flatMap(({ sources }) => sources);
   if (known.some((source) => source.destination === destination)) return undefined;
   if (known.length > 0) {
     const listed = known.map((source) => shown(source.destination)).join(', ');
@@ -96,6 +96,6 @@ function problemOf(destination: string, handlers: readonly LocalHandler[]): stri
   }
   return (
     `gaveUp names the handler ${shown(name)}, which this application's DeliveriesModule does not have. Correct the name, or ` +
-    `provide both handlers in one application. Known handlers: ${handlers.map((each) => each.name).join(', ')}`
+    `provide both handlers in one application. Known handlers: ${handlers.map((handler) => handler.name).join(', ')}`
   );
 }

@@ -8,7 +8,7 @@ import {
 } from '../../queue/src';
 
 /** A handler's numbers of attempts, by outcome. */
-type Counts = Record<EndedSend['outcome'], number>;
+type OutcomeCounts = Record<EndedSend['outcome'], number>;
 
 /** Returns the inbox senders whose messages a handler gets, for the metric's label `sender`. */
 const sendersOf = ({ sources }: LocalHandler): string[] =>
@@ -32,18 +32,18 @@ export class HandlerMetric implements SendSubscriber, MetricDefinition {
    * The attempts of each handler, by channel and then by name, since a handler and an email handler may have the same
    * name.
    */
-  private readonly counts = new Map<string, Map<string | undefined, Counts>>();
+  private readonly counts = new Map<string, Map<string | undefined, OutcomeCounts>>();
 
   /** Each handler with its counts of attempts, in the order of the metric's series. */
-  private readonly entries: { readonly handler: LocalHandler; readonly counts: Counts }[] = [];
+  private readonly entries: { readonly handler: LocalHandler; readonly counts: OutcomeCounts }[] = [];
 
   constructor(handlers: readonly LocalHandler[]) {
     this.isOptional = handlers.every(({ channel }) => channel !== handlersChannel);
     for (const handler of handlers) {
       const { channel, name } = handler;
-      const counts: Counts = { succeeded: 0, retried: 0, failed: 0 };
-      const ofChannel = this.counts.get(channel) ?? new Map<string | undefined, Counts>();
-      this.counts.set(channel, ofChannel.set(name, counts));
+      const counts: OutcomeCounts = { succeeded: 0, retried: 0, failed: 0 };
+      const byName = this.counts.get(channel) ?? new Map<string | undefined, OutcomeCounts>();
+      this.counts.set(channel, byName.set(name, counts));
       this.entries.push({ handler, counts });
     }
   }

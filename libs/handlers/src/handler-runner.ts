@@ -55,10 +55,12 @@ export class HandlerRunner {
     nameHandlerInSpan(run.handler.name);
     this.outputs.open(run.delivery, run.attempt, outputModeOf(run.handler));
     try {
-      const opened = await this.reporting(run, () => run.open());
+      const opened = await this.runAndLogErrors(run, () => run.open());
       if (!('payload' in opened)) return opened;
       const around = this.options?.around;
-      return await (around ? this.inside(around, run, opened) : this.reporting(run, () => run.work(opened)));
+      return await (around
+        ? this.runInsideAround(around, run, opened)
+        : this.runAndLogErrors(run, () => run.work(opened)));
     } catch (error) {
       if (isPoolTimeout(error)) return retry(poolTimeoutKind);
       throw error;
@@ -72,7 +74,7 @@ export class HandlerRunner {
    * Runs a handler inside `handlers.around`. It keeps the handler's result itself, so that an `around` that forgets to
    * wait, return or rethrow can't turn a failure into a success.
    */
-  private async inside(around: AroundHandler, run: HandlerRun, opened: OpenedMessage): Promise<Outcome> {
+  private async runInsideAround(around: AroundHandler, run: HandlerRun, opened: OpenedMessage): Promise<Outcome> {
     const { handler, delivery, attempt } = run;
     let started: Promise<Outcome> | undefined;
     let hasReturned = false;
@@ -82,27 +84,27 @@ export class HandlerRunner {
     };
     const start = (): Promise<Outcome> => {
       // The error is logged in here, where it has the context that `around` gives the logger.
-      started ??= hasReturned ? Promise.reject(notCalled()) : this.reporting(run, work);
+      started ??= hasReturned ? Promise.reject(runNotCalledError()) : this.runAndLogErrors(run, work);
       started.catch(() => undefined);
       return started;
     };
     const call = async (): Promise<unknown> => {
       const returned = await around({ ...opened, handler: handler.name, delivery, attempt: attempt.number }, start);
-      if (!started && !isOutcome(returned)) throw notCalled();
+      if (!started && !isOutcome(returned)) throw runNotCalledError();
       return returned;
     };
 
     // An `around` that hangs after the work must not make the worker repeat it.
-    const overdue = new Promise((resolve) => {
+    const finalResultAfterAbort = new Promise((resolve) => {
       if (run.isFinal) attempt.signal.addEventListener('abort', () => void started?.then(resolve, () => undefined));
     });
 
-    const [outer] = await Promise.allSettled([Promise.race([call(), overdue])]);
+    const [outer] = await Promise.allSettled([Promise.race([call(), finalResultAfterAbort])]);
     hasReturned = true;
     const [inner] = started ? await Promise.allSettled([started]) : [];
     const isRethrown = outer.status === 'rejected' && inner?.status === 'rejected' && inner.reason === outer.reason;
     if (outer.status === 'rejected' && !isRethrown) {
-      this.report(run, outer.reason, true);
+      this.logError(run, outer.reason, true);
     }
     if (inner?.status === 'fulfilled' && run.isFinal) return inner.value;
     if (outer.status === 'fulfilled') return isOutcome(outer.value) ? outer.value : await started!;
@@ -111,12 +113,12 @@ export class HandlerRunner {
   }
 
   /** Runs a step of an attempt. If it throws, the error is attached to the attempt, logged and rethrown. */
-  private async reporting<T>(run: HandlerRun, step: () => T | Promise<T>): Promise<T> {
+  private async runAndLogErrors<T>(run: HandlerRun, step: () => T | Promise<T>): Promise<T> {
     try {
       return await step();
     } catch (error) {
       noteThrown(run.attempt, error, run.handler.place);
-      this.report(run, error);
+      this.logError(run, error);
       throw error;
     }
   }
@@ -125,7 +127,7 @@ export class HandlerRunner {
    * Logs what a handler or `handlers.around` threw. The log has the details, since by default the tables keep only the
    * error's class and place.
    */
-  private report({ handler, delivery, attempt, timeout }: HandlerRun, error: unknown, isOfAround = false): void {
+  private logError({ handler, delivery, attempt, timeout }: HandlerRun, error: unknown, isFromAround = false): void {
     const { name, transactional } = handler;
     const which = `delivery ${delivery.id}, attempt ${attempt.number}`;
     const abort = attempt.signal.reason as AttemptAbortedError | undefined;
@@ -134,14 +136,14 @@ export class HandlerRunner {
         `Handler "${name}" got no database connection in time for ${which}. The application's pool is exhausted, or cannot reach ` +
           'PostgreSQL. Find what holds its connections, or enlarge the pool.',
       );
-    } else if (abort?.kind === 'timeout' && timeout !== undefined && !isOfAround) {
+    } else if (abort?.kind === 'timeout' && timeout !== undefined && !isFromAround) {
       this.logger.warn(
         `Handler "${name}" timed out on ${which}, after ${timeout} ms${transactional ? ', and its transaction was ended' : ''}. ` +
           `If it needs longer, raise sendTimeout in ${whereIs(handler.lane, 'sendTimeout')}.`,
       );
     }
     if (abort && (error === abort || propertyOf(error, 'cause') === abort)) return;
-    const culprit = isOfAround ? `handlers.around of handler "${name}"` : `Handler "${name}"`;
+    const culprit = isFromAround ? `handlers.around of handler "${name}"` : `Handler "${name}"`;
     const fields = { handler: name, deliveryId: delivery.id, eventId: delivery.eventId, attempt: attempt.number };
     const advice = adviceForThrownOutcome(error);
     if (advice) {
@@ -160,7 +162,7 @@ function outputModeOf({ sources, transactional }: Handler): OutputMode {
 }
 
 /** Creates the error for a `handlers.around` that returned without calling `run`. */
-const notCalled = (): Error =>
+const runNotCalledError = (): Error =>
   new DeliveriesOptionsError(
     'handlers.around returned before it called run, so the handler did not run. Return the promise of run(), or an outcome such as skipped(…).',
   );

@@ -99,7 +99,7 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
 }
 
 /** Creates the validation rule for an option that must be a function of the payload. */
-const ofPayload = (example: string): Rule<(payload: unknown) => unknown, (payload: unknown) => unknown> =>
+const payloadFunctionRule = (example: string): Rule<(payload: unknown) => unknown, (payload: unknown) => unknown> =>
   like((value) => typeof value === 'function', 'must be a function', `Write, for example, ${example}`);
 
 /** The validation rules for the options of `@DeliveryHandler`, apart from those that override settings of the channel. */
@@ -113,14 +113,14 @@ export const handlerOptions = {
   ),
   transactional: byDefault(false, flag),
   isolation: oneOf<Isolation>('READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'),
-  orderingKey: ofPayload('orderingKey: (payload) => payload.accountId'),
-  latestOnly: ofPayload('latestOnly: (payload) => payload.productId'),
+  orderingKey: payloadFunctionRule('orderingKey: (payload) => payload.accountId'),
+  latestOnly: payloadFunctionRule('latestOnly: (payload) => payload.productId'),
   delay: duration(0, '3650d'),
-  notBefore: ofPayload('notBefore: (payload) => new Date(payload.startsAt)'),
-  tenant: ofPayload('tenant: (payload) => payload.shopId'),
-  priority: ofPayload('priority: (payload) => (payload.isUrgent ? 1 : 5)'),
+  notBefore: payloadFunctionRule('notBefore: (payload) => new Date(payload.startsAt)'),
+  tenant: payloadFunctionRule('tenant: (payload) => payload.shopId'),
+  priority: payloadFunctionRule('priority: (payload) => (payload.isUrgent ? 1 : 5)'),
   ...handlerLimits,
-  recipient: ofPayload('recipient: ({ accountId }) => ({ accountId })'),
+  recipient: payloadFunctionRule('recipient: ({ accountId }) => ({ accountId })'),
   module: text(/./, 'must be the name of a DeliveriesModule', 'Leave it out for the one without a name'),
 };
 
@@ -159,7 +159,7 @@ export const deliveryHandlerKind: HandlerKind = {
 export const handlerKinds = new Set<HandlerKind>();
 
 /** Returns the `reflect-metadata` key under which a prototype lists its handlers of this kind. */
-const keyOf = (kind: HandlerKind): string =>
+const metadataKeyFor = (kind: HandlerKind): string =>
   `nest-deliveries:${kind === deliveryHandlerKind ? 'handlers' : kind.decorator}`;
 
 /**
@@ -195,7 +195,7 @@ export function DeliveryHandler(event: unknown, options: DeliveryHandlerOptions<
 
 /** Returns the decorator that declares a method as a handler of this kind. */
 export function declareHandler(kind: HandlerKind, event: unknown, options: DeliveryHandlerOptions<never>) {
-  const metadataKey = keyOf(kind);
+  const metadataKey = metadataKeyFor(kind);
   handlerKinds.add(kind);
   return (target: object, method: string | symbol): void => {
     if (typeof target === 'function') {
@@ -207,13 +207,15 @@ export function declareHandler(kind: HandlerKind, event: unknown, options: Deliv
     // inherited handler again.
     const inherited = Reflect.hasOwnMetadata(metadataKey, target)
       ? []
-      : handlersOf(target, kind).map((each) => ({ ...each, isInherited: true }));
-    const own = (Reflect.getOwnMetadata(metadataKey, target) ?? inherited) as (Declared & { isInherited?: true })[];
-    const kept = own.filter((each) => !(each.isInherited && each.method === method));
+      : declaredHandlers(target, kind).map((declaration) => ({ ...declaration, isInherited: true }));
+    const declarations = (Reflect.getOwnMetadata(metadataKey, target) ?? inherited) as (Declared & {
+      isInherited?: true;
+    })[];
+    const kept = declarations.filter((declaration) => !(declaration.isInherited && declaration.method === method));
     Reflect.defineMetadata(metadataKey, [...kept, { method, event, options }], target);
   };
 }
 
 /** The handlers that a prototype declares or inherits. */
-export const handlersOf = (prototype: object, kind: HandlerKind): readonly Declared[] =>
-  (Reflect.getMetadata(keyOf(kind), prototype) as Declared[] | undefined) ?? [];
+export const declaredHandlers = (prototype: object, kind: HandlerKind): readonly Declared[] =>
+  (Reflect.getMetadata(metadataKeyFor(kind), prototype) as Declared[] | undefined) ?? [];

@@ -19,10 +19,10 @@ import {
 } from '../../queue/src';
 import { callHandler, type OpenedMessage } from './call-handler';
 import type { InboxSelection } from './delivery-event';
-import { type Handler, ratesOf, seatsOf, sendersOf, type Source } from './find-handlers';
+import { type Handler, ratesOf, globalConcurrencyByHandler, sendersOf, type Source } from './find-handlers';
 import { draftsOf, handlerNames } from './handler-draft';
 import type { HandlerRunner } from './handler-runner';
-import { watchingPool } from './pool-timeout';
+import { detectPoolTimeout } from './pool-timeout';
 import { TransactionLimit } from './transaction-limit';
 
 /** Reads the messages of the inbox. */
@@ -61,8 +61,8 @@ export class HandlersChannel implements ChannelHandler {
 
   private readonly logger = new DeliveriesLogger();
   /** The handlers that listen to each event type. */
-  private readonly byType = new Map<string, [Handler, Source][]>();
-  private readonly limit: TransactionLimit;
+  private readonly listenersByEventType = new Map<string, [Handler, Source][]>();
+  private readonly transactionLimit: TransactionLimit;
   /** The destinations without a handler in this process that a warning has already named. */
   private readonly reportedMissing = new Set<string>();
 
@@ -83,16 +83,25 @@ export class HandlersChannel implements ChannelHandler {
     });
     const all = [...handlers.values()];
     const limited = all.filter(({ transactional, lane }) => transactional && !lane.isOff).map(({ name }) => name);
-    this.limit = new TransactionLimit(transactions, new Set(limited));
+    this.transactionLimit = new TransactionLimit(transactions, new Set(limited));
     const prioritized = new Set(all.filter(({ priority }) => priority).map(({ name }) => name));
     this[tuning] = {
       successesWait: 20,
-      handlers: { rates: ratesOf(all), seats: seatsOf(all), limit: this.limit, prioritized, holdsLanes: true },
+      handlers: {
+        rates: ratesOf(all),
+        seats: globalConcurrencyByHandler(all),
+        limit: this.transactionLimit,
+        prioritized,
+        holdsLanes: true,
+      },
     };
     for (const handler of all) {
       for (const source of handler.sources) {
         if (source.type !== undefined && !handler.schedule) {
-          this.byType.set(source.type, [...(this.byType.get(source.type) ?? []), [handler, source]]);
+          this.listenersByEventType.set(source.type, [
+            ...(this.listenersByEventType.get(source.type) ?? []),
+            [handler, source],
+          ]);
         }
       }
     }
@@ -100,7 +109,7 @@ export class HandlersChannel implements ChannelHandler {
 
   /** Builds a recorded event's deliveries, one for each handler that listens to it. */
   deliveries(event: DeliveryEvent): DeliveryDraft[] {
-    return draftsOf(this.byType.get(event.type) ?? [], event);
+    return draftsOf(this.listenersByEventType.get(event.type) ?? [], event);
   }
 
   /** Runs one attempt of the delivery's handler, in a transaction if the handler is transactional. */
@@ -108,7 +117,7 @@ export class HandlersChannel implements ChannelHandler {
     // Workers only pass on deliveries whose handler this process has.
     const handler = this.handlers.get(delivery.lane!)!;
     const mayWaitFirst = handler.transactional && this.runner.hasAround;
-    const place = mayWaitFirst ? lendPlaceIfUnused(attempt, () => this.limit.withdraw(delivery)) : undefined;
+    const place = mayWaitFirst ? lendPlaceIfUnused(attempt, () => this.transactionLimit.withdraw(delivery)) : undefined;
     const outcome = this.runner.run({
       handler,
       delivery,
@@ -118,7 +127,7 @@ export class HandlersChannel implements ChannelHandler {
       open: () => this.open(handler, delivery),
       work: (opened) =>
         handler.transactional
-          ? this.inTransaction(handler, opened, delivery, attempt, place)
+          ? this.callInTransaction(handler, opened, delivery, attempt, place)
           : callHandler(handler, opened, delivery, attempt),
     });
     return place ? outcome.finally(() => place.close()) : outcome;
@@ -160,7 +169,7 @@ export class HandlersChannel implements ChannelHandler {
    *
    * @param place the attempt's slot in the limit on transactions, which it may have lent to others during `around`
    */
-  private async inTransaction(
+  private async callInTransaction(
     handler: Handler,
     opened: OpenedMessage,
     delivery: Delivery,
@@ -174,7 +183,7 @@ export class HandlersChannel implements ChannelHandler {
         if (later) return later;
         attempt.signal.throwIfAborted();
       }
-      const outcome = await watchingPool(attempt, this.timeoutOf(handler.name), (onBegun) =>
+      const outcome = await detectPoolTimeout(attempt, this.timeoutOf(handler.name), (onBegun) =>
         this.sends.run(
           attempt,
           (tx) => {
@@ -193,7 +202,7 @@ export class HandlersChannel implements ChannelHandler {
       return outcome;
     } finally {
       // The worker has entered the limit, and would leave it only when `handlers.around` has returned.
-      this.limit.leave(delivery);
+      this.transactionLimit.leave(delivery);
     }
   }
 

@@ -1,6 +1,6 @@
 import type { DiscoveryService } from '@nestjs/core';
 import { isCreated } from '../../queue/src';
-import { type HandlerKind, handlerKinds, handlersOf } from './handler.decorator';
+import { type HandlerKind, handlerKinds, declaredHandlers } from './handler.decorator';
 
 /**
  * Returns the name of a provider or module that Nest has not created yet, and without which a handler would miss an
@@ -9,7 +9,7 @@ import { type HandlerKind, handlerKinds, handlersOf } from './handler.decorator'
  *
  * @param served the kinds of handlers whose module has added its channel
  */
-export function missingForHandlers(
+export function findUncreatedProvider(
   discovery: DiscoveryService,
   module: string | undefined,
   served: ReadonlySet<HandlerKind>,
@@ -18,7 +18,8 @@ export function missingForHandlers(
     const target: unknown = provider.isFactory ? provider.token : provider.metatype;
     if (provider.isAlias || typeof target !== 'function' || !target.prototype) continue;
     for (const kind of handlerKinds) {
-      if (!handlersOf(target.prototype as object, kind).some(({ options }) => options?.module === module)) continue;
+      if (!declaredHandlers(target.prototype as object, kind).some(({ options }) => options?.module === module))
+        continue;
       if (!served.has(kind)) return kind.needs;
       if (provider.isFactory && !isCreated(provider)) return target.name;
     }

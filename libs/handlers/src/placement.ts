@@ -12,7 +12,7 @@ export interface Placement {
 }
 
 /** The most characters in the name of a handler's tenant. Together with the handler's name, it must fit the column. */
-const longestTenant = 150;
+const maxTenantLength = 150;
 
 /** Throws an `InvalidDraftError` that names the rule which a function's result has broken. */
 type Refuse = (rule: string) => never;
@@ -23,14 +23,14 @@ type Refuse = (rule: string) => never;
  *
  * @throws InvalidDraftError
  */
-type Ask<T> = (handler: Handler, payload: () => unknown) => T | undefined;
+type OptionCaller<T> = (handler: Handler, payload: () => unknown) => T | undefined;
 
 /** Creates the function that calls a handler's `option`, such as `tenant`, and validates the result with `check`. */
-const asking =
+const optionCaller =
   <T>(
     option: 'latestOnly' | 'tenant' | 'priority' | 'notBefore',
     check: (value: unknown, refuse: Refuse) => T,
-  ): Ask<T> =>
+  ): OptionCaller<T> =>
   (handler, payload) => {
     const invalid = (rule: string): Error => new InvalidDraftError(option, rule, `Handler "${handler.name}"`);
     let value: unknown;
@@ -52,7 +52,7 @@ const asking =
  * Calls a handler's `orderingKey`. Unlike with the other options, any text or number is accepted, and an error of the
  * function is passed on unchanged. Applications rely on both.
  */
-const orderingKey: Ask<string> = (handler, payload) => {
+const orderingKey: OptionCaller<string> = (handler, payload) => {
   const key = handler.orderingKey?.(payload());
   if (key === undefined || key === null) return undefined;
   if (typeof key === 'string' || typeof key === 'number') return String(key);
@@ -66,24 +66,24 @@ const orderingKey: Ask<string> = (handler, payload) => {
 /** The functions that call a handler's `orderingKey`, `tenant` and similar options, and validate their results. */
 export const askFor = {
   orderingKey,
-  latestOnly: asking('latestOnly', textOf),
-  tenant: asking('tenant', (value, refuse) => {
-    const text = textOf(value, refuse);
-    return text.length <= longestTenant
+  latestOnly: optionCaller('latestOnly', toStorableText),
+  tenant: optionCaller('tenant', (value, refuse) => {
+    const text = toStorableText(value, refuse);
+    return text.length <= maxTenantLength
       ? text
-      : refuse(`must return at most ${longestTenant} characters; got ${text.length}`);
+      : refuse(`must return at most ${maxTenantLength} characters; got ${text.length}`);
   }),
-  priority: asking('priority', (value, refuse) => {
+  priority: optionCaller('priority', (value, refuse) => {
     const { first, last } = priorities;
     if (typeof value === 'number' && Number.isInteger(value) && value >= first && value <= last) return value;
-    const got = typeof value === 'number' ? value : kindOf(value);
+    const got = typeof value === 'number' ? value : describeType(value);
     return refuse(
       `must return a whole number from ${first} (first) to ${last}, or null for ${priorities.usual}; got ${got}`,
     );
   }),
-  notBefore: asking('notBefore', (value, refuse) => {
+  notBefore: optionCaller('notBefore', (value, refuse) => {
     if (!types.isDate(value)) {
-      return refuse(`must return a Date, such as new Date(event.startsAt); got ${kindOf(value)}`);
+      return refuse(`must return a Date, such as new Date(event.startsAt); got ${describeType(value)}`);
     }
     if (Number.isNaN(value.getTime())) return refuse('must return a valid Date; got Invalid Date');
     const year = value.getUTCFullYear();
@@ -95,15 +95,15 @@ export const askFor = {
  * Validates the key or tenant that a handler's function has returned, and converts it to text that PostgreSQL can
  * store.
  */
-function textOf(value: unknown, refuse: Refuse): string {
+function toStorableText(value: unknown, refuse: Refuse): string {
   if (typeof value === 'number') {
     return Number.isFinite(value) ? String(value) : refuse(`must return a finite number; got ${value}`);
   }
-  if (typeof value !== 'string') return refuse(`must return text or a number; got ${kindOf(value)}`);
+  if (typeof value !== 'string') return refuse(`must return text or a number; got ${describeType(value)}`);
   if (value === '') return refuse('must not return empty text; null stands for none');
   const isStorable = !value.includes('\0') && !/\p{Surrogate}/u.test(value);
   return isStorable ? value : refuse('must return text without U+0000 or half of a surrogate pair');
 }
 
 /** Names the type of an invalid result for an error message. */
-const kindOf = (value: unknown): string => (types.isPromise(value) ? 'a promise' : typeof value);
+const describeType = (value: unknown): string => (types.isPromise(value) ? 'a promise' : typeof value);

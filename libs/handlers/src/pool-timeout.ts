@@ -19,19 +19,19 @@ export const isPoolTimeout = (thrown: unknown): boolean =>
  * @param timeout the time limit of the attempt, in ms
  * @param transaction must call `onBegun` before it calls the handler
  */
-export async function watchingPool<T>(
+export async function detectPoolTimeout<T>(
   attempt: Attempt,
   timeout: number,
   transaction: (onBegun: () => void) => Promise<T>,
 ): Promise<T> {
-  const leftBefore = attempt.remaining();
-  let leftAfter = 0;
+  const remainingBeforeMs = attempt.remaining();
+  let remainingAfterMs = 0;
   try {
     return await transaction(() => {
-      leftAfter ||= attempt.remaining();
+      remainingAfterMs ||= attempt.remaining();
     });
   } catch (error) {
-    const waited = Math.round(leftBefore - leftAfter);
+    const waited = Math.round(remainingBeforeMs - remainingAfterMs);
     const abort = attempt.signal.reason as AttemptAbortedError | undefined;
     if (abort?.kind !== 'timeout' || waited <= timeout / 2) throw error;
     throw new PoolTimeoutError(`The handler waited ${waited} of its ${timeout} ms for a database connection.`);

@@ -33,10 +33,10 @@ export function scheduled(
 type Refuse = (problem: string) => never;
 
 /** The example of a cron expression that error messages end with. */
-const example = "Write, for example, '0 6 * * *' for 06:00 each day";
+const cronExample = "Write, for example, '0 6 * * *' for 06:00 each day";
 
 /** Patterns for the syntax of other schedulers, each with advice for the error message. The first match counts. */
-const dialects: readonly (readonly [RegExp, string])[] = [
+const foreignSyntaxAdvice: readonly (readonly [RegExp, string])[] = [
   [/^(CRON_)?TZ=/i, "Pass the time zone as an option: { timeZone: 'Europe/Berlin' }"],
   [/^["'`].*["'`]$/, 'Remove the quotes inside the text'],
   [/^(@?every\b|rate\(|\d+ ?[a-z]+$)/i, "Write an interval as a step, such as '*/5 * * * *' for every five minutes"],
@@ -56,10 +56,10 @@ const dialects: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** The advice for an invalid cron expression that matches no other scheduler's syntax. */
-const fields = `The fields are minute, hour, day, month and weekday, with optional seconds first. ${example}`;
+const cronFieldsAdvice = `The fields are minute, hour, day, month and weekday, with optional seconds first. ${cronExample}`;
 
 /** Options of handlers that a schedule excludes, with the reason and what to do. */
-const excluded = {
+const conflictingOptions = {
   delay: 'the expression says when it runs. Change the expression instead',
   notBefore: 'the expression says when it runs. Change the expression instead',
   latestOnly: 'a tick already replaces one that waits. Remove it',
@@ -73,20 +73,20 @@ const excluded = {
  */
 export function readSchedule(
   { expression, options }: Scheduled,
-  ofHandler: object,
+  handlerOptions: object,
   refuse: Refuse,
 ): { schedule: Schedule; isDisabled: boolean | undefined } {
-  for (const [option, reason] of Object.entries(excluded)) {
-    const value: unknown = Reflect.get(ofHandler, option);
+  for (const [option, reason] of Object.entries(conflictingOptions)) {
+    const value: unknown = Reflect.get(handlerOptions, option);
     if (value === undefined || value === null) continue;
-    const given = typeof value === 'function' ? option : `${option}: ${shown(value)}`;
-    refuse(`${given} cannot be combined with scheduled(…), because ${reason}`);
+    const optionText = typeof value === 'function' ? option : `${option}: ${shown(value)}`;
+    refuse(`${optionText} cannot be combined with scheduled(…), because ${reason}`);
   }
   if (typeof expression !== 'string') {
     const advice =
       expression === undefined
         ? 'Decorators run before ConfigModule reads .env, so check that the value is set by then'
-        : example;
+        : cronExample;
     return refuse(`scheduled(…) needs a cron expression; got ${shown(expression)}. ${advice}`);
   }
   const zone = readZone(options, refuse);
@@ -100,11 +100,11 @@ export function readSchedule(
     // An error with a code means that the package `cron` could not be loaded.
     if (code !== undefined) throw error;
     if (message.includes('No execution date')) return refuse(`${lead} never matches. Check its day and its month`);
-    const advice = dialects.find(([pattern]) => pattern.test(text))?.[1];
+    const advice = foreignSyntaxAdvice.find(([pattern]) => pattern.test(text))?.[1];
     if (!advice && message.includes('invalid range')) {
       return refuse(`${lead} has a range that runs backwards. Split it, as in 22-23,0-2`);
     }
-    return refuse(advice ? `${lead} is invalid. ${advice}` : `${lead} is invalid: ${message}. ${fields}`);
+    return refuse(advice ? `${lead} is invalid. ${advice}` : `${lead} is invalid: ${message}. ${cronFieldsAdvice}`);
   }
   checkSteps(text, (problem) => refuse(`${lead} ${problem}`));
   return { schedule, isDisabled: readDisabled(Object(options).disabled, refuse) };

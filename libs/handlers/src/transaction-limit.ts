@@ -9,7 +9,7 @@ const maxBorrowMs = 10_000;
  * Workers claim the deliveries that will get a transaction within this time. Otherwise, quick handlers would wait for
  * each claim.
  */
-const claimedAhead = 100;
+const claimAheadMs = 100;
 
 /** When the open transactions of each handler began, oldest first. A handler without any has no entry. */
 type OpenTransactions = Map<string, number[]>;
@@ -33,15 +33,15 @@ export class TransactionLimit implements StartLimit {
   private readonly open = new Map<Delivery, number>();
   private readonly waiting = new Set<Waiter>();
   /** The handlers whose last transaction was slow. */
-  private readonly long = new Set<string>();
+  private readonly slowHandlers = new Set<string>();
   /** The moving average of each handler's transaction durations, in ms. */
-  private readonly durations = new Map<string, number>();
+  private readonly averageDurationsMs = new Map<string, number>();
   /** The `performance.now()` at which each handler last began a transaction. */
   private readonly lastStarts = new Map<string, number>();
 
   /** @param handlers the names of the transactional handlers that this process runs */
   constructor(
-    private readonly most: number,
+    private readonly capacity: number,
     readonly handlers: ReadonlySet<string>,
   ) {}
 
@@ -54,26 +54,26 @@ export class TransactionLimit implements StartLimit {
   roomOf(handler: string, demands: ReadonlyMap<string, number>): number {
     const now = performance.now();
     const staying = [...this.open].filter(
-      ([delivery, began]) => !this.isQuick(handlerName(delivery)) || now - began >= claimedAhead,
+      ([delivery, began]) => !this.isQuick(handlerName(delivery)) || now - began >= claimAheadMs,
     );
-    const open = byHandler(staying);
+    const open = groupByHandler(staying);
     const unmet = new Map(demands).set(handler, Infinity);
     let share = 0;
-    for (let free = this.most - staying.length; free > 0; free -= 1) {
-      const next = this.nextOf(unmet.keys(), open, free);
+    for (let free = this.capacity - staying.length; free > 0; free -= 1) {
+      const next = this.chooseNextHandler(unmet.keys(), open, free);
       if (next === undefined) break;
-      add(open, next, now);
+      addStartTime(open, next, now);
       if (next === handler) share += 1;
       const demand = unmet.get(next);
       if (demand !== undefined && demand > 1) unmet.set(next, demand - 1);
       else unmet.delete(next);
     }
-    const averageMs = this.durations.get(handler) ?? Infinity;
-    return averageMs < claimedAhead ? share * Math.floor(claimedAhead / averageMs) : share;
+    const averageMs = this.averageDurationsMs.get(handler) ?? Infinity;
+    return averageMs < claimAheadMs ? share * Math.floor(claimAheadMs / averageMs) : share;
   }
 
   /** Waits until the delivery may open a transaction. Resolves with false if the timeout passes first. */
-  enter(delivery: Delivery, patience: number): Promise<boolean> {
+  enter(delivery: Delivery, timeoutMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (hasStarted: boolean): void => {
         clearTimeout(timer);
@@ -81,7 +81,7 @@ export class TransactionLimit implements StartLimit {
         resolve(hasStarted);
       };
       const waiter = { delivery, start: () => end(true) };
-      const timer = setTimeout(end, patience, false);
+      const timer = setTimeout(end, timeoutMs, false);
       this.waiting.add(waiter);
       // Decide after the other deliveries of the same claim have entered, so that their order doesn't matter.
       process.nextTick(() => this.startWaiting());
@@ -94,9 +94,12 @@ export class TransactionLimit implements StartLimit {
     if (began === undefined) return;
     const handler = handlerName(delivery);
     const took = performance.now() - began;
-    if (took >= slowFromMs) this.long.add(handler);
-    else this.long.delete(handler);
-    this.durations.set(handler, Math.max(1, 0.25 * took + 0.75 * (this.durations.get(handler) ?? took)));
+    if (took >= slowFromMs) this.slowHandlers.add(handler);
+    else this.slowHandlers.delete(handler);
+    this.averageDurationsMs.set(
+      handler,
+      Math.max(1, 0.25 * took + 0.75 * (this.averageDurationsMs.get(handler) ?? took)),
+    );
     this.open.delete(delivery);
     this.startWaiting();
   }
@@ -109,15 +112,15 @@ export class TransactionLimit implements StartLimit {
 
   /** Whether a handler's transactions are, on average, shorter than the time for which workers claim ahead. */
   private isQuick(handler: string): boolean {
-    return (this.durations.get(handler) ?? Infinity) < claimedAhead;
+    return (this.averageDurationsMs.get(handler) ?? Infinity) < claimAheadMs;
   }
 
   /** Gives the free transactions to waiting deliveries, in fair order. */
   private startWaiting(): void {
-    while (this.open.size < this.most && this.waiting.size > 0) {
+    while (this.open.size < this.capacity && this.waiting.size > 0) {
       const waiters = [...this.waiting];
       const candidates = new Set(waiters.map(({ delivery }) => handlerName(delivery)));
-      const next = this.nextOf(candidates, byHandler(this.open), this.most - this.open.size);
+      const next = this.chooseNextHandler(candidates, groupByHandler(this.open), this.capacity - this.open.size);
       if (next === undefined) return;
       const { delivery, start } = waiters.find((waiter) => waiter.delivery.lane === next)!;
       this.open.set(delivery, performance.now());
@@ -127,45 +130,50 @@ export class TransactionLimit implements StartLimit {
   }
 
   /** Chooses the handler that gets the next of the `free` transactions, if any may. */
-  private nextOf(candidates: Iterable<string>, open: OpenTransactions, free: number): string | undefined {
+  private chooseNextHandler(candidates: Iterable<string>, open: OpenTransactions, free: number): string | undefined {
     const countOf = (handler: string): number => open.get(handler)?.length ?? 0;
     const lastStartOf = (handler: string): number => this.lastStarts.get(handler) ?? 0;
-    const isLast = this.most > 1 && free === 1;
+    const isLast = this.capacity > 1 && free === 1;
     const inOrder = [...candidates].toSorted((a, b) => countOf(a) - countOf(b) || lastStartOf(a) - lastStartOf(b));
     if (!isLast) return inOrder[0];
     return (
-      inOrder.find((each) => this.mayTakeLast(each, open)) ?? inOrder.find((each) => this.mayBorrowLast(each, open))
+      inOrder.find((handler) => this.mayTakeLast(handler, open)) ??
+      inOrder.find((handler) => this.mayBorrowLast(handler, open))
     );
   }
 
   /** Whether a handler may take the last free transaction, which is reserved for quick handlers that have none open. */
   private mayTakeLast(handler: string, open: OpenTransactions): boolean {
     if (open.has(handler)) return open.size === this.handlers.size;
-    if (!this.long.has(handler) || this.long.size === this.handlers.size) return true;
+    if (!this.slowHandlers.has(handler) || this.slowHandlers.size === this.handlers.size) return true;
     // Otherwise quick handlers could pass the last transaction among themselves for ever.
     const recently = performance.now() - slowFromMs;
-    return [...open].some(([name, [oldest]]) => !this.long.has(name) && oldest !== undefined && oldest > recently);
+    return [...open].some(
+      ([name, [oldest]]) => !this.slowHandlers.has(name) && oldest !== undefined && oldest > recently,
+    );
   }
 
   /** Whether a slow handler may take the last free transaction anyway, because it would wait for far longer ones. */
   private mayBorrowLast(handler: string, open: OpenTransactions): boolean {
-    const expectedMs = this.durations.get(handler) ?? 0;
+    const expectedMs = this.averageDurationsMs.get(handler) ?? 0;
     if (open.has(handler) || !waitsForLongerWork([...open.values()].flat())(expectedMs)) return false;
     const since = performance.now() - expectedMs;
-    const isQuickActive = [...this.lastStarts].some(([name, startedAt]) => !this.long.has(name) && startedAt > since);
+    const isQuickActive = [...this.lastStarts].some(
+      ([name, startedAt]) => !this.slowHandlers.has(name) && startedAt > since,
+    );
     return expectedMs <= maxBorrowMs || !isQuickActive;
   }
 }
 
 /** Groups the start times of open transactions by handler. */
-function byHandler(transactions: Iterable<readonly [Delivery, began: number]>): OpenTransactions {
+function groupByHandler(transactions: Iterable<readonly [Delivery, began: number]>): OpenTransactions {
   const open: OpenTransactions = new Map();
-  for (const [delivery, began] of transactions) add(open, handlerName(delivery), began);
+  for (const [delivery, began] of transactions) addStartTime(open, handlerName(delivery), began);
   return open;
 }
 
 /** Adds the start time of a transaction to those of its handler. */
-function add(open: OpenTransactions, handler: string, began: number): void {
+function addStartTime(open: OpenTransactions, handler: string, began: number): void {
   const startTimes = open.get(handler);
   if (startTimes) startTimes.push(began);
   else open.set(handler, [began]);

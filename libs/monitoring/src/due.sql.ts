@@ -19,10 +19,10 @@ export const mostCounted = 1_000_000;
  * The most failed deliveries, and the most retries, that a count examines per channel as heads of blocked ordering
  * keys. Deliveries behind further heads count as due.
  */
-export const mostHeads = 50_000;
+export const maxExaminedHeads = 50_000;
 
 /** Repeats a SELECT, which must end in a WHERE clause, for each range of an index, and joins the copies with UNION ALL. */
-const inRanges = (ranges: readonly string[], select: string): string =>
+const unionOverRanges = (ranges: readonly string[], select: string): string =>
   ranges.map((range) => `${select} AND ${range}`).join(' UNION ALL ');
 
 /**
@@ -32,8 +32,8 @@ const inRanges = (ranges: readonly string[], select: string): string =>
 export const hasKeyOf = (query: string): string => `(d.ordering_key IN (SELECT unnest(ARRAY (${query})))) IS TRUE`;
 
 /** A query for the deliveries `d` of a channel whose ordering keys are not from `latestOnly`. */
-const inKeys = (schema: string, channel: string, columns: string, where: string): string =>
-  inRanges(
+const orderedDeliveriesSql = (schema: string, channel: string, columns: string, where: string): string =>
+  unionOverRanges(
     besideLatestOnly(channel),
     `SELECT ${columns} FROM ${schema}.deliveries d WHERE ${where} AND d.channel = ${channel}`,
   );
@@ -50,7 +50,7 @@ export const postponedInKeysSql = (schema: string, channel: string, within = '30
           SELECT d.channel, d.ordering_key, d.destination, d.due_at, d.waiting_since, d.last_error FROM ${schema}.deliveries d
            WHERE ${ofHandlers(channel)} AND d.channel = ${channel} AND ${awaitsItsTime}
              AND d.due_at > now() AND d.due_at <= now() + interval '${within}'
-           ORDER BY d.due_at LIMIT ${mostHeads}) d
+           ORDER BY d.due_at LIMIT ${maxExaminedHeads}) d
          WHERE d.ordering_key IS NOT NULL AND ${isPostponed}`;
 
 /**
@@ -61,14 +61,14 @@ export const postponedInKeysSql = (schema: string, channel: string, within = '30
  * @param channel SQL expression
  * @param retries a condition on the retries `d` that count
  */
-export const troubledKeysSql = (schema: string, channel: string, retries = 'true'): string => `
+export const blockedKeysSql = (schema: string, channel: string, retries = 'true'): string => `
     SELECT ordering_key, min(destination) AS destination, bool_and(is_due) AS is_due, bool_or(is_latest_only) AS is_latest_only FROM (
       (SELECT ordering_key, NULL AS destination, false AS is_due, false AS is_latest_only
-         FROM (${inKeys(schema, channel, 'd.ordering_key, d.status', unfinished('d'))} LIMIT ${mostCounted}) d WHERE status <> 'pending' LIMIT ${mostHeads})
+         FROM (${orderedDeliveriesSql(schema, channel, 'd.ordering_key, d.status', unfinished('d'))} LIMIT ${mostCounted}) d WHERE status <> 'pending' LIMIT ${maxExaminedHeads})
        UNION ALL
       SELECT ordering_key, destination, due_at <= now(), ${isLatestOnly('d')} FROM (
         (SELECT d.channel, d.ordering_key, d.destination, d.due_at FROM ${schema}.deliveries d
-          WHERE d.status = 'pending' AND d.channel = ${channel} AND d.last_error IS NOT NULL LIMIT ${mostHeads})
+          WHERE d.status = 'pending' AND d.channel = ${channel} AND d.last_error IS NOT NULL LIMIT ${maxExaminedHeads})
          UNION ALL ${postponedInKeysSql(schema, channel)}) d
        WHERE ordering_key IS NOT NULL AND ${retries}) d
      GROUP BY ordering_key`;
@@ -83,9 +83,9 @@ export const troubledKeysSql = (schema: string, channel: string, retries = 'true
  */
 export function blockedSql(schema: string, channel: string, retries = 'true'): string {
   return `
-  WITH head AS MATERIALIZED (SELECT ordering_key, is_due, is_latest_only FROM (${troubledKeysSql(schema, channel, retries)}) k)
+  WITH head AS MATERIALIZED (SELECT ordering_key, is_due, is_latest_only FROM (${blockedKeysSql(schema, channel, retries)}) k)
   SELECT (count(*) + (SELECT coalesce(sum(is_latest_only::integer - is_due::integer), 0) FROM head))::integer AS count
-    FROM (${inKeys(schema, channel, 'd.ordering_key', `${waits.ordered.where} AND ${isWaiting}`)} LIMIT ${mostCounted}) d
+    FROM (${orderedDeliveriesSql(schema, channel, 'd.ordering_key', `${waits.ordered.where} AND ${isWaiting}`)} LIMIT ${mostCounted}) d
    WHERE EXISTS (SELECT FROM head) AND ${hasKeyOf('SELECT ordering_key FROM head')}`;
 }
 
@@ -100,12 +100,12 @@ export function workloadSql(schema: string, channel: string): string {
   const keys = besideLatestOnly(channel);
   const due = inEachIndex((index) => {
     const select = `SELECT FROM ${schema}.deliveries d WHERE ${index.where} AND d.channel = ${channel} AND ${index.dueSince} <= now()`;
-    if (index === waits.ordered) return `${inRanges(keys, select)} LIMIT ${mostCounted}`;
+    if (index === waits.ordered) return `${unionOverRanges(keys, select)} LIMIT ${mostCounted}`;
     return `${select} ${index === waits.inLane ? `AND NOT ${inHeldHandler(schema, channel)}` : ''} LIMIT ${mostCounted}`;
   });
   const latest = `SELECT FROM (${dueLatestOnlySql(schema, channel)}) d WHERE ${ofHandlers(channel)} LIMIT ${mostCounted}`;
   const anyKey = `SELECT true FROM ${schema}.deliveries d WHERE ${waits.ordered.where} AND d.channel = ${channel}`;
-  const blocked = `CASE WHEN (${inRanges(keys, anyKey)} LIMIT 1) THEN (${blockedSql(schema, channel, `NOT ${isLatestOnly('d')}`)}) ELSE 0 END`;
+  const blocked = `CASE WHEN (${unionOverRanges(keys, anyKey)} LIMIT 1) THEN (${blockedSql(schema, channel, `NOT ${isLatestOnly('d')}`)}) ELSE 0 END`;
   return `SELECT greatest(0, count(*) - ${blocked}) FROM (${due} UNION ALL (${latest})) d`;
 }
 
@@ -113,7 +113,7 @@ export function workloadSql(schema: string, channel: string): string {
  * Prepares the transaction that samples the workload, and returns the `ms` until the next minute. Without these planner
  * settings, a backlog in one channel makes PostgreSQL read the whole table for each of the others.
  */
-export const beginSampleSql = `
+export const beginWorkloadSampleSql = `
 SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true), 60000 - date_part('milliseconds', now()) AS ms`;
 
 /** Stores each channel's workload for the current minute, unless another process has done so. $1 channels */

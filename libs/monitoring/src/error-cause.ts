@@ -21,7 +21,7 @@ type Fault = 'message' | 'receiver' | 'either';
  * Operators see the cause, and pages choose their wording by the detail. The fault defaults to `receiver`. SMTP, whose
  * 4xx replies are outages, uses none of the statuses that are marked `message`.
  */
-const failures = [
+const failureRules = [
   [/^3\d\d$/, 'answer', 'redirect'],
   [/^(400|406|409|412|415|422|423|424|428)$/, 'answer', 'rejected', 'message'],
   [/^413$/, 'answer', 'too_large', 'message'],
@@ -63,12 +63,12 @@ const failures = [
 ] as const satisfies readonly (readonly [RegExp, ErrorCause, detail: string, Fault?])[];
 
 /** Turns the type of a classification rule into that of its result, so that a cause narrows its details. */
-type Reading<Row> = Row extends readonly [RegExp, infer Cause, infer Detail, ...unknown[]]
+type RuleResult<Row> = Row extends readonly [RegExp, infer Cause, infer Detail, ...unknown[]]
   ? { readonly cause: Cause; readonly detail: Detail; readonly fault: Fault }
   : never;
 
 /** The classification of a failed attempt's error: its cause, a finer detail, and whose fault it is. */
-export type Failure = Reading<(typeof failures)[number]>;
+export type Failure = RuleResult<(typeof failureRules)[number]>;
 
 /**
  * Classifies the error of a failed attempt by cause, detail and fault.
@@ -77,13 +77,13 @@ export type Failure = Reading<(typeof failures)[number]>;
  */
 export function readFailure(error: string | number): Failure {
   const kind = String(error).replace(/^(\d{3}):.*/, '$1');
-  const [, cause, detail, fault = 'receiver'] = failures.find(([pattern]) => pattern.test(kind))!;
+  const [, cause, detail, fault = 'receiver'] = failureRules.find(([pattern]) => pattern.test(kind))!;
   return { cause, detail, fault } as Failure;
 }
 
 /** SQL condition: the stored error in the expression `error` is classified with this fault. */
 export function isFaultOf(fault: Exclude<Fault, 'receiver'>, error: string): string {
-  const patterns = failures.filter((row) => row[3] === fault).map(([pattern]) => pattern.source);
+  const patterns = failureRules.filter((row) => row[3] === fault).map(([pattern]) => pattern.source);
   return `split_part(${error}, ':', 1) ~ '${patterns.join('|')}'`;
 }
 
@@ -96,7 +96,7 @@ export const causeOf = (error: string, disabledErrors: readonly string[] = []): 
   disabledErrors.includes(error) ? 'disabled' : readFailure(error).cause;
 
 /** The text that operators see before an error code, for the causes that have one. */
-const words: Partial<Record<ErrorCause, string>> = {
+const causeLabels: Partial<Record<ErrorCause, string>> = {
   dns: 'DNS lookup failed',
   refused_address: 'address not allowed',
   connection: 'connection failed',
@@ -108,6 +108,6 @@ const words: Partial<Record<ErrorCause, string>> = {
  * they are.
  */
 export function errorInWords(error: string): string {
-  const cause = words[causeOf(error)];
+  const cause = causeLabels[causeOf(error)];
   return cause === undefined ? error : `${cause} (${error})`;
 }

@@ -9,7 +9,7 @@ import {
   preparedOf,
   waits,
 } from '../../queue/src';
-import { hasKeyOf, troubledKeysSql } from './due.sql';
+import { hasKeyOf, blockedKeysSql } from './due.sql';
 import { isDown } from './receivers.sql';
 
 /** The values of one handler's gauges, as read from the tables. Durations are in seconds. */
@@ -34,13 +34,13 @@ export interface HandlerCount {
  * The most pending emails that the handlers' gauges count per index. Emails need a limit because only their table rows
  * name their handler. Other deliveries are counted from the indexes alone.
  */
-const mostEmails = 50_000;
+const maxCountedEmails = 50_000;
 
 /** SQL condition: no failed, retried or postponed delivery blocks the ordering key of `d`. */
 const isNotBlocked = `NOT ${hasKeyOf('SELECT ordering_key FROM troubled WHERE NOT is_latest_only')}`;
 
 /** A query that counts the pending deliveries of the channel `c` in one index, by the column that names their handler. */
-function inIndexSql(schema: string, { where }: (typeof waits)[keyof typeof waits], hasLanes: boolean): string {
+function pendingInIndexSql(schema: string, { where }: (typeof waits)[keyof typeof waits], hasLanes: boolean): string {
   const isDue = where === waits.ordered.where ? `${isWaiting} AND ${isNotBlocked}` : 'd.due_at <= now()';
   return `
     SELECT d.owner,
@@ -51,7 +51,7 @@ function inIndexSql(schema: string, { where }: (typeof waits)[keyof typeof waits
               FROM ${schema}.deliveries d
              WHERE ${where}
                AND d.channel = c.stored
-             LIMIT ${hasLanes ? 'ALL' : mostEmails}) d
+             LIMIT ${hasLanes ? 'ALL' : maxCountedEmails}) d
      GROUP BY d.owner`;
 }
 
@@ -59,7 +59,7 @@ function inIndexSql(schema: string, { where }: (typeof waits)[keyof typeof waits
  * A query that corrects each handler's number of due deliveries, because the index of keys has no due times. It adds
  * the due retries of blocked keys, and subtracts the retries of `latestOnly` keys that are not due.
  */
-const retriesInKeysSql = `
+const dueCorrectionSql = `
     SELECT destination, 0, is_due::integer - is_latest_only::integer, NULL
       FROM troubled
      WHERE destination IS NOT NULL`;
@@ -70,16 +70,16 @@ const retriesInKeysSql = `
  *
  * @param hasLanes selects the channels by `hasLanePerHandler`
  */
-function partsSql(schema: string, hasLanes: boolean): string {
+function partialCountsSql(schema: string, hasLanes: boolean): string {
   const channels = [...handlerChannels, ...handlerChannels.map(incomingOf)]
     .filter((stored) => hasLanePerHandler(stored) === hasLanes)
     .map((stored) => `('${stored}', '${preparedOf(stored)}')`);
-  const parts = [...Object.values(waits).map((index) => inIndexSql(schema, index, hasLanes)), retriesInKeysSql];
+  const parts = [...Object.values(waits).map((index) => pendingInIndexSql(schema, index, hasLanes)), dueCorrectionSql];
   return `
   SELECT c.channel, ${handlerNameSql('part.owner')} AS lane, part.pending, part.due, part.oldest
     FROM (VALUES ${channels.join()}) c (stored, channel)
    CROSS JOIN LATERAL (
-    WITH troubled AS MATERIALIZED (${troubledKeysSql(schema, 'c.stored')})
+    WITH troubled AS MATERIALIZED (${blockedKeysSql(schema, 'c.stored')})
     ${parts.join(' UNION ALL ')}) part`;
 }
 
@@ -97,7 +97,7 @@ const isHeldForLong = (schema: string): string =>
  *
  * @param attempts an SQL expression that counts those attempts in the row `c` of `delivery_counts`
  */
-const lastCounted = (schema: string, attempts: string): string => `(
+const lastActivePeriodSql = (schema: string, attempts: string): string => `(
   SELECT c.at
     FROM ${schema}.delivery_counts c
    WHERE c.channel = known.channel
@@ -110,10 +110,10 @@ const lastCounted = (schema: string, attempts: string): string => `(
  * SQL expression: when the handler `known` last succeeded. It is 1970 if only failures are known, and null if no
  * attempt is.
  */
-const lastSuccessAt = (schema: string): string => `coalesce(
+const lastSuccessSql = (schema: string): string => `coalesce(
   r.last_success_at,
-  ${lastCounted(schema, 'c.succeeded')},
-  CASE WHEN coalesce(r.last_failure_at, ${lastCounted(schema, 'c.retried + c.failed')}) IS NOT NULL
+  ${lastActivePeriodSql(schema, 'c.succeeded')},
+  CASE WHEN coalesce(r.last_failure_at, ${lastActivePeriodSql(schema, 'c.retried + c.failed')}) IS NOT NULL
        THEN 'epoch'::timestamptz END)`;
 
 /**
@@ -127,7 +127,7 @@ WITH known AS (
    GROUP BY h.channel, h.name
 ), counted AS MATERIALIZED (
   SELECT channel, lane, sum(pending) AS pending, sum(due) AS due, min(oldest) AS oldest
-    FROM (${partsSql(schema, true)} UNION ALL ${partsSql(schema, false)}) part
+    FROM (${partialCountsSql(schema, true)} UNION ALL ${partialCountsSql(schema, false)}) part
    GROUP BY channel, lane
 )
 SELECT known.channel,
@@ -138,7 +138,7 @@ SELECT known.channel,
        greatest(0, date_part('epoch', now() - n.oldest)) AS oldest,
        ${isPaused(schema, 'known')} AS paused,
        CASE WHEN ${isDown('r')} THEN date_part('epoch', now() - r.failing_since) ELSE 0 END AS "failingFor",
-       date_part('epoch', ${lastSuccessAt(schema)}) AS "lastSuccess"
+       date_part('epoch', ${lastSuccessSql(schema)}) AS "lastSuccess"
   FROM known
   LEFT JOIN counted n USING (channel, lane)
   LEFT JOIN LATERAL (

@@ -18,7 +18,7 @@ import {
   type WorkerPulse,
 } from '../../queue/src';
 import { singleFlight, withTimeout } from '../../utils/src';
-import { countInterval, QueueCounter } from './queue-counter';
+import { countIntervalMs, QueueCounter } from './queue-counter';
 import { missingHandlerAdvice } from './missing-handler';
 
 /** The result of a health check. It has the shape of a Terminus indicator's result, but doesn't depend on Terminus. */
@@ -28,10 +28,10 @@ export type DeliveriesHealth<Key extends string, Status extends string> = Record
 >;
 
 /** The result of the health check's query: the schema version, or why PostgreSQL could not be reached. */
-type ProbeAnswer = { reached: true; schemaVersion: number } | { reached: false; reason: string };
+type ProbeResult = { reached: true; schemaVersion: number } | { reached: false; reason: string };
 
 /** How long the result of the health check's query is cached. */
-const goodFor = 1_000;
+const probeCacheMs = 1_000;
 
 /**
  * Checks whether PostgreSQL responds, and reads the schema version. Only one query runs at a time, so that a database
@@ -41,27 +41,27 @@ const goodFor = 1_000;
 @Injectable()
 export class DatabaseProbe implements OnApplicationShutdown {
   private readonly database: OwnDatabase;
-  private readonly text: string;
+  private readonly versionSql: string;
   /** The time limit of the health check's query, from the option `health.timeout`. */
-  private readonly limit: number;
+  private readonly timeoutMs: number;
   /** Runs the health check's query, or joins the one that is running. */
-  private readonly asking = singleFlight(() => this.question());
+  private readonly sharedQuery = singleFlight(() => this.queryVersion());
   /** The latest result of the query, with its `performance.now()`. */
-  private last: { readonly at: number; readonly answer: ProbeAnswer } | undefined;
+  private cached: { readonly at: number; readonly answer: ProbeResult } | undefined;
 
   constructor({ connection, options, schema }: Queue) {
     this.database = new OwnDatabase(connection, { max: 1, name: 'nest-deliveries health' });
-    this.text = `SELECT coalesce(max(version), 0)::integer AS version FROM ${schema}.schema_migrations`;
-    this.limit = options.health.timeout;
+    this.versionSql = `SELECT coalesce(max(version), 0)::integer AS version FROM ${schema}.schema_migrations`;
+    this.timeoutMs = options.health.timeout;
   }
 
   /**
    * Returns whether PostgreSQL responds within the time limit, and its schema version. The result is cached for a
    * second.
    */
-  async ask(): Promise<ProbeAnswer> {
-    if (this.last && performance.now() - this.last.at < goodFor) return this.last.answer;
-    return (await withTimeout(this.limit, this.asking())) ?? this.tooLate();
+  async check(): Promise<ProbeResult> {
+    if (this.cached && performance.now() - this.cached.at < probeCacheMs) return this.cached.answer;
+    return (await withTimeout(this.timeoutMs, this.sharedQuery())) ?? this.timeoutResult();
   }
 
   /** Closes the health check's connection. */
@@ -70,23 +70,23 @@ export class DatabaseProbe implements OnApplicationShutdown {
   }
 
   /** Queries the schema version, and caches the result. It never rejects. */
-  private async question(): Promise<ProbeAnswer> {
+  private async queryVersion(): Promise<ProbeResult> {
     const began = performance.now();
-    const answer = await this.database.rows<{ version: number }>(this.text, [], this.limit).then(
-      ([row]): ProbeAnswer => ({ reached: true, schemaVersion: row!.version }),
-      (error: unknown): ProbeAnswer => this.explain(error),
+    const answer = await this.database.rows<{ version: number }>(this.versionSql, [], this.timeoutMs).then(
+      ([row]): ProbeResult => ({ reached: true, schemaVersion: row!.version }),
+      (error: unknown): ProbeResult => this.resultForError(error),
     );
     // An answer after the time limit counts as a timeout.
-    this.last = {
+    this.cached = {
       at: performance.now(),
-      answer: performance.now() - began > this.limit ? this.tooLate() : answer,
+      answer: performance.now() - began > this.timeoutMs ? this.timeoutResult() : answer,
     };
-    return this.last.answer;
+    return this.cached.answer;
   }
 
   /** Turns an error of the health check's query into its result. A missing schema counts as reachable, at version 0. */
-  private explain(error: unknown): ProbeAnswer {
-    if (error instanceof RequestTimeoutError || error instanceof DatabaseUnreachableError) return this.tooLate();
+  private resultForError(error: unknown): ProbeResult {
+    if (error instanceof RequestTimeoutError || error instanceof DatabaseUnreachableError) return this.timeoutResult();
     const code = codeOf(error);
     // 42P01 and 3F000: PostgreSQL responded, but the tables or the schema don't exist.
     return code === '42P01' || code === '3F000'
@@ -95,8 +95,8 @@ export class DatabaseProbe implements OnApplicationShutdown {
   }
 
   /** Returns the result for a database that has not responded within the time limit. */
-  private tooLate(): ProbeAnswer {
-    return { reached: false, reason: `no answer within ${this.limit} ms` };
+  private timeoutResult(): ProbeResult {
+    return { reached: false, reason: `no answer within ${this.timeoutMs} ms` };
   }
 }
 
@@ -104,7 +104,7 @@ export class DatabaseProbe implements OnApplicationShutdown {
  * The extra time that liveness allows for a late poll, or for a claim that ran into all of its timeouts, before a
  * worker counts as stalled.
  */
-const slack = 60_000;
+const stallGraceMs = 60_000;
 
 /** Health indicators for Terminus. Call `liveness()` in the liveness probe, and `readiness()` in the readiness probe. */
 @Injectable()
@@ -126,8 +126,8 @@ export class DeliveriesHealthIndicator {
    */
   liveness<Key extends string = 'deliveries'>(key: Key = 'deliveries' as Key): DeliveriesHealth<Key, 'up' | 'down'> {
     const stalled = this.workers.pulses().filter((pulse) => !this.isAlive(pulse));
-    if (stalled.length === 0) return result(key, 'up', {});
-    return result(key, 'down', { stuck: stalled.map(inWords) });
+    if (stalled.length === 0) return indicatorResult(key, 'up', {});
+    return indicatorResult(key, 'down', { stuck: stalled.map(describeStalledWorker) });
   }
 
   /**
@@ -157,36 +157,41 @@ export class DeliveriesHealthIndicator {
     key = 'deliveries',
     options: { readonly degradedAs?: 'up' | 'degraded' } = {},
   ): Promise<DeliveriesHealth<string, string>> {
-    const answer = await this.probe.ask();
+    const answer = await this.probe.check();
     const notes = this.obstacles.current.filter(({ isNote }) => isNote).map(obstacleInWords);
     const problems = this.obstacles.current.filter(({ isNote }) => !isNote).map(obstacleInWords);
     const detail = { listen: this.wakeUps.state, ...(notes.length > 0 ? { notes } : {}) };
-    if (!answer.reached) return result(key, 'down', { ...detail, database: answer.reason });
+    if (!answer.reached) return indicatorResult(key, 'down', { ...detail, database: answer.reason });
     if (answer.schemaVersion < currentVersion) {
-      return result(key, 'down', {
+      return indicatorResult(key, 'down', {
         ...detail,
         database: 'up',
         schema: `version ${answer.schemaVersion}, needs ${currentVersion}`,
       });
     }
-    const degraded = [...problems, ...(await this.waiting()), ...deafness(this.wakeUps.state), ...this.idleness()];
+    const degraded = [
+      ...problems,
+      ...(await this.overdueProblems()),
+      ...notificationProblems(this.wakeUps.state),
+      ...this.cleanUpProblems(),
+    ];
     const up = { ...detail, database: 'up', schema: `version ${answer.schemaVersion}` };
     return degraded.length === 0
-      ? result(key, 'up', up)
-      : result(key, options.degradedAs ?? 'degraded', { ...up, degraded });
+      ? indicatorResult(key, 'up', up)
+      : indicatorResult(key, options.degradedAs ?? 'degraded', { ...up, degraded });
   }
 
   /** Whether a worker has polled recently, and its current claim has not run for longer than any lease. */
   private isAlive({ sincePoll, claiming }: WorkerPulse): boolean {
     const longestLease = Math.max(0, ...this.channels.all().map(({ lease }) => lease));
-    return sincePoll < 3 * this.queue.options.pollInterval + slack && claiming < longestLease + slack;
+    return sincePoll < 3 * this.queue.options.pollInterval + stallGraceMs && claiming < longestLease + stallGraceMs;
   }
 
   /** Describes the channels whose deliveries have been due for longer than `health.maxPendingAge`, for readiness. */
-  private async waiting(): Promise<string[]> {
+  private async overdueProblems(): Promise<string[]> {
     const { timeout, maxPendingAge } = this.queue.options.health;
     // If metrics are on, the counts are usually recent enough.
-    await withTimeout(timeout, this.counter.atMost(countInterval + 5_000));
+    await withTimeout(timeout, this.counter.atMost(countIntervalMs + 5_000));
     const tooOld = [...this.counter.latest].filter(
       ([, { overdue, paused }]) => !paused && overdue * 1_000 > maxPendingAge,
     );
@@ -203,7 +208,7 @@ export class DeliveriesHealthIndicator {
   }
 
   /** Returns a line for readiness if no clean-up has run for three of its intervals. */
-  private idleness(): string[] {
+  private cleanUpProblems(): string[] {
     const { cleanUpInterval } = this.queue.options;
     const { idleFor } = this.cleaner.lastRun;
     if (cleanUpInterval === undefined || idleFor < 3 * cleanUpInterval) return [];
@@ -212,7 +217,7 @@ export class DeliveriesHealthIndicator {
 }
 
 /** Returns a line for readiness if PostgreSQL's notifications don't reach this process. */
-function deafness(state: WakeUps['state']): string[] {
+function notificationProblems(state: WakeUps['state']): string[] {
   if (state === 'deaf') {
     return ['notifications do not arrive (a pooler in transaction mode?), so workers rely on polling'];
   }
@@ -220,11 +225,11 @@ function deafness(state: WakeUps['state']): string[] {
 }
 
 /** Describes a stalled worker for the liveness response. */
-const inWords = ({ channel, sincePoll, claiming }: WorkerPulse): string =>
+const describeStalledWorker = ({ channel, sincePoll, claiming }: WorkerPulse): string =>
   `${channelInWords(channel)}: last poll ${Math.round(sincePoll / 1_000)} s ago, current claim running for ${Math.round(claiming / 1_000)} s`;
 
 /** Builds a health indicator's result from its key, status and details. */
-const result = <Key extends string, Status extends string>(
+const indicatorResult = <Key extends string, Status extends string>(
   key: Key,
   status: Status,
   detail: object,

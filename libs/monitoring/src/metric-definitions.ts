@@ -74,21 +74,21 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     aggregator: 'max',
     read: ({ counter }) => [...counter.latest].map(([channel, { due }]) => ({ labels: { channel }, value: due })),
   },
-  ofReceivers(
+  receiverGauge(
     'deliveries_receivers_failing',
     'Receivers that accept nothing, without paused ones and those that have failed for more than a day.',
     ({ failing }) => failing,
   ),
-  ofReceivers('deliveries_receivers_active', 'Receivers with an attempt in the last hour.', ({ active }) => active),
-  ofReceivers(
+  receiverGauge('deliveries_receivers_active', 'Receivers with an attempt in the last hour.', ({ active }) => active),
+  receiverGauge(
     'deliveries_longest_failure_seconds',
     'Seconds for which one of the failing receivers has accepted nothing.',
     ({ longest }) => longest,
   ),
-  ofReceivers('deliveries_failing_waiting', 'Deliveries that wait for failing receivers.', ({ waiting }) => waiting),
-  ofStuck('deliveries_stuck', 'Deliveries that keep failing, even if others succeed.', ({ stuck }) => stuck),
-  ofStuck('deliveries_blocked', 'Deliveries that wait behind stuck ones.', ({ blocked }) => blocked),
-  ofReceivers('deliveries_cannot_send', '1 while the channel has paused itself.', ({ cannotSend }) =>
+  receiverGauge('deliveries_failing_waiting', 'Deliveries that wait for failing receivers.', ({ waiting }) => waiting),
+  stuckGauge('deliveries_stuck', 'Deliveries that keep failing, even if others succeed.', ({ stuck }) => stuck),
+  stuckGauge('deliveries_blocked', 'Deliveries that wait behind stuck ones.', ({ blocked }) => blocked),
+  receiverGauge('deliveries_cannot_send', '1 while the channel has paused itself.', ({ cannotSend }) =>
     cannotSend ? 1 : 0,
   ),
   {
@@ -137,7 +137,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     help: 'Rows deleted or cancelled by clean-up in this process.',
     type: 'counter',
     aggregator: 'sum',
-    read: ({ cleaner }) => Object.entries(cleaned(cleaner)).map(([kind, value]) => ({ labels: { kind }, value })),
+    read: ({ cleaner }) => Object.entries(cleanUpCounts(cleaner)).map(([kind, value]) => ({ labels: { kind }, value })),
   },
   {
     name: 'deliveries_clean_up_timestamp_seconds',
@@ -145,14 +145,14 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     type: 'gauge',
     aggregator: 'max',
     read: ({ cleaner: { lastRun } }) =>
-      known(lastRun.completeAt === undefined ? undefined : lastRun.completeAt / 1_000),
+      sampleIfKnown(lastRun.completeAt === undefined ? undefined : lastRun.completeAt / 1_000),
   },
   {
     name: 'deliveries_oldest_transaction_age_seconds',
     help: 'Age of the oldest transaction in the database. Vacuum cannot remove newer dead rows. Use the maximum.',
     type: 'gauge',
     aggregator: 'max',
-    read: ({ counter }) => known(counter.oldestTransaction),
+    read: ({ counter }) => sampleIfKnown(counter.oldestTransaction),
   },
 ];
 
@@ -160,13 +160,13 @@ export const metricDefinitions: readonly MetricDefinition[] = [
  * Defines a gauge of each channel's stuck deliveries. It has no series while they can't be counted, since 0 would say
  * that nothing is stuck.
  */
-function ofStuck(...given: Parameters<typeof ofReceivers>): MetricDefinition {
-  const gauge = ofReceivers(...given);
+function stuckGauge(...args: Parameters<typeof receiverGauge>): MetricDefinition {
+  const gauge = receiverGauge(...args);
   return { ...gauge, read: (source) => (source.counter.stuck.rows ? gauge.read(source) : []) };
 }
 
 /** Defines a gauge of each channel's receivers. Its value is the same in every replica. */
-function ofReceivers(name: string, help: string, value: (count: ReceiverCount) => number): MetricDefinition {
+function receiverGauge(name: string, help: string, value: (count: ReceiverCount) => number): MetricDefinition {
   return {
     name,
     help: `${help} Use the maximum.`,
@@ -182,7 +182,7 @@ function ofReceivers(name: string, help: string, value: (count: ReceiverCount) =
 }
 
 /** Returns how many rows this process's clean-up has deleted or cancelled, by the metric's label `kind`. */
-const cleaned = ({ totals }: DeliveryCleaner): Record<string, number> => ({
+const cleanUpCounts = ({ totals }: DeliveryCleaner): Record<string, number> => ({
   ...totals.deleted,
   abandoned_key: totals.abandoned.keys,
   abandoned_delivery: totals.abandoned.cancelled,
@@ -192,4 +192,4 @@ const cleaned = ({ totals }: DeliveryCleaner): Record<string, number> => ({
 });
 
 /** Returns the single sample of a metric without labels, or no sample if the value is unknown. */
-const known = (value: number | undefined): Sample[] => (value === undefined ? [] : [{ labels: {}, value }]);
+const sampleIfKnown = (value: number | undefined): Sample[] => (value === undefined ? [] : [{ labels: {}, value }]);

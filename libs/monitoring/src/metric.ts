@@ -61,11 +61,12 @@ export function histogram(
   { counts, sum }: Durations,
   bounds: readonly (typeof durationBounds)[number][] = durationBounds,
 ): Sample[] {
-  const totalOf = (buckets: number): number => counts.slice(0, buckets).reduce((total, count) => total + count, 0);
+  const cumulativeCount = (buckets: number): number =>
+    counts.slice(0, buckets).reduce((total, count) => total + count, 0);
   const bucket = (le: string, value: number): Sample => ({ labels: { le, ...labels }, value, suffix: '_bucket' });
-  const total = totalOf(counts.length);
+  const total = cumulativeCount(counts.length);
   return [
-    ...bounds.map((bound) => bucket(String(bound), totalOf(durationBounds.indexOf(bound) + 1))),
+    ...bounds.map((bound) => bucket(String(bound), cumulativeCount(durationBounds.indexOf(bound) + 1))),
     bucket('+Inf', total),
     { labels, value: sum, suffix: '_sum' },
     { labels, value: total, suffix: '_count' },

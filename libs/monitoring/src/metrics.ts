@@ -22,10 +22,10 @@ import { metricDefinitions } from './metric-definitions';
 import { QueueCounter } from './queue-counter';
 
 /** This library's metrics in each registry. A WeakMap, so that unused registries can be garbage-collected. */
-const metricsOf = new WeakMap<Registry, Map<string, SharedMetric>>();
+const metricsByRegistry = new WeakMap<Registry, Map<string, SharedMetric>>();
 
 /** The result of a metric's `get`. */
-type Collected = Awaited<ReturnType<Metric['get']>>;
+type CollectedMetric = Awaited<ReturnType<Metric['get']>>;
 
 /**
  * A metric whose values are read from the applications when the registry is scraped. Applications in one process may
@@ -55,14 +55,14 @@ class SharedMetric {
   }
 
   /** Returns the current samples in prom-client's format. The registry calls it at each scrape. */
-  get(): Promise<Collected> {
+  get(): Promise<CollectedMetric> {
     const { name, help, type, aggregator } = this;
     const values = this.samples().map(({ labels, value, suffix }) => ({
       labels: { ...labels },
       value,
       ...(suffix === undefined ? {} : { metricName: name + suffix }),
     }));
-    return Promise.resolve({ name, help, type, aggregator, values } as unknown as Collected);
+    return Promise.resolve({ name, help, type, aggregator, values } as unknown as CollectedMetric);
   }
 
   /** Called by `registry.resetMetrics()`. The counts belong to the applications, so they are not reset. */
@@ -96,8 +96,8 @@ class SharedMetric {
  */
 function addSource(registry: Registry, definition: MetricDefinition, prefix: string, source: MetricsSource): void {
   const name = prefix + definition.name;
-  const metrics = metricsOf.get(registry) ?? new Map<string, SharedMetric>();
-  metricsOf.set(registry, metrics);
+  const metrics = metricsByRegistry.get(registry) ?? new Map<string, SharedMetric>();
+  metricsByRegistry.set(registry, metrics);
   let metric = metrics.get(name);
   // `registry.clear()` may have removed the metric.
   if (!metric || registry.getSingleMetric(name) !== (metric as unknown)) {
@@ -117,7 +117,7 @@ function addSource(registry: Registry, definition: MetricDefinition, prefix: str
 /** Removes a source from a metric, and the metric itself if it has no other sources. */
 function removeSource(registry: Registry, definition: MetricDefinition, prefix: string, source: MetricsSource): void {
   const name = prefix + definition.name;
-  const metrics = metricsOf.get(registry);
+  const metrics = metricsByRegistry.get(registry);
   if (!metrics) return;
   const metric = metrics.get(name);
   if (!metric?.sources.delete(source) || metric.sources.size > 0) return;
@@ -129,7 +129,7 @@ function removeSource(registry: Registry, definition: MetricDefinition, prefix: 
 @Injectable()
 export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, OnApplicationShutdown {
   /** The metrics that this application has registered, and must remove at shutdown. */
-  private readonly added: MetricDefinition[] = [];
+  private readonly registered: MetricDefinition[] = [];
 
   /** The prom-client registry that holds the metrics, or `undefined` if metrics are off. */
   readonly registry: PromClient.Registry | undefined;
@@ -148,7 +148,7 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
     private readonly handlers: KnownHandlers,
   ) {
     const { metrics } = queue.options;
-    this.registry = registryOf(metrics);
+    this.registry = resolveRegistry(metrics);
     this.prefix = metrics ? (metrics.prefix ?? '') : '';
     this.source = { queue, channels, tally, observer, counter, workers, cleaner, wakeUps, runs: new HandlerRuns() };
   }
@@ -179,7 +179,7 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
     this.counter.onHandlers = undefined;
     for (const definition of handlerMetrics) this.add(definition);
     const { observer, runs } = this.source;
-    for (const handler of this.handlers.local) runs.follow(handler);
+    for (const handler of this.handlers.local) runs.track(handler);
     observer.subscribe(runs);
   }
 
@@ -194,7 +194,7 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
     if (!registry) return false;
     const register = (): void => {
       addSource(registry, definition, this.prefix, this.source);
-      this.added.push(definition);
+      this.registered.push(definition);
     };
     // The application's startup hooks may still register a metric with that name.
     if (definition.isOptional) this.queue.start.afterwards(register);
@@ -211,7 +211,8 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
   onApplicationShutdown(): void {
     if (!this.registry) return;
     this.counter.onHandlers = undefined;
-    for (const definition of this.added.splice(0)) removeSource(this.registry, definition, this.prefix, this.source);
+    for (const definition of this.registered.splice(0))
+      removeSource(this.registry, definition, this.prefix, this.source);
   }
 }
 
@@ -221,7 +222,7 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
  * @param options `undefined` for the default: prom-client's global registry, if prom-client is installed
  * @throws DeliveriesOptionsError if metrics are configured but prom-client is not installed
  */
-function registryOf(options: MetricsOptions | false | undefined): PromClient.Registry | undefined {
+function resolveRegistry(options: MetricsOptions | false | undefined): PromClient.Registry | undefined {
   if (options === false) return undefined;
   if (options?.registry) return options.registry;
   try {

@@ -3,20 +3,20 @@ import { DiscoveryService } from '@nestjs/core';
 import { isOurHealthDetail } from '../../options/src';
 
 /** The results of Terminus health indicators, by their keys. */
-type Details = Record<string, { readonly status: string }>;
+type IndicatorResults = Record<string, { readonly status: string }>;
 /** A health indicator, as an application passes it to Terminus. */
-type Indicator = () => Details | PromiseLike<Details>;
+type Indicator = () => IndicatorResults | PromiseLike<IndicatorResults>;
 
 /** Terminus's result of a health check: the overall status, and the healthy and unhealthy indicators. */
-interface Summary {
+interface HealthCheckResult {
   readonly status: string;
-  readonly info: Details;
-  readonly error: Details;
+  readonly info: IndicatorResults;
+  readonly error: IndicatorResults;
 }
 
 /** Terminus's `HealthCheckExecutor`. */
-interface Executor {
-  execute(indicators: readonly Indicator[]): Promise<Summary>;
+interface TerminusExecutor {
+  execute(indicators: readonly Indicator[]): Promise<HealthCheckResult>;
 }
 
 /**
@@ -33,24 +33,24 @@ export class OlderTerminus implements OnModuleInit {
     for (const { instance, metatype } of this.discovery.getProviders()) {
       // Bundlers rename the class, but not its methods.
       if (instance && typeof Object(metatype?.prototype).executeHealthIndicators === 'function') {
-        await adapt(instance as Executor);
+        await patchTerminusExecutor(instance as TerminusExecutor);
       }
     }
   }
 }
 
 /** The Terminus executors that have been examined, so that none is patched twice. */
-const adapted = new WeakSet<Executor>();
+const examinedExecutors = new WeakSet<TerminusExecutor>();
 
 /**
  * Patches the executor of Terminus 10 or 11 to handle our `down` and `degraded` results. It detects the version with a
  * trial check, because a bundle has no `package.json`.
  */
-async function adapt(executor: Executor): Promise<void> {
-  if (adapted.has(executor) || typeof executor.execute !== 'function') {
+async function patchTerminusExecutor(executor: TerminusExecutor): Promise<void> {
+  if (examinedExecutors.has(executor) || typeof executor.execute !== 'function') {
     return;
   }
-  adapted.add(executor);
+  examinedExecutors.add(executor);
   const execute = executor.execute.bind(executor);
   const trial = await execute([() => ({ down: { status: 'down' }, degraded: { status: 'degraded' } })]);
   if (trial.info.down) {
@@ -61,7 +61,7 @@ async function adapt(executor: Executor): Promise<void> {
 }
 
 /** Moves our `down` results from `info` to `error`, and fails the health check, as Terminus 10 does not. */
-function withDownAsError(summary: Summary): Summary {
+function withDownAsError(summary: HealthCheckResult): HealthCheckResult {
   const entries = Object.entries(summary.info);
   const down = entries.filter(([, detail]) => isOurHealthDetail(detail) && detail.status === 'down');
   if (down.length === 0) {

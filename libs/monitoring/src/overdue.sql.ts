@@ -12,14 +12,14 @@ import {
 import { handlerPlansSql, longAttempt } from './handler-plans.sql';
 
 /** The most lanes, and the most ordering keys, that are checked for overdue deliveries. */
-const probes = 1_000;
+const maxCheckedLanesOrKeys = 1_000;
 /** The most deliveries per lane that are searched for one that is being sent. */
-const next = 100;
+const maxSearchedPerLane = 100;
 /**
  * The most tenants of one handler that are checked for overdue deliveries, so that they don't hide other handlers.
  * Their stored names begin with the handler's name.
  */
-const tenants = 100;
+const maxCheckedTenants = 100;
 /** SQL condition: no worker holds a lease on the delivery `d`. */
 const unclaimed = unleased('d');
 /** SQL condition: `d` is in the index of pending deliveries that have a lane and no ordering key. */
@@ -36,8 +36,8 @@ const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS 
     FROM lanes CROSS JOIN LATERAL (
       SELECT d.tenant, d.lane FROM ${schema}.deliveries d
        WHERE d.channel = ${channel} AND ${inLane}
-         AND (d.tenant, d.lane) > (CASE WHEN lanes.nth < ${tenants} THEN lanes.tenant ELSE ${afterTenantsOf('lanes.lane')} END, lanes.lane) ORDER BY d.tenant, d.lane LIMIT 1) n
-   WHERE lanes.probes < ${probes}
+         AND (d.tenant, d.lane) > (CASE WHEN lanes.nth < ${maxCheckedTenants} THEN lanes.tenant ELSE ${afterTenantsOf('lanes.lane')} END, lanes.lane) ORDER BY d.tenant, d.lane LIMIT 1) n
+   WHERE lanes.probes < ${maxCheckedLanesOrKeys}
 ), heads AS (
   (SELECT d.ordering_key, d.status, d.due_at, ${unclaimed} AS unclaimed, d.lane, 1 AS probes FROM ${schema}.deliveries d
     WHERE d.channel = ${channel} AND ${unfinished('d')} ORDER BY d.ordering_key, d.ordinal LIMIT 1)
@@ -47,14 +47,14 @@ const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS 
       SELECT d.ordering_key, d.status, d.due_at, ${unclaimed} AS unclaimed, d.lane FROM ${schema}.deliveries d
        WHERE d.channel = ${channel} AND ${unfinished('d')} AND d.ordering_key > heads.ordering_key
        ORDER BY d.ordering_key, d.ordinal LIMIT 1) n
-   WHERE heads.probes < ${probes}
+   WHERE heads.probes < ${maxCheckedLanesOrKeys}
 )`;
 
 /**
  * Defines the WITH expression `planned`: the handlers that are making progress, and whose settings expect deliveries to
  * wait.
  */
-const plannedSql = (schema: string, channel: string): string => `planned AS MATERIALIZED (
+const plannedHandlersSql = (schema: string, channel: string): string => `planned AS MATERIALIZED (
   SELECT p.name FROM (${handlerPlansSql(schema, channel)}) p
    WHERE ${ofHandlers(channel)} AND (coalesce(p."perSecond", p."lateAfter", p."globalConcurrency") IS NOT NULL OR p."sendTimeout" > ${longAttempt})
      AND (p."isPaced" OR p."makesProgress" OR p."takenSeats" > 0 OR p.name IN (SELECT lane FROM heads WHERE NOT unclaimed))
@@ -75,7 +75,7 @@ const isUnplanned = (dueAt: string, lane: string): string =>
  * the lane again. Just after a hold, it counts from the hold's end. $1 channel
  */
 export const overdueSql = (schema: string): string => `
-WITH RECURSIVE ${lanesAndHeadsSql(schema, '$1')}, ${plannedSql(schema, '$1')}
+WITH RECURSIVE ${lanesAndHeadsSql(schema, '$1')}, ${plannedHandlersSql(schema, '$1')}
 SELECT extract(epoch FROM clock_timestamp() - least(
   (SELECT d.due_at FROM ${schema}.deliveries d
     WHERE d.channel = $1 AND ${waits.plain.where} AND d.due_at <= now() AND ${unclaimed}
@@ -91,7 +91,7 @@ SELECT extract(epoch FROM clock_timestamp() - least(
           SELECT FROM (
             SELECT ${unclaimed} AS unclaimed FROM ${schema}.deliveries d
              WHERE d.channel = $1 AND ${inLane} AND d.tenant = busy.tenant AND d.lane = busy.lane
-             ORDER BY d.due_at LIMIT ${next}) first
+             ORDER BY d.due_at LIMIT ${maxSearchedPerLane}) first
            WHERE NOT first.unclaimed))),
   (SELECT min(h.look_at) FROM ${schema}.delivery_lanes h
     WHERE h.channel = $1 AND h.look_at <= now() AND NOT ${lanePaused(schema, '$1', 'h.lane')}

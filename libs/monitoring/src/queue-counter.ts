@@ -59,14 +59,14 @@ SELECT coalesce(extract(epoch FROM clock_timestamp() - least(
        ${schema}.stored_handlers() <> '[]' AS "hasHandlers"`;
 
 /** How often each replica counts the pending deliveries, in ms. */
-export const countInterval = 30_000;
+export const countIntervalMs = 30_000;
 /** The timeout of each statement that counts deliveries. Counting a million rows takes far less. */
-const countDeadline = 5_000;
+const countTimeoutMs = 5_000;
 /**
  * How often the queue's identity is read again. A database can move while processes run, and they must agree on the new
  * identity before an alert fires.
  */
-const identityInterval = 50_000;
+const identityRefreshMs = 50_000;
 
 /**
  * Counts of the pending deliveries of a channel, across all processes.
@@ -133,9 +133,9 @@ export interface Troubles {
 @Injectable()
 export class QueueCounter implements BeforeApplicationShutdown {
   private readonly logger = new DeliveriesLogger();
-  private readonly loop = new Loop(() => this.pass());
+  private readonly loop = new Loop(() => this.countAll());
   /** The query for one channel's pending, overdue and due deliveries. */
-  private readonly pendingText: string;
+  private readonly channelCountSql: string;
   /** The result of the last count, by channel. */
   private readonly counts = new Map<string, PendingCount>();
   /** The gauges of each channel's receivers. The map is empty if the query failed. */
@@ -174,9 +174,9 @@ export class QueueCounter implements BeforeApplicationShutdown {
   /** The `performance.now()` at which the last count ended. */
   private countedAt = -Infinity;
   /** The `performance.now()` at which the queue's identity was last read. */
-  private identifiedAt = -Infinity;
+  private identityReadAt = -Infinity;
   /** Whether the last count failed for at least one channel. */
-  private failing = false;
+  private lastCountFailed = false;
   /** Whether the counts were read since the last scheduled count was due. If not, an idle process may skip the next. */
   private wasRead = false;
   /** Whether metrics are on. Without them, only readiness triggers counts, and it needs fewer queries. */
@@ -188,7 +188,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
     private readonly queue: Queue,
   ) {
     const { schema } = queue;
-    this.pendingText = `SELECT * FROM (${pendingSql(schema)}) counted CROSS JOIN (${overdueSql(schema)}) late
+    this.channelCountSql = `SELECT * FROM (${pendingSql(schema)}) counted CROSS JOIN (${overdueSql(schema)}) late
  CROSS JOIN (SELECT (${workloadSql(schema, '$1')})::float8 AS due) due`;
   }
 
@@ -201,9 +201,9 @@ export class QueueCounter implements BeforeApplicationShutdown {
     const onlyIf = (): boolean => {
       const { wasRead } = this;
       this.wasRead = false;
-      return wasRead || this.queue.options.pollInterval <= countInterval;
+      return wasRead || this.queue.options.pollInterval <= countIntervalMs;
     };
-    this.loop.start(this.queue, 'count', countInterval, { onlyIf });
+    this.loop.start(this.queue, 'count', countIntervalMs, { onlyIf });
     if (this.countedAt === -Infinity) void this.runOnce();
   }
 
@@ -223,7 +223,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
 
   /** Whether the last pass counted every channel. */
   get isComplete(): boolean {
-    return !this.failing && this.countedAt > -Infinity;
+    return !this.lastCountFailed && this.countedAt > -Infinity;
   }
 
   /** Returns the counts by channel, after counting again if the last count is older than `maxAge` ms. */
@@ -239,11 +239,11 @@ export class QueueCounter implements BeforeApplicationShutdown {
   }
 
   /** Counts once, and replaces the values that metrics and readiness read. */
-  private async pass(): Promise<void> {
+  private async countAll(): Promise<void> {
     if (this.loop.isStopped) return;
     const known = this.channels.names();
-    const found: Found = { counts: new Map() };
-    await readInParts(this.database, this.parts(known, found), countDeadline).catch((error: unknown) => {
+    const found: CountResults = { counts: new Map() };
+    await readInParts(this.database, this.countSteps(known, found), countTimeoutMs).catch((error: unknown) => {
       found.failed = error;
     });
     if (this.loop.isStopped) return;
@@ -253,9 +253,9 @@ export class QueueCounter implements BeforeApplicationShutdown {
     this.oldestTransaction = server?.age;
     this.handlers = handlers;
     if (handlers.length > 0) this.onHandlers?.();
-    this.stuck = { channels: withPending(counts), rows: stuck };
+    this.stuck = { channels: channelsWithPending(counts), rows: stuck };
     this.receivers = new Map(
-      gauges?.channels.map(({ channel, ...count }) => [channel, { ...count, ...stuckIn(channel, stuck ?? []) }]),
+      gauges?.channels.map(({ channel, ...count }) => [channel, { ...count, ...sumStuck(channel, stuck ?? []) }]),
     );
     this.troubles = gauges && {
       senders: gauges.senders,
@@ -263,7 +263,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
       missing: await this.missingHandlers(),
     };
     this.countedAt = performance.now();
-    this.report(failed);
+    this.recordFailure(failed);
     if (this.follower?.isStopped === false) void this.follower.runOnce();
   }
 
@@ -271,34 +271,35 @@ export class QueueCounter implements BeforeApplicationShutdown {
    * Returns the steps of one count, which write their results to `found`. Details are skipped once a channel has
    * failed.
    */
-  private parts(channels: readonly string[], found: Found): Part[] {
+  private countSteps(channels: readonly string[], found: CountResults): Part[] {
     const { schema } = this.queue;
-    const countOf = (channel: string): Part => ({
-      read: async (run) => this.loop.isStopped || found.counts.set(channel, await this.count(run, channel)),
+    const channelStep = (channel: string): Part => ({
+      read: async (run) => this.loop.isStopped || found.counts.set(channel, await this.countChannel(run, channel)),
       onError: (error) => {
         // After an outage, don't try the remaining channels.
-        if (isAway(error)) throw error;
+        if (isDatabaseDown(error)) throw error;
         found.failed = error;
       },
     });
-    const detail = (read: Part['read']): Part => ({
+    const detailStep = (read: Part['read']): Part => ({
       read: async (run) => this.loop.isStopped || found.failed !== undefined || read(run),
       onError: (error) => {
-        if (isAway(error)) throw error;
+        if (isDatabaseDown(error)) throw error;
       },
     });
-    const forMetrics = (read: Part['read']): Part[] => (this.hasMetrics ? [detail(read)] : []);
+    const forMetrics = (read: Part['read']): Part[] => (this.hasMetrics ? [detailStep(read)] : []);
     return [
-      ...forMetrics((run) => this.identify(run)),
-      ...channels.map(countOf),
-      detail(async (run) => {
+      ...forMetrics((run) => this.refreshIdentity(run)),
+      ...channels.map(channelStep),
+      detailStep(async (run) => {
         const [server] = await run<ServerRow>(oldestTransactionSql(schema), [`${schema}.webhook_senders`]);
         found.server = server;
         [found.gauges] = await run<GaugesRow>(gaugesSql(schema, server!.hasSenders), [channels]);
       }),
-      detail(async (run) => {
-        const some = withPending(found.counts);
-        found.stuck = some.length === 0 ? [] : await readInBulk<StuckRow>(run, stuckSql(schema), [some]);
+      detailStep(async (run) => {
+        const busyChannels = channelsWithPending(found.counts);
+        found.stuck =
+          busyChannels.length === 0 ? [] : await readInBulk<StuckRow>(run, stuckSql(schema), [busyChannels]);
       }),
       ...forMetrics(async (run) => {
         if (found.server?.hasHandlers) found.handlers = await run<HandlerCount>(handlerGaugesSql(schema));
@@ -307,15 +308,15 @@ export class QueueCounter implements BeforeApplicationShutdown {
   }
 
   /** Reads the queue's database name and id for `deliveries_queue_info`, unless they were read recently. */
-  private async identify(run: WorkerStatement): Promise<void> {
-    if (performance.now() - this.identifiedAt < identityInterval) return;
+  private async refreshIdentity(run: WorkerStatement): Promise<void> {
+    if (performance.now() - this.identityReadAt < identityRefreshMs) return;
     this.identity = await readQueueIdentity(run, this.queue.schema);
-    this.identifiedAt = performance.now();
+    this.identityReadAt = performance.now();
   }
 
   /** Counts the pending, due and overdue deliveries of one channel, and its pauses. */
-  private async count(run: WorkerStatement, channel: string): Promise<PendingCount> {
-    const [row] = await run<CountRow>(this.pendingText, [channel]);
+  private async countChannel(run: WorkerStatement, channel: string): Promise<PendingCount> {
+    const [row] = await run<CountRow>(this.channelCountSql, [channel]);
     const { pending, oldest, overdue, pauses, lanes, due } = row!;
     return {
       pending,
@@ -344,23 +345,23 @@ export class QueueCounter implements BeforeApplicationShutdown {
   }
 
   /** Records whether a count failed, and logs a warning for the first failure in a row. */
-  private report(failed: unknown): void {
-    if (failed !== undefined && !this.failing) {
+  private recordFailure(failed: unknown): void {
+    if (failed !== undefined && !this.lastCountFailed) {
       this.logger.warn(`Pending deliveries could not be counted (${codeOf(failed)}), so their gauges are missing.`);
     }
-    this.failing = failed !== undefined;
+    this.lastCountFailed = failed !== undefined;
   }
 }
 
 /** Returns the names of the channels that have pending deliveries. */
-const withPending = (counts: Found['counts']): string[] =>
+const channelsWithPending = (counts: CountResults['counts']): string[] =>
   [...counts].filter(([, { pending }]) => pending > 0).map(([channel]) => channel);
 
 /** Whether the gauges count these stuck deliveries. */
 export const needsAttention = ({ isLeftover, isPaused }: StuckRow): boolean => !isLeftover && !isPaused;
 
 /** Adds up a channel's stuck deliveries and those that they block, for the gauges. */
-function stuckIn(channel: string, all: readonly StuckRow[]): Pick<ReceiverCount, 'stuck' | 'blocked'> {
+function sumStuck(channel: string, all: readonly StuckRow[]): Pick<ReceiverCount, 'stuck' | 'blocked'> {
   const rows = all.filter((row) => row.channel === channel && needsAttention(row));
   return {
     stuck: rows.reduce((sum, row) => sum + row.waiting + row.blocking, 0),
@@ -369,7 +370,7 @@ function stuckIn(channel: string, all: readonly StuckRow[]): Pick<ReceiverCount,
 }
 
 /** The results that the steps of one count have read so far. */
-interface Found {
+interface CountResults {
   readonly counts: Map<string, PendingCount>;
   server?: ServerRow | undefined;
   gauges?: GaugesRow | undefined;
@@ -401,4 +402,4 @@ interface CountRow {
 }
 
 /** Whether an error shows that the database is down. A timeout doesn't, since other channels may still be countable. */
-const isAway = (error: unknown): boolean => isOutage(error) && !(error instanceof RequestTimeoutError);
+const isDatabaseDown = (error: unknown): boolean => isOutage(error) && !(error instanceof RequestTimeoutError);

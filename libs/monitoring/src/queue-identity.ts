@@ -9,7 +9,7 @@ export interface QueueIdentity {
 }
 
 /** The catalog values from which a queue's id is derived. */
-interface Row {
+interface CatalogRow {
   readonly database: string;
   readonly oids: string;
   /** The transaction that created the table. The catalog row of `ctid` never changes. */
@@ -22,7 +22,7 @@ interface Row {
  * A query for the catalog values that identify a queue. Every role gets the same result. $1 the name of the table of
  * deliveries
  */
-const placeSql = `
+const catalogIdentitySql = `
 SELECT d.datname AS database,
        d.oid || ' ' || a.attrelid AS oids,
        a.xmin::text AS "createdBy",
@@ -33,7 +33,7 @@ SELECT d.datname AS database,
    AND a.attnum = -1`;
 
 /** A query for the unique identifier of the PostgreSQL cluster. */
-const clusterSql = 'SELECT system_identifier::text AS cluster FROM pg_control_system()';
+const clusterIdSql = 'SELECT system_identifier::text AS cluster FROM pg_control_system()';
 
 /**
  * Reads the database name and id that label a queue's metrics. Two new servers can give a table the same OIDs, so the
@@ -41,8 +41,8 @@ const clusterSql = 'SELECT system_identifier::text AS cluster FROM pg_control_sy
  * instead. A copy of the server's files has the same id.
  */
 export async function readQueueIdentity(run: WorkerStatement, schema: string): Promise<QueueIdentity> {
-  const [row] = await run<Row>(placeSql, [`${schema}.deliveries`]);
+  const [row] = await run<CatalogRow>(catalogIdentitySql, [`${schema}.deliveries`]);
   const { database, oids, createdBy, isClusterPublic } = row!;
-  const server = isClusterPublic ? (await run<{ cluster: string }>(clusterSql))[0]!.cluster : createdBy;
+  const server = isClusterPublic ? (await run<{ cluster: string }>(clusterIdSql))[0]!.cluster : createdBy;
   return { database, id: createHash('sha256').update(`${server} ${oids}`).digest('hex').slice(0, 6) };
 }

@@ -16,14 +16,14 @@ export const queueInfo: MetricDefinition = {
     const queue = (options.metrics && options.metrics.queue) || identity.database + inSchema;
     return [{ labels: { queue, queue_id: identity.id }, value: 1 }];
   },
-  combine: asOneQueue,
+  combine: mergeQueueInfoSamples,
 };
 
 /**
  * Merges the series of `deliveries_queue_info` into one, with labels such as `a+b`. Queues that share a registry and a
  * prefix also share their other series, and a PromQL join needs a single series to match.
  */
-function asOneQueue(samples: Sample[]): Sample[] {
+function mergeQueueInfoSamples(samples: Sample[]): Sample[] {
   if (samples.length < 2) return samples;
   const joined = (label: string): string =>
     [...new Set(samples.map(({ labels }) => labels[label]))].toSorted().join('+');

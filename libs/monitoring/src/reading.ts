@@ -11,29 +11,30 @@ export interface Part {
  * Runs read-only steps in order, in one transaction. After a step has failed, the remaining ones get a new transaction.
  *
  * @param timeout the time limit of each statement, in ms
- * @param hurried replaces `timeout` once a statement has timed out, since one locked table can hold up many steps
+ * @param shortenedTimeout replaces `timeout` once a statement has timed out, since one locked table can hold up many
+ *   steps
  */
 export async function readInParts(
   database: OwnDatabase,
   parts: readonly Part[],
   timeout: number,
-  hurried = timeout,
+  shortenedTimeout = timeout,
 ): Promise<void> {
-  const left = [...parts];
+  const remaining = [...parts];
   let limit = timeout;
-  while (left.length > 0) {
+  while (remaining.length > 0) {
     try {
       await database.read(async (run) => {
-        for (let part = left[0]; part; part = left[0]) {
+        for (let part = remaining[0]; part; part = remaining[0]) {
           await part.read(run);
-          left.shift();
+          remaining.shift();
         }
       }, limit);
     } catch (error) {
-      const onError = left.shift()?.onError;
+      const onError = remaining.shift()?.onError;
       if (!onError) throw error;
       onError(error);
-      if (error instanceof RequestTimeoutError) limit = hurried;
+      if (error instanceof RequestTimeoutError) limit = shortenedTimeout;
     }
   }
 }

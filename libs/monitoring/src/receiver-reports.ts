@@ -12,7 +12,7 @@ import {
   Queue,
 } from '../../queue/src';
 import { withTimeout } from '../../utils/src';
-import { beginSampleSql, sampleWorkloadSql } from './due.sql';
+import { beginWorkloadSampleSql, sampleWorkloadSql } from './due.sql';
 import { addCountsSql, failingReceiversSql, mergeReceiversSql } from './receiver-reports.sql';
 import {
   type AttemptCount,
@@ -23,29 +23,29 @@ import {
 } from './receiver-tally';
 
 /** How soon a receiver that starts or stops failing is written to the database. */
-const tick = 1_000;
+const writeDelayMs = 1_000;
 /** How often the channels' counts are written, and the list of failing receivers is updated. */
-const countsEvery = 5_000;
+const countsIntervalMs = 5_000;
 /**
  * How often the list of failing receivers is read in full. That is rare, because thousands may have been down for
  * weeks.
  */
-const failingEvery = 600_000;
+const fullReadIntervalMs = 600_000;
 /**
  * How far before the previous read an update of the failing receivers looks, since a failure is stored some time after
  * it began.
  */
-const begunWithin = 60_000;
+const failingOverlapMs = 60_000;
 /** How often the reports of receivers are written when they have neither started nor stopped failing. */
-const receiversEvery = 60_000;
+const receiversIntervalMs = 60_000;
 /** Maximum number of receivers per transaction, which takes about 100 ms. */
 const batchSize = 2_000;
 /** The most batches of reports that are kept in memory while PostgreSQL doesn't accept them. */
-const backlogLimit = 100;
+const maxUnwrittenBatches = 100;
 /** The timeout of each statement that writes reports or counts. */
-const patience = 5_000;
+const statementTimeoutMs = 5_000;
 /** How long a shutdown waits for the last reports to be written. */
-const closePatience = 1_000;
+const closeTimeoutMs = 1_000;
 
 /** The receivers' reports and channels' counts that one transaction writes. */
 interface Batch {
@@ -64,7 +64,7 @@ interface Batch {
 export class ReceiverReports implements SendSubscriber {
   private readonly logger = new DeliveriesLogger();
   private readonly tally = new ReceiverTally();
-  private readonly texts: Record<'merge' | 'count' | 'failing' | 'due', string>;
+  private readonly statements: Record<'merge' | 'count' | 'failing' | 'due', string>;
   private readonly loop = new Loop(() => this.writeDue());
   /** The batches that wait to be written, oldest first. */
   private unwritten: Batch[] = [];
@@ -77,14 +77,14 @@ export class ReceiverReports implements SendSubscriber {
   /** The `performance.now()` at which the list of failing receivers was last read in full. */
   private allFailingReadAt = -Infinity;
   /** The channels that the last full read of failing receivers covered. */
-  private listed: readonly string[] = [];
+  private fullyReadChannels: readonly string[] = [];
   /**
    * The `performance.now()` from which each channel's workload is sampled again: the start of the database's next
    * minute.
    */
   private readonly nextSampleAt = new Map<string, number>();
   /** Whether a failed write has been logged since the last successful one. */
-  private isRefused = false;
+  private hasLoggedWriteError = false;
 
   constructor(
     private readonly database: OwnDatabase,
@@ -93,7 +93,7 @@ export class ReceiverReports implements SendSubscriber {
   ) {
     observer.subscribe(this);
     observer.onFlush(() => this.flush());
-    this.texts = {
+    this.statements = {
       merge: mergeReceiversSql(schema),
       count: addCountsSql(schema),
       failing: failingReceiversSql(schema),
@@ -104,7 +104,7 @@ export class ReceiverReports implements SendSubscriber {
   /** Counts a finished attempt, and schedules a write. */
   add(ended: EndedSend): void {
     this.tally.add(ended);
-    this.loop.wake(tick);
+    this.loop.wake(writeDelayMs);
   }
 
   /** Writes all collected reports and counts now. */
@@ -118,7 +118,7 @@ export class ReceiverReports implements SendSubscriber {
 
   /** Writes the remaining reports and counts at shutdown, before the connections are closed. */
   async close(): Promise<void> {
-    await withTimeout(closePatience, Promise.all([this.loop.stop(), this.flush()]));
+    await withTimeout(closeTimeoutMs, Promise.all([this.loop.stop(), this.flush()]));
   }
 
   /** Writes the reports and counts whose time has come, and schedules another run while any remain. */
@@ -126,60 +126,63 @@ export class ReceiverReports implements SendSubscriber {
     try {
       const now = performance.now();
       const channels = this.tally.channelNames();
-      if (channels.length > 0 && now - this.failingReadAt > countsEvery) await this.readFailing(channels);
-      this.takeDue(now);
+      if (channels.length > 0 && now - this.failingReadAt > countsIntervalMs)
+        await this.refreshFailingReceivers(channels);
+      this.batchDueReports(now);
       for (let batch = this.unwritten[0]; batch; batch = this.unwritten[0]) await this.writeBatch(batch);
-      this.isRefused = false;
+      this.hasLoggedWriteError = false;
     } catch (error) {
       // Claims report an outage. Other errors, such as a missing GRANT, concern only these tables.
-      if (!isOutage(error) && !this.isRefused) {
-        this.isRefused = true;
+      if (!isOutage(error) && !this.hasLoggedWriteError) {
+        this.hasLoggedWriteError = true;
         this.logger.warn(
           `The health of receivers could not be written (${codeOf(error)}), so the dashboard is not up to date.`,
         );
       }
       // Such an error can last for weeks, in which the tally would collect every lane. The oldest batches are dropped.
-      if (!isOutage(error)) this.takeDue(performance.now());
-      this.unwritten = this.unwritten.slice(-backlogLimit);
+      if (!isOutage(error)) this.batchDueReports(performance.now());
+      this.unwritten = this.unwritten.slice(-maxUnwrittenBatches);
     }
-    if (!this.tally.isEmpty || this.unwritten.length > 0) this.loop.wake(tick);
+    if (!this.tally.isEmpty || this.unwritten.length > 0) this.loop.wake(writeDelayMs);
   }
 
   /**
    * Updates the list of failing receivers from the database: in full every ten minutes, and otherwise only with new
    * ones.
    */
-  private async readFailing(channels: readonly string[]): Promise<void> {
+  private async refreshFailingReceivers(channels: readonly string[]): Promise<void> {
     const now = performance.now();
-    const isWhole = now - this.allFailingReadAt >= failingEvery || channels.some((each) => !this.listed.includes(each));
-    const rows = await this.database.rows<{ channel: string; lane: string; failures: number }>(this.texts.failing, [
-      channels,
-      isWhole ? null : now - this.failingReadAt + begunWithin,
-    ]);
-    if (isWhole) {
+    const isFullRead =
+      now - this.allFailingReadAt >= fullReadIntervalMs ||
+      channels.some((channel) => !this.fullyReadChannels.includes(channel));
+    const rows = await this.database.rows<{ channel: string; lane: string; failures: number }>(
+      this.statements.failing,
+      [channels, isFullRead ? null : now - this.failingReadAt + failingOverlapMs],
+    );
+    if (isFullRead) {
       this.failing = new Map();
-      this.listed = channels;
+      this.fullyReadChannels = channels;
       this.allFailingReadAt = now;
     }
-    for (const row of rows) this.failing.set(keyOf(row), row.failures);
+    for (const row of rows) this.failing.set(receiverKey(row), row.failures);
     this.failingReadAt = now;
   }
 
   /** Moves the reports and counts that must be written now from the tally into batches. */
-  private takeDue(now: number): void {
-    const all = now - this.receiversWrittenAt >= receiversEvery;
-    const receivers = this.tally.takeReceivers((report) => all || this.isNews(report));
-    const counts = now - this.countsWrittenAt >= countsEvery;
+  private batchDueReports(now: number): void {
+    const all = now - this.receiversWrittenAt >= receiversIntervalMs;
+    const receivers = this.tally.takeReceivers((report) => all || this.changesFailingState(report));
+    const counts = now - this.countsWrittenAt >= countsIntervalMs;
     const channels = counts ? this.tally.takeChannels() : new Map<string, ChannelCount>();
     if (all) this.receiversWrittenAt = now;
     if (counts) this.countsWrittenAt = now;
     for (let from = 0; from < receivers.length; from += batchSize) {
       this.unwritten.push({ receivers: receivers.slice(from, from + batchSize), channels: new Map(), at: now });
     }
-    if (channels.size > 0) this.unwritten.push({ receivers: [], channels, at: now - countsEvery / 2 });
+    if (channels.size > 0) this.unwritten.push({ receivers: [], channels, at: now - countsIntervalMs / 2 });
     for (const { report } of receivers) {
-      if (report.failingSince === undefined) this.failing.delete(keyOf(report));
-      else this.failing.set(keyOf(report), (this.failing.get(keyOf(report)) ?? 0) + report.failures);
+      if (report.failingSince === undefined) this.failing.delete(receiverKey(report));
+      else this.failing.set(receiverKey(report), (this.failing.get(receiverKey(report)) ?? 0) + report.failures);
     }
   }
 
@@ -187,8 +190,8 @@ export class ReceiverReports implements SendSubscriber {
    * Whether a report shows that its receiver starts or stops failing, and so must be written at once. Three failures in
    * a row count as an outage, so that applies to each of the first three.
    */
-  private isNews(report: ReceiverReport): boolean {
-    const known = this.failing.get(keyOf(report));
+  private changesFailingState(report: ReceiverReport): boolean {
+    const known = this.failing.get(receiverKey(report));
     return report.failingSince === undefined ? known !== undefined : known === undefined || known < 3;
   }
 
@@ -197,10 +200,10 @@ export class ReceiverReports implements SendSubscriber {
     let isDone = false;
     try {
       await this.database.transaction(async (run) => {
-        if (batch.receivers.length > 0) await run(this.texts.merge, reportsOf(batch.receivers));
-        await run(this.texts.count, countsOf(batch));
+        if (batch.receivers.length > 0) await run(this.statements.merge, reportsOf(batch.receivers));
+        await run(this.statements.count, countParameters(batch));
         isDone = true;
-      }, patience);
+      }, statementTimeoutMs);
     } catch (error) {
       // If only the answer to the commit is missing, the batch may be stored. It must not be counted twice.
       if (!isDone) throw error;
@@ -218,25 +221,26 @@ export class ReceiverReports implements SendSubscriber {
     const channels = active.filter((channel) => now >= (this.nextSampleAt.get(channel) ?? 0));
     if (channels.length === 0) return;
     const restOfMinute = await this.database.transaction(async (run) => {
-      const [row] = await run<{ ms: number }>(beginSampleSql);
-      await run(this.texts.due, [channels]);
+      const [row] = await run<{ ms: number }>(beginWorkloadSampleSql);
+      await run(this.statements.due, [channels]);
       return row!.ms;
-    }, patience);
+    }, statementTimeoutMs);
     for (const channel of channels) this.nextSampleAt.set(channel, now + restOfMinute);
   }
 }
 
 /** Returns the key of a receiver in the map of failing receivers. */
-const keyOf = ({ channel, lane }: { readonly channel: string; readonly lane: string }): string => `${channel} ${lane}`;
+const receiverKey = ({ channel, lane }: { readonly channel: string; readonly lane: string }): string =>
+  `${channel} ${lane}`;
 
 /** Returns the parameters of {@link mergeReceiversSql} for these receivers: one array per column. */
 export function reportsOf(receivers: readonly ReceiverEntry[]): unknown[] {
   const now = performance.now();
   const reports = receivers.map(({ report }) => report);
-  const column = <T>(of: (report: ReceiverReport) => T): T[] => reports.map(of);
-  const age = (of: (report: ReceiverReport) => number | undefined): (number | null)[] =>
+  const column = <T>(pick: (report: ReceiverReport) => T): T[] => reports.map(pick);
+  const age = (pick: (report: ReceiverReport) => number | undefined): (number | null)[] =>
     reports.map((report) => {
-      const at = of(report);
+      const at = pick(report);
       return at === undefined ? null : now - at;
     });
   return [
@@ -256,7 +260,7 @@ export function reportsOf(receivers: readonly ReceiverEntry[]): unknown[] {
 }
 
 /** Returns the parameters of {@link addCountsSql} for the attempts of a batch, by channel, handler and lane. */
-function countsOf({ receivers, channels, at }: Batch): unknown[] {
+function countParameters({ receivers, channels, at }: Batch): unknown[] {
   const lanes = receivers.filter(({ report }) => report.lane !== '' && !hasHandlers(report.channel));
   const rows: { channel: string; lane: string; count: AttemptCount; delays: string | null }[] = [
     ...[...channels].map(([channel, count]) => ({ channel, lane: '', count, delays: `{${count.delays.join()}}` })),

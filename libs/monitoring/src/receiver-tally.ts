@@ -65,9 +65,9 @@ export class ReceiverTally {
 
   /** Adds a finished attempt to the counts of its channel, and to the report of its receiver. */
   add({ channel, lane, handler, deliveryId, outcome, error, times }: EndedSend): void {
-    const receiver = (): ReceiverEntry => this.entryOf(channel, lane ?? '', deliveryId);
-    const total = this.countOf(channel);
-    const count = handler === undefined ? receiver().count : countOfHandler(total, handler);
+    const receiver = (): ReceiverEntry => this.receiverEntry(channel, lane ?? '', deliveryId);
+    const total = this.channelCount(channel);
+    const count = handler === undefined ? receiver().count : handlerCount(total, handler);
     count[outcome] += 1;
     count.took += times.took;
     total[outcome] += 1;
@@ -80,7 +80,7 @@ export class ReceiverTally {
     const { report } = receiver();
     report.deliveryId = deliveryId;
     if (outcome === 'succeeded') {
-      total.delays[bucketOf(times.waited + times.took)]! += 1;
+      total.delays[delayBucketIndex(times.waited + times.took)]! += 1;
       succeeded(report, times.endedAt);
     } else failed(report, error, outcome === 'retried', times.endedAt);
   }
@@ -116,7 +116,7 @@ export class ReceiverTally {
   }
 
   /** Returns a receiver's entry, and creates it if needed. */
-  private entryOf(channel: string, lane: string, deliveryId: string): ReceiverEntry {
+  private receiverEntry(channel: string, lane: string, deliveryId: string): ReceiverEntry {
     let lanes = this.receivers.get(channel);
     if (!lanes) {
       lanes = new Map();
@@ -131,7 +131,7 @@ export class ReceiverTally {
   }
 
   /** Returns a channel's counts of attempts, and creates them if needed. */
-  private countOf(channel: string): ChannelCount {
+  private channelCount(channel: string): ChannelCount {
     let count = this.channels.get(channel);
     if (!count) {
       const delays = new Array<number>(delayBounds.length + 1).fill(0);
@@ -145,7 +145,7 @@ export class ReceiverTally {
 const noAttempts: AttemptCount = { succeeded: 0, retried: 0, failed: 0, took: 0 };
 
 /** Returns a handler's counts of attempts within those of its channel, and creates them if needed. */
-function countOfHandler({ handlers }: ChannelCount, name: string): AttemptCount {
+function handlerCount({ handlers }: ChannelCount, name: string): AttemptCount {
   let count = handlers.get(name);
   if (!count) {
     count = { ...noAttempts };
@@ -192,7 +192,7 @@ function failed(report: ReceiverReport, error: string | undefined, isRetried: bo
 }
 
 /** Returns the index of the histogram bucket for a delay in ms. The last bucket is for delays above all bounds. */
-function bucketOf(delay: number): number {
+function delayBucketIndex(delay: number): number {
   let bucket = 0;
   for (const bound of delayBounds) {
     if (delay > bound) bucket += 1;

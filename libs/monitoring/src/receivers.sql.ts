@@ -15,12 +15,12 @@ export const pendingOfReceiver = [
  * A query that counts the waiting deliveries with an ordering key, by channel and lane. Their index has no lane, so it
  * reads whole channels.
  *
- * @param of a query for the channels
+ * @param channelsQuery a query for the channels
  * @param and a further SQL condition on the deliveries `d`
  */
-export const inOrderSql = (schema: string, of: string, and = 'true'): string => `
+export const inOrderSql = (schema: string, channelsQuery: string, and = 'true'): string => `
   SELECT c.channel, d.lane, count(*) AS waiting, min(d.waiting_since) AS oldest
-    FROM (${of}) c CROSS JOIN LATERAL (
+    FROM (${channelsQuery}) c CROSS JOIN LATERAL (
       SELECT d.lane, d.waiting_since FROM ${schema}.deliveries d
        WHERE ${waits.ordered.where} AND d.channel = c.channel AND ${isWaiting} AND ${and} LIMIT ${mostCounted}) d
    GROUP BY c.channel, d.lane`;

@@ -12,16 +12,16 @@ const emailOnlyErrors = '450|55[0-4]|invalid_email|smtputf8_unsupported';
 const ambiguousErrors = '400|422|501';
 
 /** Matches the stored errors that mean a refused email address in any channel. */
-const inAnyChannel = new RegExp(`^(${emailOnlyErrors})(:|$)`);
+const refusedAddressPattern = new RegExp(`^(${emailOnlyErrors})(:|$)`);
 /** Matches the stored errors that mean a refused address in the channel of email handlers, including ambiguous statuses. */
-const inEmailHandlers = new RegExp(`^(${emailOnlyErrors}|${ambiguousErrors})(:|$)`);
+const emailHandlerRefusalPattern = new RegExp(`^(${emailOnlyErrors}|${ambiguousErrors})(:|$)`);
 
 /**
  * Whether a stored error is what a mistyped email address causes. It says nothing about the handler or the relay,
  * because the email module pauses its channels if such a reply turns out to be about the account.
  */
 export function isRefusedAddress(channel: string, error: string | null | undefined): boolean {
-  const pattern = channel === emailHandlersChannel ? inEmailHandlers : inAnyChannel;
+  const pattern = channel === emailHandlersChannel ? emailHandlerRefusalPattern : refusedAddressPattern;
   return pattern.test(error ?? '');
 }
 
@@ -30,4 +30,4 @@ export function isRefusedAddress(channel: string, error: string | null | undefin
  * are SQL expressions.
  */
 export const isRefusedAddressSql = (channel: string, error: string): string =>
-  `coalesce(${error}, '') ~ CASE ${channel} WHEN '${emailHandlersChannel}' THEN '${inEmailHandlers.source}' ELSE '${inAnyChannel.source}' END`;
+  `coalesce(${error}, '') ~ CASE ${channel} WHEN '${emailHandlersChannel}' THEN '${emailHandlerRefusalPattern.source}' ELSE '${refusedAddressPattern.source}' END`;

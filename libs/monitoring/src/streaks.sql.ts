@@ -1,13 +1,13 @@
-import { mostHeads } from './due.sql';
+import { maxExaminedHeads } from './due.sql';
 
 /** A delivery is stuck from this many failed attempts on. */
-export const stuckFrom = 3;
+export const minStuckFailures = 3;
 
 /**
  * SQL expression: the number of failed attempts of the delivery `d` since an operator last retried it. A crash leaves
  * `last_error` as it was, so it doesn't count as a failure with that error.
  */
-export const ownFailures = 'd.attempts - d.attempts_at_retry - d.crashes - (d.claim_token IS NOT NULL)::integer';
+export const failedAttemptsSql = 'd.attempts - d.attempts_at_retry - d.crashes - (d.claim_token IS NOT NULL)::integer';
 
 /**
  * FROM and WHERE for the pending deliveries `d` of `latestOnly` keys that keep failing, each with the streak `s` of
@@ -17,7 +17,7 @@ export const ownFailures = 'd.attempts - d.attempts_at_retry - d.crashes - (d.cl
  * @param channel SQL expression
  */
 export const fromFailingKeys = (schema: string, channel: string): string => `
-  FROM ${schema}.failure_streaks(${channel}, ${mostHeads}) s
+  FROM ${schema}.failure_streaks(${channel}, ${maxExaminedHeads}) s
  CROSS JOIN LATERAL (SELECT * FROM ${schema}.deliveries d WHERE d.id = s.delivery_id LIMIT 1) d
- WHERE (s.has_given_up OR s.failures + ${ownFailures} >= ${stuckFrom})
+ WHERE (s.has_given_up OR s.failures + ${failedAttemptsSql} >= ${minStuckFailures})
    AND (d.last_error IS NOT NULL OR d.waiting_since < d.created_at + interval '1 day')`;

@@ -1,7 +1,7 @@
 import { besideLatestOnly, handlerNameSql, isPaused, ofHandlers, shutdownKind, unfinished } from '../../queue/src';
-import { hasKeyOf, mostCounted, mostHeads } from './due.sql';
+import { hasKeyOf, mostCounted, maxExaminedHeads } from './due.sql';
 import { isFaultOf } from './error-cause';
-import { fromFailingKeys, ownFailures, stuckFrom } from './streaks.sql';
+import { fromFailingKeys, failedAttemptsSql, minStuckFailures } from './streaks.sql';
 
 /** The deliveries of a receiver that keep failing with the same error. */
 export interface StuckRow {
@@ -44,7 +44,7 @@ export interface StuckCount {
  * The approximate number of stuck deliveries per channel whose attempts are read. At least one is read for each
  * receiver and error.
  */
-const mostExamined = 1_000;
+const maxExaminedDeliveries = 1_000;
 /** The number of ids of stuck deliveries that each {@link StuckRow} lists as examples. */
 const sampleSize = 20;
 
@@ -60,7 +60,7 @@ const wasOnlyInterrupted = `(d.is_pending AND d.failures <= 0 AND d.last_error =
 const handler = `CASE WHEN ${ofHandlers('c.channel')} THEN ${handlerNameSql('d.destination')} END COLLATE "C"`;
 
 /** The select list for a delivery `d` that may be stuck, in the parts of {@link stuckSql}. */
-const columns = `
+const candidateColumns = `
        d.id,
        d.lane,
        ${handler} AS handler,
@@ -71,13 +71,13 @@ const columns = `
        d.waiting_since,
        d.due_at,
        d.attempts_at_retry,
-       ${ownFailures} AS failures`;
+       ${failedAttemptsSql} AS failures`;
 
 /**
  * The select list for the delivery `d` of a failing `latestOnly` key, which may be stuck. Its first attempt is that of
  * a replaced delivery, so none is looked up.
  */
-const columnsOfKey = `
+const latestOnlyCandidateColumns = `
        d.id,
        d.lane,
        ${handler} AS handler,
@@ -88,7 +88,7 @@ const columnsOfKey = `
        s.since,
        d.due_at,
        NULL::integer AS attempts_at_retry,
-       ${stuckFrom} AS failures`;
+       ${minStuckFailures} AS failures`;
 
 /** FROM and WHERE for the deliveries `d` of the channel `c`. */
 const fromChannel = (schema: string): string => `FROM ${schema}.deliveries d WHERE d.channel = c.channel`;
@@ -97,30 +97,30 @@ const fromChannel = (schema: string): string => `FROM ${schema}.deliveries d WHE
  * A query for a channel's deliveries whose last attempt failed: retries, failing `latestOnly` keys, and those that were
  * rejected in the last day.
  */
-const erredSql = (schema: string): string => `
-  (SELECT ${columns}
+const lastAttemptFailedSql = (schema: string): string => `
+  (SELECT ${candidateColumns}
      ${fromChannel(schema)}
       AND d.status = 'pending'
       AND d.last_error IS NOT NULL
       AND d.id NOT IN (SELECT id FROM failing_keys)
-    LIMIT ${mostHeads})
+    LIMIT ${maxExaminedHeads})
    UNION ALL
   SELECT * FROM failing_keys
    UNION ALL
-  (SELECT ${columns}
+  (SELECT ${candidateColumns}
      ${fromChannel(schema)}
       AND d.status = 'failed'
       AND d.last_error >= '400'
       AND d.last_error < '500'
       AND coalesce(d.settled_at, d.created_at) > now() - interval '1 day'
       AND ${isRejected}
-    LIMIT ${mostHeads})`;
+    LIMIT ${maxExaminedHeads})`;
 
 /** SQL condition: the ordering key of `d` has a delivery whose last attempt failed. */
 const hasErredKey = hasKeyOf('SELECT ordering_key FROM erred WHERE ordering_key IS NOT NULL');
 
 /** A query for the ordering keys that have several deliveries, of which one has failed or is retried. */
-function queuesSql(schema: string): string {
+function keysWithBacklogSql(schema: string): string {
   const inRange = (range: string): string => `
   SELECT d.ordering_key,
          min(d.ordinal) AS head,
@@ -142,7 +142,7 @@ function queuesSql(schema: string): string {
  * A query that adds to each delivery of `erred` how many others it blocks. PostgreSQL never plans a FULL JOIN as a
  * nested loop, and OFFSET 0 keeps it from simplifying the join.
  */
-const erredWithBlockedSql = `
+const withBlockedCountSql = `
   SELECT e.*,
          coalesce(k.pending - 1, 0) AS blocked,
          k.head IS NULL OR e.is_pending AND e.ordinal = k.head AS is_head
@@ -150,12 +150,12 @@ const erredWithBlockedSql = `
     FULL JOIN queues k ON k.ordering_key = e.ordering_key
   OFFSET 0`;
 
-/** A query for the failed deliveries that block their ordering key, with the columns of {@link erredWithBlockedSql}. */
+/** A query for the failed deliveries that block their ordering key, with the columns of {@link withBlockedCountSql}. */
 const failedHeadsSql = (schema: string): string => `
   SELECT head.*, k.pending, true
-    FROM (SELECT * FROM queues WHERE has_failed LIMIT ${mostHeads}) k
+    FROM (SELECT * FROM queues WHERE has_failed LIMIT ${maxExaminedHeads}) k
    CROSS JOIN LATERAL (
-     SELECT ${columns}
+     SELECT ${candidateColumns}
        ${fromChannel(schema)}
         AND ${unfinished('d')}
         AND d.ordering_key = k.ordering_key
@@ -173,15 +173,15 @@ const stuckDeliveriesSql = (schema: string): string => `
          d.due_at,
          d.attempts_at_retry,
          d.blocked
-    FROM ((${erredWithBlockedSql}) UNION ALL ${failedHeadsSql(schema)}) d
+    FROM ((${withBlockedCountSql}) UNION ALL ${failedHeadsSql(schema)}) d
    WHERE d.is_head
      AND d.waiting_since < now() - interval '1 minute'
-     AND (d.blocked > 0 OR d.is_pending AND d.failures >= ${stuckFrom} OR ${isRejected})
+     AND (d.blocked > 0 OR d.is_pending AND d.failures >= ${minStuckFailures} OR ${isRejected})
      AND ${wasOnlyInterrupted} IS NOT TRUE`;
 
 /**
  * A query for the receivers of stuck deliveries. `size` is how many similar deliveries form a slice, of which only one
- * has its attempts read. Up to {@link mostExamined} deliveries, it is 1.
+ * has its attempts read. Up to {@link maxExaminedDeliveries} deliveries, it is 1.
  */
 const receiversSql = (schema: string): string => `
   SELECT d.lane,
@@ -189,8 +189,8 @@ const receiversSql = (schema: string): string => `
             FROM ${schema}.delivery_receivers r
            WHERE r.channel = c.channel
              AND r.lane = d.lane),
-         CASE WHEN sum(count(*)) OVER () <= ${mostExamined} THEN 1
-              ELSE 1 + count(*) * count(*) OVER () / ${mostExamined} END AS size
+         CASE WHEN sum(count(*)) OVER () <= ${maxExaminedDeliveries} THEN 1
+              ELSE 1 + count(*) * count(*) OVER () / ${maxExaminedDeliveries} END AS size
     FROM stuck d
    GROUP BY d.lane`;
 
@@ -229,7 +229,7 @@ const slicesSql = `
    GROUP BY lane, handler, last_error, is_blocking, is_older, nth / size`;
 
 /** SQL expression: when the first or last attempt of `d` began, of those since an operator last retried it. */
-const attemptStart = (schema: string, order: 'ASC' | 'DESC'): string => `(
+const attemptStartSql = (schema: string, order: 'ASC' | 'DESC'): string => `(
   SELECT a.started_at
     FROM ${schema}.delivery_attempts a
    WHERE a.delivery_id = d.id
@@ -241,7 +241,7 @@ const attemptStart = (schema: string, order: 'ASC' | 'DESC'): string => `(
 const examinedSql = (schema: string): string => `
   SELECT d.*,
          CASE WHEN d.is_older
-              THEN coalesce(${attemptStart(schema, 'ASC')}, CASE WHEN d.attempts_at_retry IS NULL THEN d.since END)
+              THEN coalesce(${attemptStartSql(schema, 'ASC')}, CASE WHEN d.attempts_at_retry IS NULL THEN d.since END)
          END AS first_tried_at
     FROM slices d`;
 
@@ -252,11 +252,11 @@ const failedOnlyInOutage = (schema: string): string => `(
    WHERE o.channel = c.channel
      AND o.lane = d.lane
      AND o.since <= d.first_tried_at + interval '1 minute'
-     AND o.until >= ${attemptStart(schema, 'DESC')}
+     AND o.until >= ${attemptStartSql(schema, 'DESC')}
    LIMIT 1) IS TRUE`;
 
 /** SQL aggregate: the number of stuck deliveries in the slices that match a condition. */
-const countOf = (condition: string): string => `coalesce(sum(d.count) FILTER (WHERE ${condition}), 0)::integer`;
+const countWhereSql = (condition: string): string => `coalesce(sum(d.count) FILTER (WHERE ${condition}), 0)::integer`;
 
 /**
  * A query for the stuck deliveries, as rows of {@link StuckRow}. A delivery is stuck if it has waited for a minute, its
@@ -269,9 +269,9 @@ export const stuckSql = (schema: string): string => `
 SELECT s.*, ${isPaused(schema, 's')} AS "isPaused"
   FROM unnest($1::text[]) AS c (channel)
  CROSS JOIN LATERAL (
-  WITH failing_keys AS MATERIALIZED (SELECT ${columnsOfKey} ${fromFailingKeys(schema, 'c.channel')}),
-       erred AS MATERIALIZED (${erredSql(schema)}),
-       queues AS MATERIALIZED (${queuesSql(schema)}),
+  WITH failing_keys AS MATERIALIZED (SELECT ${latestOnlyCandidateColumns} ${fromFailingKeys(schema, 'c.channel')}),
+       erred AS MATERIALIZED (${lastAttemptFailedSql(schema)}),
+       queues AS MATERIALIZED (${keysWithBacklogSql(schema)}),
        stuck AS MATERIALIZED (${stuckDeliveriesSql(schema)}),
        receiver AS MATERIALIZED (${receiversSql(schema)}),
        numbered AS (${numberedSql}),
@@ -282,11 +282,11 @@ SELECT s.*, ${isPaused(schema, 's')} AS "isPaused"
          d.last_error AS error,
          NOT d.is_blocking AND d.first_tried_at IS NOT NULL AND ${failedOnlyInOutage(schema)} AS "isLeftover",
          sum(d.waiting)::integer AS waiting,
-         ${countOf('d.is_blocking')} AS blocking,
+         ${countWhereSql('d.is_blocking')} AS blocking,
          sum(d.count - d.waiting)::integer AS failed,
          sum(d.blocked)::integer AS blocked,
-         ${countOf('d.first_tried_at < d.last_success_at')} AS overtaken,
-         ${countOf('NOT d.is_older')} AS newer,
+         ${countWhereSql('d.first_tried_at < d.last_success_at')} AS overtaken,
+         ${countWhereSql('NOT d.is_older')} AS newer,
          bool_or(d.attempts_at_retry IS NULL) AS inherits,
          min(d.since) AS since,
          min(d.next) AS next,
