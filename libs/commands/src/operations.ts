@@ -136,7 +136,7 @@ export abstract class OperationsCommand extends DeliveriesCommand {
     throw new InvalidRequestError('channel', `must be given, because ${reason}`);
   }
 
-  /** Waits for a database call, and rejects if it doesn't finish in time. On a frozen connection, it would never settle. */
+  /** Waits for a database call, and rejects if it takes too long. On a frozen connection, it would never settle. */
   protected async withResponseTimeout<T>(answer: Promise<T>, timeoutMs = responseTimeoutMs): Promise<T> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {

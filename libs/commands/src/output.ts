@@ -2,7 +2,7 @@ import { DeliveriesError, InvalidRequestError, isUnreachable, shortageOf } from 
 import type { CappedCount } from '../../operations/src';
 import { printable } from '../../options/src';
 
-/** Prints a JSON document. Control characters within strings are escaped, which is valid JSON; its line breaks are kept. */
+/** Prints a JSON document. Control characters in strings are escaped, which is valid JSON. Line breaks are kept. */
 export const printJson = (value: unknown): void => print(`${JSON.stringify(value, null, 2)}\n`);
 
 /**

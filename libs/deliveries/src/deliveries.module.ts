@@ -47,7 +47,7 @@ warnOfOtherCopy();
 export interface DeliveriesAsyncOptions extends Pick<ModuleMetadata, 'imports'>, Pick<FactoryProvider, 'inject'> {
   /** Distinguishes several modules of one application; see `DeliveriesOptions`. Not needed for a single module. */
   readonly name?: string;
-  /** Injection token of the `DataSource`, which must be known before the factory runs. Default: the class `DataSource`. */
+  /** Injection token of the `DataSource`, which is needed before the factory runs. Default: the class `DataSource`. */
   readonly dataSource?: InjectionToken;
   /** The admin routes, which Nest must know before the factory runs. Default: none. */
   readonly admin?: Admin.AdminOptions;

@@ -54,7 +54,7 @@ export async function callHandler(
 /** The attempts whose handler has read its signal. No other handler can have stopped because of it. */
 const attemptsThatReadSignal = new WeakSet<Attempt>();
 
-/** Warns if a handler returned normally after its signal was aborted, because its unfinished work counts as a success. */
+/** Warns if a handler returned after its signal was aborted, because its unfinished work counts as a success. */
 function warnIfReturnedAfterAbort({ name }: Handler, { id }: Delivery, attempt: Attempt): void {
   const kind = abortOfOpenAttempt(attempt);
   if (kind === undefined || !attemptsThatReadSignal.has(attempt)) return;

@@ -219,7 +219,7 @@ const definitionErrorThrower =
     throw new HandlerDefinitionError(`${subject}: ${problem}.`);
   };
 
-/** Validates the first argument of a handler's decorator, and returns the events, schedule or messages that it names. */
+/** Validates the first argument of a handler's decorator, and returns the events, schedule or messages in it. */
 function parseSources(argument: unknown, name: string, subject: string): Source[] {
   if (argument instanceof Scheduled) {
     return [{ type: tickType, messages: undefined, destination: scheduleDestination(name) }];

@@ -9,7 +9,7 @@ export interface Handling<Tx = undefined> {
   readonly tx: Tx;
   /** Aborts after `sendTimeout`, and at the end of the grace period when the application shuts down. */
   readonly signal: AbortSignal;
-  /** The delivery that is being handled. Its `id` is the same on every attempt, so it can serve as an idempotency key. */
+  /** The delivery being handled. Its `id` is the same on every attempt, so it can serve as an idempotency key. */
   readonly delivery: Delivery;
   /** Number of the attempt, from 1. */
   readonly attempt: number;
@@ -42,7 +42,7 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
    * `transaction` or your `TransactionHost`.
    */
   readonly isolation?: Isolation;
-  /** The handler gets events with the same key one at a time, in the order of their commits. Return null for no order. */
+  /** The handler gets events with the same key one at a time, in commit order. Return null for no order. */
   readonly orderingKey?: (payload: Payload) => string | number | null | undefined;
   /**
    * A newer event with the same key replaces one that still waits or has failed. The last one always runs, and never
@@ -87,7 +87,7 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
    * normally `'3d'`.
    */
   readonly maxAge?: ChannelSettings['maxAge'];
-  /** Maximum number of its attempts that one process runs at once. Default: its fair share of what all handlers may use. */
+  /** The most attempts of it that one process runs at once. Default: its fair share of what all handlers may use. */
   readonly concurrency?: number;
   /**
    * Maximum number of its attempts that run at once, over all processes and tenants: 1 to 100. Waiting uses up no
@@ -102,7 +102,7 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
 const payloadFunctionRule = (example: string): Rule<(payload: unknown) => unknown, (payload: unknown) => unknown> =>
   like((value) => typeof value === 'function', 'must be a function', `Write, for example, ${example}`);
 
-/** The validation rules for the options of `@DeliveryHandler`, apart from those that override settings of the channel. */
+/** The validation rules for the options of `@DeliveryHandler`, except those that override channel settings. */
 export const handlerOptions = {
   name: required(
     text(

@@ -151,7 +151,7 @@ export class HandlersChannel implements ChannelHandler {
     return isReceived ? String(Object(payload).id) : undefined;
   }
 
-  /** Returns the payload that the handler is called with: the delivery's own for an event, or the parsed inbox message. */
+  /** Returns the payload that the handler is called with: that of the recorded event, or the parsed inbox message. */
   private open(handler: Handler, delivery: Delivery): OpenedMessage | Promise<OpenedMessage | Outcome> {
     const { destination, payload } = delivery;
     const sources = handler.sources.filter((source) => source.destination === destination);

@@ -104,7 +104,7 @@ export class TransactionLimit implements StartLimit {
     this.startWaiting();
   }
 
-  /** Releases the slot of a delivery that has not opened its transaction. Unlike {@link leave}, it records no duration. */
+  /** Releases the slot of a delivery that has opened no transaction. Unlike {@link leave}, it records no duration. */
   withdraw(delivery: Delivery): void {
     this.open.delete(delivery);
     this.startWaiting();

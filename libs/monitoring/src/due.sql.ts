@@ -21,7 +21,7 @@ export const mostCounted = 1_000_000;
  */
 export const maxExaminedHeads = 50_000;
 
-/** Repeats a SELECT, which must end in a WHERE clause, for each range of an index, and joins the copies with UNION ALL. */
+/** Repeats a SELECT that ends in a WHERE clause for each range of an index, and joins the copies with UNION ALL. */
 const unionOverRanges = (ranges: readonly string[], select: string): string =>
   ranges.map((range) => `${select} AND ${range}`).join(' UNION ALL ');
 

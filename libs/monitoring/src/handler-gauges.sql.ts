@@ -26,7 +26,7 @@ export interface HandlerCount {
   readonly paused: boolean;
   /** How long the handler has had only failures, or 0. */
   readonly failingFor: number;
-  /** The time of the last success, in seconds since 1970. It is 0 if only failures are known, and null if no attempt is. */
+  /** The last success, in seconds since 1970. It is 0 if only failures are known, and null if no attempt is. */
   readonly lastSuccess: number | null;
 }
 
@@ -39,7 +39,7 @@ const maxCountedEmails = 50_000;
 /** SQL condition: no failed, retried or postponed delivery blocks the ordering key of `d`. */
 const isNotBlocked = `NOT ${hasKeyOf('SELECT ordering_key FROM troubled WHERE NOT is_latest_only')}`;
 
-/** A query that counts the pending deliveries of the channel `c` in one index, by the column that names their handler. */
+/** A query that counts the pending deliveries of the channel `c` in one index, by the column naming the handler. */
 function pendingInIndexSql(schema: string, { where }: (typeof waits)[keyof typeof waits], hasLanes: boolean): string {
   const isDue = where === waits.ordered.where ? `${isWaiting} AND ${isNotBlocked}` : 'd.due_at <= now()';
   return `

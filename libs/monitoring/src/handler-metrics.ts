@@ -88,7 +88,7 @@ function handlerGauge(
   };
 }
 
-/** Counts a handler's stuck deliveries. Like `deliveries_stuck`, the number is only known for this process's channels. */
+/** Counts a handler's stuck deliveries. Like `deliveries_stuck`, it is only known for this process's channels. */
 function countStuck({ channel, handler }: HandlerCount, { counter }: MetricsSource): number | undefined {
   if (!counter.latest.has(channel)) return undefined;
   return counter.stuck.rows

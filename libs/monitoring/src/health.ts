@@ -106,7 +106,7 @@ export class DatabaseProbe implements OnApplicationShutdown {
  */
 const stallGraceMs = 60_000;
 
-/** Health indicators for Terminus. Call `liveness()` in the liveness probe, and `readiness()` in the readiness probe. */
+/** Health indicators for Terminus. Call `liveness()` and `readiness()` in the probes of the same names. */
 @Injectable()
 export class DeliveriesHealthIndicator {
   constructor(

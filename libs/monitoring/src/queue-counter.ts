@@ -391,7 +391,7 @@ interface GaugesRow extends Required<Pick<Troubles, 'senders' | 'areSendersFine'
   readonly channels: readonly (Omit<ReceiverCount, 'stuck' | 'blocked'> & { readonly channel: string })[];
 }
 
-/** The row of the query that counts one channel. `oldest` and `overdue` are in seconds, and `lanes` counts paused lanes. */
+/** The row with one channel's counts. `oldest` and `overdue` are in seconds, and `lanes` counts paused lanes. */
 interface CountRow {
   readonly pending: number;
   readonly oldest: number | null;

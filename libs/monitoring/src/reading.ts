@@ -1,6 +1,6 @@
 import { type OwnDatabase, RequestTimeoutError, type WorkerStatement } from '../../queue/src';
 
-/** One step of {@link readInParts}: queries that belong together, and without which the other steps are still useful. */
+/** One step of {@link readInParts}: related queries, without which the other steps are still useful. */
 export interface Part {
   readonly read: (run: WorkerStatement) => Promise<unknown>;
   /** Handles the step's error, so that the next steps run. If it throws or is missing, the whole read fails. */

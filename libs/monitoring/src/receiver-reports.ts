@@ -195,7 +195,7 @@ export class ReceiverReports implements SendSubscriber {
     return report.failingSince === undefined ? known !== undefined : known === undefined || known < 3;
   }
 
-  /** Writes the oldest batch in one transaction, removes it from the backlog, and samples the workload of its channels. */
+  /** Writes the oldest batch in one transaction, removes it from the backlog, and samples its channels' workload. */
   private async writeBatch(batch: Batch): Promise<void> {
     let isDone = false;
     try {

@@ -46,7 +46,7 @@ export interface AttemptCount {
 export interface ChannelCount extends AttemptCount {
   /** A histogram of the time from when a delivery was due until it had succeeded, by {@link delayBounds}. */
   readonly delays: number[];
-  /** The attempts of each handler, by name. Handlers are few, so their counts are written as often as their channel's. */
+  /** Each handler's attempts, by name. Handlers are few, so their counts are written as often as their channel's. */
   readonly handlers: Map<string, AttemptCount>;
 }
 

@@ -13,7 +13,7 @@ const ambiguousErrors = '400|422|501';
 
 /** Matches the stored errors that mean a refused email address in any channel. */
 const refusedAddressPattern = new RegExp(`^(${emailOnlyErrors})(:|$)`);
-/** Matches the stored errors that mean a refused address in the channel of email handlers, including ambiguous statuses. */
+/** Matches the stored errors that mean a refused address for email handlers, including ambiguous statuses. */
 const emailHandlerRefusalPattern = new RegExp(`^(${emailOnlyErrors}|${ambiguousErrors})(:|$)`);
 
 /**
