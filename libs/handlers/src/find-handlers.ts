@@ -17,7 +17,7 @@ import type { InboxSelection } from './delivery-event';
 import { HandlerDefinitionError } from './errors';
 import { GaveUp, readGaveUp } from './gave-up';
 import {
-  type Declared,
+  type HandlerDeclaration,
   type DeliveryHandlerOptions,
   deliveryHandlerKind,
   type HandlerKind,
@@ -141,7 +141,7 @@ const contradictions = [
  * @throws HandlerDefinitionError
  */
 function buildHandler(
-  { method, event, options: declaredOptions }: Declared,
+  { method, event, options: declaredOptions }: HandlerDeclaration,
   className: string,
   instance: object,
   { decorator }: HandlerKind,

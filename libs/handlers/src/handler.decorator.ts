@@ -132,7 +132,7 @@ export type HandlerDecorator<Payload, Tx> = <Method extends (payload: Payload, h
 ) => void;
 
 /** The unvalidated arguments of one use of a handler decorator. They are checked at startup. */
-export interface Declared {
+export interface HandlerDeclaration {
   readonly method: string | symbol;
   readonly event: unknown;
   readonly options: DeliveryHandlerOptions<never> | undefined;
@@ -208,7 +208,7 @@ export function declareHandler(kind: HandlerKind, event: unknown, options: Deliv
     const inherited = Reflect.hasOwnMetadata(metadataKey, target)
       ? []
       : declaredHandlers(target, kind).map((declaration) => ({ ...declaration, isInherited: true }));
-    const declarations = (Reflect.getOwnMetadata(metadataKey, target) ?? inherited) as (Declared & {
+    const declarations = (Reflect.getOwnMetadata(metadataKey, target) ?? inherited) as (HandlerDeclaration & {
       isInherited?: true;
     })[];
     const kept = declarations.filter((declaration) => !(declaration.isInherited && declaration.method === method));
@@ -217,5 +217,5 @@ export function declareHandler(kind: HandlerKind, event: unknown, options: Deliv
 }
 
 /** The handlers that a prototype declares or inherits. */
-export const declaredHandlers = (prototype: object, kind: HandlerKind): readonly Declared[] =>
-  (Reflect.getMetadata(metadataKeyFor(kind), prototype) as Declared[] | undefined) ?? [];
+export const declaredHandlers = (prototype: object, kind: HandlerKind): readonly HandlerDeclaration[] =>
+  (Reflect.getMetadata(metadataKeyFor(kind), prototype) as HandlerDeclaration[] | undefined) ?? [];

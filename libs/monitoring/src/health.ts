@@ -183,8 +183,8 @@ export class DeliveriesHealthIndicator {
 
   /** Whether a worker has polled recently, and its current claim has not run for longer than any lease. */
   private isAlive({ sincePoll, claiming }: WorkerPulse): boolean {
-    const longestLease = Math.max(0, ...this.channels.all().map(({ lease }) => lease));
-    return sincePoll < 3 * this.queue.options.pollInterval + stallGraceMs && claiming < longestLease + stallGraceMs;
+    const maxLeaseMs = Math.max(0, ...this.channels.all().map(({ lease }) => lease));
+    return sincePoll < 3 * this.queue.options.pollInterval + stallGraceMs && claiming < maxLeaseMs + stallGraceMs;
   }
 
   /** Describes the channels whose deliveries have been due for longer than `health.maxPendingAge`, for readiness. */
