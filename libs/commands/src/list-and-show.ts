@@ -259,8 +259,9 @@ export class StatsCommand extends OperationsCommand {
     const operations = await this.operations();
     const channels = await this.withResponseTimeout(operations.channelStates());
     const pauses = await this.withResponseTimeout(operations.pauses());
-    if (options.json)
+    if (options.json) {
       return printJson({ ...(await this.withResponseTimeout(withQueueStats(operations, channels))), pauses });
+    }
     if (channels.length === 0) return print('There are no channels or deliveries.\n');
     // `npx nest-deliveries` knows no channels.
     const unknown = channels.some(({ known }) => known) ? 'not known here' : null;

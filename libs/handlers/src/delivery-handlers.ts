@@ -112,8 +112,9 @@ export class DeliveryHandlers implements OnModuleInit {
     channels.declare(() => {
       const handlers = findHandlers(discovery, queue.options.name);
       if (handlers.size === 0) return undefined;
-      for (const [name, handler] of handlers)
+      for (const [name, handler] of handlers) {
         handlers.set(name, applyOverrides(handler, queue.options.handlers?.byName));
+      }
       known.declare([...handlers.values()].map((handler) => toLocalHandler(handlersChannel, handler, queue)));
       const timeoutOf = (name: string): number => channels.of(HandlersChannel).lanes!.get(name)!.sendTimeout;
       const channel = new HandlersChannel(

@@ -18,8 +18,9 @@ export function findUncreatedProvider(
     const target: unknown = provider.isFactory ? provider.token : provider.metatype;
     if (provider.isAlias || typeof target !== 'function' || !target.prototype) continue;
     for (const kind of handlerKinds) {
-      if (!declaredHandlers(target.prototype as object, kind).some(({ options }) => options?.module === module))
+      if (!declaredHandlers(target.prototype as object, kind).some(({ options }) => options?.module === module)) {
         continue;
+      }
       if (!served.has(kind)) return kind.needs;
       if (provider.isFactory && !isCreated(provider)) return target.name;
     }

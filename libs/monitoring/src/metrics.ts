@@ -211,8 +211,9 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
   onApplicationShutdown(): void {
     if (!this.registry) return;
     this.counter.onHandlers = undefined;
-    for (const definition of this.registered.splice(0))
+    for (const definition of this.registered.splice(0)) {
       removeSource(this.registry, definition, this.prefix, this.source);
+    }
   }
 }
 

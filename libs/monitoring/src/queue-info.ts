@@ -26,6 +26,6 @@ export const queueInfo: MetricDefinition = {
 function mergeQueueInfoSamples(samples: Sample[]): Sample[] {
   if (samples.length < 2) return samples;
   const joined = (label: string): string =>
-    [...new Set(samples.map(({ labels }) => labels[label]))].toSorted().join('+');
+    [...new Set(samples.map(({ labels }) => labels[label]!))].toSorted().join('+');
   return [{ labels: { queue: joined('queue'), queue_id: joined('queue_id') }, value: 1 }];
 }

@@ -126,8 +126,9 @@ export class ReceiverReports implements SendSubscriber {
     try {
       const now = performance.now();
       const channels = this.tally.channelNames();
-      if (channels.length > 0 && now - this.failingReadAt > countsIntervalMs)
+      if (channels.length > 0 && now - this.failingReadAt > countsIntervalMs) {
         await this.refreshFailingReceivers(channels);
+      }
       this.batchDueReports(now);
       for (let batch = this.unwritten[0]; batch; batch = this.unwritten[0]) await this.writeBatch(batch);
       this.hasLoggedWriteError = false;
