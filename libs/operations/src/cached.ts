@@ -13,19 +13,22 @@ export class Cached<T> {
   private readonly answers = new Map<string, Kept<T>>();
 
   /**
-   * @param fresh how long an answer is returned without a refresh, in ms since its query started
-   * @param usable how long it is returned while it is refreshed in the background
+   * Creates an empty cache.
+   *
+   * @param freshForMs how long after the start of its query an answer is returned without a refresh
+   * @param usableForMs how long after that start it is still returned, while it is refreshed in the background
    */
   constructor(
     private readonly fresh: number,
     private readonly usable: number,
   ) {}
 
+  /** Drops all cached answers. */
   forget(): void {
     this.answers.clear();
   }
 
-  /** Returns the cached answer for this key, or calls `ask`. Errors are not cached. */
+  /** Returns the cached answer for this key, or calls `load`. Errors are not cached. */
   get(key: string, ask: () => Promise<T>): Promise<T> {
     const now = performance.now();
     for (const [each, { at }] of this.answers) if (at + this.usable <= now) this.answers.delete(each);
@@ -40,6 +43,7 @@ export class Cached<T> {
     return kept.answer;
   }
 
+  /** Reloads a stale entry in the background. If that fails, the stale entry stays. */
   private renew(key: string, known: Kept<T>, ask: () => Promise<T>): void {
     if (known.renewing) return;
     known.renewing = true;
@@ -51,8 +55,8 @@ export class Cached<T> {
   }
 
   /**
-   * Does nothing if the cache was cleared in the meantime, because the answer may be older than the change that cleared
-   * it.
+   * Replaces or deletes a cache entry. Does nothing if the cache was cleared in the meantime, because the new answer
+   * may be older than the change that cleared it.
    */
   private replace(key: string, known: Kept<T>, next: Kept<T> | undefined): void {
     if (this.answers.get(key) !== known) return;

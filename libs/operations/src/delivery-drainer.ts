@@ -51,11 +51,13 @@ export interface DrainerReport {
   readonly complete: boolean;
 }
 
+/** Validates the options of `drain`, and names that method in its errors. */
 const place = new OptionPath('DeliveryDrainer.drain', DeliveriesOptionsError);
 
 /** Does the work of a long-running process on request, for a cron route, a scheduled job or a serverless function. */
 @Injectable()
 export class DeliveryDrainer {
+  /** The initialisation of the application's TypeORM data source, if a drain had to start it. */
   private connecting: Promise<unknown> | undefined;
 
   constructor(
@@ -93,6 +95,7 @@ export class DeliveryDrainer {
     }
   }
 
+  /** Runs the workers, background operations and clean-up side by side, and sums up what they did. */
   private async work(channels: readonly Channel[], cleansUp: boolean, signal: AbortSignal): Promise<DrainerReport> {
     await this.reports.reportDrain(channels.map(({ name }) => name));
     let operates = true;
@@ -104,7 +107,7 @@ export class DeliveryDrainer {
     // A failed operation or clean-up doesn't stop the sends.
     await Promise.allSettled(tasks);
     const [operated, sent, cleanUp] = await Promise.all(tasks);
-    // Says why nothing was sent.
+    // Log the reason if something that is due could not be sent.
     if (sent.isComplete) await this.watch.lookAt(channels.map(({ name }) => name));
     const counts = channels.map(({ name }) => sent.tally.of(name));
     const sum = (outcome: keyof (typeof counts)[number]): number =>
@@ -120,6 +123,7 @@ export class DeliveryDrainer {
     };
   }
 
+  /** Returns the channels with these names, or all channels without a list. Throws for an unknown name. */
   private choose(wanted: readonly string[] | undefined): Channel[] {
     const all = this.channels.all();
     const known = all.map(({ name }) => name);
@@ -129,7 +133,10 @@ export class DeliveryDrainer {
     return place.at('channels').refuse(unknown, 'must name channels of this application', advice);
   }
 
-  /** A command line imports TypeORM with `manualInitialization`, but channels and `onFailed` need its connections. */
+  /**
+   * Initialises the TypeORM data source of a passive process. The command line imports TypeORM with
+   * `manualInitialization`, but channels and `onFailed` need its connections.
+   */
   private async connect(): Promise<void> {
     const { dataSource, options } = this.queue;
     if (options.passive && dataSource?.isInitialized === false) this.connecting ??= dataSource.initialize();

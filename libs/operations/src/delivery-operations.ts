@@ -32,6 +32,7 @@ import type { HandlerFilter, HandlerView } from './handlers/handler';
 import { HandlerTable } from './handlers/handler-table';
 import { Operations } from './background/operations';
 import type { BeginOptions, Operation, OperationFilter, OperationKind, OperationPreview } from './background/operation';
+import { onlyRow } from './only-row';
 import { ChannelList, type ChannelState } from './overview/channel-list';
 import { type Chart, type ChartOptions, Charts } from './overview/chart';
 import { ReceiverList } from './overview/receiver-list';
@@ -56,7 +57,7 @@ import { type PauseOptions, type PauseResult, Pauses, type PauseTarget, type Pau
 import type { JobStatus, WaitOptions } from './wait/job-status';
 import { Waits } from './wait/waits';
 
-/** Deliveries deleted per transaction. */
+/** The number of deliveries that `deleteChannel` deletes per transaction. */
 const deletedAtOnce = 1_000;
 
 // `any`, because the type arguments are used both as input (`send`) and as output (`deliveries`). No other type accepts
@@ -128,7 +129,11 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.noticed(this.one.cancel(await this.deliveryOf(id), options));
   }
 
-  /** @throws DeliveryNotFoundError */
+  /**
+   * Returns a delivery with its payload, attempts, event and audit entries.
+   *
+   * @throws DeliveryNotFoundError
+   */
   async show(id: string): Promise<DeliveryDetail> {
     return this.descriptions.detail(await this.one.show(idOf(id)));
   }
@@ -257,13 +262,17 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.noticed(this.many.restore(idOf(id), options));
   }
 
-  /** @throws InvalidRequestError if there is none */
+  /**
+   * Returns a background operation with its progress.
+   *
+   * @throws InvalidRequestError if no operation has this id
+   */
   operation(id: string): Promise<Operation> {
     return this.many.one(idOf(id));
   }
 
   /**
-   * Operations, newest first.
+   * Lists background operations, newest first.
    *
    * @throws InvalidRequestError
    */
@@ -292,13 +301,17 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.noticed(this.replayer.begin(request, options));
   }
 
-  /** @throws InvalidRequestError if there is no such replay */
+  /**
+   * Returns a replay with its progress.
+   *
+   * @throws InvalidRequestError if there is no such replay
+   */
   replayProgress(id: string): Promise<Replay> {
     return this.replayer.one(idOf(id));
   }
 
   /**
-   * The replays that run, and then the newest.
+   * Lists the running replays, followed by the newest ended ones.
    *
    * @param filter.limit 1 to 1,000. Default: 20
    * @throws InvalidRequestError
@@ -340,7 +353,7 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.noticed(this.processList.unsubscribe(handler, options));
   }
 
-  /** The scheduled handlers of all applications, by name, with their last and next tick. Removed handlers are left out. */
+  /** Lists the scheduled handlers of all applications by name, with their last and next tick. Omits removed handlers. */
   schedules(): Promise<ScheduleView[]> {
     return this.scheduleList.list();
   }
@@ -369,7 +382,7 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Receivers, those that fail first, from a moment at most ten seconds ago.
+   * Lists receivers with their health, failing ones first. The data is at most ten seconds old.
    *
    * @throws InvalidRequestError
    */
@@ -377,7 +390,11 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.receiverList.list(await this.spelled(filter));
   }
 
-  /** @throws InvalidRequestError */
+  /**
+   * Returns the health of one receiver.
+   *
+   * @throws InvalidRequestError
+   */
   async receiver(target: PauseTarget): Promise<ReceiverHealth> {
     return this.receiverList.one(await this.spelled(target));
   }
@@ -418,7 +435,7 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.channelList.read();
   }
 
-  /** The worst problem, with all others, or that there is none. Doesn't throw if PostgreSQL is down. */
+  /** Judges the queue's health, and returns its problems with the worst first. Doesn't throw if PostgreSQL is down. */
   situation(): Promise<Situation> {
     return this.situations.now();
   }
@@ -482,15 +499,16 @@ export class DeliveryOperations extends DeprecatedOperations {
       await this.transactions.beforePurge(joined, name);
       const byChannel = (await instance?.[purgeHook]?.(joined, options.recipient)) ?? 0;
       if (handlerChannels.includes(name)) await joined.query(notePurge(this.queue.schema), values);
-      const [row] = await joined.query<{ erased: number; ordered: number }>(this.purgeStatement, values);
-      const { erased, ordered } = row!;
+      const rows = await joined.query<{ erased: number; ordered: number }>(this.purgeStatement, values);
+      const { erased, ordered } = onlyRow(rows);
       if (ordered > 0) throw new OrderedPurgeError(name, ordered);
       return byChannel + erased;
     });
   }
 
   /**
-   * The handlers may all be in other applications.
+   * Resolves the channel of a purge. A handler channel need not be registered here, because its handlers may all be in
+   * other applications.
    *
    * @throws UnknownChannelError
    */
@@ -527,23 +545,23 @@ export class DeliveryOperations extends DeprecatedOperations {
       this.database.transaction((run) => run(text, values));
     let deleted = 0;
     for (;;) {
-      const [row] = await change(deleteOfChannelSql(this.queue.schema), [channel, deletedAtOnce]);
-      deleted += row!.count;
-      if (row!.count < deletedAtOnce) break;
+      const { count } = onlyRow(await change(deleteOfChannelSql(this.queue.schema), [channel, deletedAtOnce]));
+      deleted += count;
+      if (count < deletedAtOnce) break;
     }
     if (deleted > 0) await change(forgetChannelSql(this.queue.schema), [channel, actor, uuidv7(), deleted]);
     this.state.forget();
     return deleted;
   }
 
-  /** Drops cached stats after a change. */
+  /** Drops the cached state of the queue once a change has ended, even if it failed. */
   private noticed<T>(change: Promise<T>): Promise<T> {
     return change.finally(() => this.state.forget());
   }
 
   /**
-   * What a name may stand for. Unlike `channelStates` and `handlers`, it counts nothing, so it also answers during an
-   * incident.
+   * Returns all channels and handlers that an operator can name. Unlike `channelStates` and `handlers`, it counts
+   * nothing, so it also answers during an incident.
    *
    * @internal
    */
@@ -557,8 +575,9 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * A message shares its UUID with its first delivery. A change to only that one would look like a change to the
-   * message.
+   * Resolves an id, which may be a message's `msg_…`, to the id of one delivery. A message shares its UUID with its
+   * first delivery. A message with several deliveries is refused, because changing only the first would look like a
+   * change to the whole message.
    */
   private async deliveryOf(id: string): Promise<string> {
     if (uuidIn(id) === undefined || !/msg_/i.test(id)) return idOf(id);
@@ -570,8 +589,8 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 
   /**
-   * Puts the channel and the ids of an argument into their stored spelling. What can't be read stays, and is refused
-   * later.
+   * Normalises the channel and the ids in an argument to their stored spelling. Invalid values stay as they are, and
+   * are refused later.
    */
   private spelled<T>(given: T): Promise<T> {
     const { id, deliveryId, eventId, ids } = Object(given) as Record<string, unknown>;
@@ -585,4 +604,5 @@ export class DeliveryOperations extends DeprecatedOperations {
   }
 }
 
+/** Extracts the UUID from an id as a user pasted it. Returns any other value unchanged. */
 const idOf = <T>(id: T): T | string => uuidIn(id) ?? id;

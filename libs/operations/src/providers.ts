@@ -38,7 +38,7 @@ import { Situations } from './situation/situations';
 import { StuckReceivers } from './situation/facts/stuck-receivers';
 import { Waits } from './wait/waits';
 
-/** `exported` are those that applications can inject. */
+/** The Nest providers of this library. Applications can inject the `exported` ones. */
 export const operationsProviders: { readonly exported: readonly Type[]; readonly internal: readonly Provider[] } = {
   exported: [Doctor, DeliveryOperations, DeliveryDrainer],
   internal: [

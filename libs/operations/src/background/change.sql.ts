@@ -4,21 +4,21 @@ import { rememberSql } from '../change/audit.sql';
 import { cancellable, Parameters, retryable } from '../find/selection';
 import type { OperationKind } from './operation';
 
-/** Deliveries of an operation to change in one statement. */
+/** A batch of deliveries that one statement retries, sends, cancels or restores. */
 export interface Change {
   readonly kind: OperationKind;
-  /** At most 500: that takes about 20 ms, while others wait for the locks. */
+  /** The ids of at most 500 deliveries. Changing that many takes about 20 ms, while others wait for the locks. */
   readonly ids: readonly string[];
-  /** Leaves out what changed since the operation began. */
+  /** The time when the operation began. Deliveries that were created or ended later are left out. */
   readonly asOf: Date;
   readonly restartAgeBehind: boolean;
-  /** Delays each retried delivery by a random time up to this, in ms. */
+  /** The maximum of the random delay of each retried delivery, in ms. */
   readonly spread?: number;
-  /** If set, each delivery gets an audit entry. An operation has one for all. */
+  /** The actor for an audit entry per delivery. Background operations omit it, because they have one entry for all. */
   readonly actor?: string;
 }
 
-/** The answer of the statement. */
+/** The row that `changeSql` returns: what happened to the deliveries of the batch. */
 export interface Changed {
   /** Ids of the changed deliveries. */
   readonly changed: readonly string[];
@@ -26,11 +26,11 @@ export interface Changed {
   readonly channels: readonly string[];
   /** Ids of deliveries that another session has locked. */
   readonly busy: readonly string[];
-  /** Of a `send`: how many had succeeded before their turn. They count as sent. */
+  /** The number of deliveries of a `send` that had succeeded before their turn. They count as sent. */
   readonly arrived: number;
 }
 
-/** Text and values of a statement. */
+/** An SQL statement with the values of its parameters. */
 export interface Statement {
   readonly text: string;
   readonly values: unknown[];
@@ -48,13 +48,14 @@ export const changeable = (kind: OperationKind, asOf: string): string =>
     cancel: cancellable(asOf),
   })[kind].replaceAll('d.status', `(d.status || '')`);
 
-/** A setting of each channel, as a JSON object. */
+/** Returns a JSON object that maps the name of each channel to its `lease` or `maxAge`, for use as an SQL parameter. */
 export const byChannel = (channels: readonly Channel[], setting: 'lease' | 'maxAge'): string =>
   JSON.stringify(Object.fromEntries(channels.map((channel) => [channel.name, channel[setting]])));
 
 /**
- * Skips locked rows, so that this statement can't deadlock with workers, clean-up or other operators. It returns them,
- * to be tried again with a new snapshot.
+ * Builds the statement that retries, sends, cancels or restores a batch of deliveries. It skips locked rows, so that it
+ * can't deadlock with workers, clean-up or other operators. It returns their ids, so that the caller can try them again
+ * with a new snapshot.
  */
 export function changeSql(schema: string, change: Change, channels: readonly Channel[]): Statement {
   const { kind, spread, actor } = change;
@@ -66,7 +67,7 @@ export function changeSql(schema: string, change: Change, channels: readonly Cha
   if (kind === 'cancel') steps.push(cancelLocked(schema, setting('lease')));
   else if (kind === 'send') steps.push(sendLocked(schema));
   else {
-    // Half of `maxAge` at most, so that none expires before its turn.
+    // The delay is at most half of `maxAge`, so that no delivery expires before its turn.
     const delay = spread
       ? `random() * least(${parameters.add(spread, 'float8')}, (${setting('maxAge')}->>d.channel)::float8 / 2,
                           extract(epoch FROM d.deadline - clock_timestamp()) * 1000)`

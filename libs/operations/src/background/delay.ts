@@ -1,14 +1,15 @@
+import { dayMs } from '../../../utils/src';
 import { optionalDuration } from '../find/conditions';
 import { read } from '../find/read';
 
-const longest = 86_400_000;
+const maxDelayMs = dayMs;
 
 /**
- * Reads `over` or `startIn`, in ms. Returns null for `undefined`.
+ * Validates the option `over` or `startIn` of an operation, and returns it in ms. Returns null for `undefined`.
  *
  * @throws InvalidRequestError
  */
 export function optionalDelay(value: unknown, name: string): number | null {
   const ms = optionalDuration(value, name);
-  return ms !== null && ms > longest ? read.refuse(name, 'must be 24 hours at most') : ms;
+  return ms !== null && ms > maxDelayMs ? read.refuse(name, 'must be 24 hours at most') : ms;
 }

@@ -10,11 +10,11 @@ export interface Candidate {
 }
 
 /**
- * After how many failed probes in a row an operation gives a receiver up. Errors of the connection, of a gateway or of
- * a rate limit concern all deliveries. A 404, a 500, and what a handler throws or names itself may belong to a single
- * one.
+ * Returns after how many failed probes in a row an operation gives up on a receiver. Errors of the connection, a
+ * gateway or a rate limit affect all deliveries, so few probes suffice. A 404, a 500 or an error that a handler throws
+ * or names may be specific to one delivery.
  *
- * @param error of the last probe
+ * @param error the error of the last probe
  */
 export function mostFailures(error: string | null): number {
   const { cause, detail, fault } = readFailure(error ?? '');
@@ -24,13 +24,13 @@ export function mostFailures(error: string | null): number {
 }
 
 /**
- * Chooses the probe that follows a failed one. Deliveries that can never succeed tend to be neighbours, to share an
- * error, and to have had many attempts, so it is unlike the earlier probes in these three ways. Counting attempts also
- * makes a repeated operation try other ones.
+ * Chooses the delivery that an operation tries after a failed probe. Deliveries that can never succeed tend to be
+ * neighbours, to share an error, and to have had many attempts, so the next probe differs from the earlier ones in
+ * these three ways. Counting attempts also makes a repeated operation try other deliveries.
  *
  * @param candidates oldest first
- * @param failures number of probes that have failed in a row, from 1
- * @param errors of those probes
+ * @param failures the number of probes that have failed in a row, at least 1
+ * @param errors the errors of those probes
  */
 export function nextProbe(
   candidates: readonly Candidate[],
@@ -40,14 +40,15 @@ export function nextProbe(
   const unlike = candidates.filter(({ error }) => !errors.includes(error));
   const group = unlike.length > 0 ? withCommonestError(unlike) : candidates;
   const target = positionAfter(failures) * (group.length - 1);
-  return group
+  const nearestQuarter = group
     .map((candidate, index) => ({ candidate, distance: Math.abs(index - target) }))
     .toSorted((a, b) => a.distance - b.distance)
-    .slice(0, Math.ceil(group.length / 4))
-    .toSorted((a, b) => a.candidate.attempts - b.candidate.attempts)[0]?.candidate;
+    .slice(0, Math.ceil(group.length / 4));
+  const [leastAttempted] = nearestQuarter.toSorted((a, b) => a.candidate.attempts - b.candidate.attempts);
+  return leastAttempted?.candidate;
 }
 
-/** An outage leaves many deliveries with the same error. */
+/** Returns the candidates with the most frequent error, because an outage leaves many deliveries with the same error. */
 function withCommonestError(candidates: readonly Candidate[]): Candidate[] {
   const counts = new Map<string | null, number>();
   for (const { error } of candidates) counts.set(error, (counts.get(error) ?? 0) + 1);
@@ -56,8 +57,8 @@ function withCommonestError(candidates: readonly Candidate[]): Candidate[] {
 }
 
 /**
- * From 0 for the oldest, which was the first probe, to 1 for the newest. Further ones halve the gaps: 1/2, 1/4, 3/4,
- * 1/8 and so on.
+ * Returns where among the candidates to pick the next probe, from 0 (the oldest, which was the first probe) to 1 (the
+ * newest). The second probe is at 1, and later ones bisect the gaps: 1/2, 1/4, 3/4, 1/8 and so on.
  */
 function positionAfter(failures: number): number {
   if (failures === 1) return 1;

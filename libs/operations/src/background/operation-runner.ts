@@ -14,38 +14,40 @@ import {
   type WorkerStatement,
 } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
+import { onlyRow } from '../only-row';
 import { ReplayTurns } from '../replay/replay-turns';
 import { type Changed, changeSql } from './change.sql';
 import type { OperationKind, OperationStatus } from './operation';
 import { nextIdsSql, nextSql, noteSql, partSize, planSql, postponeSql, takeSql } from './operation.sql';
 import { judgeProbes } from './probes';
 
-/** How often an idle process looks for operations of others, in ms, unless `pollInterval` is longer. */
+/** How often an idle process polls for operations that other processes began, unless `pollInterval` is longer. */
 const lookEvery = 5_000;
-/** Time between two turns of an operation that is spread over a while, in ms. */
+/** The time between two turns of an operation that is spread over a period. */
 const pace = 1_000;
-/** Time between two looks at the outcome of a first message, in ms. */
+/** The time between two checks of a probe's outcome. */
 const tryingPace = 200;
-/** Time until deliveries are tried again that were locked, in ms. */
+/** The time until an operation retries deliveries that another session had locked. */
 const busyPace = 50;
-/** Deliveries per turn if the age of those behind them is restarted. There may be thousands behind each. */
+/** The number of deliveries per turn with `restartAgeBehind`. It is small, because thousands may wait behind each. */
 const withBehind = 20;
-/** Timeout of a statement in ms; a turn takes about 30 ms. */
+/** The timeout of each statement in a turn. A whole turn takes about 30 ms. */
 const turnTimeout = 30_000;
-/** How long an operation waits at least after a turn that failed, in ms. */
+/** The minimum time for which an operation is postponed after a failed turn. */
 const failedPace = 5_000;
-/** How long shutdown waits for a turn, in ms. */
+/** How long shutdown waits for the current turn to end. */
 const stopPatience = 1_000;
 
 /**
- * Does the work of operations, turn by turn. Each turn is a transaction that changes up to 500 deliveries and notes
- * them, so a process that is killed loses nothing, and any other one continues. The lock on the operation's row keeps
- * two from working on it at once.
+ * Executes background operations and replays, turn by turn. A turn is a transaction that changes up to 500 deliveries
+ * and stores the progress, so any process can continue after another one was killed. The lock on the operation's row
+ * keeps two processes from working on it at once.
  */
 @Injectable()
 export class OperationRunner implements OnApplicationBootstrap, BeforeApplicationShutdown {
   private readonly logger = new DeliveriesLogger();
   private readonly loop = new Loop(() => this.workOff());
+  /** Whether the last pass of the loop failed. Only the first of several failures in a row is logged. */
   private failing = false;
 
   constructor(
@@ -74,9 +76,9 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Works until no operation has its next turn within a second.
+   * Runs turns until no operation or replay is due within the next second.
    *
-   * @returns the number of changed deliveries, and false if it ended early
+   * @returns the number of changed deliveries, and `isComplete: false` if the signal or a shutdown ended the work early
    */
   async drain(signal: AbortSignal): Promise<{ changed: number; isComplete: boolean }> {
     let changed = 0;
@@ -91,10 +93,10 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     return { changed, isComplete: false };
   }
 
-  /** Works until nothing is left to do now. */
+  /** Runs all turns that are due, and schedules the next pass of the loop. */
   private async workOff(): Promise<void> {
     try {
-      // One statement, where a turn takes three. Most passes find no operation.
+      // This check costs one statement, and a turn three. Most passes find no operation.
       let next = await this.untilNextTurn();
       if (next !== null) {
         while (!this.loop.isStopped && (await this.turn()) !== undefined);
@@ -106,7 +108,7 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     } catch (error) {
       // 42501, insufficient_privilege: the role of a process that only records.
       if (codeOf(error) === '42501') return;
-      // Claims report an outage.
+      // The workers' claims already log an outage.
       if (!this.failing && !isOutage(error)) {
         this.logger.error(`An operation could not be continued (${codeOf(error)}). It is tried again.`);
       }
@@ -115,17 +117,22 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     }
   }
 
-  /** In ms; null if no operation is running. */
+  /** Returns the time until the next turn of an operation or replay, in ms. Returns null if none is running. */
   private async untilNextTurn(): Promise<number | null> {
-    const [row] = await this.reports.alongWith((run) => run<{ ms: number | null }>(nextSql(this.queue.schema)));
-    return row!.ms;
+    const rows = await this.reports.alongWith((run) => run<{ ms: number | null }>(nextSql(this.queue.schema)));
+    return onlyRow(rows).ms;
   }
 
-  /** @returns the number of deliveries that it changed; undefined if no operation or replay had work to do */
+  /**
+   * Runs one turn of an operation or, if none is due, of a replay.
+   *
+   * @returns the number of changed deliveries; undefined if nothing was due
+   */
   private async turn(): Promise<number | undefined> {
     return (await this.turnOfOperation()) ?? this.replays.turn();
   }
 
+  /** Runs one turn of the operation that is due longest, and postpones that operation if the turn fails. */
   private async turnOfOperation(): Promise<number | undefined> {
     const began = performance.now();
     let taken: TakenRow | undefined;
@@ -135,11 +142,12 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     }, turnTimeout);
     const done = await turn.catch(async (error: unknown) => {
       const isLost = isOutage(error) && !(error instanceof RequestTimeoutError);
-      // Otherwise, it would be the first again and block all others. They get two thirds of the time, even if each of
-      // its turns times out.
+      // Unless it is postponed, the failing operation comes first again and blocks all others. This delay leaves them
+      // two thirds of the time, even if each of its turns times out.
       const wait = Math.max(failedPace, 2 * (performance.now() - began));
       if (taken && !isLost) {
-        await this.database.transaction((run) => run(postponeSql(this.queue.schema), [taken!.id, wait]));
+        const values = [taken.id, wait];
+        await this.database.transaction((run) => run(postponeSql(this.queue.schema), values));
       }
       throw error;
     });
@@ -147,7 +155,11 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     return done?.changed.length;
   }
 
-  /** @returns what it changed, with the channels to wake after the commit */
+  /**
+   * Changes the next batch of a locked operation, stores the progress, and schedules its next turn.
+   *
+   * @returns the changed deliveries, with the channels to wake after the commit
+   */
   private async advance(run: WorkerStatement, operation: TakenRow): Promise<Changed> {
     const { id, kind, status, left_ms: left, restart_age_behind: restartAgeBehind } = operation;
     const share = left <= pace ? 1 : pace / left;
@@ -159,27 +171,61 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     const ids = slices.flatMap((slice) => slice.ids);
     const change = { kind, ids, asOf, restartAgeBehind };
     const { text, values } = changeSql(this.queue.schema, change, this.channels.all());
-    const [done] = ids.length === 0 ? [nothing] : await run<Changed>(text, values);
-    const { changed, busy, arrived } = done!;
+    const result = ids.length === 0 ? nothing : onlyRow(await run<Changed>(text, values));
+    const { changed, busy, arrived } = result;
     if (slices.length > 0) await run(noteSql(this.queue.schema), [id, ...notesOf(slices, changed, busy)]);
-    // Without slices, first messages are on their way, or the share of this turn was rounded to nothing.
-    const isTrying = slices.length > 0 ? slices.every(({ tries }) => tries) : status !== 'running';
-    // If one statement can't change the whole share, the next one follows sooner.
-    const spread = share < 1 ? pace * Math.min(1, slices.length > 0 ? ids.length / slices[0]!.total : 1) : 0;
-    // Each turn stores the ids of locked deliveries again, and a forgotten transaction may lock them for hours.
-    const untilFree = busy.length === 0 ? 0 : busy.length === ids.length ? pace : busyPace;
-    const onlySkipped = isTrying && ids.length > 0 && changed.length === 0;
-    const wait = Math.max(onlySkipped ? 0 : isTrying ? tryingPace : spread, untilFree);
-    const count = changed.length + arrived;
-    await run(planSql(this.queue.schema), [id, count, ids.length - count - busy.length, wait]);
-    return done!;
+    const delayMs = nextTurnDelayMs({ status, share, slices, batchSize: ids.length, result });
+    const doneCount = changed.length + arrived;
+    const skippedCount = ids.length - doneCount - busy.length;
+    await run(planSql(this.queue.schema), [id, doneCount, skippedCount, delayMs]);
+    return result;
   }
 }
 
+/** What one turn of an operation has done, as far as it decides when the next turn runs. */
+interface FinishedTurn {
+  /** The status of the operation before the turn. */
+  readonly status: OperationStatus;
+  /** The fraction of the operation's remaining time that the turn covers; 1 for all of it. */
+  readonly share: number;
+  readonly slices: readonly SliceRow[];
+  /** The number of deliveries that the turn tried to change. */
+  readonly batchSize: number;
+  readonly result: Changed;
+}
+
+function nextTurnDelayMs(turn: FinishedTurn): number {
+  return Math.max(pacingDelayMs(turn), lockRetryDelayMs(turn));
+}
+
+/** Returns how long an operation waits for the outcomes of its probes, or to spread its deliveries over time. */
+function pacingDelayMs({ status, share, slices, batchSize, result }: FinishedTurn): number {
+  const [firstSlice] = slices;
+  // Without slices, either probes are in flight, or the share of this turn was rounded to zero.
+  const isProbing = firstSlice ? slices.every(({ tries }) => tries) : status !== 'running';
+  if (isProbing) {
+    const skippedAll = batchSize > 0 && result.changed.length === 0;
+    return skippedAll ? 0 : tryingPace;
+  }
+  // If one statement can't change the whole share, the next one follows sooner.
+  const fractionChanged = firstSlice ? Math.min(1, batchSize / firstSlice.total) : 1;
+  return share < 1 ? pace * fractionChanged : 0;
+}
+
+/** Returns how long an operation waits before it retries the deliveries that another session has locked. */
+function lockRetryDelayMs({ batchSize, result: { busy } }: FinishedTurn): number {
+  if (busy.length === 0) return 0;
+  // Each turn stores the ids of locked deliveries again, and a forgotten transaction may lock them for hours.
+  return busy.length === batchSize ? pace : busyPace;
+}
+
+/** The result of a turn that had no deliveries to change. */
 const nothing: Changed = { changed: [], channels: [], busy: [], arrived: 0 };
 
+/** Returns the parameters $2 to $8 of the statement that stores a turn's progress, each with one entry per slice. */
 function notesOf(slices: readonly SliceRow[], changed: readonly string[], busy: readonly string[]): unknown[] {
-  const [isChanged, isBusy] = [new Set(changed), new Set(busy)];
+  const isChanged = new Set(changed);
+  const isBusy = new Set(busy);
   const list = (ids: readonly string[]): string => `{${ids.join()}}`;
   return [
     slices.map(({ channel }) => channel),
@@ -192,6 +238,7 @@ function notesOf(slices: readonly SliceRow[], changed: readonly string[], busy: 
   ];
 }
 
+/** The operation that this process has locked for a turn. */
 interface TakenRow {
   readonly id: string;
   readonly kind: OperationKind;
@@ -201,12 +248,13 @@ interface TakenRow {
   readonly left_ms: number;
 }
 
+/** The deliveries of one receiver that an operation changes in the current turn. */
 interface SliceRow {
   readonly channel: string;
   readonly lane: string;
-  /** Whether the first message of this receiver has not arrived yet. */
+  /** Whether the operation is still probing this receiver. */
   readonly tries: boolean;
-  /** Number of deliveries that this turn should change. */
+  /** The number of deliveries that this turn should change, over all receivers. */
   readonly total: number;
   readonly part: number;
   readonly ids: readonly string[];

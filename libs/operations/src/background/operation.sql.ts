@@ -5,20 +5,21 @@ import type { Selection } from '../find/selection';
 import { changeable, type Statement } from './change.sql';
 import type { OperationKind } from './operation';
 
-/** Deliveries per part, and per statement that changes them. */
+/** The number of delivery ids per stored part of an operation, and the most that one statement changes. */
 export const partSize = 500;
 
-/** The columns of a new operation, apart from its numbers. */
+/** The values from which a new operation's row is inserted, except for the counts of its deliveries. */
 export interface NewOperation {
   readonly id: string;
   readonly kind: string;
   readonly conditions: string;
   readonly actor: string;
   readonly restartAgeBehind: boolean;
-  /** When it starts to change deliveries, in ms from now. */
+  /** The delay until the operation starts to change deliveries, in ms. */
   readonly startsIn: number;
-  /** How long it is planned to take, in ms. */
+  /** The planned duration of the operation, in ms. */
   readonly over: number;
+  /** Whether the operation probes each receiver with one delivery before it sends the rest. */
   readonly tries: boolean;
 }
 
@@ -34,10 +35,11 @@ export function beginSql(selection: Selection, operation: NewOperation): Stateme
 }
 
 /**
- * The same for the deliveries that a cancel changed and that are still cancelled.
+ * Stores a `restore` operation with the ids of the deliveries that a `cancel` changed and that are still cancelled.
  *
- * @param of a new, empty selection
- * @param revivable channels whose cancelled deliveries can be retried
+ * @param selection a new, empty selection
+ * @param cancelled the id of the `cancel` operation
+ * @param revivable the channels whose cancelled deliveries can be retried
  */
 export function restoreSql(
   of: Selection,
@@ -57,6 +59,11 @@ export function restoreSql(
   return insertSql(of, found, operation);
 }
 
+/**
+ * Builds the statement that inserts an operation with its receivers, its parts and its audit entry.
+ *
+ * @param found a `WITH` clause that defines `found`, the deliveries to change
+ */
 function insertSql(selection: Selection, found: string, operation: NewOperation): Statement {
   const { schema } = selection;
   const id = selection.add(operation.id, 'uuid');
@@ -66,7 +73,8 @@ function insertSql(selection: Selection, found: string, operation: NewOperation)
   const startsAt = `clock_timestamp() + ${selection.add(operation.startsIn, 'float8')} * interval '1 ms'`;
   const ordered = operation.kind === 'cancel' ? 'count(ordering_key)' : '0';
   const state = operation.tries ? 'trying' : 'open';
-  const status = operation.startsIn > 0 ? 'starting' : operation.tries ? 'trying' : 'running';
+  const activeStatus = operation.tries ? 'trying' : 'running';
+  const status = operation.startsIn > 0 ? 'starting' : activeStatus;
   const text = `${found}, operation AS (
   INSERT INTO ${schema}.delivery_operations
          (id, kind, conditions, actor, status, restart_age_behind, expected, ordered, started_at, next_at, ends_at, ended_at)
@@ -90,7 +98,7 @@ SELECT ${id}, CASE ${kind} WHEN 'cancel' THEN 'delivery_cancelled' ELSE 'deliver
   return { text, values: selection.values };
 }
 
-/** Locks an operation that has work to do now. Others that work on it skip it. */
+/** Locks the operation that is due longest, skipping those that another process is working on. */
 export const takeSql = (schema: string): string => `
 SELECT o.id, o.kind, o.status, o.restart_age_behind, o.started_at,
        greatest(0, extract(epoch FROM o.ends_at - clock_timestamp()) * 1000)::float8 AS left_ms
@@ -100,18 +108,19 @@ SELECT o.id, o.kind, o.status, o.restart_age_behind, o.started_at,
  LIMIT 1
    FOR UPDATE SKIP LOCKED`;
 
-/** How long until the next operation or replay has work to do, in ms; null if there is none. */
+/** Selects the time until the next operation or replay is due, in ms; null if none is running. */
 export const nextSql = (schema: string): string => `
 SELECT (extract(epoch FROM least(min(o.next_at), ${schema}.next_replay_at()) - clock_timestamp()) * 1000)::float8 AS ms
   FROM ${schema}.delivery_operations o WHERE o.ended_at IS NULL`;
 
 /**
- * The next deliveries of each receiver. Where the first has not arrived yet: one, and those before it that are
- * scheduled or no longer match. Otherwise a share of the rest that spreads them evenly over the remaining time. The
- * share is rounded at random, so that small numbers are spread as well.
+ * Selects the ids that an operation changes next, per receiver. A receiver that is being probed gets one delivery, plus
+ * the ones before it that are scheduled or no longer match. Any other receiver gets a share of its remaining deliveries
+ * that spreads them evenly over the remaining time. The share is rounded at random, so that small numbers are spread
+ * too.
  *
- * $1 operation · $2 the part of the remaining time that this turn covers, 1 for all · $3 most deliveries of all
- * receivers · $4 `asOf`
+ * $1 operation · $2 the fraction of the remaining time that this turn covers, 1 for all · $3 maximum number of
+ * deliveries over all receivers · $4 `asOf`
  */
 export const nextIdsSql = (schema: string, kind: OperationKind): string => `
 WITH wanted AS (
@@ -138,10 +147,10 @@ SELECT w.channel, w.lane, w.state = 'trying' AS tries, w.total::float8 AS total,
  WHERE w.before < $3::integer`;
 
 /**
- * Notes which deliveries were changed. Those that were locked are added as a new part.
+ * Stores the progress of an operation after a turn. Deliveries that were locked are appended as a new part.
  *
  * $1 operation · $2 channels · $3 lanes · $4 parts · $5 number taken from each · $6 skipped ids and $7 busy ids of each
- * as text · $8 the ids of first messages whose outcome decides
+ * as text · $8 the ids of the probes
  */
 export const noteSql = (schema: string): string => `
 WITH noted AS (
@@ -166,8 +175,8 @@ UPDATE ${schema}.delivery_operation_receivers r
  WHERE r.operation = $1 AND r.channel = n.channel AND r.lane = n.lane`;
 
 /**
- * Ends the operation if nothing is left, or plans the next turn. The time until the first message arrives doesn't
- * count.
+ * Updates an operation's counts, and schedules its next turn or ends it. Time spent waiting for probes doesn't count
+ * toward its planned duration.
  *
  * $1 operation · $2 changed · $3 skipped · $4 ms until the next turn
  */
@@ -186,9 +195,9 @@ UPDATE ${schema}.delivery_operations o
  WHERE o.id = $1`;
 
 /**
- * Stops an operation. If it is a cancel that has not started, others are stopped that have not started either and
- * contain its oldest deliveries, for example after a second click. Otherwise, they would cancel what the operator has
- * just saved.
+ * Stops an operation. If it is a `cancel` that has not started, this also stops other unstarted cancels that contain
+ * its oldest deliveries, such as one from a second click. Otherwise they would cancel what the operator has just
+ * saved.
  *
  * $1 operation · $2 actor
  */
@@ -214,15 +223,16 @@ UPDATE ${schema}.delivery_operations o
   FROM locked
  WHERE o.id = locked.id`;
 
-/** Lets other operations go first. $1 operation · $2 ms */
+/** Postpones the next turn of an operation, so that other operations go first. $1 operation · $2 delay in ms */
 export const postponeSql = (schema: string): string => `
 UPDATE ${schema}.delivery_operations o
    SET next_at = clock_timestamp() + $2::float8 * interval '1 ms'
  WHERE o.id = $1 AND o.ended_at IS NULL`;
 
 /**
- * Operations, newest first. $1 id · $2 only active ones · $3 only those that changed this delivery · $4 maximum number;
- * $1 and $3 may be null
+ * Lists operations, newest first.
+ *
+ * $1 id, or null · $2 only active ones · $3 only those that changed this delivery, or null · $4 maximum number
  */
 export const operationsSql = (schema: string): string => `
 SELECT o.id, o.kind, o.conditions, o.actor, o.status, o.expected, o.ordered, o.done, o.skipped, o.started_at AS "startedAt",
@@ -237,9 +247,9 @@ SELECT o.id, o.kind, o.conditions, o.actor, o.status, o.expected, o.ordered, o.d
  LIMIT $4`;
 
 /**
- * The operations that changed a delivery.
+ * Returns a subquery for the ids of the operations that changed a delivery.
  *
- * @param id SQL expression
+ * @param id an SQL expression for the delivery's id
  */
 export function ofDeliverySql(schema: string, id: string): string {
   return `

@@ -4,6 +4,8 @@ import type { Receiver } from '../situation/situation';
 import type { CappedCount } from '../find/views';
 
 /**
+ * The kinds of background operations:
+ *
  * - `retry`: retries failed deliveries
  * - `send`: sends deliveries that wait for their next attempt
  * - `cancel`: cancels pending and failed deliveries
@@ -30,7 +32,7 @@ export interface Operation {
   readonly status: OperationStatus;
   /** Exact number of deliveries that matched when it began. */
   readonly expected: number;
-  /** Of a `cancel`: how many of those have an ordering key, and can't be restored. */
+  /** How many deliveries of a `cancel` have an ordering key, and so can't be restored. */
   readonly ordered: number;
   /** Number of deliveries changed so far. A `send` also counts those that arrived before their turn. */
   readonly done: number;
@@ -46,21 +48,22 @@ export interface Operation {
   readonly gaveUp: readonly GivenUp[];
   /** Whether `restore` can bring deliveries back. */
   readonly canRestore: boolean;
-  /** Of a `retry` or `send` that has ended. In a list, only the newest five have it, for ten minutes. */
+  /** The outcomes of a `retry` or `send` that has ended. In a list, only the newest five have them, for ten minutes. */
   readonly results?: OperationResults;
 }
 
 /** The current states of the deliveries that an operation queued. */
 export interface OperationResults {
   readonly succeeded: number;
-  /** Failed again. They may still be retried. */
+  /** The number of deliveries that failed again. They may still be retried. */
   readonly failed: number;
-  /** Their attempt has not ended yet. */
+  /** The number of deliveries whose attempt has not ended yet. */
   readonly waiting: number;
   /** Whether only 2,000 of them were counted. */
   readonly capped: boolean;
 }
 
+/** A receiver that kept failing, so that an operation left the rest of its deliveries unchanged. */
 export interface GivenUp extends Receiver {
   readonly error: string | null;
   readonly tried: number;
@@ -71,9 +74,9 @@ export interface GivenUp extends Receiver {
 
 /** What an operation would change. */
 export interface OperationPreview extends CappedCount {
-  /** Of a `cancel`: deliveries with an ordering key, which can't be restored. */
+  /** How many deliveries of a `cancel` have an ordering key, and so can't be restored. */
   readonly ordered: number;
-  /** Pass it to `begin` to leave out what matches only since then. */
+  /** The time of the count. Pass it to `begin` to leave out deliveries that match only since then. */
   readonly asOf: Date;
 }
 
@@ -95,10 +98,10 @@ export interface BeginOptions {
 
 /** Selects operations, newest first. */
 export interface OperationFilter {
-  /** Only those that have not ended. */
+  /** Whether to list only operations that have not ended. */
   readonly active?: boolean;
-  /** Only those that changed this delivery. */
+  /** Lists only the operations that changed this delivery. */
   readonly deliveryId?: string;
-  /** 1 to 1,000. Default: 20. */
+  /** The maximum number of operations, 1 to 1,000. Default: 20. */
   readonly limit?: number;
 }

@@ -29,9 +29,9 @@ import { OperationRunner } from './operation-runner';
 import { beginSql, type NewOperation, operationsSql, restoreSql, stopSql } from './operation.sql';
 import { adviceAfterGivingUp, resultsSql } from './results';
 
-/** How long a `cancel` waits, so that it can be undone, in ms. */
+/** How long a `cancel` waits by default before it starts, so that the operator can undo it. */
 const undoFor = 10_000;
-/** Timeout for storing the ids of an operation, in ms. A million takes some seconds. */
+/** The timeout for storing the ids of a new operation. A million ids take a few seconds. */
 const beginTimeout = 60_000;
 
 /** Begins and stops changes of many deliveries. `OperationRunner` does the work. */
@@ -46,6 +46,7 @@ export class Operations {
     private readonly queue: Queue,
   ) {}
 
+  /** Counts the deliveries that an operation would change. */
   async preview(kind: OperationKind, conditions: DeliveryConditions): Promise<OperationPreview> {
     // A `restore` selects by operation instead, and is refused here.
     const wanted = kind as Exclude<OperationKind, 'restore'>;
@@ -67,6 +68,7 @@ export class Operations {
     return this.store(beginSql(select(), operation), operation.id);
   }
 
+  /** Begins an operation that makes the deliveries of an ended `cancel` pending again. */
   async restore(id: string, options: { readonly actor: string }): Promise<Operation> {
     const cancelled = await this.one(id);
     const revivable = await this.revivable.names();
@@ -102,7 +104,7 @@ export class Operations {
   private newOperation(kind: OperationKind, conditions: DeliveryConditions, options: BeginOptions): NewOperation {
     const over = optionalDelay(options.over, 'over') ?? 0;
     const startsIn = optionalDelay(options.startIn, 'startIn') ?? (kind === 'cancel' ? undoFor : 0);
-    // The recipient's data would outlive a purge.
+    // Don't store the customer, because personal data in the conditions would outlive a purge.
     const { customer: _, ...stored } = conditions;
     return {
       id: uuidv7(),
@@ -116,12 +118,14 @@ export class Operations {
     };
   }
 
+  /** Inserts a new operation, wakes the runner, and returns the stored operation. */
   private async store({ text, values }: Statement, id: string): Promise<Operation> {
     await this.database.transaction((run) => run(text, values), beginTimeout);
     this.runner.wake();
     return this.one(id);
   }
 
+  /** Reads operations, newest first, and adds the names of their receivers and the results of the newest five. */
   private async rows(id: string | null, active: boolean, of: string | null, limit: number): Promise<Operation[]> {
     const rows = await this.database.rows<Omit<Operation, 'canRestore'>>(operationsSql(this.queue.schema), [
       id,
@@ -141,6 +145,7 @@ export class Operations {
     }));
   }
 
+  /** Counts the outcomes of the deliveries of each ended `retry` or `send`, by operation id. */
   private async resultsOf(
     operations: readonly Omit<Operation, 'canRestore'>[],
     onlyRecent: boolean,
@@ -157,7 +162,7 @@ export class Operations {
   }
 }
 
-/** Conditions as they were given: times are strings in JSON. */
+/** Restores an operation's conditions from their stored JSON, in which times are strings. */
 function conditionsOf(stored: object): DeliveryConditions {
   const times = ['from', 'until', 'createdAfter', 'createdBefore'];
   return Object.fromEntries(

@@ -4,10 +4,10 @@ import { changeable } from './change.sql';
 import type { OperationKind } from './operation';
 
 /**
- * Continues with receivers whose probe arrived or was rejected, and returns those whose probe failed. A receiver that
- * starts to fail later gets one message at a time again. In a channel without lanes and among emails, a refused message
- * says nothing about the others. If no worker takes the probe, because it is paused for example, the others can't do
- * harm either.
+ * Evaluates the probes of an operation. It opens the receivers whose probe arrived or was rejected as a single message,
+ * and returns those whose probe failed. A receiver that starts to fail later is probed again. In a channel without
+ * lanes and among emails, a refused message says nothing about the others. A probe that no worker takes, as during a
+ * pause, also opens its receiver, because the other deliveries can't do harm either.
  *
  * $1 operation
  */
@@ -39,7 +39,10 @@ WITH judged AS (
 )
 SELECT channel, lane, failures, error FROM tried WHERE outcome = 'failed'`;
 
-/** $1 operation · $2 channels · $3 lanes */
+/**
+ * Marks receivers as given up, so that the operation leaves their other deliveries. $1 operation · $2 channels · $3
+ * lanes
+ */
 export const giveUpSql = (schema: string): string => `
 UPDATE ${schema}.delivery_operation_receivers r
    SET state = 'gave_up'
@@ -47,9 +50,9 @@ UPDATE ${schema}.delivery_operation_receivers r
  WHERE r.operation = $1 AND r.channel = given.channel AND r.lane = given.lane`;
 
 /**
- * A row for each receiver, in the given order. `candidates`: an even sample of the deliveries that are left, counted
- * from the newest so that it includes that one. `errors`: those of the latest probes, each of which is the last one
- * taken from its part.
+ * Selects what is needed to choose the next probes, with one row per receiver in the given order. `candidates` is an
+ * even sample of the remaining deliveries, which always includes the newest. `errors` has the errors of the latest
+ * probes, each of which is the last delivery taken from its part.
  *
  * $1 operation · $2 channels · $3 lanes · $4 size of a sample · $5 `asOf`
  */
@@ -76,8 +79,8 @@ SELECT (SELECT coalesce(jsonb_agg(jsonb_build_object('id', d.id, 'part', rest.pa
  ORDER BY given.n`;
 
 /**
- * Moves a delivery of each receiver into a new part before all others. Those are numbered below 0. Processes of earlier
- * releases take the parts in the same order, so they can continue the operation.
+ * Moves the next probe of each receiver into a new part before all others. Such parts are numbered below 0. Processes
+ * of earlier releases take the parts in the same order, so they can continue the operation.
  *
  * $1 operation · $2 channels · $3 lanes · $4 ids · $5 the parts that list them
  */

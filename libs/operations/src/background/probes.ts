@@ -3,28 +3,30 @@ import { type Candidate, mostFailures, nextProbe } from './next-probe';
 import type { OperationKind } from './operation';
 import { bringForwardSql, candidatesSql, giveUpSql, judgeSql } from './probes.sql';
 
-/** How many deliveries a turn reads to choose probes, for all receivers together and for each. */
-const sampled = { inAll: 5_000, least: 10, most: 1_000 };
+/** How many deliveries a turn samples to choose the next probes. */
+const sampled = { total: 5_000, minPerReceiver: 10, maxPerReceiver: 1_000 };
 
 /** A receiver whose probe has just failed. */
 interface FailedRow {
   readonly channel: string;
   readonly lane: string;
-  /** In a row. */
+  /** The number of probes that have failed in a row. */
   readonly failures: number;
   readonly error: string | null;
 }
 
+/** The deliveries of one receiver that could be its next probe, and the errors of its latest probes. */
 interface CandidatesRow {
   readonly candidates: readonly Candidate[];
   readonly errors: readonly (string | null)[];
 }
 
 /**
- * A `retry` or `send` gives each receiver one delivery at a time, its probe, until one arrives. This reads the outcomes
- * of the probes. For each receiver, it then lets the rest follow, gives up, or puts the next probe in front.
+ * Reads the outcomes of an operation's probes. A `retry` or `send` gives each receiver one delivery at a time, its
+ * probe, until one arrives. For each receiver, this function then releases the remaining deliveries, gives up, or moves
+ * the next probe to the front.
  *
- * @param run in the transaction that has locked the operation
+ * @param run runs statements in the transaction that has locked the operation
  */
 export async function judgeProbes(
   run: WorkerStatement,
@@ -42,15 +44,17 @@ export async function judgeProbes(
 
   const trying = failed.filter((row) => !isDown(row));
   if (trying.length === 0) return;
-  const size = Math.min(sampled.most, Math.max(sampled.least, Math.floor(sampled.inAll / trying.length)));
+  const evenShare = Math.floor(sampled.total / trying.length);
+  const size = Math.min(sampled.maxPerReceiver, Math.max(sampled.minPerReceiver, evenShare));
   const samples = await run<CandidatesRow>(candidatesSql(schema, kind), [...named(trying), size, asOf]);
   const chosen = trying.flatMap((receiver, index) => {
     const { candidates, errors } = samples[index]!;
     const probe = nextProbe(candidates, receiver.failures, [receiver.error, ...errors]);
-    // Without one, the oldest that is left goes next.
+    // If no probe is chosen, the oldest remaining delivery goes next.
     return probe ? [{ ...receiver, probe }] : [];
   });
-  const [ids, parts] = [chosen.map(({ probe }) => probe.id), chosen.map(({ probe }) => probe.part)];
+  const ids = chosen.map(({ probe }) => probe.id);
+  const parts = chosen.map(({ probe }) => probe.part);
   if (chosen.length > 0) await run(bringForwardSql(schema), [...named(chosen), ids, parts]);
 }
 

@@ -1,11 +1,11 @@
 import type { Operation, OperationResults } from './operation';
 
-/** Deliveries that are read of an operation, which takes about 10 ms. */
+/** The maximum number of deliveries that are read to count an operation's results. Reading them takes about 10 ms. */
 const mostRead = 2_000;
 
 /**
- * An operation only queues deliveries, so the results are read from their rows. Those that succeeded before their turn
- * in a `send` count too.
+ * Counts how many deliveries of each operation have succeeded, failed again or still wait. An operation only queues
+ * deliveries, so its results come from their rows. Those that succeeded before their turn in a `send` count too.
  *
  * $1 operations that have ended · $2 only those that ended in the last ten minutes
  */
@@ -32,23 +32,23 @@ SELECT o.id, count(*) FILTER (WHERE d.status = 'succeeded')::integer AS succeede
 export const adviceAfterGivingUp =
   'Fix the cause, then repeat the action. If only those that were tried are at fault, repeat it now: it tries other ones.';
 
-/** Whether every delivery that it changed is known to have succeeded. */
+/** Whether every delivery that the operation changed is known to have succeeded. */
 export const hasSucceeded = ({ results, done }: Operation): boolean =>
   results !== undefined && results.succeeded >= done;
 
-/** Such as `2 succeeded, 105 failed again.` Empty if nothing is known, or all have succeeded. */
+/** Summarises an operation's results, as in `2 succeeded, 105 failed again.` Empty if they are unknown or all succeeded. */
 export function resultsText(operation: Operation): string {
   if (!operation.results || hasSucceeded(operation)) return '';
   const { succeeded, failed, waiting, capped }: OperationResults = operation.results;
-  const counts = [
-    [succeeded, 'succeeded'],
-    [failed, 'failed again'],
-    [waiting, 'not attempted yet'],
-  ] as const;
-  const parts = counts
-    .filter(([count]) => count > 0)
-    .map(([count, words]) => `${count.toLocaleString('en-GB')} ${words}`);
-  return parts.length === 0
-    ? ''
-    : `${capped ? `Of ${mostRead.toLocaleString('en-GB')} that were checked, ` : ''}${parts.join(', ')}.`;
+  const outcomes = [
+    { count: succeeded, label: 'succeeded' },
+    { count: failed, label: 'failed again' },
+    { count: waiting, label: 'not attempted yet' },
+  ];
+  const parts = outcomes
+    .filter(({ count }) => count > 0)
+    .map(({ count, label }) => `${count.toLocaleString('en-GB')} ${label}`);
+  if (parts.length === 0) return '';
+  const prefix = capped ? `Of ${mostRead.toLocaleString('en-GB')} that were checked, ` : '';
+  return `${prefix}${parts.join(', ')}.`;
 }

@@ -1,16 +1,17 @@
 import { shownChannelSql } from '../find/incoming.sql';
 
+/** The event type of the audit entry for each kind of change, and the SQL key-value pairs of its payload. */
 const entries = {
-  cancel: ['delivery_cancelled', `'was', was, 'inFlight', in_flight`],
-  retry: [
-    'delivery_retried',
-    `'restartedBehind', (SELECT count(*) FROM behind b WHERE b.channel = changed.channel AND b.ordering_key = changed.ordering_key)`,
-  ],
+  cancel: { type: 'delivery_cancelled', payloadPairs: `'was', was, 'inFlight', in_flight` },
+  retry: {
+    type: 'delivery_retried',
+    payloadPairs: `'restartedBehind', (SELECT count(*) FROM behind b WHERE b.channel = changed.channel AND b.ordering_key = changed.ordering_key)`,
+  },
 } as const;
 
 /**
- * Defines `remembered`: an audit entry for each delivery in `changed`. The other arguments are SQL; `more` continues
- * the pairs of its payload.
+ * Returns the CTE `remembered`, which inserts an audit entry for each delivery in the CTE `changed`. `actor` and
+ * `event` (the entry's id) are SQL expressions, and `more` appends key-value pairs to the payload.
  */
 export const rememberSql = (
   schema: string,
@@ -20,6 +21,6 @@ export const rememberSql = (
   more = '',
 ): string => `remembered AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, delivery_id, audit, occurred_at)
-  SELECT ${event}, '${entries[kind][0]}', jsonb_build_object('channel', ${shownChannelSql('channel')}, ${entries[kind][1]}${more}), ${actor}, id, true, clock_timestamp()
+  SELECT ${event}, '${entries[kind].type}', jsonb_build_object('channel', ${shownChannelSql('channel')}, ${entries[kind].payloadPairs}${more}), ${actor}, id, true, clock_timestamp()
     FROM changed
 )`;

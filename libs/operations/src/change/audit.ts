@@ -29,9 +29,10 @@ SELECT ${eventColumns}, e.delivery_id AS "deliveryId", e.fits, e.nth = $6::bigin
  ORDER BY e.occurred_at DESC, e.id DESC
  LIMIT $7`;
 
-/** Maximum number of events to check for one page. */
+/** The maximum number of audit events that are checked against the filter for one page. */
 const look = 10_000;
 
+/** An audit event with its cursor, whether it matches the filter (`fits`), and whether the scan ended at it (`last`). */
 interface AuditRow extends AuditEvent {
   readonly occurred_us: string;
   readonly fits: boolean;
@@ -61,10 +62,8 @@ export class AuditTrail {
       look,
       limit + 1,
     ];
-    const rows = await this.database.rows<AuditRow>(
-      deliveryId === undefined ? auditSql(this.queue.schema, 'everything') : auditSql(this.queue.schema, 'a delivery'),
-      values,
-    );
+    const scope = deliveryId === undefined ? 'everything' : 'a delivery';
+    const rows = await this.database.rows<AuditRow>(auditSql(this.queue.schema, scope), values);
     const events = rows.filter(({ fits }) => fits).slice(0, limit);
     // Either the page is full and there are more events, or the search stopped early.
     const end = rows.length > limit ? events.at(-1) : rows.findLast(({ last }) => last);
@@ -77,7 +76,7 @@ export class AuditTrail {
 
 /** Filter of `audit`. Events must match all conditions. */
 export interface AuditFilter {
-  /** Only events of this delivery. */
+  /** Lists only the events of this delivery. */
   readonly deliveryId?: string;
   readonly actor?: string;
   /**
@@ -92,7 +91,7 @@ export interface AuditFilter {
   readonly after?: string;
 }
 
-/** An action of an operator or of clean-up. That of an operation on many deliveries has the id of the operation. */
+/** An action of an operator or of clean-up. The event of a background operation has that operation's id. */
 export interface AuditEvent extends EventView {
   /** Null for events of a channel or of many deliveries. */
   readonly deliveryId: string | null;

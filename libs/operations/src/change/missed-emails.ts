@@ -40,9 +40,8 @@ SELECT EXISTS (
      AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', '${emailHandlersChannel}', 'name', $1::text))) AS found`;
 
 /**
- * A pause by a handler's name holds its lane, and releases up to 1.3.0 store most emails without one.
- *
- * @returns the warning for such a pause, if emails without a lane are pending or can still be recorded
+ * Returns a warning if pausing an email handler misses some of its emails. Such a pause holds the handler's lane, but
+ * releases up to 1.3.0 store most emails without a lane. Those emails may be pending, or may still be recorded.
  */
 export async function describeMissedEmails(
   run: WorkerStatement,
@@ -66,6 +65,7 @@ export async function describeMissedEmails(
   return undefined;
 }
 
+/** Whether a live process of a release up to 1.3.0 can still record this handler's emails without a lane. */
 async function isRecordedByOlderProcess(
   run: WorkerStatement,
   schema: string,
@@ -78,6 +78,7 @@ async function isRecordedByOlderProcess(
   return mayRead && isTrue(run, hasOlderProcessSql(schema), [name, libraryVersion]);
 }
 
+/** Runs a statement that selects the boolean column `found`, and returns its value. */
 async function isTrue(run: WorkerStatement, sql: string, values?: unknown[]): Promise<boolean> {
   const [row] = await run<{ found: boolean }>(sql, values);
   return row?.found === true;

@@ -23,13 +23,15 @@ import {
 import { actorOf, isUuid, optionalFlag } from '../find/conditions';
 import { byChannel } from '../background/change.sql';
 import { ofDeliverySql } from '../background/operation.sql';
+import { onlyRow } from '../only-row';
 import { rememberSql } from './audit.sql';
 import { RevivableChannels } from './revivable-channels';
 import { type DeliveryDetail, detailOf, eventColumns, runColumns, summaryColumns } from '../find/views';
 
 /**
- * Changes one delivery. It waits for the row's lock and checks the locked version, so that only one of several
- * concurrent changes succeeds. Returns no row if the delivery doesn't exist, and a `refusal` if nothing was changed.
+ * Builds the statement that retries or cancels one delivery. It waits for the row's lock and checks the locked version,
+ * so that only one of several concurrent changes succeeds. It returns no row if the delivery doesn't exist, and a
+ * `refusal` if nothing was changed.
  *
  * $1 id · $2 actor · $3 id for the event
  */
@@ -42,7 +44,11 @@ WITH target AS MATERIALIZED (
 SELECT d.channel, d.status, d.claim_token IS NOT NULL AS in_flight, d.refusal, d.ordering_key, changed.due_at${more}
   FROM judged d LEFT JOIN changed ON true`;
 
-/** $4 the lease of each channel · $5 a new last error, or null */
+/**
+ * Cancels one pending or failed delivery, with an audit entry.
+ *
+ * $1 id · $2 actor · $3 id for the event · $4 the lease of each channel · $5 a new last error, or null
+ */
 export const cancelSql = (schema: string): string =>
   oneSql(
     schema,
@@ -51,7 +57,12 @@ export const cancelSql = (schema: string): string =>
     cancelLocked(schema, '$4::jsonb', '$5::text'),
   );
 
-/** $4 channels whose cancelled deliveries can be retried · $5 whether to restart the age of the deliveries behind it */
+/**
+ * Retries one failed or cancelled delivery, with an audit entry.
+ *
+ * $1 id · $2 actor · $3 id for the event · $4 channels whose cancelled deliveries can be retried · $5 whether to
+ * restart the age of the deliveries behind it
+ */
 export function retrySql(schema: string): string {
   const change = retryLocked(schema, { isNamed: true, behind: '$5::boolean' });
   return oneSql(
@@ -63,9 +74,10 @@ export function retrySql(schema: string): string {
   );
 }
 
+/** The key of the internal option of `cancel` that marks a delivery as skipped by its receiver. */
 const skips = Symbol('skips');
 
-/** Further options of `cancel` for the package's libraries: the receiver has skipped the delivery. */
+/** An internal option of `cancel`, for the package's own libraries. It records that the receiver skipped the delivery. */
 export const asSkipped = { [skips]: true };
 
 /**
@@ -90,7 +102,7 @@ SELECT ${summaryColumns}, ${runColumns}, d.payload, d.output, d.recipient, d.cra
   FROM ${schema}.deliveries d
  WHERE d.id = $1`;
 
-/** Whether clean-up deleted the delivery when it abandoned its key. $1 id */
+/** Finds out why no delivery has an id: clean-up abandoned its ordering key, or the id belongs to an event. $1 id */
 export const wasAbandonedSql = (schema: string): string => `
 SELECT EXISTS (
   SELECT FROM ${schema}.events e WHERE e.delivery_id = $1 AND e.type = 'deliveries_abandoned') AS abandoned,
@@ -116,10 +128,10 @@ export interface CancelledDelivery {
   readonly wasInFlight: boolean;
 }
 
-/** Timeout for changing one delivery, in ms. Another session may have locked it. */
+/** The timeout for changing one delivery, which another session may have locked. */
 const changeTimeout = 10_000;
 
-/** Operations on a single delivery. */
+/** Retries, cancels and reads a single delivery. */
 @Injectable()
 export class OneDelivery {
   constructor(
@@ -157,7 +169,11 @@ export class OneDelivery {
     });
   }
 
-  /** @param limit timeout in ms; 0 for none */
+  /**
+   * Runs the statement that retries or cancels a delivery, and throws if it is missing or in the wrong state.
+   *
+   * @param timeoutMs 0 for no timeout
+   */
   private async change(
     kind: 'retry' | 'cancel',
     id: string,
@@ -174,10 +190,13 @@ export class OneDelivery {
     throw new DeliveryStateError(id, kind, row.status, row.in_flight, refusals[row.refusal]);
   }
 
-  /** A separate statement, so that it sees the commit of a clean-up that the first statement had to wait for. */
+  /**
+   * Throws a `DeliveryNotFoundError` that explains why the id is unknown. It runs a separate statement, in order to see
+   * the commit of a clean-up that the first statement had to wait for.
+   */
   private async refuseUnknown(run: WorkerStatement, id: string): Promise<never> {
-    const [row] = await run<UnknownRow>(wasAbandonedSql(this.queue.schema), [id]);
-    const { abandoned, isEvent, onlyDelivery } = row!;
+    const rows = await run<UnknownRow>(wasAbandonedSql(this.queue.schema), [id]);
+    const { abandoned, isEvent, onlyDelivery } = onlyRow(rows);
     const step = onlyDelivery
       ? `To see its only delivery, run "npx nest-deliveries show ${onlyDelivery}".`
       : `To find its deliveries, run "npx nest-deliveries search ${id}".`;
@@ -190,6 +209,7 @@ export class OneDelivery {
   }
 }
 
+/** The error message for each reason why a delivery can't be retried or cancelled. */
 const refusals = {
   ended: 'Only pending and failed deliveries can be cancelled.',
   not_ended_badly: 'Only failed and cancelled deliveries can be retried. Pending ones are sent automatically.',
@@ -199,12 +219,14 @@ const refusals = {
   past_deadline: 'Its deadline has passed. Record it again with a later one.',
 } as const;
 
+/** What is known about an id that no delivery has. */
 interface UnknownRow {
   readonly abandoned: boolean;
   readonly isEvent: boolean;
   readonly onlyDelivery: string | null;
 }
 
+/** The result of retrying or cancelling one delivery. `status` and `in_flight` are from before the change. */
 interface ChangedRow {
   readonly ordering_key: string | null;
   readonly channel: string;

@@ -16,11 +16,13 @@ import {
 import { actorOf, optionalDuration, optionalInstant, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import { waitingSql } from '../find/pairs.sql';
+import { onlyRow } from '../only-row';
+import { dayMs } from '../../../utils/src';
 import { HandlerList } from '../processes/handler-list';
 import { describeMissedEmails } from './missed-emails';
 import type { Duration } from '../../../options/src';
 
-/** Presents a lane that is on hold after a `Retry-After` as a pause. */
+/** The SQL columns that present the hold of the lane `l`, such as after a `Retry-After`, as a pause. */
 const hold = `l.channel, l.lane, l.reason, NULL::text AS actor, l.held_since AS since, l.held_until AS until`;
 
 /** The pauses in force. Rows whose `until` has passed are ignored. */
@@ -93,8 +95,9 @@ SELECT EXISTS (
   ${waitingSql(schema, '', '$1')}
   UNION ALL SELECT FROM ${schema}.deliveries d WHERE d.status <> 'pending' AND d.channel = $1) AS found`;
 
-const mostMs = 3_650 * 86_400_000;
+const mostMs = 3_650 * dayMs;
 
+/** A pause as it is stored, with an empty `lane` for a whole channel. */
 interface PauseRow extends Omit<PauseView, 'lane'> {
   readonly lane: string;
 }
@@ -113,6 +116,7 @@ export class Pauses {
     private readonly queue: Queue,
   ) {}
 
+  /** Returns the pauses in force, at most 1,000. */
   all(): Promise<PauseView[]> {
     return this.database.read((run) => readPauses(run, this.queue.schema));
   }
@@ -158,13 +162,14 @@ export class Pauses {
   private async requireChannel(channel: string): Promise<void> {
     const known = this.channels.all().map(({ name }) => name);
     if (channel === everyChannel || known.includes(channel) || handlerChannels.includes(channel)) return;
-    const [row] = await this.database.rows<{ found: boolean }>(hasDeliveriesSql(this.queue.schema), [channel]);
-    if (row!.found) return;
+    const rows = await this.database.rows<{ found: boolean }>(hasDeliveriesSql(this.queue.schema), [channel]);
+    if (onlyRow(rows).found) return;
     const nearest = known.length > 0 ? `; the nearest is "${closest(channel, known)}"` : '';
     throw new InvalidRequestError('channel', `must be a channel of this application, or have deliveries${nearest}`);
   }
 }
 
+/** Validates when a pause ends: at the instant `until`, after `length` ms, or, if both are null, when it is resumed. */
 function endOf(options: PauseOptions): { until: Date | null; length: number | null } {
   const until = optionalInstant(options.until, 'until');
   const length = optionalDuration(options.for, 'for');
@@ -175,6 +180,7 @@ function endOf(options: PauseOptions): { until: Date | null; length: number | nu
   return { until, length };
 }
 
+/** Validates what to pause or resume. The returned lane is empty for a whole channel. */
 function checkTarget(target: PauseTarget): { channel: string; lane: string } {
   refuseUnknownKeys(target, ['channel', 'lane']);
   const channel = optionalText(target.channel, 'channel');

@@ -1,10 +1,10 @@
 import { Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import { ChannelRegistry, codeOf, DeliveriesLogger, OwnDatabase, Queue } from '../../../queue/src';
 
-/** Timeout of the write at startup, in ms. */
+/** The timeout for storing the channels' `revivesCancelled` at startup. */
 const patience = 2_000;
 
-/** $1 channels · $2 their settings */
+/** Stores `revivesCancelled` for each channel where it has changed. $1 channels · $2 their settings */
 const storeSql = (schema: string): string => `
 INSERT INTO ${schema}.delivery_channels (channel, revives_cancelled)
 SELECT * FROM unnest($1::text[], $2::boolean[]) AS own (channel, revives_cancelled)
@@ -12,13 +12,13 @@ SELECT * FROM unnest($1::text[], $2::boolean[]) AS own (channel, revives_cancell
  ORDER BY channel
 ON CONFLICT (channel) DO UPDATE SET revives_cancelled = excluded.revives_cancelled`;
 
-/** $1 channels of this process */
+/** Selects the channels of other processes whose cancelled deliveries can be retried. $1 channels of this process */
 const storedSql = (schema: string): string => `
 SELECT c.channel FROM ${schema}.delivery_channels c WHERE c.revives_cancelled AND c.channel <> ALL ($1::text[])`;
 
 /**
- * Knows whose cancelled deliveries may be retried, also in a process without the classes of the channels, such as `npx
- * nest-deliveries`.
+ * Tracks the channels whose cancelled deliveries may be retried. The setting is stored in a table, so that it is also
+ * known to a process without the channels' classes, such as the command line.
  */
 @Injectable()
 export class RevivableChannels implements OnApplicationBootstrap {
@@ -30,7 +30,10 @@ export class RevivableChannels implements OnApplicationBootstrap {
     private readonly queue: Queue,
   ) {}
 
-  /** Processes that only record have no right to write the table. Sending doesn't depend on it. */
+  /**
+   * Stores `revivesCancelled` for the channels that this process sends. A process that only records has no right to
+   * write the table. A failure doesn't stop the startup, because sending doesn't depend on the table.
+   */
   async onApplicationBootstrap(): Promise<void> {
     const sent = this.channels.all().filter(({ workers, opened }) => workers > 0 && !opened);
     if (this.queue.options.passive || sent.length === 0) return;
@@ -40,6 +43,7 @@ export class RevivableChannels implements OnApplicationBootstrap {
       .catch((error: unknown) => this.logger.debug(`The settings of channels were not stored: ${codeOf(error)}.`));
   }
 
+  /** Returns the names of the channels, in any process, whose cancelled deliveries may be retried. */
   async names(): Promise<string[]> {
     const stored = await this.database
       .rows<{ channel: string }>(storedSql(this.queue.schema), [this.channels.names()])

@@ -25,9 +25,9 @@ import { incomingChannelSql, isIncomingSql } from '../find/incoming.sql';
 import { tenantOfLaneSql } from '../find/pairs.sql';
 import type { SendNowTarget, SentNow } from '../overview/receivers';
 
-/** How long to wait for the outcome, in ms. */
+/** How long `sendNow` waits for the outcome of the attempt. */
 const patience = 3_000;
-/** How often to look for it, in ms. */
+/** How often `sendNow` reads the delivery while it waits for the outcome. */
 const pace = 50;
 
 /**
@@ -56,8 +56,8 @@ SELECT id FROM (${first(waits.plain.where)}
 };
 
 /**
- * Asks for an extra attempt, which leaves the delivery's schedule as it is. Does nothing if it can't be sent; `refusal`
- * says why.
+ * Requests an immediate extra attempt of a delivery, and leaves its schedule unchanged. If the delivery can't be sent,
+ * nothing changes and `refusal` says why.
  *
  * $1 id · $2 actor · $3 id for the event
  */
@@ -77,10 +77,11 @@ WITH target AS MATERIALIZED (
 )
 SELECT channel, status, attempts, in_flight, refusal FROM judged`;
 
-/** $1 id */
+/** Reads the state of a delivery, to see how its extra attempt ended. $1 id */
 const outcomeSql = (schema: string): string => `
 SELECT d.status, d.attempts, d.claim_token IS NOT NULL AS in_flight, d.last_error, d.due_at FROM ${schema}.deliveries d WHERE d.id = $1`;
 
+/** The state of a delivery when an extra attempt was requested, with the reason if the request was refused. */
 interface HurriedRow {
   readonly channel: string;
   readonly status: DeliveryStatus;
@@ -97,6 +98,7 @@ interface OutcomeRow {
   readonly due_at: Date;
 }
 
+/** The error message for each reason why a delivery can't be sent now. */
 const refusals = {
   ended: 'Only pending deliveries can be sent now. Retry a failed one instead.',
   incoming: 'It waits for a process that has its handler. Start one.',
@@ -128,6 +130,7 @@ export class SendNow {
     return this.outcome(id, row.attempts - (row.in_flight ? 1 : 0));
   }
 
+  /** Returns the id of the delivery to send: the given one, or the receiver's next. Undefined if none is waiting. */
   private async find(target: SendNowTarget): Promise<string | undefined> {
     refuseUnknownKeys(target, ['id', 'channel', 'lane']);
     const { id, channel, lane } = target as { id?: unknown; channel?: unknown; lane?: unknown };
@@ -145,7 +148,11 @@ export class SendNow {
     return next?.id;
   }
 
-  /** @param before attempts that have ended */
+  /**
+   * Polls a delivery until its extra attempt has ended, for up to three seconds.
+   *
+   * @param attemptsBefore the number of attempts that had ended before the request
+   */
   private async outcome(id: string, before: number): Promise<SentNow> {
     const until = performance.now() + patience;
     for (;;) {

@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, InvalidRequestError, OwnDatabase, Queue, WakeUps } from '../../../queue/src';
+import { dayMs } from '../../../utils/src';
 import { type Change, type Changed, changeSql, type Statement } from '../background/change.sql';
 import {
   actorOf,
@@ -17,20 +18,23 @@ import {
 import { DeliveryFinder } from '../find/delivery-finder';
 import { matchingSql } from '../find/list.sql';
 import type { Selection } from '../find/selection';
+import { onlyRow } from '../only-row';
 import { QueueState } from '../situation/queue-state';
 import type { BulkCount, BulkOperation, BulkReport, BulkRetryOptions } from './types';
 
 const mostPerCall = 10_000;
-/** Deliveries per transaction. Fewer with `restartAgeBehind`, since thousands may wait behind each. */
-const [chunk, chunkWithBehind] = [500, 20];
-/** A call starts no further chunk after this time, in ms. */
+/** The number of deliveries that one transaction changes. */
+const batchSize = 500;
+/** The number of deliveries per transaction with `restartAgeBehind`, where thousands may wait behind each. */
+const batchSizeWithRestartAge = 20;
+/** The time after which a bulk retry or cancel starts no further batch. */
 const patience = 10_000;
-/** Timeout of a statement, in ms. Finding the oldest deliveries reads all that match. */
+/** The timeout of each statement of a bulk change. Finding the oldest deliveries reads all that match. */
 const timeout = 60_000;
-/** How often locked deliveries are tried again. */
+/** The number of extra batches in which a bulk change retries deliveries that were locked. */
 const tries = 3;
 
-/** Rounded up, because a Date has only ms. */
+/** Selects the database's time, rounded up to a whole ms because a `Date` is no more precise. */
 const nowSql = `SELECT date_trunc('milliseconds', clock_timestamp()) + interval '1 ms' AS now`;
 
 /** The oldest matching deliveries after a cursor. */
@@ -64,6 +68,7 @@ export class BulkChanges {
     return this.finder.count(conditions, { kind, asOf: 'infinity' });
   }
 
+  /** Retries or cancels the matching deliveries in batches, oldest first, for about ten seconds. */
   async change(kind: BulkOperation, conditions: DeliveryConditions, options: BulkRetryOptions): Promise<BulkReport> {
     const until = performance.now() + patience;
     requireConditions(conditions, kind);
@@ -74,38 +79,44 @@ export class BulkChanges {
     const { text, values } = oldestSql(select(), readCursor(options.after), limit + 1);
     const found = await this.database.transaction((run) => run<Cursor>(text, values), timeout);
     const ids = found.slice(0, limit).map(({ id }) => id);
-    const atOnce = request.restartAgeBehind ? chunkWithBehind : chunk;
+    const maxBatchSize = request.restartAgeBehind ? batchSizeWithRestartAge : batchSize;
     const busy: string[] = [];
-    let [taken, changed] = [0, 0];
-    const apply = async (some: readonly string[]): Promise<void> => {
-      const change = changeSql(this.queue.schema, { ...request, ids: some }, this.channels.all());
-      const done = (await this.database.transaction((run) => run<Changed>(change.text, change.values), timeout))[0]!;
+    let taken = 0;
+    let changed = 0;
+    const changeBatch = async (batch: readonly string[]): Promise<void> => {
+      const change = changeSql(this.queue.schema, { ...request, ids: batch }, this.channels.all());
+      const done = onlyRow(await this.database.transaction((run) => run<Changed>(change.text, change.values), timeout));
       this.state.forget();
       for (const channel of done.channels) this.wakeUps.changed(channel);
       changed += done.changed.length;
       busy.push(...done.busy);
     };
     while (taken < ids.length && (taken === 0 || performance.now() < until)) {
-      const some = ids.slice(taken, taken + atOnce);
-      await apply(some);
-      taken += some.length;
+      const batch = ids.slice(taken, taken + maxBatchSize);
+      await changeBatch(batch);
+      taken += batch.length;
     }
-    for (let time = 0; time < tries && busy.length > 0; time += 1) await apply(busy.splice(0, atOnce));
-    return { changed, busy: busy.length, next: taken < found.length ? writtenCursor(found[taken - 1]!) : undefined };
+    for (let retry = 0; retry < tries && busy.length > 0; retry += 1) await changeBatch(busy.splice(0, maxBatchSize));
+    const resumeAfter = taken < found.length ? found[taken - 1] : undefined;
+    return { changed, busy: busy.length, next: resumeAfter && writtenCursor(resumeAfter) };
   }
 
-  /** @throws InvalidRequestError */
+  /**
+   * Validates the options of a bulk change, and returns what all of its batches have in common.
+   *
+   * @throws InvalidRequestError
+   */
   private async read(kind: BulkOperation, options: BulkRetryOptions): Promise<Omit<Change, 'ids'>> {
     const ofRetry = kind === 'retry' ? ['spreadOver', 'restartAgeBehind'] : [];
     refuseUnknownKeys(options, ['actor', 'asOf', 'limit', 'after', ...ofRetry]);
     const spread = optionalDuration(options.spreadOver, 'spreadOver') ?? 0;
-    if (spread > 86_400_000) throw new InvalidRequestError('spreadOver', 'must be 24 hours at most');
+    if (spread > dayMs) throw new InvalidRequestError('spreadOver', 'must be 24 hours at most');
     return {
       kind,
       spread,
       actor: actorOf(options),
       restartAgeBehind: optionalFlag(options.restartAgeBehind, 'restartAgeBehind'),
-      asOf: optionalInstant(options.asOf, 'asOf') ?? (await this.database.rows<{ now: Date }>(nowSql))[0]!.now,
+      asOf: optionalInstant(options.asOf, 'asOf') ?? onlyRow(await this.database.rows<{ now: Date }>(nowSql)).now,
     };
   }
 }

@@ -1,22 +1,31 @@
 import { Injectable } from '@nestjs/common';
 import { milliseconds } from '../../../options/src';
 import { ChannelRegistry, inEachIndex, InvalidRequestError, isInFlight, OwnDatabase, Queue } from '../../../queue/src';
+import { dayMs, minuteMs } from '../../../utils/src';
 import { Pauses } from '../change/pauses';
 import { refuseUnknownKeys } from '../find/conditions';
 import { shownChannelSql } from '../find/incoming.sql';
 import { allChannelsSql, endedPairsSql } from '../find/pairs.sql';
 import type { CappedCount } from '../find/views';
+import { onlyRow } from '../only-row';
 import type { ChannelThroughput, QueueStats, Throughput, ThroughputOptions } from './types';
 
+/** The cap of a channel's counts of pending and of failed deliveries in `stats`. */
 const mostCounted = 10_000;
+/** The cap of a channel's count of due deliveries in `stats`. */
 const mostDue = 2_000;
-/** Ended deliveries of a channel and status that are counted exactly. */
+/** The number of ended deliveries per channel and status up to which `throughput` counts exactly, without sampling. */
 const mostExact = 40_000;
-/** Beyond that, each bucket is sampled in several parts, so that a burst isn't taken for a steady rate. */
-const [parts, sampled] = [4, 250];
-const minute = 60_000;
+/** The number of parts in which `throughput` samples a time bucket, so that a burst isn't taken for a steady rate. */
+const partsPerBucket = 4;
+/** The number of deliveries that `throughput` reads per part of a time bucket when it samples. */
+const sampleSizePerPart = 250;
 
-/** $1 channels of this process · $2 maximum number of rows to read from each index */
+/**
+ * Counts the pending, due, in-flight and failed deliveries of each channel.
+ *
+ * $1 channels of this process · $2 maximum number of rows to read from each index
+ */
 const statsSql = (schema: string): string => `
 WITH RECURSIVE ${allChannelsSql(schema)}
 SELECT ${shownChannelSql('channel.name')} AS channel, sum(pending.pending)::integer AS pending, sum(pending.due)::integer AS due,
@@ -45,12 +54,12 @@ function throughputSql(schema: string): string {
   const startOf = (nth: string): string => `$1::timestamptz + ${nth} * $2::float8 * interval '1 ms'`;
   return `
 WITH RECURSIVE ${endedPairsSql(schema)}, pair AS MATERIALIZED (
-  SELECT pair.*, CASE WHEN seen.count > ${mostExact} THEN ${sampled} ELSE ${mostExact + 1} END AS most
+  SELECT pair.*, CASE WHEN seen.count > ${mostExact} THEN ${sampleSizePerPart} ELSE ${mostExact + 1} END AS most
     FROM ended pair
    CROSS JOIN LATERAL (SELECT count(*) FROM (SELECT ${ofPair} AND d.settled_at >= $1 LIMIT ${mostExact + 1}) d) seen
    WHERE seen.count > 0
 )
-SELECT ${shownChannelSql('pair.channel')} AS channel, pair.status, part.nth / ${parts} AS bucket, bool_or(seen.count = pair.most) AS estimated,
+SELECT ${shownChannelSql('pair.channel')} AS channel, pair.status, part.nth / ${partsPerBucket} AS bucket, bool_or(seen.count = pair.most) AS estimated,
        sum(CASE WHEN seen.count < pair.most OR seen.reached = part.since THEN seen.count
                 ELSE seen.count * extract(epoch FROM greatest(seen.reached, least(part.until, now())) - part.since)
                                 / extract(epoch FROM seen.reached - part.since) END)::float8 AS count
@@ -84,8 +93,8 @@ interface BucketRow {
 }
 
 /**
- * Counts the rows of deliveries. The reports behind `channelStates` and `chart` lack those in flight and cancelled
- * ones.
+ * Implements the deprecated `stats` and `throughput` by counting rows of deliveries. It can't use the reports behind
+ * `channelStates` and `chart`, because they lack in-flight and cancelled deliveries.
  */
 @Injectable()
 export class Statistics {
@@ -119,20 +128,28 @@ export class Statistics {
 
   async throughput(options: ThroughputOptions): Promise<Throughput> {
     const { window, bucketMs } = readWindow(options);
-    const { until } = (await this.database.rows<{ until: Date }>('SELECT clock_timestamp() AS until'))[0]!;
+    const { until } = onlyRow(await this.database.rows<{ until: Date }>('SELECT clock_timestamp() AS until'));
     const length = Math.ceil(window / bucketMs);
     const start = (Math.floor(until.getTime() / bucketMs) - length + 1) * bucketMs;
     const buckets = Array.from({ length }, (_, nth) => new Date(start + nth * bucketMs));
-    const since = buckets[0]!;
-    const values = [since, bucketMs / parts, length * parts];
+    const since = new Date(start);
+    const values = [since, bucketMs / partsPerBucket, length * partsPerBucket];
     const rows = await this.database.rows<BucketRow>(throughputSql(this.queue.schema), values);
     const names = [...new Set(rows.map(({ channel }) => channel))].toSorted();
     const channels = names.map((channel): ChannelThroughput => {
-      const own = rows.filter((row) => row.channel === channel);
-      const of = (status: BucketRow['status']): number[] =>
-        buckets.map((_, nth) => Math.round(own.find((row) => row.status === status && row.bucket === nth)?.count ?? 0));
-      const estimated = own.some((row) => row.estimated);
-      return { channel, succeeded: of('succeeded'), failed: of('failed'), cancelled: of('cancelled'), estimated };
+      const channelRows = rows.filter((row) => row.channel === channel);
+      const countPerBucket = (status: BucketRow['status']): number[] =>
+        buckets.map((_, index) => {
+          const bucketRow = channelRows.find((row) => row.status === status && row.bucket === index);
+          return Math.round(bucketRow?.count ?? 0);
+        });
+      return {
+        channel,
+        succeeded: countPerBucket('succeeded'),
+        failed: countPerBucket('failed'),
+        cancelled: countPerBucket('cancelled'),
+        estimated: channelRows.some((row) => row.estimated),
+      };
     });
     return { since, until, bucketMs, buckets, channels };
   }
@@ -140,11 +157,15 @@ export class Statistics {
 
 const capped = (count: number): CappedCount => ({ count: Math.min(count, mostCounted), capped: count > mostCounted });
 
-/** @throws InvalidRequestError */
+/**
+ * Validates the options of `throughput`, and returns the lengths of its window and buckets in ms.
+ *
+ * @throws InvalidRequestError
+ */
 function readWindow(options: ThroughputOptions): { window: number; bucketMs: number } {
   refuseUnknownKeys(options, ['window', 'bucket']);
   const window = milliseconds(options.window ?? '1h');
-  if (window === undefined || window < minute || window > 7 * 24 * 60 * minute) {
+  if (window === undefined || window < minuteMs || window > 7 * dayMs) {
     throw new InvalidRequestError('window', "must be a duration from '1m' to '7d'");
   }
   const bucketMs = options.bucket === undefined ? window / 60 : milliseconds(options.bucket);

@@ -2,16 +2,28 @@ import type { Duration } from '../../../options/src';
 import type { PauseView } from '../change/pauses';
 import type { CappedCount } from '../find/views';
 
-/** @deprecated Use `OperationKind`. */
+/**
+ * The kind of change that `countMatching` counts for.
+ *
+ * @deprecated Use `OperationKind`.
+ */
 export type BulkOperation = 'retry' | 'cancel';
 
-/** @deprecated Use `OperationPreview`. */
+/**
+ * The number of deliveries that a bulk retry or cancel would change.
+ *
+ * @deprecated Use `OperationPreview`.
+ */
 export interface BulkCount extends CappedCount {
   /** Pass it to the operation to leave out what matches only since then. */
   readonly asOf: Date;
 }
 
-/** @deprecated Use `BeginOptions`. */
+/**
+ * Options of `cancelMatching` and `retryMatching`.
+ *
+ * @deprecated Use `BeginOptions`.
+ */
 export interface BulkOptions {
   /** Recorded with each delivery. */
   readonly actor: string;
@@ -23,7 +35,11 @@ export interface BulkOptions {
   readonly after?: string;
 }
 
-/** @deprecated Use `BeginOptions`. */
+/**
+ * Options of `retryMatching`.
+ *
+ * @deprecated Use `BeginOptions`.
+ */
 export interface BulkRetryOptions extends BulkOptions {
   /**
    * Makes each delivery due at a random time within this duration, up to 24 hours. None waits for more than half of its
@@ -34,7 +50,11 @@ export interface BulkRetryOptions extends BulkOptions {
   readonly restartAgeBehind?: boolean;
 }
 
-/** @deprecated Use `Operation`. */
+/**
+ * The result of one call of `retryMatching` or `cancelMatching`.
+ *
+ * @deprecated Use `Operation`.
+ */
 export interface BulkReport {
   /** Number of retried or cancelled deliveries. */
   readonly changed: number;
@@ -44,7 +64,11 @@ export interface BulkReport {
   readonly next: string | undefined;
 }
 
-/** @deprecated Use `ChannelState`. */
+/**
+ * The result of `stats`: the backlog of each channel.
+ *
+ * @deprecated Use `ChannelState`.
+ */
 export interface QueueStats {
   /** The time of the count, by PostgreSQL's clock. */
   readonly at: Date;
@@ -52,7 +76,11 @@ export interface QueueStats {
   readonly channels: readonly ChannelStats[];
 }
 
-/** @deprecated Use `ChannelState`. */
+/**
+ * The backlog and pauses of one channel.
+ *
+ * @deprecated Use `ChannelState`.
+ */
 export interface ChannelStats {
   readonly channel: string;
   /** Whether this process has the channel. */
@@ -72,15 +100,23 @@ export interface ChannelStats {
   readonly oldestPendingSince: Date | null;
 }
 
-/** @deprecated Use `ChartOptions`. */
+/**
+ * Options of `throughput`.
+ *
+ * @deprecated Use `ChartOptions`.
+ */
 export interface ThroughputOptions {
-  /** From 1 minute to 7 days. Default: `'1h'`. Deliveries past their retention are not counted. */
+  /** The period to count, from 1 minute to 7 days. Default: `'1h'`. Deliveries past their retention are not counted. */
   readonly window?: number | `${number}${'s' | 'm' | 'h' | 'd'}`;
   /** Length of a bucket; at most 120 fit into the window. Default: a sixtieth of the window. */
   readonly bucket?: number | `${number}${'s' | 'm' | 'h' | 'd'}`;
 }
 
-/** @deprecated Use `Chart`. */
+/**
+ * The result of `throughput`: ended deliveries per channel and time bucket.
+ *
+ * @deprecated Use `Chart`.
+ */
 export interface Throughput {
   readonly since: Date;
   readonly until: Date;
@@ -90,7 +126,11 @@ export interface Throughput {
   readonly channels: readonly ChannelThroughput[];
 }
 
-/** @deprecated Use `ChartBucket`. */
+/**
+ * The numbers of a channel's ended deliveries in each time bucket.
+ *
+ * @deprecated Use `ChartBucket`.
+ */
 export interface ChannelThroughput {
   readonly channel: string;
   readonly succeeded: readonly number[];

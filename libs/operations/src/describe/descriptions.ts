@@ -28,20 +28,24 @@ import { contentOf } from './body';
 import type { MessageDelivery, MessageView } from './messages';
 import { previewOf } from './payload-preview';
 
-/** How long a channel may take to describe deliveries, in ms. After that, they are shown without its descriptions. */
+/** How long a channel may take to describe deliveries. After that, they are shown without its descriptions. */
 const patience = 2_000;
-/** An event with more deliveries is a broadcast, not one message. */
+/** The maximum number of deliveries that are shown as one message. An event with more is a broadcast. */
 const mostSiblings = 100;
 
+/** An SQL expression for the status code of the last failure of the delivery `d`, if it is pending or failed. */
 const statusCodeSql = (
   schema: string,
 ): string => `CASE WHEN d.status IN ('pending', 'failed') AND d.last_error IS NOT NULL
   THEN (${lastFailureSql(schema, "a.details->'statusCode'")}) END`;
 
-/** A larger payload is stored outside its row, and would cost further reads. */
+/**
+ * An SQL expression for the payload of a handler's delivery `d`, or null if it is above 2,000 bytes. A larger payload
+ * is stored outside its row, and would cost further reads.
+ */
 const smallPayload = `CASE WHEN ${ofHandlers('d.channel')} AND pg_column_size(d.payload) <= 2000 THEN d.payload END`;
 
-/** What to read besides the type and what channels describe. */
+/** The optional columns to read for the description of a delivery. */
 interface Extras {
   readonly withSubjects?: boolean;
   readonly withStatusCodes?: boolean;
@@ -49,8 +53,10 @@ interface Extras {
 }
 
 /**
- * The type of the event says nothing if the delivery was enqueued directly. $1 ids · $2 channels that describe their
- * deliveries
+ * Selects the stored data from which deliveries are described. It omits the event type of a delivery that was enqueued
+ * directly, because that type says nothing.
+ *
+ * $1 ids · $2 channels that describe their deliveries
  */
 const sourcesSql = (schema: string, { withSubjects = true, withStatusCodes, withPayloads }: Extras): string => `
 SELECT d.id,
@@ -66,25 +72,27 @@ SELECT d.id,
   FROM ${schema}.deliveries d
  WHERE d.id = ANY ($1::uuid[])`;
 
-/** $1 event */
+/** Selects the ids of an event's deliveries, unless they were enqueued directly or are a broadcast. $1 event */
 const ofEventSql = (schema: string): string => `
 SELECT to_jsonb(e.delivery_ids) AS ids FROM ${schema}.events e
  WHERE e.id = $1 AND e.type <> 'delivery_enqueued' AND cardinality(e.delivery_ids) <= ${mostSiblings}`;
 
-/** $1 ids */
+/** Selects the summary of each delivery, and whether it is scheduled for later. $1 ids */
 const statesSql = (schema: string): string =>
   `
 SELECT ${summaryColumns}, ${isScheduled} AS "isScheduled" FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
-/** $1 ids */
+/** Selects for each delivery the newer one that replaces it under `latestOnly`. $1 ids */
 const replacementsSql = (schema: string): string =>
   `SELECT d.id, ${replacedBySql(schema)} AS newer FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
+/** The stored state of a delivery, as the view of its message needs it. */
 interface StateRow extends DeliverySummary {
   readonly isScheduled: boolean;
   replacedBy?: string | null;
 }
 
+/** The stored data from which a delivery is described. */
 interface SourceRow {
   readonly id: string;
   readonly channel: string;
@@ -99,7 +107,7 @@ interface SourceRow {
 
 /** A delivery in a table of the dashboard. */
 export interface DeliveryRow extends DeliverySummary {
-  /** Of the last error that it threw. */
+  /** The status code of the delivery's last error. */
   readonly statusCode?: number | null;
   /** The beginning of a handler's payload. */
   readonly preview?: string | undefined;
@@ -111,10 +119,14 @@ export interface ChannelMessage extends FoundMessage {
   readonly channel: string;
 }
 
-/** Adds to deliveries what only their channels know. */
+/** Returns the id of a found message's first delivery, by which searches and stories order and page messages. */
+export const firstDeliveryId = ({ deliveryIds }: ChannelMessage): string => deliveryIds[0]!;
+
+/** Adds to deliveries what only their channels know, such as titles, subjects, customers and the names of receivers. */
 @Injectable()
 export class Descriptions {
   private readonly logger = new DeliveriesLogger();
+  /** The channels whose `describe` threw last time. Only the first of several errors in a row is logged. */
   private readonly failing = new Set<string>();
 
   constructor(
@@ -125,9 +137,9 @@ export class Descriptions {
   ) {}
 
   /**
-   * The description of each delivery, by its id.
+   * Returns the description of each delivery, by its id.
    *
-   * @param options.withSubjects false: only the subjects that channels describe
+   * @param options.withSubjects false skips the stored subjects, and keeps only those that channels describe
    */
   async of(
     deliveries: readonly DeliverySummary[],
@@ -136,7 +148,10 @@ export class Descriptions {
     return (await this.read(deliveries, { withSubjects }, inDetail)).found;
   }
 
-  /** {@link summaries} with what tells similar deliveries apart, in the same statement. */
+  /**
+   * Describes deliveries for a table of the dashboard. Besides what {@link summaries} adds, the same statement reads
+   * what tells similar deliveries apart: status code, payload preview and priority.
+   */
   async rows(deliveries: readonly DeliverySummary[], canSeePayload: boolean): Promise<DeliveryRow[]> {
     const extras = { withStatusCodes: true, withPayloads: canSeePayload };
     const [{ found, sources }] = await Promise.all([this.read(deliveries, extras), this.names.of(deliveries)]);
@@ -148,6 +163,7 @@ export class Descriptions {
     });
   }
 
+  /** Reads the stored data of deliveries (`sources`), and merges it with their channels' descriptions (`found`). */
   private async read(
     deliveries: readonly DeliverySummary[],
     extras: Extras,
@@ -164,24 +180,31 @@ export class Descriptions {
     const found = new Map<string, MessageDescription>(rows.map((row) => [row.id, completed(row)]));
     await Promise.all(
       describing.map(async (channel) => {
-        const own = deliveries.filter((each) => each.channel === channel && sources.has(each.id));
-        const given = own.map((each) => deliveryOf(each, sources.get(each.id)!));
-        const described = await this.ask(channel, given, inDetail);
-        for (const [at, { id }] of own.entries()) found.set(id, completed(sources.get(id)!, described[at]));
+        const toDescribe = deliveries.flatMap((summary) => {
+          const source = summary.channel === channel ? sources.get(summary.id) : undefined;
+          return source ? [{ summary, source }] : [];
+        });
+        const channelDeliveries = toDescribe.map(({ summary, source }) => deliveryOf(summary, source));
+        const described = await this.ask(channel, channelDeliveries, inDetail);
+        for (const [index, { source }] of toDescribe.entries())
+          found.set(source.id, completed(source, described[index]));
       }),
     );
     return { found, sources };
   }
 
+  /** Adds the title, subject, customer and receiver name to each delivery of a list. */
   async summaries(deliveries: readonly DeliverySummary[]): Promise<DeliverySummary[]> {
     const [described] = await Promise.all([this.of(deliveries), this.names.of(deliveries)]);
     return deliveries.map((each) => this.labelled(each, described.get(each.id)));
   }
 
+  /** Adds to one delivery its description, its content and the message that it belongs to. */
   async detail(delivery: DeliveryDetail): Promise<DeliveryDetail> {
     const { id, channel, eventId } = delivery;
     const { found, sources } = await this.read([delivery], {}, true);
-    const [described = {}, source] = [found.get(id), sources.get(id)];
+    const described = found.get(id) ?? {};
+    const source = sources.get(id);
     const priority = source && priorityOf(source.channel, source.lane, source.tenant);
     const siblings = described.deliveryIds ?? (await this.ofEvent(eventId));
     const deliveryIds = siblings.includes(id) ? siblings : [...siblings, id];
@@ -198,9 +221,9 @@ export class Descriptions {
   async messages(messages: readonly ChannelMessage[]): Promise<MessageView[]> {
     if (messages.length === 0) return [];
     const stored = await this.stored(messages.flatMap(({ deliveryIds }) => deliveryIds.filter(isUuid)));
-    const states = messages.map((message) => statesOf(message, stored));
-    await this.names.of(states.flat());
-    return messages.map(({ channel, id, title, subject, key, customer, deliveryIds: [first = ''] }, at) => ({
+    const withStates = messages.map((message) => ({ ...message, states: statesOf(message, stored) }));
+    await this.names.of(withStates.flatMap(({ states }) => states));
+    return withStates.map(({ channel, id, title, subject, key, customer, deliveryIds: [first = ''], states }) => ({
       channel,
       id: id ?? first,
       title: title ?? null,
@@ -208,11 +231,11 @@ export class Descriptions {
       key: key ?? null,
       customer: customer ?? null,
       createdAt: stored.get(first)?.createdAt ?? timeIn(first),
-      deliveries: this.byReceiver(states[at]!),
+      deliveries: this.byReceiver(states),
     }));
   }
 
-  /** Those of these deliveries that exist, by their ids. */
+  /** Reads the states of the deliveries with these ids, by id. Deleted deliveries are missing from the result. */
   async stored(ids: readonly string[]): Promise<Map<string, StateRow>> {
     const rows = await this.database.rows<StateRow>(statesSql(this.queue.schema), [ids]);
     const byId = new Map(rows.map((row) => [row.id, row]));
@@ -225,7 +248,11 @@ export class Descriptions {
     return byId;
   }
 
-  /** @param states oldest first */
+  /**
+   * Sorts a message's deliveries by the name of their receiver, and marks the latest one of each receiver.
+   *
+   * @param states oldest first
+   */
   private byReceiver(states: readonly State[]): MessageDelivery[] {
     const seen = new Set<string>();
     const newestFirst = states.toReversed().map(({ channel, lane, ...state }) => {
@@ -237,6 +264,7 @@ export class Descriptions {
     return newestFirst.toSorted((a, b) => a.receiver.name.localeCompare(b.receiver.name, 'en'));
   }
 
+  /** Returns a copy of a delivery with its title, subject, customer and receiver name. */
   private labelled<T extends DeliverySummary>(delivery: T, described: MessageDescription = {}): T {
     const { title = null, subject = null, customer = null } = described;
     return { ...delivery, title, subject, customer, receiverName: this.names.named(delivery).name };
@@ -247,7 +275,10 @@ export class Descriptions {
     return row?.ids ?? [];
   }
 
-  /** A channel that fails must not hide its deliveries from operators. */
+  /**
+   * Calls a channel's `describe`. Returns no descriptions if it throws or times out, because a failing channel must not
+   * hide its deliveries from operators.
+   */
   private async ask(
     channel: string,
     deliveries: readonly Delivery[],
@@ -270,7 +301,10 @@ export class Descriptions {
   }
 }
 
-/** A recorded subject comes before the channel's, and that before the one of a cause. */
+/**
+ * Fills the gaps in a channel's description from the stored data. A recorded subject takes precedence over the
+ * channel's, and the channel's over one that is inherited from a cause.
+ */
 function completed(
   { channel, lane, tenant, type, subject }: SourceRow,
   described: MessageDescription = {},
@@ -285,6 +319,7 @@ function completed(
   };
 }
 
+/** Builds the `Delivery` that a channel's `describe` receives. */
 function deliveryOf(summary: DeliverySummary, { tenant, data }: SourceRow): Delivery {
   const { id, eventId, channel, destination, lane, orderingKey, createdAt, retriedAt, deadline } = summary;
   const [payload, recipient] = data!;
@@ -292,11 +327,13 @@ function deliveryOf(summary: DeliverySummary, { tenant, data }: SourceRow): Deli
   return { ...stored, tenant: tenant || null, payload, recipient };
 }
 
+/** The state of one delivery of a message, before its receiver is named. */
 interface State extends Omit<MessageDelivery, 'receiver' | 'isLatest'> {
   readonly channel: string;
   readonly lane: string | null;
 }
 
+/** Returns the state of each delivery of a message. For a deleted one, it uses the outcome that the channel kept. */
 function statesOf({ channel, deliveryIds, deleted = [] }: ChannelMessage, stored: Map<string, StateRow>): State[] {
   const outcomes = new Map(deleted.map((each) => [each.id, each]));
   return deliveryIds.flatMap((id): State[] => {

@@ -12,7 +12,7 @@ export interface MessageView {
   readonly key: string | null;
   readonly customer: string | null;
   readonly createdAt: Date;
-  /** By the name of their receiver, and then newest first. */
+  /** The deliveries, sorted by the name of their receiver and then newest first. */
   readonly deliveries: readonly MessageDelivery[];
 }
 
@@ -24,19 +24,19 @@ export interface MessageDelivery {
   readonly destination: string | null;
   readonly status: DeliveryStatus;
   readonly inFlight: boolean;
-  /** Null if it was deleted. */
+  /** The number of attempts. Null if the delivery was deleted. */
   readonly attempts: number | null;
   readonly lastError: string | null;
   readonly nextAttemptAt: Date | null;
   readonly settledAt: Date | null;
-  /** Clean-up has deleted it, so `show` doesn't find it. */
+  /** Whether clean-up has deleted the delivery, so that `show` doesn't find it. */
   readonly isDeleted: boolean;
   /** False if the message was sent to this receiver again later. */
   readonly isLatest: boolean;
-  /** Only while its `delay` or `notBefore` has not passed. */
+  /** When the delivery is due. Set only while its `delay` or `notBefore` has not passed. */
   readonly scheduledFor?: Date;
   /**
-   * With `latestOnly`: the id of the newer delivery that runs instead. The status changes only once one of the two is
+   * The id of the newer delivery that runs instead, under `latestOnly`. The status changes only once one of the two is
    * due.
    */
   readonly replacedBy?: string;

@@ -1,4 +1,4 @@
-/** In characters. One long value must leave room for the others. */
+/** The maximum characters of a payload's preview, and of each value in it, so that a long value leaves space for others. */
 const longest = { preview: 80, value: 36 };
 
 /** The beginning of a payload in one line, such as `userId: 42, plan: pro`. Undefined if the payload is empty. */
@@ -11,7 +11,7 @@ export function previewOf(payload: unknown): string | undefined {
   return shortened(fields.join(', '), longest.preview) || undefined;
 }
 
-/** Counts code points, so that it splits no surrogate pair. */
+/** Returns a value as text, cut to a length with an ellipsis. It counts code points, so it splits no surrogate pair. */
 function shortened(value: unknown, most: number): string {
   const text = typeof value === 'string' ? value : JSON.stringify(value);
   const characters = Array.from(text.slice(0, 2 * most + 2));

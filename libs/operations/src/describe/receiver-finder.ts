@@ -1,12 +1,13 @@
 import { Injectable } from '@nestjs/common';
 import { pasted, uuidIn } from '../../../options/src';
 import { ChannelRegistry, inOwnContext, InvalidRequestError, OwnDatabase, Queue, waits } from '../../../queue/src';
+import { onlyRow } from '../only-row';
 import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Receiver } from '../situation/situation';
 
-/** Maximum number of receivers whose names are compared. */
+/** The maximum number of recently active receivers whose names a search compares with its text. */
 const compared = 1_000;
-/** Maximum number of receivers that an error lists. */
+/** The maximum number of receivers that the error about an ambiguous name lists. */
 const listed = 10;
 
 /** Whether a lane has had an attempt, or has deliveries that wait. $1 channel, null for all · $2 lane */
@@ -19,15 +20,22 @@ SELECT EXISTS (SELECT FROM ${schema}.delivery_receivers r WHERE ($1::text IS NUL
     OR ${[has('deliveries', `d.status = 'failed'`), ...waiting].join('\n    OR ')} AS known`;
 };
 
-/** The receivers with the latest attempts. $1 channels */
+/** Selects the receivers with the most recent attempts. $1 channels */
 const latestSql = (schema: string): string => `
 SELECT r.channel, r.lane FROM ${schema}.delivery_receivers r
  WHERE r.channel = ANY ($1::text[]) AND r.lane <> '' ORDER BY greatest(r.last_success_at, r.last_failure_at) DESC LIMIT ${compared}`;
 
+/** A receiver that a search has found. */
 export interface FoundReceiver {
   readonly receiver: Receiver;
-  /** Whether the text is its name or its customer. */
+  /** Whether the searched text equals the receiver's name or customer. */
   readonly isExact: boolean;
+}
+
+/** A comparator that sorts the receivers that match a search exactly before the others. */
+export function exactMatchesFirst(a: FoundReceiver, b: FoundReceiver): number {
+  if (a.isExact === b.isExact) return 0;
+  return a.isExact ? -1 : 1;
 }
 
 /** Finds receivers by the names that operators know. */
@@ -40,39 +48,46 @@ export class ReceiverFinder {
     private readonly queue: Queue,
   ) {}
 
-  /** Exact matches first. Other names are compared only if there is no exact match. */
+  /**
+   * Finds receivers by name or customer, exact matches first. If a channel's own search has an exact match, the names
+   * of recent receivers are compared only for channels without such a search.
+   */
   async byName(text: string, limit: number, only?: string): Promise<FoundReceiver[]> {
     const channels = this.channels.described().filter((channel) => only === undefined || channel === only);
     const offered = (await Promise.all(channels.map((channel) => this.offered(channel, text, limit)))).flat();
     const unindexed = channels.filter((channel) => !this.channels.describerOf(channel)?.findReceivers);
     const others = await this.containing(text, offered.some(({ isExact }) => isExact) ? unindexed : channels);
-    return [...offered, ...others].toSorted((a, b) => Number(b.isExact) - Number(a.isExact));
+    return [...offered, ...others].toSorted(exactMatchesFirst);
   }
 
-  /** @param text a host or a URL; anything else finds nothing */
+  /**
+   * Finds receivers by the host that they send to.
+   *
+   * @param text a host or a URL; anything else finds nothing
+   */
   async byHost(text: string, limit: number): Promise<FoundReceiver[]> {
     const ask = (channel: string): Promise<FoundReceiver[]> => this.offered(channel, text, limit, 'findByHost');
     return (await Promise.all(this.channels.described().map(ask))).flat();
   }
 
   /**
-   * Reads what an operator gave as a lane: the lane, its id in another spelling, or the name or customer of its
-   * receiver.
+   * Resolves what an operator entered as a lane: the lane itself, its id in another spelling, or the name or customer
+   * of its receiver.
    *
    * @returns undefined if no such receiver is known
-   * @throws InvalidRequestError if the name is that of several receivers
+   * @throws InvalidRequestError if several receivers have this name
    */
   async laneOf(channel: string | undefined, given: string): Promise<string | undefined> {
     for (const lane of new Set([given, uuidIn(given) ?? pasted(given)])) {
-      const [row] = await this.database.rows<{ known: boolean }>(knownSql(this.queue.schema), [channel ?? null, lane]);
-      if (row!.known) return lane;
+      const rows = await this.database.rows<{ known: boolean }>(knownSql(this.queue.schema), [channel ?? null, lane]);
+      if (onlyRow(rows).known) return lane;
     }
     for (const text of new Set([given, pasted(given)])) {
       const exact = (await this.byName(text, listed + 1, channel)).filter(({ isExact }) => isExact);
       if (exact.length > 1) throw ambiguous(text, exact);
       if (exact[0]) return exact[0].receiver.lane!;
     }
-    // A receiver to which nothing has been sent yet.
+    // The input may be the id of a receiver to which nothing has been sent yet.
     const id = uuidIn(given);
     return id && channel && (await this.nameOf(channel, id)) !== id ? id : undefined;
   }
@@ -82,7 +97,8 @@ export class ReceiverFinder {
   }
 
   /**
-   * The same target or conditions with the lane that is meant. An unknown one stays as it is.
+   * Returns a target or conditions with a receiver's name in `lane` replaced by its lane. An unknown name stays as it
+   * is.
    *
    * @throws InvalidRequestError
    */
@@ -91,6 +107,7 @@ export class ReceiverFinder {
     return lane ? { ...target, lane: (await this.laneOf(channel, lane)) ?? lane } : target;
   }
 
+  /** Runs a channel's own search for receivers, if it has one, and adds their names. */
   private async offered(
     channel: string,
     text: string,
@@ -103,6 +120,7 @@ export class ReceiverFinder {
     return lanes.map(({ lane, isExact }) => ({ receiver: this.names.named({ channel, lane }), isExact }));
   }
 
+  /** Finds the recently active receivers whose name contains the text, ignoring case. */
   private async containing(text: string, channels: readonly string[]): Promise<FoundReceiver[]> {
     if (channels.length === 0) return [];
     const lanes = await this.database.rows<{ channel: string; lane: string }>(latestSql(this.queue.schema), [channels]);

@@ -25,6 +25,8 @@ import {
   WorkerDatabase,
 } from '../../../queue/src';
 import { overdueSql } from '../../../monitoring/src';
+import { secondMs } from '../../../utils/src';
+import { onlyRow } from '../only-row';
 import type { OwnPauseFacts } from '../situation/facts/facts';
 import { ownPausesSql } from '../situation/facts/facts.sql';
 import { firstLine, plainLine } from '../situation/text/first-line';
@@ -43,9 +45,10 @@ import { connectionProblem, messageOf } from './connection-problem';
 import { type Finding, note, ok, orOk, problem, type Topic, type Verdict } from './finding';
 import { type MissingGrant, missingGrants } from './rights';
 
+/** The results of one of the doctor's checks. */
 type Verdicts = readonly Verdict[];
 
-/** Checks the database with the module's own connections. It changes nothing. */
+/** Diagnoses the connection, settings, tables, rights and backlog, using the module's connections. It changes nothing. */
 @Injectable()
 export class Doctor {
   constructor(
@@ -58,7 +61,7 @@ export class Doctor {
     private readonly state: QueueState,
   ) {}
 
-  /** Leaves out the checks that an earlier problem makes pointless. */
+  /** Runs all checks and returns their findings. Skips the checks that an earlier problem makes pointless. */
   async examine(): Promise<Finding[]> {
     let server: Server;
     try {
@@ -80,30 +83,31 @@ export class Doctor {
     await check('connection', () => this.connection(server));
     await check('settings', () => settingsOf(server));
     if (await check('pooler', () => this.pooler())) await check('listen', () => this.listen());
-    if (!(await check('schema', () => this.tables()))) await check('rights', () => this.rights(false));
-    else if ((await check('rights', () => this.rights(true))) && this.sends) {
+    const hasTables = await check('schema', () => this.tables());
+    const hasRights = await check('rights', () => this.rights(hasTables));
+    if (hasTables && hasRights && this.sends) {
       await check('pauses', () => this.pauses());
       await check('deliveries', () => this.deliveries());
     }
     return findings;
   }
 
-  /** A process without workers may have a role that can only record. */
+  /** Whether this process is configured with workers. One without workers may use a role that can only record. */
   private get sends(): boolean {
     return this.queue.options.channelDefaults.workers > 0 || this.channels.all().some(({ workers }) => workers > 0);
   }
 
+  /** Reports the server, database, user and TLS mode of the connection. */
   private connection({ version }: Server): Verdicts {
     const { host, database, user, ssl } = readByPg(this.queue.connection) ?? {};
     const isVerified = typeof ssl !== 'object' || ssl.rejectUnauthorized !== false;
-    const tls = ssl ? `with TLS${isVerified ? '' : ', without verifying the certificate'}` : 'without TLS';
-    return [
-      ok(
-        `PostgreSQL ${version}, database "${database}" on ${host}, as "${user}"${this.queue.connection.stream ? '' : `, ${tls}`}.`,
-      ),
-    ];
+    const tlsCaveat = isVerified ? '' : ', without verifying the certificate';
+    const tls = ssl ? `with TLS${tlsCaveat}` : 'without TLS';
+    const transport = this.queue.connection.stream ? '' : `, ${tls}`;
+    return [ok(`PostgreSQL ${version}, database "${database}" on ${host}, as "${user}"${transport}.`)];
   }
 
+  /** Reports whether workers connect directly or through a connection pooler. */
   private async pooler(): Promise<Verdicts> {
     await this.workers.query('deliveries_doctor', 'SELECT', []);
     if (!this.workers.isPooled) return [ok('Workers connect directly.')];
@@ -115,6 +119,7 @@ export class Doctor {
     ];
   }
 
+  /** Checks that PostgreSQL's notifications reach this process. */
   private async listen(): Promise<Verdicts> {
     const { state, warning } = await this.wakeUps.tryListening();
     if (warning === undefined) return [ok(state === 'off' ? 'LISTEN is turned off.' : 'Notifications arrive.')];
@@ -123,6 +128,7 @@ export class Doctor {
     return [problem({ problem: warning, action })];
   }
 
+  /** Checks that the schema is up to date, its triggers are enabled, and Citus doesn't interfere. */
   private async tables(): Promise<Verdicts> {
     try {
       await this.schema.requireCurrent();
@@ -139,6 +145,7 @@ export class Doctor {
     return orOk(found, `Schema "${this.schema.name}" is up to date.`);
   }
 
+  /** Reports the grants that the role lacks. They are only a note for features that this process doesn't use. */
   private async rights(hasTables: boolean): Promise<Verdicts> {
     const missing = await missingGrants(this.database, this.schema.name);
     const lacks = (part: MissingGrant['part'], needs: string, isUsed: boolean): Verdict[] => {
@@ -154,23 +161,28 @@ export class Doctor {
     return hasTables ? orOk(found, 'The role has all rights.') : found;
   }
 
+  /** Reports paused channels, and whether the database is a copy that must not send. */
   private async pauses(): Promise<Verdicts> {
     const { schema } = this.queue;
-    const [copy] = await this.database.rows<Record<'restoring' | 'subscribed' | 'moved', boolean>>(
+    const copyRows = await this.database.rows<Record<'restoring' | 'subscribed' | 'moved', boolean>>(
       `SELECT ${isBeingRestored(schema, 'database_identity')} AS restoring, ${isSubscribed(schema)} AS subscribed,
               EXISTS (SELECT FROM ${schema}.database_identity i WHERE i.only_row AND ${isCopy('$1::text')}) AS moved`,
       [await readSystemIdentifier((text) => this.database.rows(text))],
     );
-    if (copy!.restoring || copy!.subscribed) {
-      return [problem(copyObstacles[copy!.restoring ? 'restoring' : 'subscribed'])];
+    const copy = onlyRow(copyRows);
+    if (copy.restoring || copy.subscribed) {
+      return [problem(copyObstacles[copy.restoring ? 'restoring' : 'subscribed'])];
     }
     const pauses = await this.pausesOf([...this.channels.names(), ...(await this.waitingChannels())]);
     const found = pauses.map((pause) => (pause.reason === 'operator' ? note : problem)(pausedObstacle(pause)[1]));
-    if (copy!.moved && !pauses.some(({ reason }) => reason === pausedAsCopy)) found.push(problem(unseenCopy));
+    if (copy.moved && !pauses.some(({ reason }) => reason === pausedAsCopy)) found.push(problem(unseenCopy));
     return orOk([...found, ...(await this.furtherPauses(pauses))], 'No channel is paused.');
   }
 
-  /** What channels have paused besides these, such as one of several transports. Its channels share one verdict. */
+  /**
+   * Reports the pauses that channels have set themselves and that `listed` lacks, such as for one of several
+   * transports. Channels with the same problem share one verdict.
+   */
   private async furtherPauses(listed: readonly PauseRow[]): Promise<Verdicts> {
     const own = await this.database.rows<OwnPauseFacts>(ownPausesSql(this.queue.schema));
     const adviceOf = new Map(own.map((each) => [each.problem, each.advice]));
@@ -182,6 +194,7 @@ export class Doctor {
     );
   }
 
+  /** Reports overdue deliveries: problems of handlers, channels that no process sends, and workers that are behind. */
   private async deliveries(): Promise<Verdicts> {
     const { schema, options } = this.queue;
     const channels = await this.waitingChannels();
@@ -193,20 +206,19 @@ export class Doctor {
       paused.includes(channel) ||
       ofHandlers.some((each) => each.kind === 'not_sending' && (each.channel === channel || each.error === 'crashed'));
     for (const channel of channels.filter((each) => !isIncoming(each) && !isExplained(each))) {
-      const [row] = await this.database.rows<{ overdue: number | null; active: boolean }>(activitySql(schema), [
+      const rows = await this.database.rows<{ overdue: number | null; active: boolean }>(activitySql(schema), [
         channel,
       ]);
-      const overdue = Math.round(row!.overdue ?? 0);
-      const due = `A delivery of ${channel === handlersChannel ? 'a handler' : `channel "${channel}"`} has been due for ${overdue} s`;
-      if (!row!.active && overdue > unknownAfter + options.pollInterval / 1_000) {
-        const action =
-          channel === handlersChannel
-            ? forHandlers
-            : `Start a process that has the channel's class and workers, and whose option run includes it. If the channel was removed, use the command "delete-channel ${channel}".`;
-        found.push(
-          problem({ problem: `${due}, and no process ${channel === handlersChannel ? 'runs' : 'sends'} it.`, action }),
-        );
-      } else if (overdue * 1_000 > options.health.maxPendingAge) {
+      const activity = onlyRow(rows);
+      const overdueSeconds = Math.round(activity.overdue ?? 0);
+      const isHandlers = channel === handlersChannel;
+      const due = `A delivery of ${isHandlers ? 'a handler' : `channel "${channel}"`} has been due for ${overdueSeconds} s`;
+      if (!activity.active && overdueSeconds > unknownAfter + options.pollInterval / secondMs) {
+        const action = isHandlers
+          ? forHandlers
+          : `Start a process that has the channel's class and workers, and whose option run includes it. If the channel was removed, use the command "delete-channel ${channel}".`;
+        found.push(problem({ problem: `${due}, and no process ${isHandlers ? 'runs' : 'sends'} it.`, action }));
+      } else if (overdueSeconds * secondMs > options.health.maxPendingAge) {
         found.push(
           problem({ problem: `${due}: the workers are behind.`, action: 'Raise concurrency, or add processes.' }),
         );
@@ -218,7 +230,7 @@ export class Doctor {
     );
   }
 
-  /** What the first line says about handlers and the processes that run them. */
+  /** Returns the problems that the dashboard reports about handlers and the processes that run them. */
   private async handlerProblems(): Promise<Situation[]> {
     const situation = judge(await this.state.load());
     const usualWait = unknownAfter * 1_000 + this.queue.options.pollInterval;
@@ -229,23 +241,29 @@ export class Doctor {
     });
   }
 
+  /** Returns the names of all channels that have pending deliveries. */
   private async waitingChannels(): Promise<string[]> {
     const rows = await this.database.rows<{ channel: string }>(unknownChannelsSql(this.queue.schema), [[]]);
     return rows.map(({ channel }) => channel);
   }
 
+  /** Reads the pauses that stop these channels. */
   private pausesOf(channels: readonly string[]): Promise<PauseRow[]> {
     return this.database.rows<PauseRow>(pausesOfSql(this.queue.schema), [channels]);
   }
 }
 
-/** Warnings are notes, so that a failed delivery doesn't stop the deployment of its fix. */
+/**
+ * Converts a situation into a verdict. Warnings become notes, so that a failed delivery can't block the deployment of
+ * its fix.
+ */
 const verdictOf = (situation: Situation): Verdict => ({
   status: situation.severity === 'critical' ? 'problem' : 'note',
   text: plainLine(firstLine({ ...situation, advice: null, isOnly: false, further: [] })),
   ...(situation.advice !== null && { action: situation.advice }),
 });
 
+/** Checks the server's encoding and settings, and that it accepts writes. */
 function settingsOf(server: Server): Verdicts {
   const found = [
     encodingObstacle(server),
@@ -258,26 +276,33 @@ function settingsOf(server: Server): Verdicts {
   );
 }
 
+/** The problem to report for a copied database that no process has paused yet. */
 const unseenCopy = {
   problem:
     'This database is a copy, such as a restored dump. The first process with workers pauses it if it has deliveries.',
   action: 'If it may send to real receivers, start a process, and then run "npx nest-deliveries resume --all".',
 };
 
-/** $1 schema */
+/** Selects the tables of a schema that have disabled triggers. $1 schema */
 const disabledTriggersSql = `
 SELECT DISTINCT format('%I.%I', n.nspname, c.relname) AS name
   FROM pg_namespace n JOIN pg_class c ON c.relnamespace = n.oid JOIN pg_trigger t ON t.tgrelid = c.oid
  WHERE n.nspname = $1 AND t.tgenabled IN ('D', 'R')`;
 
-/** `active`: a process has counted attempts of the channel in the last minutes. $1 channel */
+/**
+ * Selects how many seconds a channel's oldest delivery is overdue, and whether a process has made attempts for the
+ * channel in the last two minutes (`active`). $1 channel
+ */
 const activitySql = (schema: string): string => `
 SELECT late.overdue, EXISTS (
          SELECT FROM ${schema}.delivery_counts c
           WHERE c.channel = $1 AND c.lane = '' AND c.at > now() - interval '2 minutes' AND c.succeeded + c.retried + c.failed > 0) AS active
   FROM (${overdueSql(schema)}) late`;
 
-/** Deleting this channel would delete the deliveries of all handlers. */
+/**
+ * The advice for handler deliveries that no process runs. It doesn't suggest `delete-channel`, because that would
+ * delete the deliveries of all handlers.
+ */
 const forHandlers =
   'Start a process that has their handler and workers. If the handler was removed or renamed, restore it, or find its deliveries with ' +
   '"list --channel handlers --status pending" and cancel them.';

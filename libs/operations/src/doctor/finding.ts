@@ -1,5 +1,6 @@
 import type { Obstacle } from '../../../queue/src';
 
+/** The check of the doctor that a finding comes from. */
 export type Topic = 'connection' | 'settings' | 'pooler' | 'listen' | 'schema' | 'rights' | 'pauses' | 'deliveries';
 
 /** One result of the doctor. A `note` is worth knowing, but may be intended. */
@@ -7,17 +8,20 @@ export interface Finding {
   readonly topic: Topic;
   readonly status: 'ok' | 'note' | 'problem';
   readonly text: string;
-  /** What to do. */
+  /** What the operator should do about the finding. */
   readonly action?: string;
 }
 
 /** A finding before it gets its topic. */
 export type Verdict = Omit<Finding, 'topic'>;
 
+/** Creates the verdict of a check that passed. */
 export const ok = (text: string): Verdict => ({ status: 'ok', text });
+/** Creates a verdict about something that is worth knowing, but may be intended. */
 export const note = ({ problem: text, action }: Obstacle): Verdict => ({ status: 'note', text, action });
+/** Creates a verdict about something that must be fixed. */
 export const problem = (obstacle: Obstacle): Verdict => ({ ...note(obstacle), status: 'problem' });
 
-/** @param fine what to say if nothing was found */
+/** Returns the verdicts of a check, or a single `ok` with `okText` if there are none. */
 export const orOk = (found: readonly Verdict[], fine: string): readonly Verdict[] =>
   found.length > 0 ? found : [ok(fine)];

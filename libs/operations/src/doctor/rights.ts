@@ -2,7 +2,7 @@ import type { OwnDatabase } from '../../../queue/src';
 
 const all = 'SELECT, INSERT, UPDATE, DELETE';
 
-/** What a process that sends needs on each table. A test compares it with the grants in docs/rights.md. */
+/** The privileges that a sending process needs on each table. A test compares them with the grants in docs/rights.md. */
 export const neededRights: Readonly<Record<string, string>> = {
   schema_migrations: 'SELECT',
   deliveries: all,
@@ -38,14 +38,18 @@ export const neededRights: Readonly<Record<string, string>> = {
   webhook_senders: 'SELECT, INSERT, UPDATE',
 };
 
+/** A privilege that the connected role lacks. */
 export interface MissingGrant {
-  /** The statement that adds it. */
+  /** The `GRANT` statement that adds the privilege. */
   readonly grant: string;
-  /** The part that needs it. */
+  /** The part of the package that needs the privilege. */
   readonly part: 'queue' | 'webhooks' | 'inbox';
 }
 
-/** Reads only the catalog, so it needs no rights itself. $1 schema · $2 {@link neededRights} */
+/**
+ * Selects a `GRANT` statement for each privilege that the current role lacks. It reads only the catalog, so it needs no
+ * rights itself. $1 schema · $2 {@link neededRights}
+ */
 const missingSql = `
 SELECT format('GRANT USAGE ON SCHEMA %I TO %I;', n.nspname, current_user) AS "grant", 'queue' AS part
   FROM pg_namespace n WHERE n.nspname = $1 AND NOT has_schema_privilege(n.oid, 'USAGE')
@@ -58,6 +62,10 @@ SELECT format('GRANT USAGE ON SCHEMA %I TO %I;', n.nspname, current_user) AS "gr
   WHERE NOT has_table_privilege(c.oid, r.name)
   GROUP BY n.nspname, c.relname ORDER BY c.relname)`;
 
-/** @param schema not quoted */
+/**
+ * Returns the grants that the connected role lacks on a schema and its tables.
+ *
+ * @param schema the schema's name, not quoted
+ */
 export const missingGrants = (database: OwnDatabase, schema: string): Promise<MissingGrant[]> =>
   database.rows<MissingGrant>(missingSql, [schema, JSON.stringify(neededRights)]);

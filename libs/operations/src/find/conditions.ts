@@ -12,10 +12,17 @@ import { read } from './read';
 
 const uuid = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
-/** Accepts all that PostgreSQL does, since rows can be inserted with SQL. The package `uuid` refuses unknown versions. */
+/**
+ * Whether a value is a UUID of any version. Rows can be inserted with SQL, so this must accept the versions that
+ * PostgreSQL accepts and the package `uuid` refuses.
+ */
 export const isUuid = (value: unknown): value is string => typeof value === 'string' && uuid.test(value);
 
-/** @throws InvalidRequestError that suggests the closest known key */
+/**
+ * Checks that a request is an object with only known keys.
+ *
+ * @throws InvalidRequestError that suggests the closest known key
+ */
 export function refuseUnknownKeys(given: object, known: readonly string[]): void {
   if (typeof given !== 'object' || given === null) throw new InvalidRequestError('the request', 'must be an object');
   const unknown = Object.keys(given).find((key) => !known.includes(key));
@@ -25,7 +32,11 @@ export function refuseUnknownKeys(given: object, known: readonly string[]): void
   throw new InvalidRequestError(unknown, rule);
 }
 
-/** @throws InvalidRequestError */
+/**
+ * Validates the `limit` of a request, which must be from 1 to `maxLimit`, and applies its default.
+ *
+ * @throws InvalidRequestError
+ */
 export function checkLimit(limit: unknown, byDefault: number, most: number): number {
   return limit === undefined ? byDefault : read.whole(limit, 'limit', 1, most);
 }
@@ -38,12 +49,17 @@ export interface Cursor {
   readonly walked?: boolean;
 }
 
+/** Serialises a cursor as the `next` of a page. */
 export const writtenCursor = ({ us, id, walked }: Cursor): string => `${us}_${id}${walked ? '_walked' : ''}`;
 
-/** The `after` of the first page. */
+/** A cursor before every row, for use as the `after` of a list's first page. */
 export const listStart = writtenCursor({ us: '99999999999999999', id: 'ffffffff-ffff-ffff-ffff-ffffffffffff' });
 
-/** @throws InvalidRequestError */
+/**
+ * Parses the `after` of a request into a cursor. Returns undefined for the first page.
+ *
+ * @throws InvalidRequestError
+ */
 export function readCursor(after: unknown): Cursor | undefined {
   if (after === undefined) return undefined;
   const [us, id, ...rest] = typeof after === 'string' ? after.split('_') : [];
@@ -55,13 +71,21 @@ export function readCursor(after: unknown): Cursor | undefined {
   throw new InvalidRequestError('after', 'must be the `next` of another page');
 }
 
-/** @throws InvalidRequestError */
+/**
+ * Validates an optional `Date` of a request. Returns null for `undefined`.
+ *
+ * @throws InvalidRequestError
+ */
 export function optionalInstant(value: unknown, path: string): Date | null {
   if (value === undefined) return null;
   return value instanceof Date ? read.time(value, path) : read.refuse(path, 'must be a valid Date');
 }
 
-/** @throws InvalidRequestError */
+/**
+ * Validates and returns the `actor` option: the name of the user for the audit trail.
+ *
+ * @throws InvalidRequestError
+ */
 export function actorOf(options: { readonly actor: string }): string {
   const { actor } = Object(options) as { actor?: unknown };
   const rule = 'must be the name of the user, in 1 to 200 characters';
@@ -80,9 +104,10 @@ export function recipientJson(recipient: unknown): string {
   return JSON.stringify(recipient);
 }
 
-/** No recipient that `record` accepts is nested deeper. */
+/** The maximum nesting of a recipient to purge. `record` accepts no recipient that is nested deeper. */
 const deepest = 200;
 
+/** Checks that a recipient to purge is plain JSON without empty objects, empty lists or undefined values. */
 function requireConcrete(value: unknown, path: string, depth = 1): void {
   if (typeof value === 'string') return void read.text(value, path);
   if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return;
@@ -99,7 +124,7 @@ function requireConcrete(value: unknown, path: string, depth = 1): void {
 }
 
 /**
- * Returns null for `undefined`.
+ * Validates an optional string of a request. Returns null for `undefined`.
  *
  * @throws InvalidRequestError
  */
@@ -108,7 +133,7 @@ export function optionalText(value: unknown, path: string): string | null {
 }
 
 /**
- * Returns false for `undefined`.
+ * Validates an optional boolean of a request. Returns false for `undefined`.
  *
  * @throws InvalidRequestError
  */
@@ -117,7 +142,7 @@ export function optionalFlag(value: unknown, path: string): boolean {
 }
 
 /**
- * Returns the duration in ms, or null for `undefined`.
+ * Validates an optional duration of a request, and returns it in ms. Returns null for `undefined`.
  *
  * @throws InvalidRequestError
  */
@@ -126,18 +151,18 @@ export function optionalDuration(value: unknown, path: string): number | null {
 }
 
 /**
- * A further condition for the package's libraries: the tenant of a lane. It is not stored with an operation, where it
- * would outlive the tenant.
+ * The key of an internal condition that selects deliveries by the tenant of their lane. It is a symbol, so it is not
+ * stored with an operation, where it would outlive the tenant.
  */
 export const ofTenant = Symbol('tenant');
 
-/** The `place` of errors that were not thrown. */
+/** The value of the condition `place` that selects errors that were not thrown, and so have no place in the code. */
 export const noPlace = 'none';
 
 /** Selects deliveries. They must match all conditions. */
 export interface DeliveryConditions {
   readonly status?: DeliveryStatus;
-  /** Only pending deliveries in this state, or in one of these. */
+  /** Selects pending deliveries in this state, or in one of these. */
   readonly state?: PendingState | readonly PendingState[];
   /** Name of a handler of any application, also of an email handler or a handler of the inbox. */
   readonly handler?: string;
@@ -184,8 +209,10 @@ export interface ConditionText {
   readonly choices?: readonly string[];
 }
 
+/** The kind of value and the example that all conditions with a time share. */
 const instant = { value: 'instant', example: '2026-03-01T08:30:00Z' } as const;
 
+/** The label and help text of each delivery condition, for the API, the command line and the dashboard. */
 export const conditionTexts: Readonly<Record<keyof DeliveryConditions, ConditionText>> = {
   status: { label: 'Status', description: 'with this status', value: 'status', choices: deliveryStatuses },
   state: {
@@ -218,12 +245,14 @@ export const conditionTexts: Readonly<Record<keyof DeliveryConditions, Condition
 
 export const conditionNames = Object.keys(conditionTexts) as (keyof DeliveryConditions)[];
 
+/** Returns the kind of field as which a condition's value is parsed. */
 const kindOf = ({ value, choices }: ConditionText): FieldKinds[string] => {
   if (choices) return value === 'states' ? { someOf: choices } : choices;
-  return value === 'instant' ? 'time' : value === 'ids' ? 'ids' : 'text';
+  if (value === 'instant') return 'time';
+  return value === 'ids' ? 'ids' : 'text';
 };
 
-/** For `read.fields`. Durations stay as they were written, so that pages can show them. */
+/** How `read.fields` parses each delivery condition. Durations stay as they were written, so that pages can show them. */
 export const conditionKinds: FieldKinds = Object.fromEntries(
   conditionNames.map((name) => [name, kindOf(conditionTexts[name])]),
 );
@@ -244,24 +273,30 @@ export const selectsHandlers = ({ handler, channel = '' }: DeliveryConditions): 
   handler !== undefined || hasHandlers(channel);
 
 /**
- * The states in a situation's `messages`. Programs copy those with another status, which then decides, or retry them
- * without one.
+ * The lists of states that appear in a situation's `messages`. Programs copy these conditions and set another status,
+ * or retry them without one. Such a list is then ignored instead of refused.
  */
 const ofSituations = ['running,due,retrying', 'running,due'];
 
 /**
- * The condition `state` as a list.
+ * Returns the condition `state` as a list. Undefined if it is missing, or is overridden by another status.
  *
  * @throws InvalidRequestError
  */
 export function statesOf(conditions: DeliveryConditions, kind?: keyof typeof possible): PendingState[] | undefined {
-  const { state, channel, status = kind === 'retry' && channel !== undefined ? 'failed' : 'pending' } = conditions;
+  const { state, channel } = conditions;
+  const defaultStatus = kind === 'retry' && channel !== undefined ? 'failed' : 'pending';
+  const { status = defaultStatus } = conditions;
   if (state === undefined) return undefined;
   const states = [read.someOf(state, 'state', pendingStates)].flat();
   return status !== 'pending' && ofSituations.includes(states.join()) ? undefined : states;
 }
 
-/** @throws InvalidRequestError */
+/**
+ * Validates the names and values of delivery conditions.
+ *
+ * @throws InvalidRequestError
+ */
 export function checkConditions(conditions: DeliveryConditions): void {
   refuseUnknownKeys(conditions, conditionNames);
   const { status, ids } = conditions;
@@ -336,4 +371,5 @@ export function requireConditions(conditions: DeliveryConditions, kind: keyof ty
   throw new InvalidRequestError('conditions', `must select deliveries by at least one of ${conditionNames.join(', ')}`);
 }
 
+/** The past participle of each kind of operation, for error messages. */
 const pastOf = { retry: 'retried', send: 'sent now', cancel: 'cancelled' } as const;

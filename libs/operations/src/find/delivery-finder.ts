@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { OwnDatabase, Queue, type WorkerStatement } from '../../../queue/src';
 import { RevivableChannels } from '../change/revivable-channels';
 import { ReceiverFinder } from '../describe/receiver-finder';
+import { onlyRow } from '../only-row';
 import type { CappedCount, DeliveryPage, DeliverySummary } from './views';
 import {
   checkConditions,
@@ -36,13 +37,13 @@ const look = 5_000;
  * id.
  */
 const gathered = 5_000;
-/** How long `list` continues a search by id that has found nothing yet, in ms. */
+/** How long `list` continues a scan by id that has found nothing yet. */
 const emptyPatience = 500;
-/** How long a count may take, in ms. Then it says "more than". */
+/** The time that a count of deliveries may take. A count that would take longer is returned as capped. */
 const countPatience = 1_000;
-/** Rows that are counted before the time is looked at. */
+/** The row limit of a count's first query. Its duration decides whether a query with a higher limit follows. */
 const firstCount = 200_000;
-/** Timeout of a count in ms. */
+/** The statement timeout of a count of deliveries. */
 const countTimeout = 5_000;
 
 /** Finds and counts deliveries. */
@@ -57,7 +58,9 @@ export class DeliveryFinder {
   ) {}
 
   /**
-   * @returns a function that makes the SQL for one statement
+   * Validates and resolves conditions, and returns a factory of selections. Each statement needs a new `Selection`,
+   * because a selection collects its statement's parameters.
+   *
    * @throws InvalidRequestError
    */
   async selector(
@@ -74,6 +77,7 @@ export class DeliveryFinder {
     return (more) => new Selection(this.queue.schema, { ...meant, eventId, ...more }, people, whole);
   }
 
+  /** Reads a page of the deliveries that match a filter, without their descriptions. */
   async list(filter: DeliveryFilter): Promise<Required<DeliveryPage>> {
     refuseUnknownKeys(filter, [...conditionNames, 'limit', 'after']);
     const { limit: size, after, ...conditions } = filter;
@@ -129,7 +133,10 @@ export class DeliveryFinder {
     }, countTimeout);
   }
 
-  /** Counts no further than `most`. Undefined if no index covers the conditions, since that could take long. */
+  /**
+   * Counts matching deliveries up to `maxCount`. Returns undefined if no index covers the conditions, because that
+   * could take long.
+   */
   async countUpTo(most: number, conditions: DeliveryConditions): Promise<CappedCount | undefined> {
     const select = await this.selector(conditions);
     if (!select().isCountable) return undefined;
@@ -148,7 +155,7 @@ export class DeliveryFinder {
     }, countPatience);
   }
 
-  /** What keeps these deliveries from running, by id. Has no entry for those that have ended without an error. */
+  /** Reads what keeps each delivery from running, by id. Deliveries that ended without an error have no entry. */
   async hindrancesOf(
     deliveries: readonly Pick<DeliverySummary, 'id' | 'status' | 'lastError'>[],
   ): Promise<ReadonlyMap<string, Hindrance>> {
@@ -159,32 +166,39 @@ export class DeliveryFinder {
     return new Map(rows.map((row) => [row.id, row]));
   }
 
-  /** Many pending deliveries are searched by id; a few are read and sorted. Everything else has an index. */
+  /**
+   * Whether a list has too many pending deliveries to sort them, and must scan by id instead. Ended deliveries have an
+   * index, and need no sorting.
+   */
   private async isCrowd(run: WorkerStatement, selection: Selection): Promise<boolean> {
     const { readsAllPending, channel, states, looksAhead } = selection;
-    // Running deliveries are few, and the oldest of a backlog.
+    // Running deliveries are few, and they are the oldest of a backlog, which a scan by id would reach last.
     if (looksAhead || states?.join() === 'running') return false;
     if (states) return (await countOnce(run, selection, gathered + 1)).capped;
     if (!readsAllPending) return false;
-    const [row] = await run<{ crowd: boolean }>(crowdSql(this.queue.schema), [channel, gathered]);
-    return row!.crowd;
+    const rows = await run<{ crowd: boolean }>(crowdSql(this.queue.schema), [channel, gathered]);
+    return onlyRow(rows).crowd;
   }
 }
 
-/** The index on recipients can only be read by a bitmap scan, which reads turn off. */
+/**
+ * Enables bitmap scans for a search by customer. Read transactions turn them off, but the index on recipients needs
+ * them.
+ */
 async function allowBitmaps(run: WorkerStatement, { customer }: DeliveryConditions): Promise<void> {
   if (customer !== undefined) await run('SET LOCAL enable_bitmapscan = on');
 }
 
-/** A count, with its time by PostgreSQL's clock. */
+/** A count of deliveries, with the time at which it was taken, by PostgreSQL's clock. */
 export interface Counted extends CappedCount {
   readonly asOf: Date;
 }
 
+/** Counts a selection in one statement that reads at most `maxRows`. If it reaches that limit, the count is capped. */
 async function countOnce(run: WorkerStatement, selection: Selection, most: number): Promise<Counted> {
   const text = countSql(selection, most);
-  const [row] = await run<{ count: number; as_of: Date }>(text, selection.values);
-  const { count, as_of: asOf } = row!;
+  const rows = await run<{ count: number; as_of: Date }>(text, selection.values);
+  const { count, as_of: asOf } = onlyRow(rows);
   const capped = count === most;
   return { count: capped ? count - 1 : count, capped, asOf };
 }
@@ -197,6 +211,7 @@ interface Turned {
   readonly asOf: Date;
 }
 
+/** The columns that each row of a list repeats: when it was read, and the row at which the search stopped early. */
 interface EdgeRow {
   readonly as_of: Date;
   readonly edge_at: Date | null;
@@ -204,20 +219,25 @@ interface EdgeRow {
   readonly edge_id: string | null;
 }
 
+/** A delivery in the result of a list statement, with its sort time in µs since 1970. */
 type ListRow = DeliverySummary & EdgeRow & { readonly at_us: string };
+/** A row of a list statement: a delivery, or the placeholder row of an empty page. */
 type PageRow = ListRow | (EdgeRow & { readonly id: null });
 
-/** The next page starts after the last row of a full page, or where the search stopped early. */
+/**
+ * Builds a page from the rows of a list statement. The next page starts after the last row of a full page, or where the
+ * search stopped early.
+ */
 function pageOf(all: readonly PageRow[], limit: number, walked: boolean): Turned {
   const found = all.filter((row): row is ListRow => row.id !== null);
   const rows = found
     .slice(0, limit)
     .map(({ at_us: _1, edge_id: _2, edge_at: _3, edge_us: _4, as_of: _5, ...row }) => row);
   const { edge_us: us, edge_id: id, edge_at: at, as_of: asOf } = all[0]!;
-  if (found.length > limit) {
-    const last = found[limit - 1]!;
+  const last = found.length > limit ? found[limit - 1] : undefined;
+  if (last) {
     return { rows, next: { us: last.at_us, id: last.id, walked }, early: undefined, asOf };
   }
-  if (us === null || id === null) return { rows, next: undefined, early: undefined, asOf };
-  return { rows, next: { us, id, walked }, early: at!, asOf };
+  if (us === null || id === null || at === null) return { rows, next: undefined, early: undefined, asOf };
+  return { rows, next: { us, id, walked }, early: at, asOf };
 }

@@ -13,7 +13,7 @@ import { shownChannelSql } from './incoming.sql';
 export interface Hindrance {
   readonly id: string;
   readonly state: PendingState | null;
-  /** By an earlier delivery of its ordering key. */
+  /** Whether the delivery waits for an earlier one of its ordering key. */
   readonly isBlocked: boolean;
   readonly isPaused: boolean;
   readonly isHeld: boolean;
@@ -22,7 +22,7 @@ export interface Hindrance {
   readonly replacedBy: string | null;
 }
 
-/** Rows of {@link Hindrance}. $1 ids */
+/** Selects for each delivery what keeps it from running, as a {@link Hindrance}. $1 ids */
 export const hindrancesSql = (schema: string): string => `
 SELECT d.id, ${stateSql} AS state, ${isBlocked(schema)} AS "isBlocked", ${isPaused(schema, 'shown')} AS "isPaused",
        d.parked OR ${inHeldHandler(schema, 'd.channel')} AS "isHeld", ${replacedBySql(schema)} AS "replacedBy",

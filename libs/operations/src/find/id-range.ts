@@ -1,13 +1,15 @@
-const hour = 3_600_000;
-const lastMs = 2 ** 47;
+import { hourMs } from '../../../utils/src';
+
+/** The cap of a period's end, in ms since 1970. It keeps an open period within the 48 bits of time in a UUIDv7. */
+const maxTimestampMs = 2 ** 47;
 
 /**
  * The lowest and the highest id of what was recorded in a period, since ids start with that time. The clocks of
  * recording processes and of PostgreSQL may differ by up to an hour. The arguments are ms since 1970.
  */
 export const idsBetween = (from: number, until: number): { readonly from: string; readonly until: string } => ({
-  from: idAt(from - hour),
-  until: idAt(Math.min(lastMs, until) + hour),
+  from: idAt(from - hourMs),
+  until: idAt(Math.min(maxTimestampMs, until) + hourMs),
 });
 
 /** The lowest UUIDv7 of a millisecond (RFC 9562, section 5.7). */

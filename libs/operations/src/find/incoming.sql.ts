@@ -1,18 +1,22 @@
 import { handlerChannels, incomingOf } from '../../../queue/src';
 
-/* Operators see incoming deliveries in the channel of their handler. The arguments of the SQL functions are expressions. */
+/*
+ * A delivery for a subscribed handler is stored in an incoming channel until a process with the handler takes it over.
+ * Operators see it in the channel of its handler. The arguments of the SQL functions are SQL expressions.
+ */
 
-/** The channels in which the deliveries of this one are stored. */
+/** Returns the stored channels behind a channel that operators see: itself, plus the incoming channel of handlers. */
 export const storedChannels = (channel: string): string[] =>
   handlerChannels.includes(channel) ? [channel, incomingOf(channel)] : [channel];
 
+/** An SQL condition: the channel is an incoming one, whose deliveries wait for a process that has their handler. */
 export const isIncomingSql = (channel: string): string =>
   `${channel} IN (${handlerChannels.map((each) => `'${incomingOf(each)}'`).join(', ')})`;
 
-/** The channel that operators see. */
+/** An SQL expression for the channel that operators see. It maps an incoming channel to that of its handlers. */
 export const shownChannelSql = (channel: string): string =>
   `CASE ${channel} ${handlerChannels.map((each) => `WHEN '${incomingOf(each)}' THEN '${each}'`).join(' ')} ELSE ${channel} END`;
 
-/** Null for a channel without handlers. */
+/** An SQL expression for the incoming channel of a handler channel. It is null for a channel without handlers. */
 export const incomingChannelSql = (channel: string): string =>
   `CASE ${channel} ${handlerChannels.map((each) => `WHEN '${each}' THEN '${incomingOf(each)}'`).join(' ')} END`;

@@ -27,16 +27,19 @@ SELECT count(*) > $2::bigint AS crowd
      LIMIT $2::bigint + 1) seen`;
 
 /**
- * A page of deliveries, newest first: by the time they ended, and pending ones by when they were recorded. It is merged
- * from one page of each pair. A list of only scheduled deliveries is ordered soonest first.
+ * Builds the statement for a page of deliveries, newest first: by the time they ended, and pending ones by when they
+ * were recorded. It merges one page from each pair of status and channel. A list of only scheduled deliveries is
+ * ordered soonest first.
  *
- * Conditions that no index covers are checked row by row, for at most `look` rows of a pair. If the search of a pair
- * stops there, the row is returned as well, with `last` set, and rows beyond that point are left out for all pairs, so
- * that no page has gaps. `edge` is then the start of the next page. At least one row is returned; its `id` is null if
+ * Conditions that no index covers are checked row by row, for at most `maxScannedRows` rows of a pair. If the search of
+ * a pair stops there, that row is returned as well, with `last` set. Rows beyond that point are left out for all pairs,
+ * so that no page has gaps, and `edge` is the start of the next page. At least one row is returned; its `id` is null if
  * the page is empty.
  */
 export function listSql(selection: Selection, after: ListPosition | undefined, limit: number, look: number): string {
-  const [direction, beyond, first] = selection.looksAhead ? ['ASC', '>', '-infinity'] : ['DESC', '<', 'infinity'];
+  const { direction, beyond, first } = selection.looksAhead
+    ? { direction: 'ASC', beyond: '>', first: '-infinity' }
+    : { direction: 'DESC', beyond: '<', first: 'infinity' };
   // As a float, a time in the far future would lose its last digits.
   const start = after
     ? `(timestamptz 'epoch' + ${selection.add(`${after.us} microseconds`, 'interval')}, ${selection.add(after.id, 'uuid')})`
@@ -75,8 +78,9 @@ export function listSql(selection: Selection, after: ListPosition | undefined, l
 }
 
 /**
- * A page in the order of ids, for lists with many pending deliveries. Ids are UUIDv7 (RFC 9562, section 5.7), which
- * start with the time of recording in ms, so the primary key can be used. Checks at most `look` rows.
+ * Builds the statement for a page in the order of ids, for lists with many pending deliveries. Ids are UUIDv7 (RFC
+ * 9562, section 5.7), which start with the time of recording in ms, so the primary key can be used. It checks at most
+ * `maxScannedRows` rows.
  */
 export function walkSql(selection: Selection, after: ListPosition | undefined, limit: number, look: number): string {
   const { from, until } = selection.ids;
@@ -97,9 +101,14 @@ export function walkSql(selection: Selection, after: ListPosition | undefined, l
   return pageSql(selection, found, 'id', most);
 }
 
-/** Rounded up, because a Date has only ms. */
+/** The SQL column `as_of`: the time of the statement, rounded up to a whole ms because a `Date` is no more precise. */
 const asOf = `date_trunc('milliseconds', statement_timestamp()) + interval '1 ms' AS as_of`;
 
+/**
+ * Completes a list statement: it cuts the CTE `found` to one page, and adds the columns of each delivery.
+ *
+ * @param key the sort key, in terms of the columns `at` and `id`
+ */
 function pageSql({ schema }: Selection, found: string, key: string, most: string, direction = 'DESC'): string {
   const of = (alias: string): string => key.replaceAll(/\b(at|id)\b/g, `${alias}.$1`);
   return `${found}, edge AS MATERIALIZED (
@@ -138,7 +147,7 @@ SELECT least($3::uuid, (lpad(to_hex((extract(epoch FROM max(d.created_at) + inte
    AND d.created_at <= timestamptz 'epoch' + $2::float8 * interval '1 us' + interval '1 hour'
 HAVING count(*) > 0`;
 
-/** Counts matching deliveries, up to `most`. */
+/** Builds the statement that counts matching deliveries, up to `maxRows`. */
 export function countSql(selection: Selection, most: number): string {
   return `WITH RECURSIVE ${selection.chosen}
 SELECT count(*)::integer AS count, ${asOf}
@@ -146,9 +155,9 @@ SELECT count(*)::integer AS count, ${asOf}
 }
 
 /**
- * All matching rows of a pair, in no order.
+ * Returns a subquery for all matching deliveries of the status and channel in `chosen`, in no order.
  *
- * @param columns of `d`
+ * @param columns SQL columns of the delivery `d`
  */
 export function matchingSql(selection: Selection, columns: string): string {
   const ended = selection.ended(columns);

@@ -12,7 +12,7 @@ import {
   storedName,
 } from '../../../queue/src';
 import { outboxPrefix } from '../change/delete-channel.sql';
-import { type ChannelMessage, Descriptions } from '../describe/descriptions';
+import { type ChannelMessage, Descriptions, firstDeliveryId } from '../describe/descriptions';
 import type { MessageView } from '../describe/messages';
 import { DeliveryFinder } from './delivery-finder';
 import { namedDeliveriesSql, unnamedSql } from './named.sql';
@@ -20,27 +20,30 @@ import type { DeliverySummary } from './views';
 
 /** Messages per page of a search. */
 const pageSize = 20;
-/** The deliveries with a name that are read for a page. A message may have several. */
+/** The maximum number of deliveries that a search by name reads for a page. A message may have several. */
 const mostNamed = 100;
-/** Of a channel that can't find its messages, this many of the newest deliveries are compared. */
+/** How many of the newest deliveries a search compares with its text, for a channel without a message search. */
 const newest = 500;
-/** Maximum number of channels for which that is done. */
+/** The maximum number of channels whose newest deliveries a search compares with its text. */
 const mostCompared = 20;
 
-/** For a search without results. */
+/** The hint for a search without results, which says how far back some fields are searched. */
 export const searchLimit = `Event types, and subjects that only a channel describes, are searched in at most the newest ${newest} deliveries of each channel.`;
 
 /** Whether a recent event has this type, in any case. $1 type */
 const isRecentTypeSql = (schema: string): string => `
 SELECT FROM (SELECT e.type FROM ${schema}.events e ORDER BY e.id DESC LIMIT ${newest}) e WHERE lower(e.type) = lower($1) LIMIT 1`;
 
-/** The key comes before the subject, because a received message without a subject is shown under its key. */
+/**
+ * The fields of a message that a search compares with its text, in order of precedence. The key comes before the
+ * subject, because a received message without a subject is shown under its key.
+ */
 const fields = ['id', 'key', 'subject', 'title', 'customer'] as const;
 
 /** The field of a message that a search has matched. */
 export type MessageField = (typeof fields)[number];
 
-/** Which field of a message is the text. Titles are compared in any case. */
+/** Returns the first field of a message that equals the searched text. Titles are compared ignoring case. */
 export function matchedField(message: ChannelMessage | MessageView, text: string): MessageField | undefined {
   return fields.find((field) => {
     const value = message[field];
@@ -61,9 +64,9 @@ export class MessageSearch {
   ) {}
 
   /**
-   * A page of messages, newest first, and the `before` of the next one.
+   * Returns a page of the messages that match a text, newest first, and the `before` of the next page.
    *
-   * @param stored channels that have deliveries
+   * @param stored the channels that have deliveries
    */
   async find(
     query: Omit<MessageQuery, 'limit'>,
@@ -74,16 +77,17 @@ export class MessageSearch {
     const compared = await this.compared(whole, stored, named.length > 0);
     const messages = new Map<string, ChannelMessage>();
     for (const message of [...own, ...named, ...compared]) {
-      const id = `${message.channel} ${message.id ?? placeOf(message)}`;
+      const id = `${message.channel} ${message.id ?? firstDeliveryId(message)}`;
       if (!messages.has(id)) messages.set(id, message);
     }
-    const all = [...messages.values()].toSorted((a, b) => (placeOf(a) < placeOf(b) ? 1 : -1));
+    const all = [...messages.values()].toSorted((a, b) => (firstDeliveryId(a) < firstDeliveryId(b) ? 1 : -1));
     const page = all.slice(0, pageSize);
-    const next = all.length > pageSize ? placeOf(page.at(-1)!) : undefined;
+    const lastOfFullPage = all.length > pageSize ? page.at(-1) : undefined;
+    const next = lastOfFullPage && firstDeliveryId(lastOfFullPage);
     return { messages: await this.descriptions.messages(page), next };
   }
 
-  /** What the channels with their own search find. */
+  /** Runs the query in each channel that implements a message search, and returns all results. */
   async ofChannels(query: MessageQuery): Promise<ChannelMessage[]> {
     const ask = async (channel: string): Promise<ChannelMessage[]> => {
       const found = await inOwnContext(async () => this.channels.describerOf(channel)!.find!(query));
@@ -92,11 +96,12 @@ export class MessageSearch {
     return (await Promise.all(this.finding().map(ask))).flat();
   }
 
+  /** Returns the names of the channels that implement a message search. */
   private finding(): string[] {
     return this.channels.described().filter((channel) => this.channels.describerOf(channel)?.find !== undefined);
   }
 
-  /** By the names that were indexed when they were recorded. */
+  /** Finds messages by the names, such as subjects and keys, that were indexed when they were recorded. */
   private async named({ text, customer, before = MAX }: MessageQuery): Promise<ChannelMessage[]> {
     const values = [storedName(text), digestOf(text), before];
     const deliveries = await this.database.rows<DeliverySummary>(
@@ -108,8 +113,8 @@ export class MessageSearch {
   }
 
   /**
-   * For what no index has: event types, what only `describe` knows, and deliveries that were recorded before there were
-   * names.
+   * Finds messages by comparing the newest deliveries of each channel with the text. This covers what no index has:
+   * event types, values that only `describe` knows, and deliveries from before names were indexed.
    */
   private async compared(
     { text, customer, before }: MessageQuery,
@@ -133,10 +138,11 @@ export class MessageSearch {
       (message) =>
         matchedField(message, text) !== undefined &&
         (customer === undefined || message.customer === customer) &&
-        (before === undefined || placeOf(message) < before),
+        (before === undefined || firstDeliveryId(message) < before),
     );
   }
 
+  /** Describes deliveries, and groups those that belong to the same message. */
   private async messagesOf(deliveries: readonly DeliverySummary[], withSubjects: boolean): Promise<ChannelMessage[]> {
     const descriptions = await this.descriptions.of(deliveries, { withSubjects });
     const messages = new Map<string, ChannelMessage>();
@@ -150,5 +156,3 @@ export class MessageSearch {
     return [...messages.values()];
   }
 }
-
-const placeOf = ({ deliveryIds }: ChannelMessage): string => deliveryIds[0]!;

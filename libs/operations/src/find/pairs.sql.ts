@@ -1,10 +1,10 @@
 import { inEachIndex, unfinished, waits } from '../../../queue/src';
 
 /**
- * Pending deliveries of a channel, including those in flight.
+ * Returns a subquery for the pending deliveries of a channel, including those in flight.
  *
- * @param columns of `d`
- * @param channel SQL expression
+ * @param columns SQL columns of the delivery `d`
+ * @param channel an SQL expression
  */
 export const waitingSql = (schema: string, columns: string, channel: string): string =>
   inEachIndex(({ where }) => `SELECT ${columns} FROM ${schema}.deliveries d WHERE ${where} AND d.channel = ${channel}`);

@@ -10,11 +10,11 @@ import {
 } from '../../../queue/src';
 
 /*
- * Where to read pending deliveries. No index has their state, because each claim would have to update it. The ranges below don't overlap,
- * and may hold more than was asked for, so the caller checks each row.
+ * Chooses the index ranges in which pending deliveries are read. No index has their state, because each claim would
+ * have to update it. The ranges don't overlap, and may hold more than was asked for, so the caller checks each row.
  */
 
-/** A range of an index, within one channel. */
+/** A range of an index on pending deliveries, within one channel. */
 export interface PendingRange {
   /** A condition on `d`. */
   readonly where: string;
@@ -22,29 +22,30 @@ export interface PendingRange {
   readonly bounds?: string;
 }
 
+/** Which pending deliveries a statement needs. `channel`, `handler` and `lane` are SQL expressions. */
 interface Wanted {
   readonly states: readonly PendingState[] | undefined;
-  /** SQL expressions. */
   readonly channel: string;
   readonly handler: string | undefined;
   readonly lane?: string | undefined;
-  /** Set if the caller reads no more rows than this. */
+  /** The maximum number of rows that the caller reads, if it has a limit. */
   readonly most?: number | undefined;
 }
 
+/** The index range of pending deliveries that have a last error. */
 export const withError: PendingRange = { where: `d.status = 'pending' AND d.last_error IS NOT NULL` };
 
+/** Returns the index ranges that together contain all pending deliveries that a statement needs. */
 export function pendingRanges(schema: string, wanted: Wanted): PendingRange[] {
   const { states, handler, lane } = wanted;
   if (states?.length === 1 && (handler ?? lane) === undefined) {
     if (states[0] === 'retrying') return [withError];
-    // The first two are in the order of their due times.
+    // The first two ranges are ordered by due time.
     if (states[0] === 'scheduled') return [waits.plain, { where: awaitsItsTime }, waits.parked];
   }
   const inLane = lane === undefined ? 'true' : `d.lane = ${lane}`;
-  const ranges = (handler === undefined ? Object.values(waits) : rangesOfHandler(handler)).map((index) =>
-    part(index, inLane),
-  );
+  const indexes = handler === undefined ? Object.values(waits) : rangesOfHandler(handler);
+  const ranges = indexes.map((index) => part(index, inLane));
   if (states === undefined || states.includes('scheduled')) return ranges;
   return [
     ...ranges.map((range) => withoutScheduled(schema, wanted, range)),
@@ -53,13 +54,16 @@ export function pendingRanges(schema: string, wanted: Wanted): PendingRange[] {
   ];
 }
 
+/** A partial index on pending deliveries, or a range of it: its SQL condition, and the columns that order it. */
 interface Index {
   readonly where: string;
   readonly order: string;
 }
 
+/** Restricts an index to the rows that also match an SQL condition. */
 const part = ({ where, order }: Index, range: string): Index => ({ where: `${where} AND ${range}`, order });
 
+/** Returns the index ranges that can hold the pending deliveries of one handler. */
 function rangesOfHandler(handler: string): Index[] {
   return [
     waits.plain,
@@ -72,8 +76,9 @@ function rangesOfHandler(handler: string): Index[] {
 }
 
 /**
- * Skips scheduled deliveries without reading their rows. The indexes have `waiting_since`, but only an index-only scan
- * can filter by it. So such a scan first finds the last other delivery of each lane or key.
+ * Narrows an index range so that it skips scheduled deliveries without reading their rows. The indexes have
+ * `waiting_since`, but only an index-only scan can filter by it. So such a scan first finds the last unscheduled
+ * delivery of each lane or key.
  */
 function withoutScheduled(schema: string, { channel, most }: Wanted, { where, order }: Index): PendingRange {
   const groups = order.split(', ');

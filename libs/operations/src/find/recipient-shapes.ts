@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { inEachIndex, OwnDatabase, Queue } from '../../../queue/src';
 import { endedPairsSql, waitingChannelsSql } from './pairs.sql';
 
+/** Returns a subquery for the recipients of the first ten deliveries in an index range. */
 const sampleSql = (schema: string, where: string, order: string): string =>
   `(SELECT d.recipient FROM ${schema}.deliveries d WHERE ${where} ORDER BY ${order} LIMIT 10)`;
 
@@ -38,7 +39,7 @@ export class RecipientShapes {
     private readonly queue: Queue,
   ) {}
 
-  /** @returns JSON values, one of which a recipient with this value contains */
+  /** Returns the JSON patterns, such as `{"accountId":42}`, that a recipient with this value may contain. */
   async of(value: string): Promise<string[]> {
     // JSON numbers have no leading zeros.
     const isNumber = /^-?(0|[1-9]\d{0,14})(\.\d{1,6})?$/.test(value);
@@ -48,6 +49,7 @@ export class RecipientShapes {
     );
   }
 
+  /** Reads the keys that occur in a sample of recipients. Null stands for recipients that are plain values. */
   private async known(): Promise<(string | null)[]> {
     const rows = await this.database.rows<{ key: string | null }>(keysSql(this.queue.schema), []);
     return rows.map(({ key }) => key);

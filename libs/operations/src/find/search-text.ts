@@ -2,7 +2,11 @@ import { InvalidRequestError } from '../../../queue/src';
 import { optionalText } from './conditions';
 import { numberAsText } from './read';
 
-/** @throws InvalidRequestError if the text is empty or too long */
+/**
+ * Validates the text of a search, and returns it as a string.
+ *
+ * @throws InvalidRequestError if the text is empty or too long
+ */
 export function searchText(given: string): string {
   const text = optionalText(numberAsText(given), 'text');
   if (!text?.trim() || text.length > 500) throw new InvalidRequestError('text', 'must be 1 to 500 characters');

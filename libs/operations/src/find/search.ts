@@ -3,7 +3,7 @@ import { pasted, uuidIn } from '../../../options/src';
 import { InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
 import { Descriptions } from '../describe/descriptions';
 import type { MessageView } from '../describe/messages';
-import { type FoundReceiver, ReceiverFinder } from '../describe/receiver-finder';
+import { exactMatchesFirst, type FoundReceiver, ReceiverFinder } from '../describe/receiver-finder';
 import { OneDelivery } from '../change/one-delivery';
 import { ChannelList } from '../overview/channel-list';
 import { ReceiverNames } from '../situation/facts/receiver-names';
@@ -48,7 +48,7 @@ export type SearchHit = (
 
 /** Options of `search`. */
 export interface SearchOptions {
-  /** Also search the recipients. Only for users who may see them. Default: false. */
+  /** Whether to search the recipients too. Allow it only for users who may see them. Default: false. */
   readonly recipients?: boolean;
   /** Returns only messages, and only those of this customer. */
   readonly customer?: string;
@@ -69,7 +69,8 @@ SELECT d.id, e.id FROM ${schema}.events e JOIN ${schema}.deliveries d ON d.id = 
  LIMIT 1001`;
 
 /**
- * Values that begin with a text: one probe of an index for each channel and kind.
+ * Selects the ordering keys, lanes and failed destinations that begin with a text. It takes one index lookup for each
+ * channel and kind.
  *
  * $1 channels · $2 text · $3 the pattern for LIKE
  */
@@ -87,6 +88,7 @@ SELECT channel.name AS channel, found.*
       SELECT d.destination FROM ${schema}.deliveries d
        WHERE d.status = 'failed' AND d.channel = channel.name AND d.destination LIKE $3 LIMIT 1000) d ORDER BY 2 LIMIT ${most + 1})) found`;
 
+/** An ordering key, lane or destination that begins with the searched text. */
 interface PrefixRow {
   readonly channel: string;
   readonly kind: 'ordering_key' | 'receiver' | 'destination';
@@ -108,6 +110,7 @@ export class Search {
     private readonly queue: Queue,
   ) {}
 
+  /** Searches for the text as it is, then without pasted quotes and spaces, and finally as a host. */
   async find(given: string, options: SearchOptions): Promise<SearchHit[]> {
     refuseUnknownKeys(options, ['recipients', 'customer', 'after']);
     const text = searchText(given);
@@ -125,6 +128,7 @@ export class Search {
     return options.customer === undefined && options.after === undefined ? this.byHost(cleaned) : [];
   }
 
+  /** Runs all kinds of search for one spelling of the text, and orders their hits with exact matches first. */
   private async findExactly(text: string, { recipients, customer, after }: SearchOptions): Promise<SearchHit[]> {
     const isNarrowed = customer !== undefined || after !== undefined;
     const id = uuidIn(text);
@@ -152,6 +156,7 @@ export class Search {
     ];
   }
 
+  /** Finds the delivery, message or event with this id. */
   private async byId(id: string): Promise<SearchHit[]> {
     const rows = await this.database.rows<{ id: string; event: string | null }>(byIdSql(this.queue.schema), [id]);
     const own = rows.length === 1 ? rows[0] : rows.find(({ event }) => event === null);
@@ -165,7 +170,11 @@ export class Search {
     return [{ kind: 'event', value: id, conditions, ...(rows.length > 1_000 && { more: true }) }];
   }
 
-  /** @param normal the text, or the id that it spells */
+  /**
+   * Reads the ordering keys, lanes and failed destinations that begin with the text.
+   *
+   * @param normalized the text, or the id that it spells
+   */
   private async byPrefix(normal: string, channels: readonly string[], text: string): Promise<PrefixRow[]> {
     const read = (start: string): Promise<PrefixRow[]> =>
       this.database.rows(byPrefixSql(this.queue.schema), [
@@ -176,6 +185,7 @@ export class Search {
     return (await Promise.all([...new Set([text, normal])].map(read))).flat();
   }
 
+  /** Merges the receivers that match by name with those whose lane begins with the text, without duplicates. */
   private async byReceiver(lane: string, text: string, prefixed: readonly PrefixRow[]): Promise<Ranked> {
     const lanes = prefixed.flatMap(({ kind, channel, value }) =>
       kind === 'receiver' ? [{ channel, lane: value }] : [],
@@ -184,14 +194,14 @@ export class Search {
     const all: FoundReceiver[] = [
       ...named,
       ...lanes.map((each) => ({ receiver: this.names.named(each), isExact: each.lane === lane || each.lane === text })),
-    ].toSorted((a, b) => Number(b.isExact) - Number(a.isExact));
+    ].toSorted(exactMatchesFirst);
     const isFirst = ({ receiver: { channel, lane: own } }: FoundReceiver, at: number): boolean =>
       all.findIndex(({ receiver }) => receiver.channel === channel && receiver.lane === own) === at;
     const hits = all.filter(isFirst).map((each) => ({ kind: 'receiver' as const, ...each }));
     return ranked(hits, ({ isExact }) => isExact);
   }
 
-  /** Comes last, since no index has hosts. */
+  /** Finds receivers by their host. This is the last resort of a search, because no index has hosts. */
   private async byHost(text: string): Promise<SearchHit[]> {
     const found = await this.receivers.byHost(text, mostExact + 1);
     const { exact, similar } = ranked(
@@ -201,6 +211,7 @@ export class Search {
     return [...exact, ...similar];
   }
 
+  /** Returns a `customer` hit if the recipient of any delivery contains this value. */
   private async byRecipient(customer: string): Promise<SearchHit[]> {
     const { deliveries } = await this.finder.list({ customer, limit: 2 });
     return deliveries.length === 0 ? [] : [{ kind: 'customer', value: customer, conditions: { customer } }];
@@ -215,23 +226,22 @@ const messageHit = (message: MessageView, matched: MessageField): Extract<Search
   conditions: { ids: message.deliveries.slice(0, 1_000).map(({ id }) => id) },
 });
 
+/** Search hits, split into those that equal the text and those that only begin with it or contain it. */
 interface Ranked {
   readonly exact: readonly SearchHit[];
   readonly similar: readonly SearchHit[];
 }
 
+/** Splits hits into exact and similar ones, and cuts each list to its limit. The last hit of a cut list has `more`. */
 function ranked<Hit extends SearchHit>(hits: readonly Hit[], isExact: (hit: Hit) => boolean): Ranked {
   const cut = (some: readonly Hit[], limit: number): SearchHit[] =>
     some.slice(0, limit).map((hit, at) => (at === limit - 1 && some.length > limit ? { ...hit, more: true } : hit));
-  return {
-    exact: cut(hits.filter(isExact), mostExact),
-    similar: cut(
-      hits.filter((hit) => !isExact(hit)),
-      most,
-    ),
-  };
+  const exactHits = hits.filter(isExact);
+  const similarHits = hits.filter((hit) => !isExact(hit));
+  return { exact: cut(exactHits, mostExact), similar: cut(similarHits, most) };
 }
 
+/** Converts the ordering keys or destinations that begin with the text into ranked search hits. */
 function valueHits(kind: 'ordering_key' | 'destination', rows: readonly PrefixRow[], text: string): Ranked {
   const hits = rows
     .filter((row) => row.kind === kind)

@@ -20,13 +20,13 @@ import { endedPairsSql, waitingChannelsSql } from './pairs.sql';
 import { ofHandlerTenantSql } from './named.sql';
 import { type PendingRange, pendingRanges, withError } from './pending.sql';
 
-/** What an operation can change, and already could at a given instant. */
+/** Restricts a selection to the deliveries that an operation can change, and already could at `asOf`. */
 export interface Purpose {
   readonly kind: 'retry' | 'send' | 'cancel';
   readonly asOf: Date | 'infinity';
   /** Channels whose cancelled deliveries can be retried. */
   readonly revivable: readonly string[];
-  /** Only deliveries with an ordering key. */
+  /** Whether to select only deliveries with an ordering key. */
   readonly ordered?: boolean;
 }
 
@@ -36,18 +36,28 @@ const possible = (kind: Purpose['kind'], { ids }: DeliveryConditions): readonly 
   return kind === 'send' ? ['pending'] : ['pending', 'failed'];
 };
 
+/** Returns the statuses that a selection covers if its conditions name none. */
+const defaultStatuses = (conditions: DeliveryConditions, purpose: Purpose | undefined): readonly DeliveryStatus[] =>
+  purpose ? possible(purpose.kind, conditions) : deliveryStatuses;
+
+/** Returns the channels that conditions select; undefined for all channels. */
+function selectedChannels({ channel, handler }: DeliveryConditions): readonly string[] | undefined {
+  if (channel !== undefined) return [channel];
+  return handler === undefined ? undefined : handlerChannels;
+}
+
 /** Collects the values of a statement's parameters. */
 export class Parameters {
   readonly values: unknown[] = [];
 
-  /** @returns the placeholder of a new parameter */
+  /** Adds a parameter, and returns its placeholder with a cast to `type`. */
   add(value: unknown, type: string): string {
     this.values.push(value);
     return `$${this.values.length}::${type}`;
   }
 }
 
-/** The condition that selects an index; `none` for the index on all ended rows. */
+/** The condition whose index a selection uses; `none` for the index on all ended deliveries. */
 type Narrowing = 'none' | 'error' | 'destination' | 'handler' | 'lane' | 'orderingKey' | 'ids' | 'eventId' | 'customer';
 
 /**
@@ -60,19 +70,27 @@ type Narrowing = 'none' | 'error' | 'destination' | 'handler' | 'lane' | 'orderi
 export class Selection extends Parameters {
   readonly statuses: readonly DeliveryStatus[];
   readonly states: readonly PendingState[] | undefined;
-  /** The parameters with the handler and the lane, if the conditions select a single one. */
+  /** The SQL placeholder of the handler's name, if the conditions select a single handler. */
   private handler: string | undefined;
+  /** The SQL placeholder of the lane, if the conditions select a single lane. */
   private lane: string | undefined;
   private readonly narrowing: Narrowing;
-  /** The condition that the index covers, and the others. */
+  /** The SQL condition that the chosen index covers. */
   private readonly covered: string;
+  /** The SQL conditions that the chosen index doesn't cover, and that are checked row by row. */
   private readonly others: readonly string[];
+  /** The SQL placeholder of the condition `from`. */
   private readonly from: string | undefined;
+  /** The SQL placeholder of the condition `until`. */
   private readonly until: string | undefined;
-  /** A list of parameters. */
+  /** The SQL placeholders of the selected channels, separated by commas. Undefined if all channels are selected. */
   private readonly ofChannel: string | undefined;
 
-  /** @param people JSON values; a recipient with the condition `customer` contains one of them */
+  /**
+   * Chooses the index for the conditions, and turns their values into parameters.
+   *
+   * @param recipientPatterns JSON values, one of which a recipient must contain to match the condition `customer`
+   */
   constructor(
     readonly schema: string,
     private readonly conditions: DeliveryConditions,
@@ -80,13 +98,12 @@ export class Selection extends Parameters {
     purpose?: Purpose,
   ) {
     super();
-    const { channel, handler, from, until, place } = conditions;
+    const { from, until, place } = conditions;
     this.states = statesOf(conditions, purpose?.kind);
     const status = this.states ? 'pending' : conditions.status;
-    this.statuses = status === undefined ? (purpose ? possible(purpose.kind, conditions) : deliveryStatuses) : [status];
+    this.statuses = status === undefined ? defaultStatuses(conditions, purpose) : [status];
     this.narrowing = narrowingOf(conditions, this.statuses);
-    const channels = channel === undefined ? (handler === undefined ? undefined : handlerChannels) : [channel];
-    this.ofChannel = channels
+    this.ofChannel = selectedChannels(conditions)
       ?.flatMap(storedChannels)
       .map((each) => this.add(each, 'text'))
       .join();
@@ -115,8 +132,8 @@ export class Selection extends Parameters {
   }
 
   /**
-   * The time by which lists are ordered: when a delivery ended, was recorded, or is planned. Written as in the index
-   * that is used.
+   * Returns the SQL expression by which lists are ordered: when a delivery ended, was recorded, or is due. It is
+   * written exactly as in the index that is used.
    */
   timeOf(status: 'ended' | 'pending'): string {
     if (this.looksAhead) return 'd.due_at';
@@ -124,7 +141,7 @@ export class Selection extends Parameters {
     return status === 'ended' ? 'd.settled_at' : 'd.created_at';
   }
 
-  /** Whether it reads all pending deliveries of a channel. */
+  /** Whether the selection reads all pending deliveries of a channel, because no index narrows them. */
   get readsAllPending(): boolean {
     const { lane, handler } = this.conditions;
     return (
@@ -139,6 +156,7 @@ export class Selection extends Parameters {
     return this.conditions.handler !== undefined;
   }
 
+  /** The channel that the conditions name; null if they name none. */
   get channel(): string | null {
     return this.conditions.channel ?? null;
   }
@@ -159,7 +177,7 @@ export class Selection extends Parameters {
     return this.others.length === (isInLane ? 1 : 0);
   }
 
-  /** Conditions that no index covers. */
+  /** The SQL condition that is checked row by row, because no index covers it. */
   get filter(): string {
     return this.others.join(' AND ') || 'true';
   }
@@ -190,8 +208,8 @@ export class Selection extends Parameters {
   }
 
   /**
-   * Ended rows of a pair, without the conditions in `filter`. The index has them by `settled_at`. Undefined if none can
-   * match.
+   * Returns a subquery for the ended deliveries of the status and channel in `chosen`, without the conditions in
+   * `filter`. The index orders them by `settled_at`. Undefined if the selection has only pending deliveries.
    */
   ended(columns: string): string | undefined {
     if (this.statuses.every((status) => status === 'pending')) return undefined;
@@ -210,24 +228,25 @@ export class Selection extends Parameters {
              WHERE ${this.ofPair} AND ${index} AND ${this.covered} AND ${this.between(this.timeOf('ended'))}`;
   }
 
-  /** Matching pending rows of a pair: one SELECT for each index. */
+  /** Returns subqueries for the matching pending deliveries of the channel in `chosen`, one for each index. */
   pending(columns: string): string[] {
     if (!this.statuses.includes('pending')) return [];
     return this.inRanges(columns, this.fitsPending);
   }
 
   /**
-   * The rows of a pair that have to be checked, for a selection of states or of one status that has ended.
+   * Returns a subquery for the rows that a count must check, for the status and channel in `chosen`. The selection must
+   * have either states or a single ended status.
    *
-   * @param value SQL for their only column, which is null for rows that don't match
-   * @param most how many the caller reads
+   * @param value SQL for the only column, which is null for rows that don't match
+   * @param maxRows how many rows the caller reads
    */
   candidates(value: string, most: number): string {
     const column = (fits: string): string => `CASE WHEN ${fits} THEN ${value} END`;
     return this.ended(column(this.filter)) ?? this.inRanges(column(this.fitsPending), 'true', most).join(' UNION ALL ');
   }
 
-  /** All conditions, for a search by id. */
+  /** All conditions of the selection as one SQL condition, for a scan in the order of ids. */
   get everything(): string {
     const list = this.statuses.map((status) => `'${status}'`).join();
     const time = `CASE d.status WHEN 'pending' THEN ${this.triedBetween} ELSE ${this.between('d.settled_at')} END`;
@@ -235,10 +254,12 @@ export class Selection extends Parameters {
              AND ${this.inStates} AND ${this.covered} AND ${this.filter})`;
   }
 
+  /** The SQL condition that is checked on each pending delivery in an index range. */
   private get fitsPending(): string {
     return `${this.inStates} AND ${this.filter} AND ${this.triedBetween}`;
   }
 
+  /** Returns one subquery for each index range that can hold matching pending deliveries. */
   private inRanges(columns: string, fits: string, most?: number): string[] {
     const ofPair = this.isPicked ? this.ofPair : `d.channel = chosen.channel AND chosen.status = 'pending'`;
     return this.ranges(most).map(({ where, bounds }) => {
@@ -248,6 +269,7 @@ export class Selection extends Parameters {
     });
   }
 
+  /** Chooses the index ranges in which the selection reads pending deliveries. */
   private ranges(most: number | undefined): PendingRange[] {
     if (this.narrowing === 'error') return [withError];
     if (this.narrowing === 'orderingKey') return [{ where: `${unfinished('d')} AND d.status = 'pending'` }];
@@ -261,6 +283,7 @@ export class Selection extends Parameters {
     });
   }
 
+  /** The SQL condition that a delivery is in one of the selected pending states. */
   private get inStates(): string {
     return this.states
       ? `(d.status || '' = 'pending' AND (${this.states.map((state) => inState[state]).join(' OR ')}))`
@@ -272,18 +295,23 @@ export class Selection extends Parameters {
     return ['ids', 'eventId', 'customer'].includes(this.narrowing);
   }
 
-  /** For picked rows, the conditions are written so that no other index matches. */
+  /**
+   * The SQL condition on a delivery's status and channel. For a lookup by id, event or recipient, it is written so that
+   * no other index matches.
+   */
   private get ofPair(): string {
     if (!this.isPicked) return 'd.status = chosen.status AND d.channel = chosen.channel';
     const list = this.statuses.map((status) => `'${status}'`).join();
     return `d.status || '' IN (${list}) AND ${this.ofChannel ? `d.channel || '' IN (${this.ofChannel})` : 'true'}`;
   }
 
+  /** Returns the SQL condition that a time lies between the conditions `from` and `until`. */
   private between(time: string): string {
     const bounds = [this.from && `${time} >= ${this.from}`, this.until && `${time} < ${this.until}`];
     return bounds.filter((bound) => bound !== undefined).join(' AND ') || 'true';
   }
 
+  /** The SQL condition that a delivery's last attempt ended between the conditions `from` and `until`. */
   private get triedBetween(): string {
     if (!this.from && !this.until) return 'true';
     return `EXISTS (
@@ -292,7 +320,7 @@ export class Selection extends Parameters {
                   WHERE ${this.between('a.ended_at')})`;
   }
 
-  /** The conditions that an index may cover. */
+  /** Builds the SQL for each given condition that an index could cover, by the condition's name. */
   private fitting(people: readonly string[]): Map<Narrowing, string> {
     const { channel, handler, lane, orderingKey, destination, error, ids, eventId, customer } = this.conditions;
     const fits = new Map<Narrowing, string>();
@@ -329,7 +357,7 @@ export class Selection extends Parameters {
     return fits;
   }
 
-  /** Conditions on the time of recording. */
+  /** Builds the SQL conditions on when a delivery was created. */
   private ages(): string[] {
     const { createdAfter, createdBefore, newerThan, olderThan } = this.conditions;
     const ago = (ms: number | null): string => `now() - ${this.add(ms, 'float8')} * interval '1 ms'`;
@@ -341,6 +369,7 @@ export class Selection extends Parameters {
     ];
   }
 
+  /** Builds the SQL conditions that an operation can change a delivery. */
   private changeable({ kind, asOf, revivable, ordered }: Purpose): string[] {
     const at = this.add(asOf, 'timestamptz');
     if (kind === 'retry') return [retryable(at, this.add(revivable, 'text[]'))];
@@ -352,7 +381,10 @@ export class Selection extends Parameters {
   }
 }
 
-/** Conditions that leave out what has moved on into these states since `asOf`, from one that the operator didn't select. */
+/**
+ * Builds the SQL conditions that leave out deliveries that entered the selected states after `asOf`, from a state that
+ * the operator didn't select.
+ */
 function wasInStates(schema: string, states: readonly PendingState[], asOf: string): string[] {
   const firstEnd = `(SELECT a.ended_at FROM ${schema}.delivery_attempts a WHERE a.delivery_id = d.id ORDER BY a.number LIMIT 1)`;
   const leftAt = {
@@ -365,21 +397,25 @@ function wasInStates(schema: string, states: readonly PendingState[], asOf: stri
 }
 
 /**
- * Deliveries that an operator can retry, and that already matched at `asOf`.
+ * Returns the SQL condition that an operator can retry the delivery `d`, and already could at `asOf`.
  *
- * @param revivable as for `retryRefusal`
+ * @param revivable an SQL array of the channels whose cancelled deliveries can be retried
  */
 export const retryable = (asOf: string, revivable?: string): string =>
   `(d.settled_at <= ${asOf} AND ${retryRefusal(revivable)} IS NULL)`;
 
-/** Deliveries that an operator can cancel, and that already matched at `asOf`. */
+/** Returns the SQL condition that an operator can cancel the delivery `d`, and already could at `asOf`. */
 export const cancellable = (asOf: string): string => `(
   (d.status = 'pending' AND d.created_at <= ${asOf}) OR (d.status = 'failed' AND d.settled_at <= ${asOf}))`;
 
-/** Deliveries that wait for an attempt, without those that are scheduled for later. */
+/**
+ * Returns the SQL condition that the delivery `d` has waited for an attempt since `asOf`, and isn't scheduled for
+ * later.
+ */
 export const sendable = (asOf: string): string =>
   `(d.status = 'pending' AND ${isWaiting} AND d.waiting_since <= ${asOf})`;
 
+/** Chooses the most selective condition that has an index for these statuses. */
 function narrowingOf(conditions: DeliveryConditions, statuses: readonly DeliveryStatus[]): Narrowing {
   const only = (...some: DeliveryStatus[]): boolean => statuses.every((status) => some.includes(status));
   if (conditions.ids !== undefined) return 'ids';

@@ -3,15 +3,19 @@ import type { DeliveryConditions } from './conditions';
 import type { Selection } from './selection';
 import type { CappedCount } from './views';
 
-/** Every delivery is counted under exactly one of these. */
+/** The state of a pending delivery, or the status of an ended one. Every delivery is counted under exactly one. */
 export type CountedState = PendingState | Exclude<DeliveryStatus, 'pending'>;
 
-/** A capped count is a lower limit, because not all candidates were checked. */
+/** The number of deliveries in each state. A capped count is a lower bound, because not all candidates were checked. */
 export type StateCounts = Readonly<Record<CountedState, CappedCount>>;
 
+/** The status or pending states that one statement counts. */
 type Part = Pick<DeliveryConditions, 'status' | 'state'>;
 
-/** Running and due deliveries are in the same ranges of the indexes, so one statement counts both. */
+/**
+ * The states that each statement of a count by state covers. Running and due deliveries are in the same index ranges,
+ * so one statement counts both.
+ */
 const parts: readonly Part[] = [
   { state: ['running', 'due'] },
   { state: 'retrying' },
@@ -21,10 +25,13 @@ const parts: readonly Part[] = [
   { status: 'cancelled' },
 ];
 
-/** Rows that a statement checks. Open pages repeat the counts every few seconds, also during an outage. */
+/**
+ * The maximum number of rows that one statement of a count by state checks. Open pages repeat the counts every few
+ * seconds, also during an outage.
+ */
 const mostChecked = 5_000;
 
-/** Rows that don't match are counted under null. */
+/** Builds the statement that counts a selection's deliveries by state. Rows that don't match are counted under null. */
 function countsSql(selection: Selection): string {
   const name = selection.states ? stateSql : 'd.status';
   return `WITH RECURSIVE ${selection.chosen}
@@ -33,6 +40,7 @@ SELECT name, count(*)::integer AS count
  GROUP BY name`;
 }
 
+/** Counts the deliveries in each state, checking a limited number of rows for each. */
 export async function countStates(run: WorkerStatement, select: (part: Part) => Selection): Promise<StateCounts> {
   const counts: Record<string, CappedCount> = {};
   for (const selection of parts.map((part) => select(part))) {

@@ -1,12 +1,12 @@
 import { wholeEvent } from '../../../queue/src';
 
-/** How many causes are followed back. */
+/** The maximum number of steps that a query follows from an event back to the events that caused it. */
 export const mostCauses = 10;
 
-/** The result of {@link subjectSql}. */
+/** The subject of a delivery, as {@link subjectSql} returns it. */
 export interface StoredSubject {
   readonly name: string;
-  /** It was recorded with the delivery or its event. */
+  /** Whether the subject was recorded with the delivery or its event, instead of being inherited from a cause. */
   readonly isOwn: boolean;
 }
 

@@ -51,7 +51,7 @@ export interface DeliverySummary {
    */
   readonly subject?: string | null;
   readonly customer?: string | null;
-  /** As in `Receiver`. */
+  /** The name of its receiver, as in `Receiver`. */
   readonly receiverName?: string;
 }
 
@@ -110,6 +110,7 @@ export interface DeliveryDetail extends DeliverySummary {
   readonly message?: MessageView | null;
 }
 
+/** One stored attempt of a delivery. */
 export interface AttemptView {
   readonly number: number;
   readonly startedAt: Date;
@@ -122,11 +123,12 @@ export interface AttemptView {
   readonly place?: string;
   /** The HTTP or SMTP status of what was thrown, such as 550. Kept for the last three attempts. */
   readonly statusCode?: number;
-  /** With the option `errorDetails`, for the last three attempts. Like `stack`, it can hold secrets. */
+  /** The error's message, kept for the last three attempts with `errorDetails`. Like `stack`, it can hold secrets. */
   readonly message?: string;
   readonly stack?: string;
 }
 
+/** A stored event: one that the application recorded, or an entry of the audit trail. */
 export interface EventView {
   readonly id: string;
   readonly type: string;
@@ -135,6 +137,7 @@ export interface EventView {
   readonly occurredAt: Date;
 }
 
+/** The earlier delivery of an ordering key that another delivery waits for. */
 export interface BlockerView {
   readonly id: string;
   readonly status: DeliveryStatus;
@@ -167,9 +170,10 @@ export const handlerOf = ({
 /** SQL for an {@link EventView} of `e`. */
 export const eventColumns = 'e.id, e.type, e.payload, e.actor, e.occurred_at AS "occurredAt"';
 
+/** Converts the time of an event that was read as JSON into a `Date`. */
 const eventOf = (event: EventView): EventView => ({ ...event, occurredAt: new Date(event.occurredAt) });
 
-/** @param row has its nested values as JSON, in which times are strings */
+/** Converts the times in a delivery's nested values, which are read as JSON, into `Date`s. */
 export const detailOf = (row: DeliveryDetail): DeliveryDetail => ({
   ...row,
   attemptRows: row.attemptRows.map((each) => ({

@@ -10,6 +10,7 @@ import {
   Queue,
 } from '../../../queue/src';
 import { read } from '../find/read';
+import { onlyRow } from '../only-row';
 import type { EventProgress } from './event-progress';
 import { type Catalog, type CountedOutcome, type OutcomeGroup, type ProgressRow, progressSql } from './progress.sql';
 
@@ -40,8 +41,8 @@ export class ProgressReader {
       throw eventNotFound(String(givenId), 'Pass the eventId that emit or record returned.');
     }
 
-    const [row] = await this.database.rows<ProgressRow>(this.statement, [eventId, names], statementTimeoutMs);
-    const { eventType, isDeliveryId, groups, ...stored } = row!;
+    const rows = await this.database.rows<ProgressRow>(this.statement, [eventId, names], statementTimeoutMs);
+    const { eventType, isDeliveryId, groups, ...stored } = onlyRow(rows);
     if (eventType === null) {
       const advice = isDeliveryId
         ? 'This is the id of a delivery. Pass its eventId instead.'
@@ -71,6 +72,7 @@ export class ProgressReader {
   }
 }
 
+/** Validates the `names` of `eventProgress`, and returns them as a list. */
 function readNames(given: unknown): string[] {
   const list: unknown[] = Array.isArray(given) ? Array.from(given) : [given];
   if (!list.every((name) => name === undefined || typeof name === 'string')) {
@@ -84,7 +86,10 @@ function eventNotFound(eventId: string, advice: string): DeliveryNotFoundError {
   return new DeliveryNotFoundError(eventId, false, undefined, advice, 'event');
 }
 
-/** A name with deliveries needs no other proof, because its handler or channel may have been removed since. */
+/**
+ * Throws if no name is given, or one belongs to no handler or channel. A name with deliveries is always accepted,
+ * because its handler or channel may have been removed since.
+ */
 function requireKnownNames(names: readonly string[], groups: readonly OutcomeGroup[], catalog: Catalog): void {
   const known = [...new Set([...catalog.handlers.map(({ name }) => name), ...catalog.channels])].toSorted();
   const unknown = names.find((name) => !known.includes(name) && !groups.some((group) => group.name === name));
@@ -105,7 +110,10 @@ function requireKnownNames(names: readonly string[], groups: readonly OutcomeGro
   );
 }
 
-/** Only the events of named handlers are followed, so at least one name must be able to get the event itself. */
+/**
+ * Throws if none of the named handlers or channels can receive the event itself. Only the events of named handlers are
+ * followed, so nothing would be counted.
+ */
 function requireFirstStep(
   names: readonly string[],
   groups: readonly OutcomeGroup[],
@@ -128,6 +136,7 @@ function requireFirstStep(
   );
 }
 
+/** Returns the number of deliveries with each outcome for one handler or channel. */
 function countsOf(name: string, groups: readonly OutcomeGroup[]): Record<CountedOutcome, number> {
   const counts = { pending: 0, succeeded: 0, skipped: 0, failed: 0, cancelled: 0 };
   for (const group of groups) {

@@ -2,6 +2,7 @@ import { handlerNameSql, ofHandlers, replacedBySql } from '../../../queue/src';
 import { shownChannelSql } from '../find/incoming.sql';
 import type { EventProgress } from './event-progress';
 
+/** The outcome under which `eventProgress` counts a delivery: its status, or `skipped`. */
 export type CountedOutcome = keyof EventProgress['counts'][string];
 
 /** The number of deliveries with one name and outcome. */
@@ -35,10 +36,16 @@ export interface ProgressRow extends Catalog {
  */
 const nameSql = `CASE WHEN ${ofHandlers(shownChannelSql('d.channel'))} THEN ${handlerNameSql('d.destination')} ELSE d.channel END`;
 
-/** A success clears `last_error`, and a skip stores its reason there. */
+/**
+ * An SQL expression for the status of the delivery `d`, or `skipped`. A success clears `last_error`, and a skip stores
+ * its reason there.
+ */
 const outcomeSql = `CASE WHEN d.status = 'succeeded' AND d.last_error IS NOT NULL THEN 'skipped' ELSE d.status END`;
 
-/** A cancel keeps the lease of a running attempt, which may record events until it ends. */
+/**
+ * An SQL condition: the delivery `d` is pending, or may still run. A cancel keeps the lease of a running attempt, which
+ * may record events until it ends.
+ */
 const isActiveSql = `(d.status = 'pending' OR d.lease_expires_at > now())`;
 
 /**

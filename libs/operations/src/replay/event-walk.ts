@@ -1,7 +1,10 @@
 import { incomingOfSql, purgeMark, storedName, type WorkerStatement } from '../../../queue/src';
 import type { ReplaySkips } from './replay';
 
-/** The events of a replay that are still to be read. They are read by id, which begins with their time. */
+/**
+ * Which events a replay scans, and for which handler. They are read in the order of their ids, which begin with their
+ * time, from after `afterId` to before `beforeId`.
+ */
 export interface Walk {
   readonly channel: string;
   /** The handler's destinations, by event type. */
@@ -14,12 +17,17 @@ export interface Walk {
   readonly beforeId: string;
 }
 
-/** Events that one statement reads at most. There is no index on their type, which each `record` would pay for. */
+/**
+ * The maximum number of events that one statement of a replay scans. Their type has no index, because each `record`
+ * would have to pay for it.
+ */
 export const mostRead = 5_000;
 
+/** Selects all events between the ids $1 and $2, oldest first. */
 const allEvents = (schema: string): string => `
     SELECT e.id, e.type, e.audit, e.occurred_at FROM ${schema}.events e WHERE e.id > $1 AND e.id < $2 ORDER BY e.id`;
 
+/** Selects the events with the subject $7 between the ids $1 and $2, oldest first. */
 const eventsOfSubject = (schema: string): string => `
     SELECT s.event_id AS id, e.type, e.audit, e.occurred_at
       FROM (SELECT DISTINCT s.event_id FROM ${schema}.delivery_subjects s
@@ -28,7 +36,8 @@ const eventsOfSubject = (schema: string): string => `
      ORDER BY s.event_id`;
 
 /**
- * The next matching events. If the search stops at {@link mostRead}, that event is returned too, whether it fits or not.
+ * Selects the next events that match a replay. If the scan stops at {@link mostRead}, that event is returned too, even
+ * if it doesn't match.
  *
  * $1 after and $2 before this id · $3 types · $4 from · $5 until · $6 maximum number · $7 subject
  */
@@ -41,7 +50,11 @@ SELECT * FROM (
  ORDER BY id
  LIMIT $6`;
 
-/** @returns matching events, oldest first, and the `afterId` of the next page unless this is the last */
+/**
+ * Reads the next page of a replay's events.
+ *
+ * @returns the ids of matching events, oldest first, and the `afterId` of the next page unless this is the last
+ */
 export async function nextEvents(
   run: WorkerStatement,
   schema: string,
@@ -60,12 +73,16 @@ export async function nextEvents(
   };
 }
 
-/** SQL condition on the event `e`. An empty payload from before the column `empty_payload` counts too. */
+/**
+ * An SQL condition: a purge has erased the payload of the event `e`. A payload that was recorded empty before the
+ * column `empty_payload` existed looks the same.
+ */
 export const isEmptied = `(e.empty_payload IS NULL AND e.payload = '{}')`;
 
 /**
- * A handler provably never got an event if each id in `delivery_ids` is accounted for, by a delivery or by the note of
- * its removal, and none was the handler's. What `unsubscribe` cancelled never reached the handler.
+ * Decides for each event whether a replay gives it to the handler, or why not. A handler provably never got an event if
+ * each id in `delivery_ids` is accounted for, by a delivery or by the record of its removal, and none was the
+ * handler's. A delivery that `unsubscribe` cancelled never reached the handler.
  *
  * $1 events · $2 channel · $3 destinations by type · $4 again
  */
@@ -90,6 +107,7 @@ SELECT e.id, CASE WHEN ${isEmptied} OR removed.is_marked THEN 'purged'
  WHERE e.id = ANY ($1::uuid[])
  ORDER BY e.id`;
 
+/** An event with the decision whether to replay it, or the reason to skip it. */
 export interface JudgedEvent {
   readonly id: string;
   readonly verdict: 'replay' | keyof ReplaySkips;
@@ -107,6 +125,7 @@ export async function judgeEvents(
     : run<JudgedEvent>(verdictsSql(schema), [ids, channel, JSON.stringify(destinations), again]);
 }
 
+/** Returns a replay's counts of skipped events, increased by those among `events`. */
 export function addSkips(before: ReplaySkips, events: readonly JudgedEvent[]): ReplaySkips {
   const skips = { ...before };
   for (const { verdict } of events) if (verdict !== 'replay') skips[verdict] += 1;

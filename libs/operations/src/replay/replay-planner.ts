@@ -3,23 +3,24 @@ import { KnownHandlers, OwnDatabase, Queue, RequestTimeoutError } from '../../..
 import { optionalFlag, optionalInstant, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { numberAsText, read } from '../find/read';
 import { idsAround, idsBetween } from '../find/id-range';
+import { onlyRow } from '../only-row';
 import { type ListedHandler, HandlerList } from '../processes/handler-list';
 import { addSkips, judgeEvents, mostRead, nextEvents, type Walk } from './event-walk';
 import { noSkips, type ReplayPreview, type ReplayRequest } from './replay';
 import { type Reach, reachText, staleWarnings, subjectReach, warningsOf, whyNoReplay } from './replay-words';
 import { StaleEvents, type Staleness } from './stale-events';
 
-/** How long events are counted at most, in ms. */
+/** The maximum time for counting the events of a replay. */
 const countFor = 10_000;
 
-/** Rounded up, because a Date has only ms. */
+/** Selects the database's time, rounded up to a whole ms because a `Date` is no more precise. */
 const nowSql = `SELECT date_trunc('milliseconds', statement_timestamp()) + interval '1 ms' AS now`;
 
 /** When the oldest or newest event of the types in $1 was recorded. */
 const edgeSql = (schema: string, order: 'ASC' | 'DESC'): string =>
   `(SELECT e.occurred_at FROM ${schema}.events e WHERE e.type = ANY ($1::text[]) AND NOT e.audit ORDER BY e.id ${order} LIMIT 1)`;
 
-/** $1 id · $2 types */
+/** Selects when an event was recorded, if it has one of the given types. $1 id · $2 types */
 const timeOfEventSql = (schema: string): string =>
   `SELECT date_trunc('milliseconds', e.occurred_at) AS at FROM ${schema}.events e WHERE e.id = $1 AND e.type = ANY ($2::text[]) AND NOT e.audit`;
 
@@ -33,7 +34,11 @@ export class ReplayPlanner {
     private readonly queue: Queue,
   ) {}
 
-  /** @throws InvalidRequestError */
+  /**
+   * Validates a request for a replay, and returns the range of events to scan with a preview.
+   *
+   * @throws InvalidRequestError
+   */
   async plan(
     request: ReplayRequest,
   ): Promise<{ handler: string; eventId: string | null; walk: Walk; preview: ReplayPreview }> {
@@ -42,7 +47,8 @@ export class ReplayPlanner {
     const eventId = request.eventId === undefined ? null : read.id(request.eventId, 'eventId');
     const walk = await (eventId === null ? this.walkOf(handler, request) : this.walkTo(eventId, handler, request));
     const types = Object.keys(walk.destinations);
-    const [counted, reach] = [await this.count(walk), eventId === null ? await this.reachOf(types) : undefined];
+    const counted = await this.count(walk);
+    const reach = eventId === null ? await this.reachOf(types) : undefined;
     if (!counted.capped && counted.count === 0 && !Object.values(counted.skipped).some(Boolean)) {
       const exists = reachText(types, reach);
       if (walk.subject === null) read.refuse('from', `and until must span at least one event. ${exists}`);
@@ -53,6 +59,7 @@ export class ReplayPlanner {
     return { handler: handler.name, eventId, walk, preview: { ...counted, until: walk.until, warnings } };
   }
 
+  /** Finds the handler that a request names, and throws if it can't be replayed. */
   private async handlerOf({ handler: name, channel }: ReplayRequest): Promise<ListedHandler> {
     const named = await this.handlers.named(name);
     const channels = named.map((each) => each.channel);
@@ -62,18 +69,23 @@ export class ReplayPlanner {
     return reason === undefined ? handler : read.refuse('handler', `"${handler.name}" can't be replayed: ${reason}`);
   }
 
+  /** Builds the range of events for a replay of a period or a subject. The range ends now at the latest. */
   private async walkOf({ channel, destinations }: ListedHandler, request: ReplayRequest): Promise<Walk> {
-    const [from, end] = [optionalInstant(request.from, 'from'), optionalInstant(request.until, 'until')];
+    const from = optionalInstant(request.from, 'from');
+    const end = optionalInstant(request.until, 'until');
     read.span(request.from, request.until);
     const subject = optionalText(numberAsText(request.subject), 'subject');
     const again = optionalFlag(request.again, 'again');
-    const { now } = (await this.database.rows<{ now: Date }>(nowSql))[0]!;
+    const { now } = onlyRow(await this.database.rows<{ now: Date }>(nowSql));
     const until = end && end < now ? end : now;
     const ids = idsBetween(from?.getTime() ?? 0, until.getTime());
     return { channel, destinations, from, until, subject, again, afterId: ids.from, beforeId: ids.until };
   }
 
-  /** The range of ids has only this event, so a process of 1.1.0 that continues the replay finds no other. */
+  /**
+   * Builds the range for a replay of one event. Its ids enclose only this event, so a process of 1.1.0 that continues
+   * the replay finds no other.
+   */
   private async walkTo(
     eventId: string,
     { channel, destinations }: ListedHandler,
@@ -85,16 +97,19 @@ export class ReplayPlanner {
     const types = Object.keys(destinations);
     const [event] = await this.database.rows<{ at: Date }>(timeOfEventSql(this.queue.schema), [eventId, types]);
     const from = event?.at ?? read.refuse('eventId', `must be that of a stored event of type ${types.join(' or ')}`);
-    const [until, ids] = [new Date(from.getTime() + 1), idsAround(eventId)];
+    const until = new Date(from.getTime() + 1);
+    const ids = idsAround(eventId);
     const again = optionalFlag(request.again, 'again');
     return { channel, destinations, from, until, subject: null, again, afterId: ids.from, beforeId: ids.until };
   }
 
+  /** Counts the events that a replay would give to the handler and those that it would skip, for up to ten seconds. */
   private count(walk: Walk): Promise<Pick<ReplayPreview, 'count' | 'capped' | 'skipped'>> {
     const { schema } = this.queue;
     return this.database.read(async (run) => {
       const end = performance.now() + countFor;
-      let [count, skipped] = [0, noSkips];
+      let count = 0;
+      let skipped = noSkips;
       let afterId: string | undefined = walk.afterId;
       while (afterId !== undefined && performance.now() < end) {
         const { ids, next } = await nextEvents(run, schema, { ...walk, afterId }, mostRead);
@@ -107,6 +122,7 @@ export class ReplayPlanner {
     }, countFor);
   }
 
+  /** Counts the events that would reach the handler too late or out of order, for the warnings of a preview. */
   private async stalenessOf(
     { channel, name, timing: reported }: ListedHandler,
     walk: Walk,
@@ -116,12 +132,15 @@ export class ReplayPlanner {
     const timing = local ? local.timing : reported;
     if (!timing || total === 0) return {};
     return await this.database.read(async (run) => {
-      const [row] = await run<{ now: Date }>(nowSql);
-      return new StaleEvents(run, this.queue.schema, walk, local).count(timing, total, row!.now);
+      const { now } = onlyRow(await run<{ now: Date }>(nowSql));
+      return new StaleEvents(run, this.queue.schema, walk, local).count(timing, total, now);
     }, countFor);
   }
 
-  /** Undefined if these types are too rare to be found in time. */
+  /**
+   * Reads when the oldest and newest stored events of these types were recorded. Returns undefined if the types are too
+   * rare to be found in time.
+   */
   private async reachOf(types: readonly string[]): Promise<Reach | undefined> {
     const { schema } = this.queue;
     try {

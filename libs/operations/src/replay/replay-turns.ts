@@ -1,23 +1,26 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { codeOf, incomingOf, OwnDatabase, Queue, WakeUps, type WorkerStatement } from '../../../queue/src';
+import { onlyRow } from '../only-row';
 import { addSkips, judgeEvents, nextEvents, type Walk } from './event-walk';
 import type { ReplaySkips } from './replay';
 import { advanceSql, byIndexesSql, lockEventsSql, queueSql, takeSql, turnSize, waitSql } from './replay.sql';
 
-/** Timeout of a statement, in ms. */
+/** The timeout of each statement in a replay's turn. */
 const turnTimeout = 30_000;
-/** The shortest waits in ms: for a lock, for the handler to catch up, and after a turn that failed. */
+/** The minimum delay of a replay's next turn: after a lock conflict, while the handler catches up, and after a failure. */
 const waits = { lock: 50, handler: 200, failure: 5_000 };
-/** The time that one turn of a spread replay covers, in ms. */
+/** The time that one turn covers in a replay that is spread over a period. */
 const pace = 1_000;
 
+/** The replay that this process has locked for a turn. */
 interface Taken extends Walk {
   readonly id: string;
   readonly handler: string;
   readonly skipped: ReplaySkips;
   /** Time between two events, in ms. */
   readonly gap: number;
+  /** The number of deliveries that the replay has queued and the handler has not finished. */
   readonly waiting: number;
 }
 
@@ -30,7 +33,11 @@ export class ReplayTurns {
     private readonly queue: Queue,
   ) {}
 
-  /** @returns the number of new deliveries; undefined if no replay had work to do */
+  /**
+   * Runs one turn of the replay that is due longest.
+   *
+   * @returns the number of new deliveries; undefined if no replay was due
+   */
   async turn(): Promise<number | undefined> {
     let taken: Taken | undefined;
     try {
@@ -39,18 +46,23 @@ export class ReplayTurns {
         [taken] = await run<Taken>(takeSql(this.queue.schema));
         return taken && this.advance(run, taken);
       }, turnTimeout);
-      // Also without new deliveries, because a preparation may have found the handler locked.
+      // Wake the workers even without new deliveries, because a preparation may have found the handler locked.
       if (taken && taken.waiting <= turnSize) this.wakeUps.changed(incomingOf(taken.channel));
       return queued;
     } catch (error) {
-      // Otherwise, it would be the first again and block other replays.
-      if (taken) await this.database.transaction((run) => this.wait(run, taken!, waits.failure), turnTimeout);
-      // 42501, insufficient_privilege: a role without rights on replays still continues operations.
-      else if (codeOf(error) === '42501') return undefined;
+      const failedReplay = taken;
+      if (failedReplay) {
+        // Unless it is postponed, the failing replay comes first again and blocks the others.
+        await this.database.transaction((run) => this.wait(run, failedReplay, waits.failure), turnTimeout);
+      } else if (codeOf(error) === '42501') {
+        // 42501, insufficient_privilege: a role without rights on replays still continues operations.
+        return undefined;
+      }
       throw error;
     }
   }
 
+  /** Queues the next events of a locked replay, and stores its position. Returns the number of new deliveries. */
   private async advance(run: WorkerStatement, replay: Taken): Promise<number> {
     const { schema } = this.queue;
     if (replay.waiting > turnSize) return this.wait(run, replay, waits.handler);
@@ -67,29 +79,37 @@ export class ReplayTurns {
     return deliveries.length;
   }
 
-  /** Keeps out purges and other replays of the handler, so that the verdicts hold until the commit. */
+  /**
+   * Tries to take the handler's lock, which keeps out purges and other replays, so that the verdicts hold until the
+   * commit.
+   */
   private async lockHandler(run: WorkerStatement, { channel, handler }: Taken): Promise<boolean> {
-    const [row] = await run<{ free: boolean }>(`SELECT ${this.queue.schema}.try_preparing($1, $2) AS free`, [
+    const rows = await run<{ free: boolean }>(`SELECT ${this.queue.schema}.try_preparing($1, $2) AS free`, [
       channel,
       handler,
     ]);
-    return row!.free;
+    return onlyRow(rows).free;
   }
 
-  /** @returns the ids of the new deliveries; undefined if one of the events is locked or has just been erased */
+  /**
+   * Inserts a delivery to the handler for each event.
+   *
+   * @returns the ids of the new deliveries; undefined if one of the events is locked or has just been erased
+   */
   private async enqueue(
     run: WorkerStatement,
     { channel, handler, destinations }: Taken,
     events: readonly string[],
   ): Promise<string[] | undefined> {
     if (events.length === 0) return [];
-    const [row] = await run<{ locked: number }>(lockEventsSql(this.queue.schema), [events]);
-    if (row!.locked < events.length) return undefined;
+    const { locked } = onlyRow(await run<{ locked: number }>(lockEventsSql(this.queue.schema), [events]));
+    if (locked < events.length) return undefined;
     const ids = events.map(() => uuidv7());
     await run(queueSql(this.queue.schema), [events, ids, incomingOf(channel), handler, JSON.stringify(destinations)]);
     return ids;
   }
 
+  /** Postpones a replay's next turn by at least `ms`. Returns 0, the number of deliveries that this turn has queued. */
   private async wait(run: WorkerStatement, { id, waiting }: Taken, ms: number): Promise<0> {
     await run(waitSql(this.queue.schema), [id, waiting, ms]);
     return 0;

@@ -4,19 +4,24 @@ import type { Walk } from './event-walk';
 import type { Replay, ReplayPreview, ReplaySkips } from './replay';
 import type { StaleCount, Staleness } from './stale-events';
 
-/** When the stored events of some types were recorded. Null if there are none. */
+/** When the oldest and the newest stored event of some types were recorded. Both are null if there are none. */
 export interface Reach {
   readonly oldest: Date | null;
   readonly newest: Date | null;
 }
 
+/** Formats a number of events, such as `1 event` or `at least 5,000 events`. */
 export const eventsText = (count: number, capped = false): string =>
   `${capped ? 'at least ' : ''}${count.toLocaleString('en-GB')} ${count === 1 ? 'event' : 'events'}`;
 
+/** The warning that a replay by subject can miss old events. */
 export const subjectReach =
   'A subject finds only the events that its story still shows, because clean-up deletes it with their last delivery.';
 
-/** Without a full stop, to end an error's message. */
+/**
+ * Says which period the stored events of these types cover. The sentence has no full stop, because it ends an error
+ * message.
+ */
 export function reachText(types: readonly string[], reach: Reach | undefined): string {
   const ofTypes = `events of type ${types.join(' or ')}`;
   if (!reach) return `The handler takes ${ofTypes}`;
@@ -24,7 +29,7 @@ export function reachText(types: readonly string[], reach: Reach | undefined): s
   return `The stored ${ofTypes} reach from ${reach.oldest.toISOString()} to ${reach.newest.toISOString()}`;
 }
 
-/** Undefined if the handler can be replayed. */
+/** Returns the reason why a handler can't be replayed, or undefined if it can. */
 export function whyNoReplay({ name, destinations, otherDestinations, latestOnly }: ListedHandler): string | undefined {
   if (otherDestinations.includes(scheduleDestination(name))) {
     return `it runs on a schedule. Use "npx nest-deliveries run-now ${name}" instead`;
@@ -33,6 +38,7 @@ export function whyNoReplay({ name, destinations, otherDestinations, latestOnly 
   return latestOnly ? 'it has latestOnly, so an old event could replace a newer one' : undefined;
 }
 
+/** Returns the warnings of a replay's preview about repeated work, missing events, and a handler that no process runs. */
 export function warningsOf(
   { name, channel, isRun }: ListedHandler,
   { from, subject, again }: Walk,
@@ -51,6 +57,7 @@ export function warningsOf(
   ].filter((warning) => typeof warning === 'string');
 }
 
+/** Returns the warnings of a replay's preview about events that would run too late or out of order. */
 export function staleWarnings(
   { application }: ListedHandler,
   { again }: Walk,
@@ -83,6 +90,7 @@ export function staleWarnings(
   ];
 }
 
+/** The wording of each reason why a replay skips events. It follows a number of events. */
 const reasons: Readonly<Record<keyof ReplaySkips, string>> = {
   handled: 'that the handler already got',
   unknown: 'that the handler may already have got',
@@ -90,6 +98,7 @@ const reasons: Readonly<Record<keyof ReplaySkips, string>> = {
   purged: 'whose data was purged',
 };
 
+/** Lists the events that a replay skips, as a sentence with a leading space. Empty if it skips none. */
 function skipsText(skipped: ReplaySkips): string {
   const parts = (Object.keys(reasons) as (keyof ReplaySkips)[])
     .filter((reason) => skipped[reason] > 0)
@@ -97,10 +106,11 @@ function skipsText(skipped: ReplaySkips): string {
   return parts.length === 0 ? '' : ` Left out: ${parts.join('; ')}.`;
 }
 
+/** Summarises a replay's preview: how many events the handler would get, and how many are skipped. */
 export const previewText = ({ count, capped, skipped }: ReplayPreview): string =>
   `The handler would get ${eventsText(count, capped)}.${skipsText(skipped)}`;
 
-/** How far a replay has come. */
+/** Describes the progress of a replay for an operator. */
 export function replayText({ handler, status, queued, expected, capped, skipped, stalled, stoppedBy }: Replay): string {
   if (status === 'done') return `Queued ${eventsText(queued)} for ${handler}.${skipsText(skipped)}`;
   const progress = `${queued.toLocaleString('en-GB')} of ${eventsText(Math.max(queued, expected), capped)}`;

@@ -1,15 +1,19 @@
 import { isEmptied } from './event-walk';
 
-/** Deliveries per turn. A turn adds none while more than this many are waiting, so at most twice as many wait. */
+/**
+ * The maximum number of deliveries that a replay queues per turn. A turn adds none while more than this many are
+ * waiting, so at most twice as many wait.
+ */
 export const turnSize = 500;
 
+/** The SQL columns of a `Replay`, from the row `r`. */
 const replayColumns = `r.id, r.channel, r.handler, r.since AS "from", r.until, r.subject, r.again, r.actor,
        CASE WHEN r.ended_at IS NULL THEN 'running' WHEN r.stopped_by IS NULL THEN 'done' ELSE 'stopped' END AS status,
        r.expected, r.capped, r.queued, r.skipped,
        r.ended_at IS NULL AND r.waiting > ${turnSize} AND r.moved_at < now() - interval '10 s' AS stalled,
        r.started_at AS "startedAt", r.ended_at AS "endedAt", r.stopped_by AS "stoppedBy"`;
 
-/** Those that run first, then the newest. $1 id and $2 handler, which may be null · $3 maximum number */
+/** Lists replays: running ones first, then the newest. $1 id and $2 handler, which may be null · $3 maximum number */
 export const replaysSql = (schema: string): string => `
 SELECT ${replayColumns} FROM ${schema}.delivery_replays r
  WHERE ($1::uuid IS NULL OR r.id = $1) AND ($2::text IS NULL OR r.handler = $2)
@@ -33,7 +37,10 @@ WITH r AS (
 )
 SELECT ${replayColumns} FROM r`;
 
-/** Waits for a turn that is under way. $1 replay · $2 actor · $3 id for the event */
+/**
+ * Stops a replay, with an audit entry. It waits for a turn that is under way. $1 replay · $2 actor · $3 id for the
+ * event
+ */
 export const stopSql = (schema: string): string => `
 WITH stopped AS (
   UPDATE ${schema}.delivery_replays SET stopped_by = $2, ended_at = clock_timestamp(), latest = '{}' WHERE id = $1 AND ended_at IS NULL RETURNING *
@@ -41,7 +48,7 @@ WITH stopped AS (
 INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
 SELECT $3, 'replay_stopped', jsonb_build_object('channel', channel, 'handler', handler, 'replay', id, 'events', queued), $2, true, ended_at FROM stopped`;
 
-/** With poor statistics, the planner would read whole tables in each turn. */
+/** Forces index scans for the rest of a transaction. With poor statistics, each turn would otherwise read whole tables. */
 export const byIndexesSql = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off';
 
 /** Locks a replay that has work to do now. Deliveries that the handler has scheduled for later don't count as waiting. */
@@ -57,8 +64,9 @@ SELECT r.id, r.channel, r.handler, r.destinations, r.since AS "from", r.until, r
    FOR UPDATE OF r SKIP LOCKED`;
 
 /**
- * Plans another look: the longer nothing has moved, the later. $1 replay · $2 waiting deliveries · $3 ms to wait at
- * least
+ * Postpones a replay's next turn. The longer the handler has made no progress, the longer the delay.
+ *
+ * $1 replay · $2 waiting deliveries · $3 minimum delay in ms
  */
 export const waitSql = (schema: string): string => `
 UPDATE ${schema}.delivery_replays r
@@ -66,7 +74,10 @@ UPDATE ${schema}.delivery_replays r
        next_at = clock_timestamp() + greatest($3::float8 * interval '1 ms', CASE r.waiting WHEN $2 THEN least((now() - r.moved_at) / 4, interval '5 s') END)
  WHERE r.id = $1`;
 
-/** Never waits, so that it can't deadlock with a purge or with clean-up. $1 events */
+/**
+ * Locks the events of a replay's turn, and returns how many it got. It skips locked ones, so that it can't deadlock
+ * with a purge or with clean-up. $1 events
+ */
 export const lockEventsSql = (schema: string): string => `
 SELECT count(*)::integer AS locked
   FROM (SELECT FROM ${schema}.events e WHERE e.id = ANY ($1::uuid[]) AND NOT ${isEmptied} FOR UPDATE SKIP LOCKED) free`;
@@ -87,7 +98,11 @@ WITH given AS MATERIALIZED (
 INSERT INTO ${schema}.deliveries (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal, payload, due_at, waiting_since, created_at)
 SELECT id, event_id, $3, $5::jsonb->>type, $4::text, $4::text, $4::text, ordinal, payload, now(), now(), now() FROM listed`;
 
-/** $1 replay · $2 new deliveries · $3 all skips · $4 the last event that was read; null if none is left */
+/**
+ * Stores a replay's position and counts after a turn, and schedules its next turn or ends it.
+ *
+ * $1 replay · $2 new deliveries · $3 all skips · $4 the last event that was read; null if none is left
+ */
 export const advanceSql = (schema: string): string => `
 UPDATE ${schema}.delivery_replays r
    SET queued = r.queued + cardinality($2::uuid[]), skipped = $3, after_id = coalesce($4::uuid, r.after_id), waiting = 0,

@@ -11,11 +11,11 @@ export interface ReplayRequest {
   readonly from?: Date;
   /** Recorded before this instant. Default: now. */
   readonly until?: Date;
-  /** Only events with this subject. */
+  /** Selects only the events with this subject. */
   readonly subject?: string;
-  /** Only this event, such as the `eventId` of a delivery. Can't be combined with `from`, `until` or `subject`. */
+  /** Selects only this event, such as a delivery's `eventId`. Can't be combined with `from`, `until` or `subject`. */
   readonly eventId?: string;
-  /** Also the events that the handler already got. Its writes and emails are repeated. Default: false. */
+  /** Includes the events that the handler already got. Its writes and emails are repeated. Default: false. */
   readonly again?: boolean;
 }
 
@@ -38,9 +38,10 @@ export interface ReplaySkips {
   readonly purged: number;
 }
 
+/** The counts of a replay that has skipped no events. */
 export const noSkips: ReplaySkips = { handled: 0, unknown: 0, unfinished: 0, purged: 0 };
 
-/** What a replay would do. `count` is the number of events that the handler would get; counting ends after ten seconds. */
+/** What a replay would do. `count` is the number of events that the handler would get. Counting ends after ten seconds. */
 export interface ReplayPreview extends CappedCount {
   readonly skipped: ReplaySkips;
   /** The end of the period. Pass it to `replay` to leave out what was recorded since the preview. */

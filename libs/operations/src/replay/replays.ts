@@ -5,12 +5,13 @@ import { optionalDelay } from '../background/delay';
 import { OperationRunner } from '../background/operation-runner';
 import { actorOf, checkLimit, isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { read } from '../find/read';
+import { onlyRow } from '../only-row';
 import { noSkips, type Replay, type ReplayOptions, type ReplayPreview, type ReplayRequest } from './replay';
 import { ReplayPlanner } from './replay-planner';
 import { ReplayTurns } from './replay-turns';
 import { beginSql, replaysSql, stopSql } from './replay.sql';
 
-/** Timeout of a change, in ms. */
+/** The timeout for storing or stopping a replay. */
 const changeTimeout = 10_000;
 
 /** Begins, lists and stops replays. `ReplayTurns` does the work. */
@@ -28,6 +29,7 @@ export class Replays {
     return (await this.planner.plan(request)).preview;
   }
 
+  /** Stores a new replay, runs a first turn, and leaves the rest to the background. */
   async begin(request: ReplayRequest, options: ReplayOptions): Promise<Replay & Pick<ReplayPreview, 'warnings'>> {
     const actor = actorOf(options);
     refuseUnknownKeys(options, ['actor', 'over']);
@@ -39,16 +41,17 @@ export class Replays {
     }
     const target = [uuidv7(), walk.channel, handler, JSON.stringify(walk.destinations)];
     const events = [walk.from, walk.until, walk.subject, walk.again, walk.afterId, walk.beforeId];
-    const values = [...target, ...events, actor, count, capped, over / Math.max(1, count), JSON.stringify(noSkips)];
-    const [replay] = await this.database.transaction(
+    const gapMs = over / Math.max(1, count);
+    const values = [...target, ...events, actor, count, capped, gapMs, JSON.stringify(noSkips)];
+    const rows = await this.database.transaction(
       (run) => run<Replay>(beginSql(this.queue.schema), [...values, eventId]),
       changeTimeout,
     );
-    // So that a drain right after this call finds the first events. If the turn fails, the runner repeats and reports
-    // it.
+    // Run a turn now, so that a drain right after this call finds the first events. If the turn fails, the runner
+    // repeats it and logs the error.
     await this.turns.turn().catch(() => undefined);
     this.runner.wake();
-    return { ...replay!, warnings };
+    return { ...onlyRow(rows), warnings };
   }
 
   async stop(id: string, options: { readonly actor: string }): Promise<Replay> {

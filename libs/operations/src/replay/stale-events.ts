@@ -2,20 +2,21 @@ import { MAX } from 'uuid';
 import type { HandlerTiming, LocalHandler, LocalSource, WorkerStatement } from '../../../queue/src';
 import { type JudgedEvent, judgeEvents, nextEvents, type Walk } from './event-walk';
 
-/** A number of events that a replay would give to the handler. */
+/** The number of events that a replay would give to the handler too late or out of order. */
 export interface StaleCount {
   readonly count: number;
   /** Set if `count` is only an upper limit: this process lacks the handler's functions, or counting took too long. */
   readonly lacks?: 'code' | 'time' | undefined;
 }
 
+/** The events of a replay that would run too late, or out of order. */
 export interface Staleness {
   /**
-   * Their `delay` or `notBefore` has passed. `areOldest`: a later period leaves out only these, which doesn't hold for
-   * `notBefore`.
+   * The events whose `delay` or `notBefore` has passed. `areOldest` says that a later period leaves out only these,
+   * which doesn't hold for `notBefore`.
    */
   readonly overdue?: StaleCount & { readonly areOldest: boolean };
-  /** The handler already got a newer event of their ordering key, which the replay doesn't repeat. */
+  /** The events for whose ordering key the handler already got a newer event, which the replay doesn't repeat. */
   readonly overtaken?: StaleCount;
 }
 
@@ -27,13 +28,13 @@ interface EventRow {
   readonly payload: unknown;
 }
 
-/** How long stale events are counted at most, in ms. */
+/** The maximum time for counting the stale events of a replay. */
 const countStaleFor = 5_000;
 
-/** The payloads of a page are in memory together. */
+/** The number of events that are read at a time to count stale ones. Their payloads are in memory together. */
 const pageSize = 200;
 
-/** $1 ids · $2 whether to read the payloads */
+/** Selects the type, time and optionally the payload of events. $1 ids · $2 whether to read the payloads */
 const eventsSql = (schema: string): string => `
 SELECT e.id, e.type, e.occurred_at, CASE WHEN $2::boolean THEN e.payload END AS payload
   FROM ${schema}.events e WHERE e.id = ANY ($1::uuid[]) ORDER BY e.id`;
@@ -42,9 +43,11 @@ const isReplayed = ({ verdict }: JudgedEvent): boolean => verdict === 'replay';
 
 /** Counts the events of one replay that would reach its handler too late, or after newer ones. */
 export class StaleEvents {
+  /** The deadline of the count, by `performance.now()`. */
   private readonly endsAt = performance.now() + countStaleFor;
-  /** By event type. Undefined unless this process has the handler's code for all of them. */
+  /** The handler's functions for each event type. Undefined unless this process has them for all types of the replay. */
   private readonly sources: ReadonlyMap<string | null, LocalSource> | undefined;
+  /** Whether the count reached its deadline before it had read all events. */
   private isCut = false;
 
   constructor(
@@ -58,20 +61,22 @@ export class StaleEvents {
   }
 
   /**
-   * A handler can't have both an order and a time.
+   * Counts the overtaken events of an ordered handler, or else the overdue ones. A handler can't have both an ordering
+   * key and a delay.
    *
-   * @param total the number of events that it would get, or Infinity
+   * @param total the number of events that the handler would get, or Infinity
    */
   async count({ isOrdered, delay }: HandlerTiming, total: number, now: Date): Promise<Staleness> {
-    const result = (count: number, isExact: boolean): StaleCount =>
-      this.isCut || count === Infinity
-        ? { count: total, lacks: 'time' }
-        : { count, lacks: isExact ? undefined : 'code' };
+    const result = (count: number, isExact: boolean): StaleCount => {
+      if (this.isCut || count === Infinity) return { count: total, lacks: 'time' };
+      return { count, lacks: isExact ? undefined : 'code' };
+    };
     if (isOrdered) return { overtaken: result(await this.overtaken(now), this.sources !== undefined) };
     const overdue = delay || this.sources ? result(await this.overdue(delay, now), true) : result(total, false);
     return { overdue: { ...overdue, areOldest: delay !== undefined } };
   }
 
+  /** Counts the replayed events whose `delay` or `notBefore` has already passed. */
   private async overdue(delay: number | undefined, now: Date): Promise<number> {
     let count = 0;
     for await (const event of this.events(this.walk, isReplayed)) {
@@ -83,6 +88,7 @@ export class StaleEvents {
     return count;
   }
 
+  /** Counts the replayed events for whose ordering key the handler already got a newer event. */
   private async overtaken(now: Date): Promise<number> {
     const keys = new Map<string, string | undefined>();
     for await (const event of this.events(this.walk, isReplayed)) keys.set(event.id, this.keyOf(event));
@@ -96,22 +102,24 @@ export class StaleEvents {
     return [...keys].filter(([id, key]) => key !== undefined && id < (newest.get(key) ?? '')).length;
   }
 
-  /** Without the handler's code, any two events may have the same key. */
+  /** Returns the ordering key of an event. Without the handler's code, all events are assumed to share one key. */
   private keyOf(event: EventRow): string | undefined {
     if (!this.sources) return '';
     return this.ask(event, (source) => source.draftOf(event.payload, event.occurred_at).orderingKey ?? undefined);
   }
 
+  /** Calls a function of the handler for an event. Returns undefined if it throws. */
   private ask<T>({ type }: EventRow, question: (source: LocalSource) => T): T | undefined {
     try {
-      return question(this.sources!.get(type)!);
+      const source = this.sources?.get(type);
+      return source && question(source);
     } catch {
       // The delivery of this event will fail when it is prepared, so the handler won't run for it.
       return undefined;
     }
   }
 
-  /** Oldest first, until the time is up. */
+  /** Yields the wanted events of a range, oldest first, until the deadline of the count. */
   private async *events(walk: Walk, isWanted: (event: JudgedEvent) => boolean): AsyncGenerator<EventRow> {
     const { run, schema } = this;
     let afterId: string | undefined = walk.afterId;

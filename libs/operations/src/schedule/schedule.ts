@@ -11,7 +11,7 @@ export interface ScheduleView {
   readonly paused: boolean;
   /** Set if the schedule is switched off in all processes. */
   readonly off?: true;
-  /** The planned time of a tick that didn't run, because it was missed by more than `maxAge`. Set until a run succeeds. */
+  /** The planned time of a tick that was missed by more than `maxAge`, and so didn't run. Set until a run succeeds. */
   readonly skippedAt?: Date;
 }
 

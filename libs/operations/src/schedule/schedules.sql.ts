@@ -23,6 +23,7 @@ const isRemoved = (schema: string): string => `(
     FROM (SELECT max(p.started_at) AS started_at, bool_or(p.live_until > now() AND p.stopped_at IS NULL) AS is_live
             FROM ${schema}.delivery_processes p WHERE ${hasSchedule()}) had)`;
 
+/** An SQL condition: some live process `p` meets `condition`. */
 const anyLive = (schema: string, condition: string): string =>
   `EXISTS (SELECT FROM ${schema}.delivery_processes p WHERE p.live_until > now() AND ${condition})`;
 
@@ -32,12 +33,13 @@ const noneHasItOn = (schema: string): string => `CASE WHEN ${anyLive(schema, run
   ELSE NOT ${anyLive(schema, `${hasSchedule()} AND NOT ${hasScheduleOff}`)} END`;
 
 /**
- * SQL condition on the schedule `s`. If the processes can't tell that it is off on purpose, an operator confirms that
- * with a pause.
+ * An SQL condition: the schedule `s` is switched off. If the processes can't tell that it is off on purpose, an
+ * operator confirms that with a pause.
  */
 const isOff = (schema: string): string =>
   `((s.off_at IS NOT NULL OR ${anyLive(schema, hasScheduleOff)} AND ${isSchedulePaused(schema)}) AND ${noneHasItOn(schema)})`;
 
+/** Selects the schedules of all applications, except those of removed handlers. */
 const schedulesSql = (schema: string): string => `
 SELECT s.channel, s.name AS handler, s.expression, s.time_zone AS "timeZone", s.last_at AS "lastAt", s.next_at AS "nextAt",
        ${isSchedulePaused(schema)} AS paused, ${isOff(schema)} AS off, s.skipped_at AS "skippedAt"
@@ -64,16 +66,19 @@ export interface OverdueTick {
   readonly skippedAt: Date | null;
   /** The live processes have the schedule off, but it is not certain that they have replaced its workers. */
   readonly mayBeOff: boolean;
-  /** In ms. */
+  /** The handler's `lateAfter` setting, in ms. */
   readonly lateAfter: number | null;
   readonly isPaused: boolean;
 }
 
-/** SQL condition without which {@link overdueTicksSql} finds nothing. It needs no rights. */
+/**
+ * An SQL condition: some schedule has a due or skipped tick. It is a pre-check for {@link overdueTicksSql} that needs no
+ * rights.
+ */
 export const hasDueTicks = (schema: string): string =>
   `EXISTS (SELECT FROM ${schema}.stored_schedules() s WHERE s.next_at < now() OR s.skipped_at IS NOT NULL)`;
 
-/** Rows of {@link OverdueTick}. */
+/** Selects the schedules that are on and have a due or skipped tick, each as an {@link OverdueTick}. */
 export const overdueTicksSql = (schema: string): string => `
 SELECT s.channel, s.name AS handler, s.application, s.next_at AS since, ${isSchedulePaused(schema)} AS "isPaused",
        s.skipped_at AS "skippedAt", ${anyLive(schema, hasScheduleOff)} AND ${noneHasItOn(schema)} AS "mayBeOff",
@@ -84,8 +89,10 @@ SELECT s.channel, s.name AS handler, s.application, s.next_at AS since, ${isSche
  ORDER BY s.next_at, s.name`;
 
 /**
- * Returns whether a live process runs the handler, and whether its channel is paused. $1 channel · $2 handler · $3
- * actor · ids for $4 the event, $5 its delivery and $6 the audit entry
+ * Records an extra tick of a schedule, with an audit entry. Returns whether a live process runs the handler, and
+ * whether its channel is paused.
+ *
+ * $1 channel · $2 handler · $3 actor · ids for $4 the event, $5 its delivery and $6 the audit entry
  */
 export const runNowSql = (schema: string): string => `
 WITH tick AS (

@@ -4,13 +4,14 @@ import { choiceIn, didYouMean } from '../../../options/src';
 import { incomingOf, OwnDatabase, Queue, WakeUps } from '../../../queue/src';
 import { actorOf, refuseUnknownKeys } from '../find/conditions';
 import { read } from '../find/read';
+import { onlyRow } from '../only-row';
 import { HandlerList, lacksLane } from '../processes/handler-list';
 import type { ExtraRun, ScheduleView } from './schedule';
 import { readSchedules, runNowSql } from './schedules.sql';
 
-/** Timeout of a statement, in ms. */
+/** The statement timeout for recording an extra tick. */
 const timeout = 10_000;
-/** Names that an error lists. */
+/** The maximum number of scheduled handlers that the error about an unknown name lists. */
 const mostListed = 30;
 
 /** Lists the schedules of all applications on this database, and runs their handlers on request. */
@@ -28,24 +29,28 @@ export class Schedules {
     return this.database.read((run) => readSchedules(run, this.queue.schema));
   }
 
+  /** Records an extra tick for a scheduled handler, and warns if the run has to wait. */
   async runNow(name: string, options: { readonly actor: string; readonly channel?: string }): Promise<ExtraRun> {
     const actor = actorOf(options);
     refuseUnknownKeys(options, ['actor', 'channel']);
     const { channel, handler, paused } = await this.named(name, options.channel);
     const listed = paused ? await this.handlers.one(channel, handler) : undefined;
-    const [eventId, deliveryId] = [uuidv7(), uuidv7()];
+    const eventId = uuidv7();
+    const deliveryId = uuidv7();
     const values = [channel, handler, actor, eventId, deliveryId, uuidv7()];
-    const [row] = await this.database.transaction(
+    const rows = await this.database.transaction(
       (run) => run<{ isRun: boolean; isChannelPaused: boolean }>(runNowSql(this.queue.schema), values),
       timeout,
     );
     this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: 1 }]);
     const queued = { channel, handler, deliveryId };
-    const isHeld = listed && lacksLane(listed) ? row!.isChannelPaused : paused;
+    const { isRun, isChannelPaused } = onlyRow(rows);
+    const isHeld = listed && lacksLane(listed) ? isChannelPaused : paused;
     if (isHeld) return { ...queued, warning: 'The handler is paused, so the run waits until it is resumed.' };
-    return row!.isRun ? queued : { ...queued, warning: 'No worker runs the handler, so the run waits for one.' };
+    return isRun ? queued : { ...queued, warning: 'No worker runs the handler, so the run waits for one.' };
   }
 
+  /** Finds the schedule of a handler by name. Throws if it has none, or if the name is ambiguous without a channel. */
   private async named(given: unknown, channel: string | undefined): Promise<ScheduleView> {
     const all = await this.list();
     const names = [...new Set(all.map(({ handler }) => handler))];

@@ -10,7 +10,7 @@ import {
   storedName,
   wholeEvent,
 } from '../../../queue/src';
-import { type ChannelMessage, Descriptions } from '../describe/descriptions';
+import { type ChannelMessage, Descriptions, firstDeliveryId } from '../describe/descriptions';
 import { isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { searchText } from '../find/search-text';
 import type { DeliverySummary } from '../find/views';
@@ -19,18 +19,21 @@ import { type StoryNodes, StoryPlaces } from './story-places';
 import { type EventRow, eventsSql, type StatusCountsRow, statusCountsSql } from './story.sql';
 import { numberAsText } from '../find/read';
 
-/** The deliveries that a page lists of one event, and of all together. Each event gets at least ten. */
-const [mostOfEvent, mostOfPage] = [100, 1_000];
+/** The maximum number of deliveries that a story lists for one event. */
+const maxDeliveriesPerEvent = 100;
+/** The number of deliveries that the events on a page of a story share. Each event still gets at least ten. */
+const maxDeliveriesPerPage = 1_000;
 
+/** The timeout for counting the deliveries of a story's large events by status. */
 const countTimeoutMs = 1_000;
 
-/** An entry, before the states of its deliveries are read. */
+/** An entry of a story, before the states of its deliveries are read. */
 interface Draft extends Omit<StoryEntry, 'deliveries' | 'deleted' | 'at'> {
   readonly at?: Date;
   readonly message: ChannelMessage;
 }
 
-/** Tells the story of a subject. */
+/** Builds the story of a subject: the timeline of its events and deliveries, with their causes and consequences. */
 @Injectable()
 export class Stories {
   constructor(
@@ -62,9 +65,11 @@ export class Stories {
     return { text: storedName(pasted(searchText(text)) || text), entries: [], next: null, isCut: false };
   }
 
+  /** Reads the events and deliveries of a page of a story, and returns them as entries, oldest first. */
   private async entries(places: StoryNodes): Promise<StoryEntry[]> {
     const ids = [...new Set([...places.found, ...places.causes].map(({ event_id }) => event_id))];
-    const most = Math.min(mostOfEvent, Math.max(10, Math.floor(mostOfPage / ids.length)));
+    const evenShare = Math.floor(maxDeliveriesPerPage / ids.length);
+    const most = Math.min(maxDeliveriesPerEvent, Math.max(10, evenShare));
     const events = await this.database.rows<EventRow>(eventsSql(this.queue.schema), [ids, most]);
     const chosen = events.map((event) => ({ event, ...deliveriesOf(event, places) }));
     const stored = await this.descriptions.stored(chosen.flatMap((each) => each.ids));
@@ -73,10 +78,10 @@ export class Stories {
       stored,
     );
 
-    const drafts = new Map(places.messages.map((message) => [firstOf(message), publishedDraft(message, null)]));
+    const drafts = new Map(places.messages.map((message) => [firstDeliveryId(message), publishedDraft(message, null)]));
     for (const { event, ids: own, omitted } of chosen) {
       for (const message of own.flatMap((id) => published.get(id) ?? [])) {
-        drafts.set(firstOf(message), publishedDraft(message, event.causedBy));
+        drafts.set(firstDeliveryId(message), publishedDraft(message, event.causedBy));
       }
       const rest = own.filter((id) => !published.has(id));
       // Only their deliveries describe what was received or enqueued.
@@ -101,7 +106,10 @@ export class Stories {
     return entries.toSorted((a, b) => a.at.getTime() - b.at.getTime() || rank(a) - rank(b) || (a.id < b.id ? -1 : 1));
   }
 
-  /** Returns no counts if that takes too long, because the story is useful without them. */
+  /**
+   * Counts by status the deliveries that followed from each event. Returns no counts if that takes too long, because
+   * the story is useful without them.
+   */
   private async countByStatus(eventIds: readonly string[]): Promise<Map<string, StoryEntry['counts']>> {
     if (eventIds.length === 0) {
       return new Map();
@@ -118,7 +126,10 @@ export class Stories {
     }
   }
 
-  /** The messages of channels that keep their own, by the ids of these deliveries. They also list what was sent again. */
+  /**
+   * Returns the published message of each delivery, by delivery id, for channels that store their own messages. Such a
+   * message also lists the deliveries that sent it again.
+   */
   private async published(
     ids: readonly string[],
     stored: ReadonlyMap<string, DeliverySummary>,
@@ -137,26 +148,30 @@ export class Stories {
 }
 
 /**
- * The deliveries of an event that belong to the story. Of a cause, that includes the other deliveries of the same event
- * or received message, but not others that were only enqueued in the same call.
+ * Selects the deliveries of an event that belong to the story, and counts those that are omitted. For a cause, that
+ * includes the other deliveries of the same event or received message, but not those that were only enqueued in the
+ * same call.
  */
 function deliveriesOf(event: EventRow, { found, causes }: StoryNodes): { ids: string[]; omitted: number } {
   const idsIn = (places: StoryNodes['found']): string[] =>
     places.filter(({ event_id }) => event_id === event.id).map(({ delivery_id }) => delivery_id);
-  const [own, leading] = [idsIn(found), idsIn(causes)];
+  const own = idsIn(found);
+  const leading = idsIn(causes);
   const named = [...own, ...leading].filter((id) => id !== wholeEvent);
   const isWhole = own.includes(wholeEvent) || event.received !== null || (leading.length > 0 && event.type !== null);
   const ids = [...new Set(isWhole ? [...event.ids, ...named] : named)];
   return { ids, omitted: isWhole ? Math.max(0, event.count - ids.length) : 0 };
 }
 
+/** Drafts the story entry of an event, a received message, or directly enqueued deliveries. */
 function eventDraft(
   { id, type, at, subject, causedBy, received }: EventRow,
   deliveryIds: string[],
   omitted: number,
 ): Draft {
+  const kindUnlessReceived = type === null ? 'enqueued' : 'recorded';
   return {
-    kind: received ? 'received' : type === null ? 'enqueued' : 'recorded',
+    kind: received ? 'received' : kindUnlessReceived,
     id,
     at,
     title: received?.kind ?? type,
@@ -169,12 +184,11 @@ function eventDraft(
   };
 }
 
+/** Drafts the story entry of a published message, such as a webhook. */
 function publishedDraft(message: ChannelMessage, causedBy: string | null): Draft {
-  const { id = firstOf(message), title = null, subject = null, key = null } = message;
+  const { id = firstDeliveryId(message), title = null, subject = null, key = null } = message;
   return { kind: 'published', id, title, subject, key, sender: null, causedBy, omitted: 0, message };
 }
 
-const firstOf = ({ deliveryIds }: ChannelMessage): string => deliveryIds[0]!;
-
-/** Within one ms, a handler's event comes before its webhook. */
-const rank = ({ kind }: StoryEntry): number => Number(kind === 'published');
+/** Orders the story entries of the same ms, so that a handler's event comes before its webhook. */
+const rank = ({ kind }: StoryEntry): number => (kind === 'published' ? 1 : 0);

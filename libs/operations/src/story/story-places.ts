@@ -2,35 +2,35 @@ import { Injectable } from '@nestjs/common';
 import { MAX } from 'uuid';
 import { uuidIn } from '../../../options/src';
 import { digestOf, OwnDatabase, Queue, storedName } from '../../../queue/src';
-import type { ChannelMessage } from '../describe/descriptions';
+import { type ChannelMessage, firstDeliveryId } from '../describe/descriptions';
 import { matchedField, MessageSearch } from '../find/message-search';
 import { byIdSql, causesSql, consequencesSql, namedSql, placesSql } from './story.sql';
 
-/** The events and messages with the searched name that a page has. */
+/** The number of events and messages with the searched name on a page of a story. */
 const pageSize = 25;
-/** Maximum number of events that their handlers add. */
+/** The maximum number of follow-up events, recorded by handlers, on a page of a story. */
 const mostConsequences = 100;
-/** Maximum number of names that are read. An event can have one for each of its deliveries. */
+/** The maximum number of matches of a name that a story reads. An event can have one for each of its deliveries. */
 const mostNames = 500;
 
-/** An event with one of its deliveries, or with `wholeEvent`. */
+/** A node of a story: an event with one of its deliveries, or with `wholeEvent` for all of them. */
 export interface StoryNode {
   readonly event_id: string;
   readonly delivery_id: string;
 }
 
-/** Where the entries of a page of a story are. */
+/** The events, deliveries and messages that make up one page of a story. */
 export interface StoryNodes {
-  /** Those with the name, and what their handlers have recorded. */
+  /** The nodes with the searched name, and the events that their handlers have recorded. */
   readonly found: readonly StoryNode[];
   readonly causes: readonly StoryNode[];
-  /** What channels with their own search have found. Its deliveries may be gone. */
+  /** The messages that channels have found with their own search. Their deliveries may have been deleted. */
   readonly messages: readonly ChannelMessage[];
   readonly next: string | null;
   readonly isCut: boolean;
 }
 
-/** Finds what belongs to a story. */
+/** Finds the events, deliveries and messages that belong to a story, with their causes and consequences. */
 @Injectable()
 export class StoryPlaces {
   constructor(
@@ -40,23 +40,25 @@ export class StoryPlaces {
   ) {}
 
   /**
-   * Undefined if nothing has this name or id.
+   * Finds the nodes of one page of a story. Returns undefined if nothing has this name or id.
    *
-   * @param before a UUID of version 7
+   * @param before a UUIDv7; only older events and messages are returned
    */
   async of(text: string, before: string = MAX): Promise<StoryNodes | undefined> {
     const [named, published] = await Promise.all([this.named(text, before), this.published(text, before)]);
-    const ids = [...named.map(({ event_id }) => event_id), ...published.map(firstOf)];
+    const ids = [...named.map(({ event_id }) => event_id), ...published.map(firstDeliveryId)];
     const newest = [...new Set(ids)].toSorted().toReversed();
-    if (newest.length === 0) return undefined;
     const page = new Set(newest.slice(0, pageSize));
-    const messages = published.filter((message) => page.has(firstOf(message)));
+    const oldestOfPage = [...page].at(-1);
+    if (oldestOfPage === undefined) return undefined;
+    const messages = published.filter((message) => page.has(firstDeliveryId(message)));
     const hasMore = newest.length > pageSize || named.length >= mostNames;
     const { schema } = this.queue;
     return this.database.read(async (run) => {
       const seeds = named.filter(({ event_id }) => page.has(event_id));
       // Only its first delivery has the event with which a message was published.
-      if (messages.length > 0) seeds.push(...(await run<StoryNode>(placesSql(schema), [messages.map(firstOf)])));
+      if (messages.length > 0)
+        seeds.push(...(await run<StoryNode>(placesSql(schema), [messages.map(firstDeliveryId)])));
       const events = seeds.map(({ event_id }) => event_id);
       const values = [events, seeds.map(({ delivery_id }) => delivery_id)];
       const consequences = await run<StoryNode>(consequencesSql(schema, mostConsequences + 1), values);
@@ -64,12 +66,13 @@ export class StoryPlaces {
         found: [...seeds, ...consequences.slice(0, mostConsequences)],
         causes: await run<StoryNode>(causesSql(schema), [events]),
         messages,
-        next: hasMore ? [...page].at(-1)! : null,
+        next: hasMore ? oldestOfPage : null,
         isCut: consequences.length > mostConsequences || named.length >= mostNames,
       };
     });
   }
 
+  /** Finds the events and deliveries that have the text as an indexed name or as their id. */
   private async named(text: string, before: string): Promise<StoryNode[]> {
     const { schema } = this.queue;
     const id = uuidIn(text);
@@ -79,10 +82,9 @@ export class StoryPlaces {
     ]);
   }
 
+  /** Finds the published messages whose id, subject or key is the text, through their channels' own search. */
   private async published(text: string, before: string): Promise<ChannelMessage[]> {
     const found = await this.search.ofChannels({ text, customer: undefined, before, limit: pageSize + 1 });
     return found.filter((message) => ['id', 'subject', 'key'].includes(matchedField(message, text) ?? ''));
   }
 }
-
-const firstOf = ({ deliveryIds }: ChannelMessage): string => deliveryIds[0]!;

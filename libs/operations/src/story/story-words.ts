@@ -10,7 +10,7 @@ import type { MessageDelivery } from '../describe/messages';
 import type { SearchHit } from '../find/search';
 import type { Story, StoryEntry } from './story';
 
-/** The channels of this package, by their default names. */
+/** The labels that a story shows for the channels of this package, by their default names. */
 const channelWords = new Map([
   [handlersChannel, 'Handler'],
   ['webhooks', 'Webhook'],
@@ -18,21 +18,24 @@ const channelWords = new Map([
   [emailHandlersChannel, 'Email'],
 ]);
 
+/** The channels whose destination may be the UUID of an account, which a story doesn't show. */
 const emailChannels = new Set(['email', 'announcement']);
 const uuid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i;
 
-/** Who gets a delivery, and through which channel. A handler's name needn't repeat what it listens to. */
+/**
+ * Returns the labels of a delivery in a story: who gets it, and through which channel. A handler is shown by its name,
+ * without the event that it listens to.
+ */
 export function recipientWords({ receiver, destination }: MessageDelivery): { name: string; channel: string } {
   const { channel, lane, name } = receiver;
   const handler = handlerChannels.includes(channel) ? (lane ?? (destination && handlerNameOf(destination))) : undefined;
   // A UUID tells the reader of a story nothing. The delivery's own page has it.
   const label = emailChannels.has(channel) && uuid.test(destination ?? '') ? 'To an account' : destination;
-  return {
-    name: handler ?? (lane === null ? (label ?? name) : name),
-    channel: channelWords.get(channel) ?? channel,
-  };
+  const receiverLabel = lane === null ? (label ?? name) : name;
+  return { name: handler ?? receiverLabel, channel: channelWords.get(channel) ?? channel };
 }
 
+/** The verb that begins each kind of story entry. */
 const verbs: Readonly<Record<StoryEntry['kind'], string>> = {
   received: 'Received',
   recorded: 'Recorded',
@@ -41,8 +44,8 @@ const verbs: Readonly<Record<StoryEntry['kind'], string>> = {
 };
 
 /**
- * What happened, such as `Recorded`, `order_paid`, `by payments`. `note` is its key or subject, unless the story is
- * named after it.
+ * Returns the parts of a story entry's heading, such as `Recorded`, `order_paid` and `by payments`. `note` is the
+ * entry's key or subject, unless the story is named after it.
  */
 export function entryWords(
   { kind, title, sender, causedBy, key, subject }: StoryEntry,
@@ -72,9 +75,10 @@ export function countWords({ counts }: StoryEntry): { status: DeliveryStatus; wo
     .map((status) => ({ status, words: `${counts[status].toLocaleString('en-GB')} ${status}` }));
 }
 
+/** The label of a story entry's counts by status. */
 export const countsLabel = 'All deliveries that followed from this event';
 
-/** What an entry neither lists nor counts; empty if nothing. */
+/** Says how many deliveries a story entry neither lists nor counts, such as `3 deliveries no longer kept`. May be empty. */
 export function unlistedWords(entry: StoryEntry): string {
   const { deliveries, omitted, deleted } = entry;
   const count = (number: number, more = ''): string => `${number} ${more}${number === 1 ? 'delivery' : 'deliveries'}`;
@@ -85,13 +89,15 @@ export function unlistedWords(entry: StoryEntry): string {
     .join(', ');
 }
 
+/** The notice on a page of a story that leaves out entries or deliveries. */
 export const cutWords = 'This story is too large to show all of it.';
 
+/** Returns all deliveries that a page of a story lists. */
 export const deliveriesIn = ({ entries }: Story): MessageDelivery[] => entries.flatMap(({ deliveries }) => deliveries);
 
 /**
- * Whether a story says more than the messages of a search, which show webhooks that no handler has published just as
- * well.
+ * Whether a story adds anything to the results of a search. It doesn't if it has only webhooks that no handler has
+ * published, because the search shows those just as well.
  */
 export const isWorthTelling = ({ entries }: Story): boolean =>
   entries.some(({ kind, causedBy }) => kind !== 'published' || causedBy !== null);

@@ -3,13 +3,16 @@ import { eventTreeSql } from '../find/event-tree.sql';
 import { mostCauses } from '../find/subject.sql';
 
 /*
- * A place is an event with one of its deliveries, or with `wholeEvent`. Each statement follows indexes, so its cost doesn't depend on
- * the size of the tables. All but `statusCountsSql` have limits, so it doesn't depend on the size of the story either.
+ * A node is an event with one of its deliveries, or with `wholeEvent`. Each statement follows indexes, so its cost
+ * doesn't depend on the size of the tables. All but `statusCountsSql` have limits, so their cost doesn't depend on the
+ * size of the story either.
  */
 
 /**
- * The places with a name, newest first. The ordering key of a received message is stored as a digest. $1 name · $2
- * digest · $3 before
+ * Selects the events and deliveries that have a name, newest first. The ordering key of a received message is stored as
+ * a digest.
+ *
+ * $1 name · $2 its digest · $3 before this event id
  */
 export const namedSql = (schema: string, limit: number): string => {
   const newest = (where: string): string => `(
@@ -18,19 +21,20 @@ export const namedSql = (schema: string, limit: number): string => {
   return `${newest('s.name = $1')} UNION ALL ${newest(`s.name = $2 AND s.kind = 'ordering_key'`)} ORDER BY event_id DESC LIMIT ${limit}`;
 };
 
-/** The place of a delivery or an event. $1 id · $2 before */
+/** Selects the story node of the delivery or event with an id. $1 id · $2 before this event id */
 export const byIdSql = (schema: string): string => `
 SELECT d.event_id, d.id AS delivery_id FROM ${schema}.deliveries d WHERE d.id = $1 AND d.event_id < $2::uuid
  UNION ALL
 SELECT e.id, '${wholeEvent}' FROM ${schema}.events e WHERE e.id = $1 AND e.id < $2::uuid AND NOT e.audit`;
 
-/** $1 ids of deliveries */
+/** Selects the story node of each delivery: its id with that of its event. $1 ids of deliveries */
 export const placesSql = (schema: string): string =>
   `SELECT d.event_id, d.id AS delivery_id FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
+/** The SQL table `given`, which pairs the event ids in $1 with the delivery ids in $2. */
 const given = 'unnest($1::uuid[], $2::uuid[]) AS given (event_id, delivery_id)';
 
-/** The events that handlers have recorded for these places, the nearest first. $1 events · $2 deliveries */
+/** Selects the events that handlers have recorded as a result of these nodes, nearest first. $1 events · $2 deliveries */
 export const consequencesSql = (schema: string, limit: number): string => `
 WITH RECURSIVE down (event_id, delivery_id, is_given) AS (
   SELECT given.*, true FROM ${given}
@@ -53,7 +57,7 @@ WITH RECURSIVE up (event_id, delivery_id, depth) AS (
 )
 SELECT DISTINCT event_id, delivery_id FROM up WHERE depth > 0`;
 
-/** A row of {@link eventsSql}. */
+/** An event of a story, as {@link eventsSql} returns it. */
 export interface EventRow {
   readonly id: string;
   /** Null if deliveries were enqueued or published without an event of the application. */
@@ -68,7 +72,10 @@ export interface EventRow {
   readonly received: { readonly id: string; readonly kind?: string; readonly destination: string } | null;
 }
 
-/** $1 ids · $2 maximum number of deliveries of each */
+/**
+ * Selects the events of a story, with their subject, cause and first deliveries. $1 ids · $2 maximum number of
+ * deliveries of each
+ */
 export const eventsSql = (schema: string): string => `
 SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
        to_jsonb(e.delivery_ids[:$2]) AS ids, cardinality(e.delivery_ids) AS count,
@@ -79,10 +86,10 @@ SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
           WHERE d.id = ANY (e.delivery_ids) LIMIT 1) END AS received
   FROM ${schema}.events e WHERE e.id = ANY ($1::uuid[])`;
 
-/** A row of {@link statusCountsSql}. */
+/** The numbers of deliveries that followed from one event, by status. */
 export type StatusCountsRow = { readonly id: string } & Readonly<Record<DeliveryStatus, number>>;
 
-/** Counts what the condition `eventId` selects for each event. $1 events */
+/** Counts by status the deliveries that followed from each event, as the condition `eventId` selects them. $1 events */
 export const statusCountsSql = (schema: string): string => `
 SELECT given.id, counts.* FROM unnest($1::uuid[]) AS given (id) CROSS JOIN LATERAL (
   SELECT ${deliveryStatuses.map((status) => `count(*) FILTER (WHERE d.status = '${status}')::integer AS ${status}`).join(', ')}

@@ -17,7 +17,7 @@ export interface Story {
 export interface StoryEntry {
   /** A message of the inbox, an event, a webhook, or deliveries that were enqueued without an event. */
   readonly kind: 'received' | 'recorded' | 'published' | 'enqueued';
-  /** Of the event, or of the published message. */
+  /** The id of the event, or of the published message. */
   readonly id: string;
   readonly at: Date;
   /** The type of the event, or the kind of the message. */
@@ -26,7 +26,7 @@ export interface StoryEntry {
   readonly subject: string | null;
   /** The sender's id of a received message, or the idempotency key of a published one. */
   readonly key: string | null;
-  /** Of a received message. */
+  /** The sender of a received message. */
   readonly sender: string | null;
   /** The id of the delivery whose handler recorded or published it. */
   readonly causedBy: string | null;

@@ -1,6 +1,7 @@
 import type { Duration } from '../../../options/src';
 import type { DeliveryStatus, PendingState } from '../../../queue/src';
 
+/** Options of `waitFor`. */
 export interface WaitOptions {
   /** How long to wait for the end, such as `'20s'`. With 0, it reads the status once. */
   readonly timeout: Duration;

@@ -1,3 +1,4 @@
+/** A timer that several waits share, with the callbacks that wake them. */
 interface Tick {
   readonly timer: NodeJS.Timeout;
   readonly sleepers: Set<() => void>;
@@ -5,12 +6,13 @@ interface Tick {
 
 /** Lets all waits with the same pause wake up together, so that their polls share a statement. */
 export class PollTicks {
+  /** The pending shared timer for each poll interval in ms. */
   private readonly byPause = new Map<number, Tick>();
 
   /**
-   * Resolves at the next tick, which is at most `pause` ms away.
+   * Resolves at the next shared tick of this interval, which is at most `intervalMs` away.
    *
-   * @param limit resolves after this many ms at the latest
+   * @param maxWaitMs the time after which it resolves at the latest
    */
   next(pause: number, limit: number, signal: AbortSignal | undefined): Promise<void> {
     const tick = this.byPause.get(pause) ?? this.plan(pause);
@@ -31,10 +33,12 @@ export class PollTicks {
     });
   }
 
+  /** Ends all current sleeps at once, for a shutdown. */
   wakeAll(): void {
     for (const { sleepers } of this.byPause.values()) for (const wake of sleepers) wake();
   }
 
+  /** Starts the shared timer of a poll interval. */
   private plan(pause: number): Tick {
     const sleepers = new Set<() => void>();
     const tick = { sleepers, timer: setTimeout(() => sleepers.forEach((wake) => wake()), pause) };

@@ -6,13 +6,15 @@ import { statusSql } from './status.sql';
 /** How long the prepared statement may take before the same read starts on a connection for operations. */
 const fallbackDelayMs = 500;
 
+/** A request for the status of the delivery that an event has for one handler. */
 export interface StatusQuestion {
   readonly eventId: string;
   readonly handler: string;
-  /** Whether it needs the output and the payload even if the delivery is pending. */
+  /** Whether to read the output and the payload even if the delivery is pending. */
   readonly isWhole: boolean;
 }
 
+/** A job's status, with the position `n` of its request in the batch, counted from 1. */
 type StatusRow = JobStatus & { readonly n: number };
 
 /**
@@ -25,10 +27,17 @@ type StatusRow = JobStatus & { readonly n: number };
 export class StatusReader {
   private readonly text: string;
   private readonly loader = new BatchLoader((questions: readonly StatusQuestion[]) => this.readAll(questions));
-  /** A statement that hangs keeps its connection, and the workers need their other ones for claims. */
+  /**
+   * Whether a status read occupies a connection of the workers. Only one may, because a statement that hangs keeps its
+   * connection, and the workers need the others for claims.
+   */
   private isUsingWorkerConnection = false;
 
-  /** @param schema quoted */
+  /**
+   * Creates a reader for the deliveries in a schema.
+   *
+   * @param schema the quoted name of the schema
+   */
   constructor(
     schema: string,
     private readonly workerDatabase: WorkerDatabase,
@@ -37,11 +46,12 @@ export class StatusReader {
     this.text = statusSql(schema);
   }
 
-  /** @returns undefined if no such delivery is stored */
+  /** Reads the status of one job, batched with concurrent reads. Returns undefined if no such delivery is stored. */
   read(question: StatusQuestion): Promise<JobStatus | undefined> {
     return this.loader.load(question);
   }
 
+  /** Reads the statuses of a batch of requests with one statement, in the order of the requests. */
   private async readAll(questions: readonly StatusQuestion[]): Promise<(JobStatus | undefined)[]> {
     const values = (['eventId', 'handler', 'isWhole'] as const).map((key) => questions.map((each) => each[key]));
     const rows = await inOwnContext(() => this.query(values));
@@ -49,6 +59,7 @@ export class StatusReader {
     return questions.map((_, index) => statuses.get(index + 1));
   }
 
+  /** Runs the status statement on a connection of the workers, and on one for operations if that fails or is late. */
   private async query(values: unknown[]): Promise<StatusRow[]> {
     const prepared = this.queryPrepared(values);
     const rows = await withTimeout(fallbackDelayMs, prepared);
@@ -59,7 +70,11 @@ export class StatusReader {
     return Promise.race([fallback, prepared.then((lateRows) => lateRows ?? fallback)]);
   }
 
-  /** @returns undefined if the statement has failed, or if the workers can't spare a connection */
+  /**
+   * Runs the status statement on a connection of the workers.
+   *
+   * @returns undefined if the statement has failed, or if the workers can't spare a connection
+   */
   private async queryPrepared(values: unknown[]): Promise<StatusRow[] | undefined> {
     if (this.isUsingWorkerConnection || !this.workerDatabase.hasSeveralConnections) {
       return undefined;

@@ -23,12 +23,14 @@ import { unreadStatus } from './unread-status';
 
 /** The pauses between the first polls of a wait. */
 const firstPausesMs = [25, 25, 25, 25, 50, 50, 50, 50, 100, 100, 100, 100, 250, 250, 250, 250];
+/** The pause between two polls of a wait, after its first polls. */
 const longestPauseMs = 500;
 
-/** How long a read may take even if its wait is over. The first one may have to open a connection. */
+/** How long a read of a job's status may take even if its wait is over. */
 const readGraceMs = 500;
+/** How long the first read of a wait may take even if the wait is over. It may have to open a connection. */
 const firstReadGraceMs = 1_000;
-/** A grace is counted in steps, so that a blocked event loop uses up only one of them. */
+/** The step in which a read's grace period is counted, so that a blocked event loop uses up only one step. */
 const graceStepMs = 100;
 
 /** How long a shutdown waits for the last poll. */
@@ -39,10 +41,11 @@ const lockTimeoutCode = '55P03';
 /** The SQLSTATE classes of a refused login and of an unknown database. */
 const wrongSettingCodes = /^(28|3D)/;
 
+/** One running call of `waitFor`. */
 interface Wait {
   readonly eventId: string;
   readonly handler: string;
-  /** By `performance.now()`. */
+  /** The deadline of the wait, by `performance.now()`. */
   readonly endsAt: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -51,8 +54,10 @@ interface Wait {
 @Injectable()
 export class Waits implements OnModuleDestroy {
   private readonly statuses: StatusReader;
+  /** Checks in batches whether an id is that of a delivery, to explain a wrong `eventId`. */
   private readonly isDelivery: BatchLoader<string, boolean>;
   private readonly ticks = new PollTicks();
+  /** The waits in progress, which a shutdown lets finish. */
   private readonly running = new Set<Promise<JobStatus>>();
   private isClosing = false;
 
@@ -89,19 +94,23 @@ export class Waits implements OnModuleDestroy {
     return result.finally(() => this.running.delete(result));
   }
 
-  /** Runs after the workers have stopped, and before the HTTP server waits for its open requests. */
+  /**
+   * Ends all waits after a last poll. Nest calls this after the workers have stopped, and before the HTTP server waits
+   * for its open requests.
+   */
   async onModuleDestroy(): Promise<void> {
     this.isClosing = true;
     this.ticks.wakeAll();
     await withTimeout(shutdownGraceMs, Promise.allSettled(this.running));
   }
 
-  /** A timeout of 0 asks for the status, so only the signal or a shutdown cuts this read short. */
+  /** Reads the status once, for a timeout of 0. Only the signal or a shutdown cuts this read short. */
   private async readOnce(wait: Wait): Promise<JobStatus> {
     const status = await this.readInTime({ ...wait, endsAt: Infinity }, true, firstReadGraceMs);
     return status ?? unreadStatus(undefined);
   }
 
+  /** Polls a delivery until it has ended or the wait is over, and returns its status. */
   private async poll(wait: Wait): Promise<JobStatus> {
     /**
      * The result of the first read that succeeded. Later ones leave out the output and the payload, until the wait is
@@ -138,8 +147,9 @@ export class Waits implements OnModuleDestroy {
   }
 
   /**
-   * @returns undefined if the wait is over, and the read has used up its grace. The statement then ends by its own
-   *   timeout
+   * Reads a delivery's status, but gives up once the wait is over and `graceMs` have passed.
+   *
+   * @returns undefined if it gave up. The statement then ends by its own timeout
    */
   private async readInTime(wait: Wait, isWhole: boolean, graceMs: number): Promise<JobStatus | undefined> {
     const reading = this.statusOf({ eventId: wait.eventId, handler: wait.handler, isWhole });
@@ -150,6 +160,7 @@ export class Waits implements OnModuleDestroy {
     return status;
   }
 
+  /** Sleeps until the next poll, the deadline of the wait, or its abort. */
   private pause({ endsAt, signal }: Wait, pauseMs: number): Promise<void> {
     return this.ticks.next(pauseMs, endsAt - performance.now(), signal);
   }
@@ -158,6 +169,7 @@ export class Waits implements OnModuleDestroy {
     return this.isClosing || signal?.aborted === true || performance.now() >= endsAt;
   }
 
+  /** Reads a job's status. Throws `DeliveryNotFoundError` if it has no delivery. */
   private async statusOf(question: StatusQuestion): Promise<JobStatus> {
     const found = await this.statuses.read(question);
     if (found) return found;
@@ -168,6 +180,7 @@ export class Waits implements OnModuleDestroy {
     throw new DeliveryNotFoundError(eventId, false, handler, advice);
   }
 
+  /** Builds the error for an event without a delivery to this handler, with a suggestion if the name is unknown. */
   private notFound(eventId: string, handler: string): DeliveryNotFoundError {
     const { names } = this.handlers;
     // A process that knows no handler at all may not have read those of the others.
