@@ -1,8 +1,8 @@
-interface Kept<T> {
+interface CacheEntry<T> {
   readonly answer: Promise<T>;
   /** When the query started, in ms. */
-  readonly at: number;
-  renewing: boolean;
+  readonly startedAt: number;
+  isRefreshing: boolean;
 }
 
 /**
@@ -10,7 +10,7 @@ interface Kept<T> {
  * regularly never waits for the database. `@nestjs/cache-manager` would be another dependency of every application.
  */
 export class Cached<T> {
-  private readonly answers = new Map<string, Kept<T>>();
+  private readonly entries = new Map<string, CacheEntry<T>>();
 
   /**
    * Creates an empty cache.
@@ -19,38 +19,39 @@ export class Cached<T> {
    * @param usableForMs how long after that start it is still returned, while it is refreshed in the background
    */
   constructor(
-    private readonly fresh: number,
-    private readonly usable: number,
+    private readonly freshForMs: number,
+    private readonly usableForMs: number,
   ) {}
 
   /** Drops all cached answers. */
   forget(): void {
-    this.answers.clear();
+    this.entries.clear();
   }
 
   /** Returns the cached answer for this key, or calls `load`. Errors are not cached. */
-  get(key: string, ask: () => Promise<T>): Promise<T> {
+  get(key: string, load: () => Promise<T>): Promise<T> {
     const now = performance.now();
-    for (const [each, { at }] of this.answers) if (at + this.usable <= now) this.answers.delete(each);
-    const known = this.answers.get(key);
-    if (known) {
-      if (known.at + this.fresh <= now) this.renew(key, known, ask);
-      return known.answer;
+    for (const [entryKey, { startedAt }] of this.entries)
+      if (startedAt + this.usableForMs <= now) this.entries.delete(entryKey);
+    const cached = this.entries.get(key);
+    if (cached) {
+      if (cached.startedAt + this.freshForMs <= now) this.refresh(key, cached, load);
+      return cached.answer;
     }
-    const kept = { answer: ask(), at: now, renewing: false };
-    this.answers.set(key, kept);
-    kept.answer.catch(() => this.replace(key, kept, undefined));
-    return kept.answer;
+    const entry = { answer: load(), startedAt: now, isRefreshing: false };
+    this.entries.set(key, entry);
+    entry.answer.catch(() => this.replace(key, entry, undefined));
+    return entry.answer;
   }
 
   /** Reloads a stale entry in the background. If that fails, the stale entry stays. */
-  private renew(key: string, known: Kept<T>, ask: () => Promise<T>): void {
-    if (known.renewing) return;
-    known.renewing = true;
-    const next = { answer: ask(), at: performance.now(), renewing: false };
+  private refresh(key: string, cached: CacheEntry<T>, load: () => Promise<T>): void {
+    if (cached.isRefreshing) return;
+    cached.isRefreshing = true;
+    const next = { answer: load(), startedAt: performance.now(), isRefreshing: false };
     next.answer.then(
-      () => this.replace(key, known, next),
-      () => (known.renewing = false),
+      () => this.replace(key, cached, next),
+      () => (cached.isRefreshing = false),
     );
   }
 
@@ -58,9 +59,9 @@ export class Cached<T> {
    * Replaces or deletes a cache entry. Does nothing if the cache was cleared in the meantime, because the new answer
    * may be older than the change that cleared it.
    */
-  private replace(key: string, known: Kept<T>, next: Kept<T> | undefined): void {
-    if (this.answers.get(key) !== known) return;
-    if (next) this.answers.set(key, next);
-    else this.answers.delete(key);
+  private replace(key: string, cached: CacheEntry<T>, next: CacheEntry<T> | undefined): void {
+    if (this.entries.get(key) !== cached) return;
+    if (next) this.entries.set(key, next);
+    else this.entries.delete(key);
   }
 }

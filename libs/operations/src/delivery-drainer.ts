@@ -52,7 +52,7 @@ export interface DrainerReport {
 }
 
 /** Validates the options of `drain`, and names that method in its errors. */
-const place = new OptionPath('DeliveryDrainer.drain', DeliveriesOptionsError);
+const drainOptionPath = new OptionPath('DeliveryDrainer.drain', DeliveriesOptionsError);
 
 /** Does the work of a long-running process on request, for a cron route, a scheduled job or a serverless function. */
 @Injectable()
@@ -78,8 +78,8 @@ export class DeliveryDrainer {
    *   flight have ended
    */
   async drain(options: DrainerOptions = {}): Promise<DrainerReport> {
-    const { for: ms, channels, cleanUp, signal } = place.read(drainOptions, options);
-    const chosen = this.choose(channels?.map((name) => choiceIn(name, this.channels.names()) ?? name));
+    const { for: ms, channels, cleanUp, signal } = drainOptionPath.read(drainOptions, options);
+    const chosen = this.selectChannels(channels?.map((name) => choiceIn(name, this.channels.names()) ?? name));
     const end = new AbortController();
     const stop = (): void => end.abort();
     // An interval also keeps the process alive while the last outcomes are written.
@@ -98,39 +98,39 @@ export class DeliveryDrainer {
   /** Runs the workers, background operations and clean-up side by side, and sums up what they did. */
   private async work(channels: readonly Channel[], cleansUp: boolean, signal: AbortSignal): Promise<DrainerReport> {
     await this.reports.reportDrain(channels.map(({ name }) => name));
-    let operates = true;
+    let isRunningOperations = true;
     const tasks = [
-      this.operations.drain(signal).finally(() => (operates = false)),
-      this.workers.drain(channels, { signal, expectsMore: () => operates }),
+      this.operations.drain(signal).finally(() => (isRunningOperations = false)),
+      this.workers.drain(channels, { signal, expectsMore: () => isRunningOperations }),
       cleansUp ? this.cleaner.runOnce({ signal }) : Promise.resolve(undefined),
     ] as const;
     // A failed operation or clean-up doesn't stop the sends.
     await Promise.allSettled(tasks);
-    const [operated, sent, cleanUp] = await Promise.all(tasks);
+    const [operationsResult, sent, cleanUp] = await Promise.all(tasks);
     // Log the reason if something that is due could not be sent.
     if (sent.isComplete) await this.watch.lookAt(channels.map(({ name }) => name));
     const counts = channels.map(({ name }) => sent.tally.of(name));
     const sum = (outcome: keyof (typeof counts)[number]): number =>
-      counts.reduce((total, each) => total + each[outcome], 0);
+      counts.reduce((total, channelCounts) => total + channelCounts[outcome], 0);
     return {
       succeeded: sum('succeeded'),
       retried: sum('retried'),
       failed: sum('failed'),
       leaseLost: sum('lease_lost'),
-      changed: operated.changed,
+      changed: operationsResult.changed,
       cleanUp,
-      complete: operated.isComplete && sent.isComplete,
+      complete: operationsResult.isComplete && sent.isComplete,
     };
   }
 
   /** Returns the channels with these names, or all channels without a list. Throws for an unknown name. */
-  private choose(wanted: readonly string[] | undefined): Channel[] {
+  private selectChannels(wanted: readonly string[] | undefined): Channel[] {
     const all = this.channels.all();
     const known = all.map(({ name }) => name);
     const unknown = wanted?.find((name) => !known.includes(name));
     if (unknown === undefined) return all.filter(({ name }) => wanted?.includes(name) ?? true);
     const advice = `Choose from ${known.join(', ') || 'none'}`;
-    return place.at('channels').refuse(unknown, 'must name channels of this application', advice);
+    return drainOptionPath.at('channels').refuse(unknown, 'must name channels of this application', advice);
   }
 
   /**

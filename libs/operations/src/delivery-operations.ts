@@ -22,7 +22,7 @@ import {
 import { type AuditFilter, type AuditPage, AuditTrail } from './change/audit';
 import type { CappedCount, DeliveryDetail, DeliveryPage } from './find/views';
 import { actorOf, type DeliveryConditions, recipientJson } from './find/conditions';
-import { deleteOfChannelSql, forgetChannelSql, outboxPrefix } from './change/delete-channel.sql';
+import { deleteChannelDeliveriesSql, forgetChannelSql, outboxPrefix } from './change/delete-channel.sql';
 import { type DeliveryFilter, DeliveryFinder } from './find/delivery-finder';
 import { type CancelledDelivery, OneDelivery, purge, type RetriedDelivery } from './change/one-delivery';
 import { Descriptions } from './describe/descriptions';
@@ -58,7 +58,7 @@ import type { JobStatus, WaitOptions } from './wait/job-status';
 import { Waits } from './wait/waits';
 
 /** The number of deliveries that `deleteChannel` deletes per transaction. */
-const deletedAtOnce = 1_000;
+const deleteBatchSize = 1_000;
 
 // `any`, because the type arguments are used both as input (`send`) and as output (`deliveries`). No other type accepts
 // every channel.
@@ -76,20 +76,20 @@ export class DeliveryOperations extends DeprecatedOperations {
     private readonly queue: Queue,
     private readonly database: OwnDatabase,
     private readonly channels: ChannelRegistry,
-    private readonly one: OneDelivery,
+    private readonly oneDelivery: OneDelivery,
     private readonly finder: DeliveryFinder,
     private readonly failureGroups: Failures,
-    private readonly many: Operations,
+    private readonly backgroundOperations: Operations,
     private readonly channelList: ChannelList,
     private readonly charts: Charts,
     private readonly receiverList: ReceiverList,
     private readonly searchBox: Search,
     private readonly stories: Stories,
     private readonly nowSender: SendNow,
-    private readonly held: Pauses,
-    private readonly state: QueueState,
+    private readonly pauseControl: Pauses,
+    private readonly queueState: QueueState,
     private readonly situations: Situations,
-    private readonly trail: AuditTrail,
+    private readonly auditTrail: AuditTrail,
     private readonly transactions: CallerTransactions,
     private readonly descriptions: Descriptions,
     private readonly replayer: Replays,
@@ -115,7 +115,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    *   except with `restartAgeBehind`
    */
   async retry(id: string, options: { actor: string; restartAgeBehind?: boolean }): Promise<RetriedDelivery> {
-    return this.noticed(this.one.retry(await this.deliveryOf(id), options));
+    return this.invalidateCacheAfter(this.oneDelivery.retry(await this.resolveDeliveryId(id), options));
   }
 
   /**
@@ -126,7 +126,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws DeliveryNotFoundError, DeliveryStateError, InvalidRequestError; RequestTimeoutError after ten seconds
    */
   async cancel(id: string, options: { actor: string }): Promise<CancelledDelivery> {
-    return this.noticed(this.one.cancel(await this.deliveryOf(id), options));
+    return this.invalidateCacheAfter(this.oneDelivery.cancel(await this.resolveDeliveryId(id), options));
   }
 
   /**
@@ -135,7 +135,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws DeliveryNotFoundError
    */
   async show(id: string): Promise<DeliveryDetail> {
-    return this.descriptions.detail(await this.one.show(idOf(id)));
+    return this.descriptions.detail(await this.oneDelivery.show(normalizeId(id)));
   }
 
   /**
@@ -184,7 +184,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    *   of which none handles this event; RequestTimeoutError after 30 seconds
    */
   eventProgress<Name extends string>(eventId: string, names: Name | readonly Name[]): Promise<EventProgress<Name>> {
-    return this.progress.progressOf(eventId, names);
+    return this.progress.readProgress(eventId, names);
   }
 
   /**
@@ -194,7 +194,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async list(filter: DeliveryFilter = {}): Promise<Required<DeliveryPage>> {
-    const page = await this.finder.list(await this.spelled(filter));
+    const page = await this.finder.list(await this.normalize(filter));
     return { ...page, deliveries: await this.descriptions.summaries(page.deliveries) };
   }
 
@@ -204,7 +204,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async count(conditions: DeliveryConditions = {}): Promise<CappedCount> {
-    const { count, capped } = await this.finder.count(await this.spelled(conditions));
+    const { count, capped } = await this.finder.count(await this.normalize(conditions));
     return { count, capped };
   }
 
@@ -215,7 +215,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async failures(filter: FailureFilter = {}): Promise<FailureGroup[]> {
-    return this.failureGroups.groups(await this.spelled(filter));
+    return this.failureGroups.groups(await this.normalize(filter));
   }
 
   /**
@@ -224,7 +224,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async preview(kind: OperationKind, conditions: DeliveryConditions): Promise<OperationPreview> {
-    return this.many.preview(kind, await this.spelled(conditions));
+    return this.backgroundOperations.preview(kind, await this.normalize(conditions));
   }
 
   /**
@@ -240,7 +240,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async begin(kind: OperationKind, conditions: DeliveryConditions, options: BeginOptions): Promise<Operation> {
-    return this.noticed(this.many.begin(kind, await this.spelled(conditions), options));
+    return this.invalidateCacheAfter(this.backgroundOperations.begin(kind, await this.normalize(conditions), options));
   }
 
   /**
@@ -249,7 +249,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   stop(id: string, options: { readonly actor: string }): Promise<Operation> {
-    return this.noticed(this.many.stop(idOf(id), options));
+    return this.invalidateCacheAfter(this.backgroundOperations.stop(normalizeId(id), options));
   }
 
   /**
@@ -259,7 +259,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   restore(id: string, options: { readonly actor: string }): Promise<Operation> {
-    return this.noticed(this.many.restore(idOf(id), options));
+    return this.invalidateCacheAfter(this.backgroundOperations.restore(normalizeId(id), options));
   }
 
   /**
@@ -268,7 +268,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError if no operation has this id
    */
   operation(id: string): Promise<Operation> {
-    return this.many.one(idOf(id));
+    return this.backgroundOperations.one(normalizeId(id));
   }
 
   /**
@@ -277,7 +277,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async operationList(filter: OperationFilter = {}): Promise<Operation[]> {
-    return this.many.list(await this.spelled(filter));
+    return this.backgroundOperations.list(await this.normalize(filter));
   }
 
   /**
@@ -298,7 +298,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    *   without events
    */
   replay(request: ReplayRequest, options: ReplayOptions): Promise<Replay & Pick<ReplayPreview, 'warnings'>> {
-    return this.noticed(this.replayer.begin(request, options));
+    return this.invalidateCacheAfter(this.replayer.begin(request, options));
   }
 
   /**
@@ -307,7 +307,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError if there is no such replay
    */
   replayProgress(id: string): Promise<Replay> {
-    return this.replayer.one(idOf(id));
+    return this.replayer.one(normalizeId(id));
   }
 
   /**
@@ -326,7 +326,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   stopReplay(id: string, options: { readonly actor: string }): Promise<Replay> {
-    return this.replayer.stop(idOf(id), options);
+    return this.replayer.stop(normalizeId(id), options);
   }
 
   /**
@@ -350,7 +350,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError if the handler is unknown, or nothing can be ended
    */
   unsubscribe(handler: string, options: { readonly actor: string }): Promise<Unsubscribed> {
-    return this.noticed(this.processList.unsubscribe(handler, options));
+    return this.invalidateCacheAfter(this.processList.unsubscribe(handler, options));
   }
 
   /** Lists the scheduled handlers of all applications by name, with their last and next tick. Omits removed handlers. */
@@ -366,7 +366,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError if no such handler has a schedule
    */
   runNow(handler: string, options: { readonly actor: string; readonly channel?: string }): Promise<ExtraRun> {
-    return this.noticed(this.scheduleList.runNow(handler, options));
+    return this.invalidateCacheAfter(this.scheduleList.runNow(handler, options));
   }
 
   /**
@@ -377,8 +377,8 @@ export class DeliveryOperations extends DeprecatedOperations {
    */
   async sendNow(target: SendNowTarget, options: { readonly actor: string }): Promise<SentNow> {
     const { id } = Object(target) as { id?: string };
-    const one = id === undefined ? target : { ...target, id: await this.deliveryOf(id) };
-    return this.noticed(this.nowSender.send(await this.spelled(one), options));
+    const one = id === undefined ? target : { ...target, id: await this.resolveDeliveryId(id) };
+    return this.invalidateCacheAfter(this.nowSender.send(await this.normalize(one), options));
   }
 
   /**
@@ -387,7 +387,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async receivers(filter: ReceiverFilter = {}): Promise<ReceiverHealth[]> {
-    return this.receiverList.list(await this.spelled(filter));
+    return this.receiverList.list(await this.normalize(filter));
   }
 
   /**
@@ -396,7 +396,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async receiver(target: PauseTarget): Promise<ReceiverHealth> {
-    return this.receiverList.one(await this.spelled(target));
+    return this.receiverList.one(await this.normalize(target));
   }
 
   /**
@@ -405,7 +405,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async chart(options: ChartOptions = {}): Promise<Chart> {
-    return this.charts.read(await this.spelled(options));
+    return this.charts.read(await this.normalize(options));
   }
 
   /**
@@ -442,7 +442,7 @@ export class DeliveryOperations extends DeprecatedOperations {
 
   /** The paused channels and lanes, by name, at most 1,000. */
   pauses(): Promise<readonly PauseView[]> {
-    return this.held.all();
+    return this.pauseControl.all();
   }
 
   /**
@@ -454,7 +454,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async pause(target: PauseTarget, options: PauseOptions): Promise<PauseResult> {
-    return this.noticed(this.held.pause(await this.spelled(target), options));
+    return this.invalidateCacheAfter(this.pauseControl.pause(await this.normalize(target), options));
   }
 
   /**
@@ -464,7 +464,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async resume(target: PauseTarget, options: { actor: string }): Promise<readonly PauseView[]> {
-    return this.noticed(this.held.resume(await this.spelled(target), options));
+    return this.invalidateCacheAfter(this.pauseControl.resume(await this.normalize(target), options));
   }
 
   /**
@@ -473,7 +473,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError
    */
   async audit(filter: AuditFilter = {}): Promise<AuditPage> {
-    return this.trail.page(await this.spelled(filter));
+    return this.auditTrail.page(await this.normalize(filter));
   }
 
   /**
@@ -494,15 +494,15 @@ export class DeliveryOperations extends DeprecatedOperations {
     options: { recipient: unknown },
   ): Promise<number> {
     return this.transactions.join(tx, async (joined) => {
-      const { name, instance } = this.purgeable(channel);
+      const { name, instance } = this.resolvePurgeChannel(channel);
       const values = [joined.token, name, recipientJson((Object(options) as { recipient?: unknown }).recipient)];
       await this.transactions.beforePurge(joined, name);
-      const byChannel = (await instance?.[purgeHook]?.(joined, options.recipient)) ?? 0;
+      const erasedByChannel = (await instance?.[purgeHook]?.(joined, options.recipient)) ?? 0;
       if (handlerChannels.includes(name)) await joined.query(notePurge(this.queue.schema), values);
       const rows = await joined.query<{ erased: number; ordered: number }>(this.purgeStatement, values);
       const { erased, ordered } = onlyRow(rows);
       if (ordered > 0) throw new OrderedPurgeError(name, ordered);
-      return byChannel + erased;
+      return erasedByChannel + erased;
     });
   }
 
@@ -512,7 +512,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    *
    * @throws UnknownChannelError
    */
-  private purgeable(channel: Type | string): { readonly name: string; readonly instance?: AnyChannel } {
+  private resolvePurgeChannel(channel: Type | string): { readonly name: string; readonly instance?: AnyChannel } {
     if (typeof channel !== 'string') return this.channels.of(channel);
     return handlerChannels.includes(channel) && !this.channels.get(channel)
       ? { name: channel }
@@ -527,7 +527,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    */
   async deleteChannel(channel: string, options: { actor: string }): Promise<number> {
     const actor = actorOf(options);
-    ({ channel } = await this.spelled({ channel }));
+    ({ channel } = await this.normalize({ channel }));
     if (typeof channel !== 'string' || channel === '') throw new InvalidRequestError('channel', 'must name a channel');
     if (isIncoming(channel)) {
       throw new InvalidRequestError('channel', 'must not hold what waits for handlers: use unsubscribe or cancel');
@@ -545,18 +545,20 @@ export class DeliveryOperations extends DeprecatedOperations {
       this.database.transaction((run) => run(text, values));
     let deleted = 0;
     for (;;) {
-      const { count } = onlyRow(await change(deleteOfChannelSql(this.queue.schema), [channel, deletedAtOnce]));
+      const { count } = onlyRow(
+        await change(deleteChannelDeliveriesSql(this.queue.schema), [channel, deleteBatchSize]),
+      );
       deleted += count;
-      if (count < deletedAtOnce) break;
+      if (count < deleteBatchSize) break;
     }
     if (deleted > 0) await change(forgetChannelSql(this.queue.schema), [channel, actor, uuidv7(), deleted]);
-    this.state.forget();
+    this.queueState.forget();
     return deleted;
   }
 
   /** Drops the cached state of the queue once a change has ended, even if it failed. */
-  private noticed<T>(change: Promise<T>): Promise<T> {
-    return change.finally(() => this.state.forget());
+  private invalidateCacheAfter<T>(change: Promise<T>): Promise<T> {
+    return change.finally(() => this.queueState.forget());
   }
 
   /**
@@ -568,7 +570,7 @@ export class DeliveryOperations extends DeprecatedOperations {
   async knownNames(): Promise<{ channels: string[]; handlers: ListedHandler[] }> {
     const [names, pauses, handlers] = await Promise.all([
       this.channelList.names(),
-      this.held.all(),
+      this.pauseControl.all(),
       this.handlerList.all(),
     ]);
     return { channels: [...new Set([...names, ...pauses.map(({ channel }) => channel)])], handlers };
@@ -579,11 +581,11 @@ export class DeliveryOperations extends DeprecatedOperations {
    * first delivery. A message with several deliveries is refused, because changing only the first would look like a
    * change to the whole message.
    */
-  private async deliveryOf(id: string): Promise<string> {
-    if (uuidIn(id) === undefined || !/msg_/i.test(id)) return idOf(id);
+  private async resolveDeliveryId(id: string): Promise<string> {
+    if (uuidIn(id) === undefined || !/msg_/i.test(id)) return normalizeId(id);
     const latest = (await this.show(id)).message?.deliveries.filter(({ isLatest }) => isLatest) ?? [];
-    if (latest.length <= 1) return latest[0]?.id ?? idOf(id);
-    const listed = latest.slice(0, 5).map((each) => each.id);
+    if (latest.length <= 1) return latest[0]?.id ?? normalizeId(id);
+    const listed = latest.slice(0, 5).map((delivery) => delivery.id);
     const rule = `must be that of one delivery; this message has ${latest.length}, such as ${listed.join(', ')}`;
     throw new InvalidRequestError('id', rule);
   }
@@ -592,17 +594,17 @@ export class DeliveryOperations extends DeprecatedOperations {
    * Normalises the channel and the ids in an argument to their stored spelling. Invalid values stay as they are, and
    * are refused later.
    */
-  private spelled<T>(given: T): Promise<T> {
-    const { id, deliveryId, eventId, ids } = Object(given) as Record<string, unknown>;
+  private normalize<T>(argument: T): Promise<T> {
+    const { id, deliveryId, eventId, ids } = Object(argument) as Record<string, unknown>;
     const found = {
-      ...(id !== undefined && { id: idOf(id) }),
-      ...(deliveryId !== undefined && { deliveryId: idOf(deliveryId) }),
-      ...(eventId !== undefined && { eventId: idOf(eventId) }),
-      ...(Array.isArray(ids) && { ids: ids.map(idOf) }),
+      ...(id !== undefined && { id: normalizeId(id) }),
+      ...(deliveryId !== undefined && { deliveryId: normalizeId(deliveryId) }),
+      ...(eventId !== undefined && { eventId: normalizeId(eventId) }),
+      ...(Array.isArray(ids) && { ids: ids.map(normalizeId) }),
     };
-    return this.channelList.spelled(Object.keys(found).length === 0 ? given : { ...given, ...found });
+    return this.channelList.spelled(Object.keys(found).length === 0 ? argument : { ...argument, ...found });
   }
 }
 
 /** Extracts the UUID from an id as a user pasted it. Returns any other value unchanged. */
-const idOf = <T>(id: T): T | string => uuidIn(id) ?? id;
+const normalizeId = <T>(id: T): T | string => uuidIn(id) ?? id;

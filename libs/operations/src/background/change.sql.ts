@@ -1,11 +1,11 @@
 import { v7 as uuidv7 } from 'uuid';
 import { cancelLocked, type Channel, lockByIds, retryLocked, sendLocked } from '../../../queue/src';
-import { rememberSql } from '../change/audit.sql';
+import { auditEntriesSql } from '../change/audit.sql';
 import { cancellable, Parameters, retryable } from '../find/selection';
 import type { OperationKind } from './operation';
 
 /** A batch of deliveries that one statement retries, sends, cancels or restores. */
-export interface Change {
+export interface BatchChange {
   readonly kind: OperationKind;
   /** The ids of at most 500 deliveries. Changing that many takes about 20 ms, while others wait for the locks. */
   readonly ids: readonly string[];
@@ -13,13 +13,13 @@ export interface Change {
   readonly asOf: Date;
   readonly restartAgeBehind: boolean;
   /** The maximum of the random delay of each retried delivery, in ms. */
-  readonly spread?: number;
+  readonly spreadMs?: number;
   /** The actor for an audit entry per delivery. Background operations omit it, because they have one entry for all. */
   readonly actor?: string;
 }
 
 /** The row that `changeSql` returns: what happened to the deliveries of the batch. */
-export interface Changed {
+export interface BatchResult {
   /** Ids of the changed deliveries. */
   readonly changed: readonly string[];
   /** Channels in which deliveries may have become due. */
@@ -40,7 +40,7 @@ export interface Statement {
  * SQL condition: an operation can still change the delivery `d`. Written so that no index but the primary key matches.
  * The process that began the operation has checked `revivesCancelled`; this one may not know the channel.
  */
-export const changeable = (kind: OperationKind, asOf: string): string =>
+export const isChangeableSql = (kind: OperationKind, asOf: string): string =>
   ({
     retry: retryable(asOf),
     restore: `(d.status = 'cancelled' AND d.ordering_key IS NULL AND d.settled_at <= ${asOf})`,
@@ -49,7 +49,7 @@ export const changeable = (kind: OperationKind, asOf: string): string =>
   })[kind].replaceAll('d.status', `(d.status || '')`);
 
 /** Returns a JSON object that maps the name of each channel to its `lease` or `maxAge`, for use as an SQL parameter. */
-export const byChannel = (channels: readonly Channel[], setting: 'lease' | 'maxAge'): string =>
+export const settingByChannelJson = (channels: readonly Channel[], setting: 'lease' | 'maxAge'): string =>
   JSON.stringify(Object.fromEntries(channels.map((channel) => [channel.name, channel[setting]])));
 
 /**
@@ -57,19 +57,19 @@ export const byChannel = (channels: readonly Channel[], setting: 'lease' | 'maxA
  * can't deadlock with workers, clean-up or other operators. It returns their ids, so that the caller can try them again
  * with a new snapshot.
  */
-export function changeSql(schema: string, change: Change, channels: readonly Channel[]): Statement {
-  const { kind, spread, actor } = change;
+export function changeSql(schema: string, change: BatchChange, channels: readonly Channel[]): Statement {
+  const { kind, spreadMs, actor } = change;
   const parameters = new Parameters();
   const ids = parameters.add(change.ids, 'uuid[]');
-  const matches = changeable(kind, parameters.add(change.asOf, 'timestamptz'));
-  const setting = (name: 'lease' | 'maxAge'): string => parameters.add(byChannel(channels, name), 'jsonb');
+  const matches = isChangeableSql(kind, parameters.add(change.asOf, 'timestamptz'));
+  const setting = (name: 'lease' | 'maxAge'): string => parameters.add(settingByChannelJson(channels, name), 'jsonb');
   const steps = [lockByIds(schema, ids, matches, 'SKIP LOCKED')];
   if (kind === 'cancel') steps.push(cancelLocked(schema, setting('lease')));
   else if (kind === 'send') steps.push(sendLocked(schema));
   else {
     // The delay is at most half of `maxAge`, so that no delivery expires before its turn.
-    const delay = spread
-      ? `random() * least(${parameters.add(spread, 'float8')}, (${setting('maxAge')}->>d.channel)::float8 / 2,
+    const delay = spreadMs
+      ? `random() * least(${parameters.add(spreadMs, 'float8')}, (${setting('maxAge')}->>d.channel)::float8 / 2,
                           extract(epoch FROM d.deadline - clock_timestamp()) * 1000)`
       : '0';
     steps.push(retryLocked(schema, { isNamed: false, behind: String(change.restartAgeBehind), delay }));
@@ -78,7 +78,13 @@ export function changeSql(schema: string, change: Change, channels: readonly Cha
     const events = change.ids.map(() => uuidv7());
     const event = `(${parameters.add(events, 'uuid[]')})[array_position(${ids}, id)]`;
     steps.push(
-      rememberSql(schema, kind === 'cancel' ? kind : 'retry', parameters.add(actor, 'text'), event, `, 'bulk', true`),
+      auditEntriesSql(
+        schema,
+        kind === 'cancel' ? kind : 'retry',
+        parameters.add(actor, 'text'),
+        event,
+        `, 'bulk', true`,
+      ),
     );
   }
   const text = `

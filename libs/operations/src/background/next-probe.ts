@@ -1,7 +1,7 @@
 import { readFailure } from '../../../monitoring/src';
 
 /** A delivery that an operation has not changed yet, and that a worker could send now. */
-export interface Candidate {
+export interface ProbeCandidate {
   readonly id: string;
   /** The part of the operation that lists it. */
   readonly part: number;
@@ -16,7 +16,7 @@ export interface Candidate {
  *
  * @param error the error of the last probe
  */
-export function mostFailures(error: string | null): number {
+export function maxProbeFailures(error: string | null): number {
   const { cause, detail, fault } = readFailure(error ?? '');
   if (fault === 'either') return 10;
   const isUnknown = cause === 'other' && detail === 'not_connected';
@@ -32,14 +32,14 @@ export function mostFailures(error: string | null): number {
  * @param failures the number of probes that have failed in a row, at least 1
  * @param errors the errors of those probes
  */
-export function nextProbe(
-  candidates: readonly Candidate[],
+export function chooseNextProbe(
+  candidates: readonly ProbeCandidate[],
   failures: number,
   errors: readonly (string | null)[],
-): Candidate | undefined {
-  const unlike = candidates.filter(({ error }) => !errors.includes(error));
-  const group = unlike.length > 0 ? withCommonestError(unlike) : candidates;
-  const target = positionAfter(failures) * (group.length - 1);
+): ProbeCandidate | undefined {
+  const withOtherErrors = candidates.filter(({ error }) => !errors.includes(error));
+  const group = withOtherErrors.length > 0 ? withCommonestError(withOtherErrors) : candidates;
+  const target = nextProbePosition(failures) * (group.length - 1);
   const nearestQuarter = group
     .map((candidate, index) => ({ candidate, distance: Math.abs(index - target) }))
     .toSorted((a, b) => a.distance - b.distance)
@@ -49,18 +49,18 @@ export function nextProbe(
 }
 
 /** Returns the candidates with the most frequent error, because an outage leaves many deliveries with the same error. */
-function withCommonestError(candidates: readonly Candidate[]): Candidate[] {
+function withCommonestError(candidates: readonly ProbeCandidate[]): ProbeCandidate[] {
   const counts = new Map<string | null, number>();
   for (const { error } of candidates) counts.set(error, (counts.get(error) ?? 0) + 1);
-  const most = Math.max(...counts.values());
-  return candidates.filter(({ error }) => counts.get(error) === most);
+  const highestCount = Math.max(...counts.values());
+  return candidates.filter(({ error }) => counts.get(error) === highestCount);
 }
 
 /**
  * Returns where among the candidates to pick the next probe, from 0 (the oldest, which was the first probe) to 1 (the
  * newest). The second probe is at 1, and later ones bisect the gaps: 1/2, 1/4, 3/4, 1/8 and so on.
  */
-function positionAfter(failures: number): number {
+function nextProbePosition(failures: number): number {
   if (failures === 1) return 1;
   const gaps = 2 ** Math.floor(Math.log2(failures - 1));
   return (failures - 1 - gaps + 0.5) / gaps;

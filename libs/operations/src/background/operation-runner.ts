@@ -16,27 +16,35 @@ import {
 import { withTimeout } from '../../../utils/src';
 import { onlyRow } from '../only-row';
 import { ReplayTurns } from '../replay/replay-turns';
-import { type Changed, changeSql } from './change.sql';
+import { type BatchResult, changeSql } from './change.sql';
 import type { OperationKind, OperationStatus } from './operation';
-import { nextIdsSql, nextSql, noteSql, partSize, planSql, postponeSql, takeSql } from './operation.sql';
-import { judgeProbes } from './probes';
+import {
+  nextIdsSql,
+  nextTurnDelaySql,
+  storeProgressSql,
+  partSize,
+  scheduleNextTurnSql,
+  postponeSql,
+  lockDueOperationSql,
+} from './operation.sql';
+import { evaluateProbes } from './probes';
 
 /** How often an idle process polls for operations that other processes began, unless `pollInterval` is longer. */
-const lookEvery = 5_000;
+const idlePollIntervalMs = 5_000;
 /** The time between two turns of an operation that is spread over a period. */
-const pace = 1_000;
+const turnIntervalMs = 1_000;
 /** The time between two checks of a probe's outcome. */
-const tryingPace = 200;
+const probePollIntervalMs = 200;
 /** The time until an operation retries deliveries that another session had locked. */
-const busyPace = 50;
+const lockedRetryDelayMs = 50;
 /** The number of deliveries per turn with `restartAgeBehind`. It is small, because thousands may wait behind each. */
-const withBehind = 20;
+const batchSizeWithRestartAge = 20;
 /** The timeout of each statement in a turn. A whole turn takes about 30 ms. */
-const turnTimeout = 30_000;
+const turnTimeoutMs = 30_000;
 /** The minimum time for which an operation is postponed after a failed turn. */
-const failedPace = 5_000;
+const minFailureBackoffMs = 5_000;
 /** How long shutdown waits for the current turn to end. */
-const stopPatience = 1_000;
+const shutdownTimeoutMs = 1_000;
 
 /**
  * Executes background operations and replays, turn by turn. A turn is a transaction that changes up to 500 deliveries
@@ -46,9 +54,9 @@ const stopPatience = 1_000;
 @Injectable()
 export class OperationRunner implements OnApplicationBootstrap, BeforeApplicationShutdown {
   private readonly logger = new DeliveriesLogger();
-  private readonly loop = new Loop(() => this.workOff());
+  private readonly loop = new Loop(() => this.runDueTurns());
   /** Whether the last pass of the loop failed. Only the first of several failures in a row is logged. */
-  private failing = false;
+  private isFailing = false;
 
   constructor(
     private readonly database: OwnDatabase,
@@ -63,11 +71,13 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     const { passive, pollInterval } = this.queue.options;
     if (passive) return;
     this.reports.continueInBackground();
-    this.queue.start.afterwards(() => this.loop.wake(pollInterval > lookEvery ? 0 : lookEvery * Math.random()));
+    this.queue.start.afterwards(() =>
+      this.loop.wake(pollInterval > idlePollIntervalMs ? 0 : idlePollIntervalMs * Math.random()),
+    );
   }
 
   async beforeApplicationShutdown(): Promise<void> {
-    await withTimeout(stopPatience, this.loop.stop());
+    await withTimeout(shutdownTimeoutMs, this.loop.stop());
   }
 
   /** Looks for work now, because this process has begun an operation. */
@@ -83,43 +93,43 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
   async drain(signal: AbortSignal): Promise<{ changed: number; isComplete: boolean }> {
     let changed = 0;
     while (!signal.aborted && !this.loop.isStopped) {
-      const ofTurn = await this.turn();
-      changed += ofTurn ?? 0;
-      if (ofTurn !== undefined) continue;
-      const next = await this.untilNextTurn();
-      if (next === null || next > pace) return { changed, isComplete: true };
-      await sleep(Math.max(busyPace, next), undefined, { signal }).catch(() => undefined);
+      const changedInTurn = await this.turn();
+      changed += changedInTurn ?? 0;
+      if (changedInTurn !== undefined) continue;
+      const next = await this.msUntilNextTurn();
+      if (next === null || next > turnIntervalMs) return { changed, isComplete: true };
+      await sleep(Math.max(lockedRetryDelayMs, next), undefined, { signal }).catch(() => undefined);
     }
     return { changed, isComplete: false };
   }
 
   /** Runs all turns that are due, and schedules the next pass of the loop. */
-  private async workOff(): Promise<void> {
+  private async runDueTurns(): Promise<void> {
     try {
       // This check costs one statement, and a turn three. Most passes find no operation.
-      let next = await this.untilNextTurn();
+      let next = await this.msUntilNextTurn();
       if (next !== null) {
         while (!this.loop.isStopped && (await this.turn()) !== undefined);
-        next = await this.untilNextTurn();
+        next = await this.msUntilNextTurn();
       }
-      const whenIdle = Math.max(lookEvery, this.queue.options.pollInterval);
-      this.loop.wake(next === null ? whenIdle : Math.min(lookEvery, Math.max(10, next)));
-      this.failing = false;
+      const idleDelayMs = Math.max(idlePollIntervalMs, this.queue.options.pollInterval);
+      this.loop.wake(next === null ? idleDelayMs : Math.min(idlePollIntervalMs, Math.max(10, next)));
+      this.isFailing = false;
     } catch (error) {
       // 42501, insufficient_privilege: the role of a process that only records.
       if (codeOf(error) === '42501') return;
       // The workers' claims already log an outage.
-      if (!this.failing && !isOutage(error)) {
+      if (!this.isFailing && !isOutage(error)) {
         this.logger.error(`An operation could not be continued (${codeOf(error)}). It is tried again.`);
       }
-      this.failing = true;
-      this.loop.wake(pace);
+      this.isFailing = true;
+      this.loop.wake(turnIntervalMs);
     }
   }
 
   /** Returns the time until the next turn of an operation or replay, in ms. Returns null if none is running. */
-  private async untilNextTurn(): Promise<number | null> {
-    const rows = await this.reports.alongWith((run) => run<{ ms: number | null }>(nextSql(this.queue.schema)));
+  private async msUntilNextTurn(): Promise<number | null> {
+    const rows = await this.reports.alongWith((run) => run<{ ms: number | null }>(nextTurnDelaySql(this.queue.schema)));
     return onlyRow(rows).ms;
   }
 
@@ -129,24 +139,24 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
    * @returns the number of changed deliveries; undefined if nothing was due
    */
   private async turn(): Promise<number | undefined> {
-    return (await this.turnOfOperation()) ?? this.replays.turn();
+    return (await this.runOperationTurn()) ?? this.replays.turn();
   }
 
   /** Runs one turn of the operation that is due longest, and postpones that operation if the turn fails. */
-  private async turnOfOperation(): Promise<number | undefined> {
-    const began = performance.now();
-    let taken: TakenRow | undefined;
+  private async runOperationTurn(): Promise<number | undefined> {
+    const startedAt = performance.now();
+    let taken: LockedOperationRow | undefined;
     const turn = this.database.transaction(async (run) => {
-      [taken] = await run<TakenRow>(takeSql(this.queue.schema));
+      [taken] = await run<LockedOperationRow>(lockDueOperationSql(this.queue.schema));
       return taken && this.advance(run, taken);
-    }, turnTimeout);
+    }, turnTimeoutMs);
     const done = await turn.catch(async (error: unknown) => {
-      const isLost = isOutage(error) && !(error instanceof RequestTimeoutError);
+      const isConnectionLost = isOutage(error) && !(error instanceof RequestTimeoutError);
       // Unless it is postponed, the failing operation comes first again and blocks all others. This delay leaves them
       // two thirds of the time, even if each of its turns times out.
-      const wait = Math.max(failedPace, 2 * (performance.now() - began));
-      if (taken && !isLost) {
-        const values = [taken.id, wait];
+      const backoffMs = Math.max(minFailureBackoffMs, 2 * (performance.now() - startedAt));
+      if (taken && !isConnectionLost) {
+        const values = [taken.id, backoffMs];
         await this.database.transaction((run) => run(postponeSql(this.queue.schema), values));
       }
       throw error;
@@ -160,24 +170,25 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
    *
    * @returns the changed deliveries, with the channels to wake after the commit
    */
-  private async advance(run: WorkerStatement, operation: TakenRow): Promise<Changed> {
-    const { id, kind, status, left_ms: left, restart_age_behind: restartAgeBehind } = operation;
-    const share = left <= pace ? 1 : pace / left;
+  private async advance(run: WorkerStatement, operation: LockedOperationRow): Promise<BatchResult> {
+    const { id, kind, status, left_ms: remainingMs, restart_age_behind: restartAgeBehind } = operation;
+    const share = remainingMs <= turnIntervalMs ? 1 : turnIntervalMs / remainingMs;
     // The column is more precise than a Date.
     const asOf = new Date(operation.started_at.getTime() + 1);
-    if (kind === 'retry' || kind === 'send') await judgeProbes(run, this.queue.schema, { id, kind, asOf });
-    const most = restartAgeBehind ? withBehind : partSize;
-    const slices = await run<SliceRow>(nextIdsSql(this.queue.schema, kind), [id, share, most, asOf]);
+    if (kind === 'retry' || kind === 'send') await evaluateProbes(run, this.queue.schema, { id, kind, asOf });
+    const maxBatchSize = restartAgeBehind ? batchSizeWithRestartAge : partSize;
+    const slices = await run<SliceRow>(nextIdsSql(this.queue.schema, kind), [id, share, maxBatchSize, asOf]);
     const ids = slices.flatMap((slice) => slice.ids);
     const change = { kind, ids, asOf, restartAgeBehind };
     const { text, values } = changeSql(this.queue.schema, change, this.channels.all());
-    const result = ids.length === 0 ? nothing : onlyRow(await run<Changed>(text, values));
+    const result = ids.length === 0 ? emptyBatchResult : onlyRow(await run<BatchResult>(text, values));
     const { changed, busy, arrived } = result;
-    if (slices.length > 0) await run(noteSql(this.queue.schema), [id, ...notesOf(slices, changed, busy)]);
+    if (slices.length > 0)
+      await run(storeProgressSql(this.queue.schema), [id, ...progressParameters(slices, changed, busy)]);
     const delayMs = nextTurnDelayMs({ status, share, slices, batchSize: ids.length, result });
     const doneCount = changed.length + arrived;
     const skippedCount = ids.length - doneCount - busy.length;
-    await run(planSql(this.queue.schema), [id, doneCount, skippedCount, delayMs]);
+    await run(scheduleNextTurnSql(this.queue.schema), [id, doneCount, skippedCount, delayMs]);
     return result;
   }
 }
@@ -191,7 +202,7 @@ interface FinishedTurn {
   readonly slices: readonly SliceRow[];
   /** The number of deliveries that the turn tried to change. */
   readonly batchSize: number;
-  readonly result: Changed;
+  readonly result: BatchResult;
 }
 
 function nextTurnDelayMs(turn: FinishedTurn): number {
@@ -205,41 +216,45 @@ function pacingDelayMs({ status, share, slices, batchSize, result }: FinishedTur
   const isProbing = firstSlice ? slices.every(({ tries }) => tries) : status !== 'running';
   if (isProbing) {
     const skippedAll = batchSize > 0 && result.changed.length === 0;
-    return skippedAll ? 0 : tryingPace;
+    return skippedAll ? 0 : probePollIntervalMs;
   }
   // If one statement can't change the whole share, the next one follows sooner.
   const fractionChanged = firstSlice ? Math.min(1, batchSize / firstSlice.total) : 1;
-  return share < 1 ? pace * fractionChanged : 0;
+  return share < 1 ? turnIntervalMs * fractionChanged : 0;
 }
 
 /** Returns how long an operation waits before it retries the deliveries that another session has locked. */
 function lockRetryDelayMs({ batchSize, result: { busy } }: FinishedTurn): number {
   if (busy.length === 0) return 0;
   // Each turn stores the ids of locked deliveries again, and a forgotten transaction may lock them for hours.
-  return busy.length === batchSize ? pace : busyPace;
+  return busy.length === batchSize ? turnIntervalMs : lockedRetryDelayMs;
 }
 
 /** The result of a turn that had no deliveries to change. */
-const nothing: Changed = { changed: [], channels: [], busy: [], arrived: 0 };
+const emptyBatchResult: BatchResult = { changed: [], channels: [], busy: [], arrived: 0 };
 
 /** Returns the parameters $2 to $8 of the statement that stores a turn's progress, each with one entry per slice. */
-function notesOf(slices: readonly SliceRow[], changed: readonly string[], busy: readonly string[]): unknown[] {
-  const isChanged = new Set(changed);
-  const isBusy = new Set(busy);
-  const list = (ids: readonly string[]): string => `{${ids.join()}}`;
+function progressParameters(
+  slices: readonly SliceRow[],
+  changed: readonly string[],
+  busy: readonly string[],
+): unknown[] {
+  const changedIds = new Set(changed);
+  const busyIds = new Set(busy);
+  const toArrayLiteral = (ids: readonly string[]): string => `{${ids.join()}}`;
   return [
     slices.map(({ channel }) => channel),
     slices.map(({ lane }) => lane),
     slices.map(({ part }) => part),
     slices.map(({ ids }) => ids.length),
-    slices.map(({ ids }) => list(ids.filter((id) => !isChanged.has(id)))),
-    slices.map(({ ids }) => list(ids.filter((id) => isBusy.has(id)))),
-    slices.map(({ tries, ids }) => (tries ? (ids.findLast((id) => isChanged.has(id)) ?? null) : null)),
+    slices.map(({ ids }) => toArrayLiteral(ids.filter((id) => !changedIds.has(id)))),
+    slices.map(({ ids }) => toArrayLiteral(ids.filter((id) => busyIds.has(id)))),
+    slices.map(({ tries, ids }) => (tries ? (ids.findLast((id) => changedIds.has(id)) ?? null) : null)),
   ];
 }
 
 /** The operation that this process has locked for a turn. */
-interface TakenRow {
+interface LockedOperationRow {
   readonly id: string;
   readonly kind: OperationKind;
   readonly status: OperationStatus;

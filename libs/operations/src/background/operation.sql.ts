@@ -2,7 +2,7 @@ import { isWaiting } from '../../../queue/src';
 import { shownChannelSql } from '../find/incoming.sql';
 import { matchingSql } from '../find/list.sql';
 import type { Selection } from '../find/selection';
-import { changeable, type Statement } from './change.sql';
+import { isChangeableSql, type Statement } from './change.sql';
 import type { OperationKind } from './operation';
 
 /** The number of delivery ids per stored part of an operation, and the most that one statement changes. */
@@ -16,7 +16,7 @@ export interface NewOperation {
   readonly actor: string;
   readonly restartAgeBehind: boolean;
   /** The delay until the operation starts to change deliveries, in ms. */
-  readonly startsIn: number;
+  readonly startDelayMs: number;
   /** The planned duration of the operation, in ms. */
   readonly over: number;
   /** Whether the operation probes each receiver with one delivery before it sends the rest. */
@@ -31,7 +31,7 @@ export function beginSql(selection: Selection, operation: NewOperation): Stateme
   const found = `found AS MATERIALIZED (
   SELECT m.* FROM chosen CROSS JOIN LATERAL (${matchingSql(selection, 'd.id, d.channel, d.lane, d.created_at, d.ordering_key')}) m
 )`;
-  return insertSql(selection, `WITH RECURSIVE ${selection.chosen}, ${found}`, operation);
+  return insertOperationSql(selection, `WITH RECURSIVE ${selection.chosen}, ${found}`, operation);
 }
 
 /**
@@ -42,21 +42,21 @@ export function beginSql(selection: Selection, operation: NewOperation): Stateme
  * @param revivable the channels whose cancelled deliveries can be retried
  */
 export function restoreSql(
-  of: Selection,
+  selection: Selection,
   cancelled: string,
   revivable: readonly string[],
   operation: NewOperation,
 ): Statement {
-  const { schema } = of;
+  const { schema } = selection;
   const found = `WITH found AS MATERIALIZED (
   SELECT d.id, d.channel, d.lane, d.created_at, d.ordering_key
     FROM ${schema}.delivery_operation_parts p
    CROSS JOIN unnest(p.ids[1:p.taken]) AS taken (id)
     JOIN ${schema}.deliveries d ON d.id = ANY (ARRAY[taken.id])
-   WHERE p.operation = ${of.add(cancelled, 'uuid')} AND taken.id <> ALL (p.skipped)
-     AND d.status = 'cancelled' AND d.ordering_key IS NULL AND d.channel = ANY (${of.add(revivable, 'text[]')})
+   WHERE p.operation = ${selection.add(cancelled, 'uuid')} AND taken.id <> ALL (p.skipped)
+     AND d.status = 'cancelled' AND d.ordering_key IS NULL AND d.channel = ANY (${selection.add(revivable, 'text[]')})
 )`;
-  return insertSql(of, found, operation);
+  return insertOperationSql(selection, found, operation);
 }
 
 /**
@@ -64,17 +64,17 @@ export function restoreSql(
  *
  * @param found a `WITH` clause that defines `found`, the deliveries to change
  */
-function insertSql(selection: Selection, found: string, operation: NewOperation): Statement {
+function insertOperationSql(selection: Selection, found: string, operation: NewOperation): Statement {
   const { schema } = selection;
   const id = selection.add(operation.id, 'uuid');
   const actor = selection.add(operation.actor, 'text');
   const kind = selection.add(operation.kind, 'text');
   const conditions = selection.add(operation.conditions, 'jsonb');
-  const startsAt = `clock_timestamp() + ${selection.add(operation.startsIn, 'float8')} * interval '1 ms'`;
+  const startsAt = `clock_timestamp() + ${selection.add(operation.startDelayMs, 'float8')} * interval '1 ms'`;
   const ordered = operation.kind === 'cancel' ? 'count(ordering_key)' : '0';
   const state = operation.tries ? 'trying' : 'open';
   const activeStatus = operation.tries ? 'trying' : 'running';
-  const status = operation.startsIn > 0 ? 'starting' : activeStatus;
+  const status = operation.startDelayMs > 0 ? 'starting' : activeStatus;
   const text = `${found}, operation AS (
   INSERT INTO ${schema}.delivery_operations
          (id, kind, conditions, actor, status, restart_age_behind, expected, ordered, started_at, next_at, ends_at, ended_at)
@@ -99,7 +99,7 @@ SELECT ${id}, CASE ${kind} WHEN 'cancel' THEN 'delivery_cancelled' ELSE 'deliver
 }
 
 /** Locks the operation that is due longest, skipping those that another process is working on. */
-export const takeSql = (schema: string): string => `
+export const lockDueOperationSql = (schema: string): string => `
 SELECT o.id, o.kind, o.status, o.restart_age_behind, o.started_at,
        greatest(0, extract(epoch FROM o.ends_at - clock_timestamp()) * 1000)::float8 AS left_ms
   FROM ${schema}.delivery_operations o
@@ -109,7 +109,7 @@ SELECT o.id, o.kind, o.status, o.restart_age_behind, o.started_at,
    FOR UPDATE SKIP LOCKED`;
 
 /** Selects the time until the next operation or replay is due, in ms; null if none is running. */
-export const nextSql = (schema: string): string => `
+export const nextTurnDelaySql = (schema: string): string => `
 SELECT (extract(epoch FROM least(min(o.next_at), ${schema}.next_replay_at()) - clock_timestamp()) * 1000)::float8 AS ms
   FROM ${schema}.delivery_operations o WHERE o.ended_at IS NULL`;
 
@@ -134,7 +134,7 @@ WITH wanted AS (
 SELECT w.channel, w.lane, w.state = 'trying' AS tries, w.total::float8 AS total, p.part,
        to_jsonb(CASE w.state WHEN 'trying' THEN next.ids[1 : coalesce((
          SELECT a.n::integer FROM unnest(next.ids) WITH ORDINALITY AS a (id, n)
-          WHERE (SELECT ${changeable(kind, '$4::timestamptz')} AND ${isWaiting} FROM ${schema}.deliveries d WHERE d.id = a.id)
+          WHERE (SELECT ${isChangeableSql(kind, '$4::timestamptz')} AND ${isWaiting} FROM ${schema}.deliveries d WHERE d.id = a.id)
           ORDER BY a.n LIMIT 1), $3::integer)] ELSE next.ids END) AS ids
   FROM limited w CROSS JOIN LATERAL (
     SELECT * FROM ${schema}.delivery_operation_parts p
@@ -152,7 +152,7 @@ SELECT w.channel, w.lane, w.state = 'trying' AS tries, w.total::float8 AS total,
  * $1 operation · $2 channels · $3 lanes · $4 parts · $5 number taken from each · $6 skipped ids and $7 busy ids of each
  * as text · $8 the ids of the probes
  */
-export const noteSql = (schema: string): string => `
+export const storeProgressSql = (schema: string): string => `
 WITH noted AS (
   SELECT * FROM unnest($2::text[], $3::text[], $4::integer[], $5::integer[], $6::text[], $7::text[], $8::uuid[])
     AS n (channel, lane, part, taken, skipped, busy, probe)
@@ -180,7 +180,7 @@ UPDATE ${schema}.delivery_operation_receivers r
  *
  * $1 operation · $2 changed · $3 skipped · $4 ms until the next turn
  */
-export const planSql = (schema: string): string => `
+export const scheduleNextTurnSql = (schema: string): string => `
 WITH state AS (
   SELECT bool_or(r.state IN ('trying', 'open') AND r.taken < r.expected) AS more, bool_or(r.state = 'open' AND r.taken < r.expected) AS opened,
          bool_and(r.state = 'gave_up') AS gave_up
@@ -242,7 +242,7 @@ SELECT o.id, o.kind, o.conditions, o.actor, o.status, o.expected, o.ordered, o.d
           FROM ${schema}.delivery_operation_receivers r WHERE r.operation = o.id AND r.state = 'gave_up') AS "gaveUp"
   FROM ${schema}.delivery_operations o
  WHERE ($1::uuid IS NULL OR o.id = $1) AND (NOT $2::boolean OR o.ended_at IS NULL)
-   AND ($3::uuid IS NULL OR o.id IN (${ofDeliverySql(schema, '$3')}))
+   AND ($3::uuid IS NULL OR o.id IN (${operationsOfDeliverySql(schema, '$3')}))
  ORDER BY o.started_at DESC, o.id DESC
  LIMIT $4`;
 
@@ -251,7 +251,7 @@ SELECT o.id, o.kind, o.conditions, o.actor, o.status, o.expected, o.ordered, o.d
  *
  * @param id an SQL expression for the delivery's id
  */
-export function ofDeliverySql(schema: string, id: string): string {
+export function operationsOfDeliverySql(schema: string, id: string): string {
   return `
     SELECT p.operation FROM ${schema}.delivery_operation_parts p
      WHERE p.last_id >= ${id} AND p.first_id <= ${id} AND ${id} = ANY (p.ids[1:p.taken]) AND ${id} <> ALL (p.skipped)`;

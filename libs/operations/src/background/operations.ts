@@ -30,9 +30,9 @@ import { beginSql, type NewOperation, operationsSql, restoreSql, stopSql } from 
 import { adviceAfterGivingUp, resultsSql } from './results';
 
 /** How long a `cancel` waits by default before it starts, so that the operator can undo it. */
-const undoFor = 10_000;
+const cancelUndoWindowMs = 10_000;
 /** The timeout for storing the ids of a new operation. A million ids take a few seconds. */
-const beginTimeout = 60_000;
+const beginTimeoutMs = 60_000;
 
 /** Begins and stops changes of many deliveries. `OperationRunner` does the work. */
 @Injectable()
@@ -89,7 +89,7 @@ export class Operations {
   }
 
   async one(id: string): Promise<Operation> {
-    const [found] = isUuid(id) ? await this.rows(id, false, null, 1) : [];
+    const [found] = isUuid(id) ? await this.readOperations(id, false, null, 1) : [];
     if (!found) throw new InvalidRequestError('id', 'must be that of an operation');
     return found;
   }
@@ -98,12 +98,12 @@ export class Operations {
     refuseUnknownKeys(filter, ['active', 'deliveryId', 'limit']);
     const { active, deliveryId, limit } = filter;
     if (deliveryId !== undefined && !isUuid(deliveryId)) throw new InvalidRequestError('deliveryId', 'must be an id');
-    return this.rows(null, optionalFlag(active, 'active'), deliveryId ?? null, checkLimit(limit, 20, 1_000));
+    return this.readOperations(null, optionalFlag(active, 'active'), deliveryId ?? null, checkLimit(limit, 20, 1_000));
   }
 
   private newOperation(kind: OperationKind, conditions: DeliveryConditions, options: BeginOptions): NewOperation {
     const over = optionalDelay(options.over, 'over') ?? 0;
-    const startsIn = optionalDelay(options.startIn, 'startIn') ?? (kind === 'cancel' ? undoFor : 0);
+    const startsIn = optionalDelay(options.startIn, 'startIn') ?? (kind === 'cancel' ? cancelUndoWindowMs : 0);
     // Don't store the customer, because personal data in the conditions would outlive a purge.
     const { customer: _, ...stored } = conditions;
     return {
@@ -112,7 +112,7 @@ export class Operations {
       conditions: JSON.stringify(stored),
       actor: actorOf(options),
       restartAgeBehind: optionalFlag(options.restartAgeBehind, 'restartAgeBehind'),
-      startsIn,
+      startDelayMs: startsIn,
       over,
       tries: kind === 'retry' || kind === 'send',
     };
@@ -120,33 +120,38 @@ export class Operations {
 
   /** Inserts a new operation, wakes the runner, and returns the stored operation. */
   private async store({ text, values }: Statement, id: string): Promise<Operation> {
-    await this.database.transaction((run) => run(text, values), beginTimeout);
+    await this.database.transaction((run) => run(text, values), beginTimeoutMs);
     this.runner.wake();
     return this.one(id);
   }
 
   /** Reads operations, newest first, and adds the names of their receivers and the results of the newest five. */
-  private async rows(id: string | null, active: boolean, of: string | null, limit: number): Promise<Operation[]> {
+  private async readOperations(
+    id: string | null,
+    active: boolean,
+    deliveryId: string | null,
+    limit: number,
+  ): Promise<Operation[]> {
     const rows = await this.database.rows<Omit<Operation, 'canRestore'>>(operationsSql(this.queue.schema), [
       id,
       active,
-      of,
+      deliveryId,
       limit,
     ]);
     const names = await this.names.of(rows.flatMap(({ gaveUp }) => gaveUp));
     const revivable = rows.some(({ kind }) => kind === 'cancel') ? await this.revivable.names() : [];
-    const results = await this.resultsOf(rows.slice(0, 5), id === null);
+    const results = await this.readResults(rows.slice(0, 5), id === null);
     return rows.map((row) => ({
       ...row,
       ...(results.has(row.id) && { results: results.get(row.id) }),
-      conditions: conditionsOf(row.conditions),
-      gaveUp: row.gaveUp.map((each) => ({ ...names.named(each), advice: adviceAfterGivingUp })),
+      conditions: parseStoredConditions(row.conditions),
+      gaveUp: row.gaveUp.map((receiver) => ({ ...names.named(receiver), advice: adviceAfterGivingUp })),
       canRestore: row.kind === 'cancel' && row.endedAt !== null && row.done > 0 && revivable.length > 0,
     }));
   }
 
   /** Counts the outcomes of the deliveries of each ended `retry` or `send`, by operation id. */
-  private async resultsOf(
+  private async readResults(
     operations: readonly Omit<Operation, 'canRestore'>[],
     onlyRecent: boolean,
   ): Promise<Map<string, OperationResults>> {
@@ -163,7 +168,7 @@ export class Operations {
 }
 
 /** Restores an operation's conditions from their stored JSON, in which times are strings. */
-function conditionsOf(stored: object): DeliveryConditions {
+function parseStoredConditions(stored: object): DeliveryConditions {
   const times = ['from', 'until', 'createdAfter', 'createdBefore'];
   return Object.fromEntries(
     Object.entries(stored).map(([name, value]) => [name, times.includes(name) ? new Date(value as string) : value]),

@@ -1,6 +1,6 @@
 import { isFaultOf } from '../../../monitoring/src';
 import { emailHandlersChannel, isBehind, isScheduled, isWaiting } from '../../../queue/src';
-import { changeable } from './change.sql';
+import { isChangeableSql } from './change.sql';
 import type { OperationKind } from './operation';
 
 /**
@@ -11,7 +11,7 @@ import type { OperationKind } from './operation';
  *
  * $1 operation
  */
-export const judgeSql = (schema: string): string => `
+export const evaluateProbesSql = (schema: string): string => `
 WITH judged AS (
   SELECT r.channel, r.lane, d.last_error,
          CASE WHEN d.id IS NULL OR d.status = 'cancelled' OR (d.status = 'pending' AND ${isScheduled}) THEN 'again'
@@ -66,7 +66,7 @@ SELECT (SELECT coalesce(jsonb_agg(jsonb_build_object('id', d.id, 'part', rest.pa
          CROSS JOIN generate_series(cardinality(rest.ids) - ((step - rest.newer % step) % step)::integer, 1, -step) AS at
          CROSS JOIN LATERAL (
             SELECT d.id, d.last_error, d.attempts FROM ${schema}.deliveries d
-             WHERE d.id = rest.ids[at] AND ${changeable(kind, '$5::timestamptz')} AND ${isWaiting} AND NOT ${isBehind(schema)}
+             WHERE d.id = rest.ids[at] AND ${isChangeableSql(kind, '$5::timestamptz')} AND ${isWaiting} AND NOT ${isBehind(schema)}
              LIMIT 1) d) AS candidates,
        to_jsonb(ARRAY (
          SELECT (SELECT d.last_error FROM ${schema}.deliveries d WHERE d.id = p.ids[p.taken])
@@ -84,7 +84,7 @@ SELECT (SELECT coalesce(jsonb_agg(jsonb_build_object('id', d.id, 'part', rest.pa
  *
  * $1 operation · $2 channels · $3 lanes · $4 ids · $5 the parts that list them
  */
-export const bringForwardSql = (schema: string): string => `
+export const moveProbesToFrontSql = (schema: string): string => `
 WITH chosen AS (
   SELECT * FROM unnest($2::text[], $3::text[], $4::uuid[], $5::integer[]) AS c (channel, lane, id, part)
 ), removed AS (

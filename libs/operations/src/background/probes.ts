@@ -1,13 +1,13 @@
 import type { WorkerStatement } from '../../../queue/src';
-import { type Candidate, mostFailures, nextProbe } from './next-probe';
+import { type ProbeCandidate, maxProbeFailures, chooseNextProbe } from './next-probe';
 import type { OperationKind } from './operation';
-import { bringForwardSql, candidatesSql, giveUpSql, judgeSql } from './probes.sql';
+import { moveProbesToFrontSql, candidatesSql, giveUpSql, evaluateProbesSql } from './probes.sql';
 
 /** How many deliveries a turn samples to choose the next probes. */
-const sampled = { total: 5_000, minPerReceiver: 10, maxPerReceiver: 1_000 };
+const probeSampleSizes = { total: 5_000, minPerReceiver: 10, maxPerReceiver: 1_000 };
 
 /** A receiver whose probe has just failed. */
-interface FailedRow {
+interface FailedProbeRow {
   readonly channel: string;
   readonly lane: string;
   /** The number of probes that have failed in a row. */
@@ -17,7 +17,7 @@ interface FailedRow {
 
 /** The deliveries of one receiver that could be its next probe, and the errors of its latest probes. */
 interface CandidatesRow {
-  readonly candidates: readonly Candidate[];
+  readonly candidates: readonly ProbeCandidate[];
   readonly errors: readonly (string | null)[];
 }
 
@@ -28,34 +28,34 @@ interface CandidatesRow {
  *
  * @param run runs statements in the transaction that has locked the operation
  */
-export async function judgeProbes(
+export async function evaluateProbes(
   run: WorkerStatement,
   schema: string,
   { id, kind, asOf }: { readonly id: string; readonly kind: OperationKind; readonly asOf: Date },
 ): Promise<void> {
-  const named = (rows: readonly FailedRow[]): unknown[] => [
+  const receiverParameters = (rows: readonly FailedProbeRow[]): unknown[] => [
     id,
     rows.map(({ channel }) => channel),
     rows.map(({ lane }) => lane),
   ];
-  const failed = await run<FailedRow>(judgeSql(schema), [id]);
-  const down = failed.filter(isDown);
-  if (down.length > 0) await run(giveUpSql(schema), named(down));
+  const failed = await run<FailedProbeRow>(evaluateProbesSql(schema), [id]);
+  const down = failed.filter(hasExhaustedProbes);
+  if (down.length > 0) await run(giveUpSql(schema), receiverParameters(down));
 
-  const trying = failed.filter((row) => !isDown(row));
+  const trying = failed.filter((row) => !hasExhaustedProbes(row));
   if (trying.length === 0) return;
-  const evenShare = Math.floor(sampled.total / trying.length);
-  const size = Math.min(sampled.maxPerReceiver, Math.max(sampled.minPerReceiver, evenShare));
-  const samples = await run<CandidatesRow>(candidatesSql(schema, kind), [...named(trying), size, asOf]);
+  const evenShare = Math.floor(probeSampleSizes.total / trying.length);
+  const size = Math.min(probeSampleSizes.maxPerReceiver, Math.max(probeSampleSizes.minPerReceiver, evenShare));
+  const samples = await run<CandidatesRow>(candidatesSql(schema, kind), [...receiverParameters(trying), size, asOf]);
   const chosen = trying.flatMap((receiver, index) => {
     const { candidates, errors } = samples[index]!;
-    const probe = nextProbe(candidates, receiver.failures, [receiver.error, ...errors]);
+    const probe = chooseNextProbe(candidates, receiver.failures, [receiver.error, ...errors]);
     // If no probe is chosen, the oldest remaining delivery goes next.
     return probe ? [{ ...receiver, probe }] : [];
   });
   const ids = chosen.map(({ probe }) => probe.id);
   const parts = chosen.map(({ probe }) => probe.part);
-  if (chosen.length > 0) await run(bringForwardSql(schema), [...named(chosen), ids, parts]);
+  if (chosen.length > 0) await run(moveProbesToFrontSql(schema), [...receiverParameters(chosen), ids, parts]);
 }
 
-const isDown = ({ failures, error }: FailedRow): boolean => failures >= mostFailures(error);
+const hasExhaustedProbes = ({ failures, error }: FailedProbeRow): boolean => failures >= maxProbeFailures(error);

@@ -1,7 +1,7 @@
 import type { Operation, OperationResults } from './operation';
 
 /** The maximum number of deliveries that are read to count an operation's results. Reading them takes about 10 ms. */
-const mostRead = 2_000;
+const maxCountedDeliveries = 2_000;
 
 /**
  * Counts how many deliveries of each operation have succeeded, failed again or still wait. An operation only queues
@@ -13,7 +13,7 @@ export const resultsSql = (schema: string): string => `
 SELECT o.id, count(*) FILTER (WHERE d.status = 'succeeded')::integer AS succeeded,
        count(*) FILTER (WHERE d.status = 'failed' OR d.failed_again)::integer AS failed,
        count(*) FILTER (WHERE d.status = 'pending' AND NOT d.failed_again)::integer AS waiting,
-       count(*) = ${mostRead} AND o.done > ${mostRead} AS capped
+       count(*) = ${maxCountedDeliveries} AND o.done > ${maxCountedDeliveries} AS capped
   FROM ${schema}.delivery_operations o
  CROSS JOIN LATERAL (
     SELECT d.*
@@ -24,7 +24,7 @@ SELECT o.id, count(*) FILTER (WHERE d.status = 'succeeded')::integer AS succeede
                   WHERE a.delivery_id = d.id ORDER BY a.number DESC LIMIT 1), false) AS failed_again
           FROM ${schema}.deliveries d WHERE d.id = taken.id LIMIT 1) d
      WHERE p.operation = o.id AND (taken.id <> ALL (p.skipped) OR (o.kind = 'send' AND d.status = 'succeeded'))
-     LIMIT ${mostRead}) d
+     LIMIT ${maxCountedDeliveries}) d
  WHERE o.id = ANY ($1::uuid[]) AND (NOT $2::boolean OR o.ended_at > now() - interval '10 minutes')
  GROUP BY o.id`;
 
@@ -49,6 +49,6 @@ export function resultsText(operation: Operation): string {
     .filter(({ count }) => count > 0)
     .map(({ count, label }) => `${count.toLocaleString('en-GB')} ${label}`);
   if (parts.length === 0) return '';
-  const prefix = capped ? `Of ${mostRead.toLocaleString('en-GB')} that were checked, ` : '';
+  const prefix = capped ? `Of ${maxCountedDeliveries.toLocaleString('en-GB')} that were checked, ` : '';
   return `${prefix}${parts.join(', ')}.`;
 }

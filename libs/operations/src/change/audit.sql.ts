@@ -1,7 +1,7 @@
 import { shownChannelSql } from '../find/incoming.sql';
 
 /** The event type of the audit entry for each kind of change, and the SQL key-value pairs of its payload. */
-const entries = {
+const auditEntryFormats = {
   cancel: { type: 'delivery_cancelled', payloadPairs: `'was', was, 'inFlight', in_flight` },
   retry: {
     type: 'delivery_retried',
@@ -13,14 +13,14 @@ const entries = {
  * Returns the CTE `remembered`, which inserts an audit entry for each delivery in the CTE `changed`. `actor` and
  * `event` (the entry's id) are SQL expressions, and `more` appends key-value pairs to the payload.
  */
-export const rememberSql = (
+export const auditEntriesSql = (
   schema: string,
-  kind: keyof typeof entries,
+  kind: keyof typeof auditEntryFormats,
   actor: string,
   event: string,
   more = '',
 ): string => `remembered AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, delivery_id, audit, occurred_at)
-  SELECT ${event}, '${entries[kind].type}', jsonb_build_object('channel', ${shownChannelSql('channel')}, ${entries[kind].payloadPairs}${more}), ${actor}, id, true, clock_timestamp()
+  SELECT ${event}, '${auditEntryFormats[kind].type}', jsonb_build_object('channel', ${shownChannelSql('channel')}, ${auditEntryFormats[kind].payloadPairs}${more}), ${actor}, id, true, clock_timestamp()
     FROM changed
 )`;

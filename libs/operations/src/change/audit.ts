@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
-import { checkLimit, isUuid, optionalText, readCursor, refuseUnknownKeys, writtenCursor } from '../find/conditions';
+import { checkLimit, isUuid, optionalText, readCursor, refuseUnknownKeys, formatCursor } from '../find/conditions';
 import { read } from '../find/read';
 import { pasted } from '../../../options/src';
 import { eventColumns, type EventView } from '../find/views';
@@ -12,7 +12,7 @@ import { eventColumns, type EventView } from '../find/views';
  * $1 delivery · $2 actor · $3 type · $4 µs since 1970 and $5 id of the last event of the previous page · $6 events to
  * check · $7 maximum number of rows. $1 to $5 may be null.
  */
-const auditSql = (schema: string, of: 'everything' | 'a delivery'): string => `
+const auditSql = (schema: string, scope: 'everything' | 'a delivery'): string => `
 SELECT ${eventColumns}, e.delivery_id AS "deliveryId", e.fits, e.nth = $6::bigint AS last,
        (extract(epoch FROM e.occurred_at) * 1000000)::bigint::text AS occurred_us
   FROM (
@@ -20,7 +20,7 @@ SELECT ${eventColumns}, e.delivery_id AS "deliveryId", e.fits, e.nth = $6::bigin
            row_number() OVER (ORDER BY e.occurred_at DESC, e.id DESC) AS nth,
            ($1::uuid IS NULL OR e.delivery_id = $1) AND ($2::text IS NULL OR e.actor = $2) AND ($3::text IS NULL OR e.type = $3) AS fits
       FROM ${schema}.events e
-     WHERE e.audit ${of === 'a delivery' ? 'AND e.delivery_id = $1' : ''}
+     WHERE e.audit ${scope === 'a delivery' ? 'AND e.delivery_id = $1' : ''}
        AND (e.occurred_at, e.id) < (coalesce(timestamptz 'epoch' + $4::float8 * interval '1 us', 'infinity'),
                                     coalesce($5::uuid, 'ffffffff-ffff-ffff-ffff-ffffffffffff'))
      ORDER BY e.occurred_at DESC, e.id DESC
@@ -30,7 +30,7 @@ SELECT ${eventColumns}, e.delivery_id AS "deliveryId", e.fits, e.nth = $6::bigin
  LIMIT $7`;
 
 /** The maximum number of audit events that are checked against the filter for one page. */
-const look = 10_000;
+const maxScannedEvents = 10_000;
 
 /** An audit event with its cursor, whether it matches the filter (`fits`), and whether the scan ended at it (`last`). */
 interface AuditRow extends AuditEvent {
@@ -59,7 +59,7 @@ export class AuditTrail {
       filter.type === undefined ? null : pasted(read.text(filter.type, 'type')).toLowerCase(),
       from?.us ?? null,
       from?.id ?? null,
-      look,
+      maxScannedEvents,
       limit + 1,
     ];
     const scope = deliveryId === undefined ? 'everything' : 'a delivery';
@@ -69,7 +69,7 @@ export class AuditTrail {
     const end = rows.length > limit ? events.at(-1) : rows.findLast(({ last }) => last);
     return {
       events: events.map(({ occurred_us: _1, fits: _2, last: _3, ...event }) => event),
-      next: end && writtenCursor({ us: end.occurred_us, id: end.id }),
+      next: end && formatCursor({ us: end.occurred_us, id: end.id }),
     };
   }
 }

@@ -8,7 +8,7 @@ export const outboxPrefix = 'webhooks.';
  *
  * $1 channel · $2 maximum number of deliveries
  */
-export const deleteOfChannelSql = (schema: string): string => `
+export const deleteChannelDeliveriesSql = (schema: string): string => `
 WITH found AS MATERIALIZED (
   SELECT id FROM (${waitingSql(schema, 'd.id', '$1')}
           UNION ALL SELECT d.id FROM ${schema}.deliveries d

@@ -59,7 +59,7 @@ export async function describeMissedEmails(
   if (lacksLane(handler) || (await isRecordedByOlderProcess(run, schema, handler))) {
     return `A process of nest-deliveries 1.3.0 or earlier records emails of ${name} without a lane, so the pause misses them. ${advice}`;
   }
-  if (await isTrue(run, hasEmailsWithoutLaneSql(schema), [name])) {
+  if (await queryBoolean(run, hasEmailsWithoutLaneSql(schema), [name])) {
     return `The pause misses the pending emails of ${name} that nest-deliveries 1.3.0 or earlier has recorded without a lane. ${advice}`;
   }
   return undefined;
@@ -74,12 +74,12 @@ async function isRecordedByOlderProcess(
   if (hasLaneInEveryRelease(channel, { tenant: shown?.tenant, perSecond })) {
     return false;
   }
-  const mayRead = await isTrue(run, `SELECT ${mayReadProcesses(schema)} AS found`);
-  return mayRead && isTrue(run, hasOlderProcessSql(schema), [name, libraryVersion]);
+  const mayRead = await queryBoolean(run, `SELECT ${mayReadProcesses(schema)} AS found`);
+  return mayRead && queryBoolean(run, hasOlderProcessSql(schema), [name, libraryVersion]);
 }
 
 /** Runs a statement that selects the boolean column `found`, and returns its value. */
-async function isTrue(run: WorkerStatement, sql: string, values?: unknown[]): Promise<boolean> {
+async function queryBoolean(run: WorkerStatement, sql: string, values?: unknown[]): Promise<boolean> {
   const [row] = await run<{ found: boolean }>(sql, values);
   return row?.found === true;
 }

@@ -21,12 +21,12 @@ import {
   type WorkerStatement,
 } from '../../../queue/src';
 import { actorOf, isUuid, optionalFlag } from '../find/conditions';
-import { byChannel } from '../background/change.sql';
-import { ofDeliverySql } from '../background/operation.sql';
+import { settingByChannelJson } from '../background/change.sql';
+import { operationsOfDeliverySql } from '../background/operation.sql';
 import { onlyRow } from '../only-row';
-import { rememberSql } from './audit.sql';
+import { auditEntriesSql } from './audit.sql';
 import { RevivableChannels } from './revivable-channels';
-import { type DeliveryDetail, detailOf, eventColumns, runColumns, summaryColumns } from '../find/views';
+import { type DeliveryDetail, parseDetailTimes, eventColumns, runColumns, summaryColumns } from '../find/views';
 
 /**
  * Builds the statement that retries or cancels one delivery. It waits for the row's lock and checks the locked version,
@@ -35,12 +35,18 @@ import { type DeliveryDetail, detailOf, eventColumns, runColumns, summaryColumns
  *
  * $1 id · $2 actor · $3 id for the event
  */
-const oneSql = (schema: string, kind: 'cancel' | 'retry', refusal: string, change: string, more = ''): string => `
+const changeOneDeliverySql = (
+  schema: string,
+  kind: 'cancel' | 'retry',
+  refusal: string,
+  change: string,
+  more = '',
+): string => `
 WITH target AS MATERIALIZED (
   SELECT ${lockedColumns}, d.deadline FROM ${schema}.deliveries d WHERE d.id = $1 FOR UPDATE
 ), judged AS MATERIALIZED (
   SELECT d.*, ${refusal} AS refusal FROM target d
-), locked AS (SELECT * FROM judged WHERE refusal IS NULL), ${change}, ${rememberSql(schema, kind, '$2', '$3')}
+), locked AS (SELECT * FROM judged WHERE refusal IS NULL), ${change}, ${auditEntriesSql(schema, kind, '$2', '$3')}
 SELECT d.channel, d.status, d.claim_token IS NOT NULL AS in_flight, d.refusal, d.ordering_key, changed.due_at${more}
   FROM judged d LEFT JOIN changed ON true`;
 
@@ -50,7 +56,7 @@ SELECT d.channel, d.status, d.claim_token IS NOT NULL AS in_flight, d.refusal, d
  * $1 id · $2 actor · $3 id for the event · $4 the lease of each channel · $5 a new last error, or null
  */
 export const cancelSql = (schema: string): string =>
-  oneSql(
+  changeOneDeliverySql(
     schema,
     'cancel',
     `CASE WHEN d.status NOT IN ('pending', 'failed') THEN 'ended' END`,
@@ -65,7 +71,7 @@ export const cancelSql = (schema: string): string =>
  */
 export function retrySql(schema: string): string {
   const change = retryLocked(schema, { isNamed: true, behind: '$5::boolean' });
-  return oneSql(
+  return changeOneDeliverySql(
     schema,
     'retry',
     retryRefusal('$4::text[]'),
@@ -75,10 +81,10 @@ export function retrySql(schema: string): string {
 }
 
 /** The key of the internal option of `cancel` that marks a delivery as skipped by its receiver. */
-const skips = Symbol('skips');
+const skippedOptionKey = Symbol('skips');
 
 /** An internal option of `cancel`, for the package's own libraries. It records that the receiver skipped the delivery. */
-export const asSkipped = { [skips]: true };
+export const asSkipped = { [skippedOptionKey]: true };
 
 /**
  * A delivery with its attempts, event and operations, in one snapshot. `blockedBy` is the first unfinished delivery of
@@ -95,7 +101,7 @@ SELECT ${summaryColumns}, ${runColumns}, d.payload, d.output, d.recipient, d.cra
        (SELECT coalesce(json_agg(e ORDER BY e."occurredAt"), '[]')
           FROM (SELECT ${eventColumns} FROM ${schema}.events e WHERE e.delivery_id = d.id
                  UNION ALL
-                SELECT ${eventColumns} FROM ${schema}.events e WHERE e.id IN (${ofDeliverySql(schema, 'd.id')})) e) AS operations,
+                SELECT ${eventColumns} FROM ${schema}.events e WHERE e.id IN (${operationsOfDeliverySql(schema, 'd.id')})) e) AS operations,
        (SELECT to_json(b)
           FROM (${headSql(schema, 'h.id, h.status, h.claim_token IS NOT NULL AS "inFlight", h.attempts, h.last_error AS "lastError", h.due_at AS "dueAt"')}) b
          WHERE d.status = 'pending') AS "blockedBy"
@@ -129,7 +135,7 @@ export interface CancelledDelivery {
 }
 
 /** The timeout for changing one delivery, which another session may have locked. */
-const changeTimeout = 10_000;
+const changeTimeoutMs = 10_000;
 
 /** Retries, cancels and reads a single delivery. */
 @Injectable()
@@ -147,16 +153,16 @@ export class OneDelivery {
     const behind = optionalFlag(options.restartAgeBehind, 'restartAgeBehind');
     const values = [id, actor, uuidv7(), await this.revivable.names(), behind];
     // No timeout: there may be a million deliveries behind it.
-    const row = await this.change('retry', id, retrySql(this.queue.schema), values, behind ? 0 : changeTimeout);
+    const row = await this.change('retry', id, retrySql(this.queue.schema), values, behind ? 0 : changeTimeoutMs);
     this.wakeUps.changed(row.channel);
     return { dueAt: row.due_at, restartedBehind: row.restarted_behind };
   }
 
   async cancel(id: string, options: { actor: string }): Promise<CancelledDelivery> {
     const actor = actorOf(options);
-    const leases = byChannel(this.channels.all(), 'lease');
-    const values = [id, actor, uuidv7(), leases, skips in options ? skippedError : null];
-    const row = await this.change('cancel', id, cancelSql(this.queue.schema), values, changeTimeout);
+    const leases = settingByChannelJson(this.channels.all(), 'lease');
+    const values = [id, actor, uuidv7(), leases, skippedOptionKey in options ? skippedError : null];
+    const row = await this.change('cancel', id, cancelSql(this.queue.schema), values, changeTimeoutMs);
     if (row.ordering_key !== null) this.wakeUps.changed(row.channel);
     return { was: row.status, wasInFlight: row.in_flight };
   }
@@ -165,7 +171,7 @@ export class OneDelivery {
     if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
     return this.database.read(async (run) => {
       const [row] = await run<DeliveryDetail>(showSql(this.queue.schema), [id]);
-      return row ? detailOf(row) : this.refuseUnknown(run, id);
+      return row ? parseDetailTimes(row) : this.throwNotFound(run, id);
     });
   }
 
@@ -179,38 +185,38 @@ export class OneDelivery {
     id: string,
     text: string,
     values: unknown[],
-    limit: number,
+    timeoutMs: number,
   ): Promise<ChangedRow> {
     if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
     const row = await this.database.transaction(
-      async (run) => (await run<ChangedRow>(text, values))[0] ?? this.refuseUnknown(run, id),
-      limit,
+      async (run) => (await run<ChangedRow>(text, values))[0] ?? this.throwNotFound(run, id),
+      timeoutMs,
     );
     if (row.refusal === null) return row;
-    throw new DeliveryStateError(id, kind, row.status, row.in_flight, refusals[row.refusal]);
+    throw new DeliveryStateError(id, kind, row.status, row.in_flight, refusalMessages[row.refusal]);
   }
 
   /**
    * Throws a `DeliveryNotFoundError` that explains why the id is unknown. It runs a separate statement, in order to see
    * the commit of a clean-up that the first statement had to wait for.
    */
-  private async refuseUnknown(run: WorkerStatement, id: string): Promise<never> {
-    const rows = await run<UnknownRow>(wasAbandonedSql(this.queue.schema), [id]);
+  private async throwNotFound(run: WorkerStatement, id: string): Promise<never> {
+    const rows = await run<UnknownIdRow>(wasAbandonedSql(this.queue.schema), [id]);
     const { abandoned, isEvent, onlyDelivery } = onlyRow(rows);
-    const step = onlyDelivery
+    const advice = onlyDelivery
       ? `To see its only delivery, run "npx nest-deliveries show ${onlyDelivery}".`
       : `To find its deliveries, run "npx nest-deliveries search ${id}".`;
     throw new DeliveryNotFoundError(
       id,
       abandoned,
       undefined,
-      isEvent ? `This is the id of an event. ${step}` : undefined,
+      isEvent ? `This is the id of an event. ${advice}` : undefined,
     );
   }
 }
 
 /** The error message for each reason why a delivery can't be retried or cancelled. */
-const refusals = {
+const refusalMessages = {
   ended: 'Only pending and failed deliveries can be cancelled.',
   not_ended_badly: 'Only failed and cancelled deliveries can be retried. Pending ones are sent automatically.',
   cancelled_in_order:
@@ -220,7 +226,7 @@ const refusals = {
 } as const;
 
 /** What is known about an id that no delivery has. */
-interface UnknownRow {
+interface UnknownIdRow {
   readonly abandoned: boolean;
   readonly isEvent: boolean;
   readonly onlyDelivery: string | null;
@@ -232,7 +238,7 @@ interface ChangedRow {
   readonly channel: string;
   readonly status: DeliveryStatus;
   readonly in_flight: boolean;
-  readonly refusal: keyof typeof refusals | null;
+  readonly refusal: keyof typeof refusalMessages | null;
   readonly due_at: Date;
   readonly restarted_behind: number;
 }

@@ -23,20 +23,20 @@ import { describeMissedEmails } from './missed-emails';
 import type { Duration } from '../../../options/src';
 
 /** The SQL columns that present the hold of the lane `l`, such as after a `Retry-After`, as a pause. */
-const hold = `l.channel, l.lane, l.reason, NULL::text AS actor, l.held_since AS since, l.held_until AS until`;
+const holdAsPauseColumns = `l.channel, l.lane, l.reason, NULL::text AS actor, l.held_since AS since, l.held_until AS until`;
 
 /** The pauses in force. Rows whose `until` has passed are ignored. */
 export const pausesSql = (schema: string): string => `
 SELECT channel, lane, reason, actor, since, until
   FROM (SELECT channel, lane, reason, actor, since, until FROM ${schema}.delivery_pauses
          UNION ALL
-        SELECT ${hold} FROM ${schema}.delivery_lanes l WHERE l.reason <> 'postponed') p
+        SELECT ${holdAsPauseColumns} FROM ${schema}.delivery_lanes l WHERE l.reason <> 'postponed') p
  WHERE until IS NULL OR until > now()
  ORDER BY channel, lane, reason
  LIMIT 1000`;
 
 export const readPauses = async (run: WorkerStatement, schema: string): Promise<PauseView[]> =>
-  (await run<PauseRow>(pausesSql(schema))).map(viewOf);
+  (await run<PauseRow>(pausesSql(schema))).map(toPauseView);
 
 /**
  * Pauses a channel or a lane for an operator, replacing an earlier pause by an operator. Inserts and returns nothing if
@@ -74,7 +74,7 @@ WITH resumed AS (
   DELETE FROM ${schema}.delivery_pauses p WHERE p.channel = $1 AND (p.lane = $2 OR $2 = '' AND p.problem IS NOT NULL)
   RETURNING channel, lane, reason, actor, since, until
 ), lane AS MATERIALIZED (
-  SELECT ${hold} FROM ${schema}.delivery_lanes l WHERE l.channel = $1 AND l.lane = $2 FOR UPDATE
+  SELECT ${holdAsPauseColumns} FROM ${schema}.delivery_lanes l WHERE l.channel = $1 AND l.lane = $2 FOR UPDATE
 ), freed AS (
   ${endHolds(schema, 'l.channel = lane.channel AND l.lane = lane.lane', 'FROM lane')}
 ), found AS (
@@ -95,14 +95,14 @@ SELECT EXISTS (
   ${waitingSql(schema, '', '$1')}
   UNION ALL SELECT FROM ${schema}.deliveries d WHERE d.status <> 'pending' AND d.channel = $1) AS found`;
 
-const mostMs = 3_650 * dayMs;
+const maxPauseMs = 3_650 * dayMs;
 
 /** A pause as it is stored, with an empty `lane` for a whole channel. */
 interface PauseRow extends Omit<PauseView, 'lane'> {
   readonly lane: string;
 }
 
-const viewOf = (row: PauseRow): PauseView => ({ ...row, lane: row.lane || null });
+const toPauseView = (row: PauseRow): PauseView => ({ ...row, lane: row.lane || null });
 
 /** Pauses and resumes channels and lanes. */
 @Injectable()
@@ -122,39 +122,52 @@ export class Pauses {
   }
 
   async pause(target: PauseTarget, options: PauseOptions): Promise<PauseResult> {
-    const { channel, lane: given } = checkTarget(target);
+    const { channel, lane: requestedLane } = checkTarget(target);
     const actor = actorOf(options);
-    const { until, length } = endOf(options);
+    const { until, length } = readPauseEnd(options);
     await this.requireChannel(channel);
-    const known = given === '' ? undefined : await this.receivers.laneOf(channel, given);
-    const lane = known ?? given;
+    const knownLane = requestedLane === '' ? undefined : await this.receivers.laneOf(channel, requestedLane);
+    const lane = knownLane ?? requestedLane;
     const handler = lane !== '' && hasHandlers(channel) ? await this.handlers.one(channel, lane) : undefined;
-    const missed =
+    const missedEmailsWarning =
       handler && (await this.database.read((run) => describeMissedEmails(run, this.queue.schema, handler)));
-    const [row] = await this.change(pauseSql(this.queue.schema), [channel, lane, actor, until, length, uuidv7()]);
+    const [row] = await this.runInTransaction(pauseSql(this.queue.schema), [
+      channel,
+      lane,
+      actor,
+      until,
+      length,
+      uuidv7(),
+    ]);
     if (!row) throw new InvalidRequestError('until', 'must be in the future');
-    if (lane === '') return viewOf(row);
-    if (handler) return { ...viewOf(row), receiverName: lane, ...(missed !== undefined && { warning: missed }) };
-    if (known !== undefined) return { ...viewOf(row), receiverName: await this.receivers.nameOf(channel, lane) };
+    if (lane === '') return toPauseView(row);
+    if (handler)
+      return {
+        ...toPauseView(row),
+        receiverName: lane,
+        ...(missedEmailsWarning !== undefined && { warning: missedEmailsWarning }),
+      };
+    if (knownLane !== undefined)
+      return { ...toPauseView(row), receiverName: await this.receivers.readName(channel, lane) };
     const warning = `No receiver "${lane}" of ${channel} is known, so the pause holds back nothing yet. Check the name with a search.`;
-    return { ...viewOf(row), warning };
+    return { ...toPauseView(row), warning };
   }
 
   async resume(target: PauseTarget, options: { actor: string }): Promise<PauseView[]> {
     const { channel, lane } = checkTarget(target);
     const actor = actorOf(options);
-    const end = (which: string): Promise<PauseRow[]> =>
-      this.change(resumeSql(this.queue.schema), [channel, which, actor, uuidv7()]);
+    const removePauses = (pausedLane: string): Promise<PauseRow[]> =>
+      this.runInTransaction(resumeSql(this.queue.schema), [channel, pausedLane, actor, uuidv7()]);
     // A pause with exactly this text comes first, even if the text has become the name of a receiver since.
-    const rows = await end(lane);
-    const meant = rows.length > 0 ? lane : (await this.receivers.resolved({ channel, lane })).lane;
-    if (meant !== lane) rows.push(...(await end(meant)));
-    const due = channel === everyChannel ? this.channels.all().map(({ name }) => name) : [channel];
-    for (const each of due) this.wakeUps.changed(each);
-    return rows.map(viewOf);
+    const rows = await removePauses(lane);
+    const resolvedLane = rows.length > 0 ? lane : (await this.receivers.resolved({ channel, lane })).lane;
+    if (resolvedLane !== lane) rows.push(...(await removePauses(resolvedLane)));
+    const channelsToWake = channel === everyChannel ? this.channels.all().map(({ name }) => name) : [channel];
+    for (const name of channelsToWake) this.wakeUps.changed(name);
+    return rows.map(toPauseView);
   }
 
-  private change(text: string, values: unknown[]): Promise<PauseRow[]> {
+  private runInTransaction(text: string, values: unknown[]): Promise<PauseRow[]> {
     return this.database.transaction((run) => run<PauseRow>(text, values));
   }
 
@@ -170,11 +183,11 @@ export class Pauses {
 }
 
 /** Validates when a pause ends: at the instant `until`, after `length` ms, or, if both are null, when it is resumed. */
-function endOf(options: PauseOptions): { until: Date | null; length: number | null } {
+function readPauseEnd(options: PauseOptions): { until: Date | null; length: number | null } {
   const until = optionalInstant(options.until, 'until');
   const length = optionalDuration(options.for, 'for');
   if (until !== null && length !== null) throw new InvalidRequestError('for', 'and until cannot be combined');
-  if (length !== null && (length === 0 || length > mostMs)) {
+  if (length !== null && (length === 0 || length > maxPauseMs)) {
     throw new InvalidRequestError('for', 'must be above 0 and at most ten years');
   }
   return { until, length };

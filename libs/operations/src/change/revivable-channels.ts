@@ -2,10 +2,10 @@ import { Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import { ChannelRegistry, codeOf, DeliveriesLogger, OwnDatabase, Queue } from '../../../queue/src';
 
 /** The timeout for storing the channels' `revivesCancelled` at startup. */
-const patience = 2_000;
+const storeTimeoutMs = 2_000;
 
 /** Stores `revivesCancelled` for each channel where it has changed. $1 channels · $2 their settings */
-const storeSql = (schema: string): string => `
+const storeRevivableSql = (schema: string): string => `
 INSERT INTO ${schema}.delivery_channels (channel, revives_cancelled)
 SELECT * FROM unnest($1::text[], $2::boolean[]) AS own (channel, revives_cancelled)
  WHERE NOT EXISTS (SELECT FROM ${schema}.delivery_channels c WHERE c.channel = own.channel AND c.revives_cancelled = own.revives_cancelled)
@@ -13,7 +13,7 @@ SELECT * FROM unnest($1::text[], $2::boolean[]) AS own (channel, revives_cancell
 ON CONFLICT (channel) DO UPDATE SET revives_cancelled = excluded.revives_cancelled`;
 
 /** Selects the channels of other processes whose cancelled deliveries can be retried. $1 channels of this process */
-const storedSql = (schema: string): string => `
+const otherRevivableChannelsSql = (schema: string): string => `
 SELECT c.channel FROM ${schema}.delivery_channels c WHERE c.revives_cancelled AND c.channel <> ALL ($1::text[])`;
 
 /**
@@ -39,14 +39,14 @@ export class RevivableChannels implements OnApplicationBootstrap {
     if (this.queue.options.passive || sent.length === 0) return;
     const values = [sent.map(({ name }) => name), sent.map(({ revivesCancelled }) => revivesCancelled)];
     await this.database
-      .transaction((run) => run(storeSql(this.queue.schema), values), patience)
+      .transaction((run) => run(storeRevivableSql(this.queue.schema), values), storeTimeoutMs)
       .catch((error: unknown) => this.logger.debug(`The settings of channels were not stored: ${codeOf(error)}.`));
   }
 
   /** Returns the names of the channels, in any process, whose cancelled deliveries may be retried. */
   async names(): Promise<string[]> {
     const stored = await this.database
-      .rows<{ channel: string }>(storedSql(this.queue.schema), [this.channels.names()])
+      .rows<{ channel: string }>(otherRevivableChannelsSql(this.queue.schema), [this.channels.names()])
       .catch((error: unknown) => {
         // 42501: the role has its rights from before the table existed. 42P01: a command runs before the migration.
         if (['42501', '42P01'].includes(codeOf(error))) return [];

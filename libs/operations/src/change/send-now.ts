@@ -26,9 +26,9 @@ import { tenantOfLaneSql } from '../find/pairs.sql';
 import type { SendNowTarget, SentNow } from '../overview/receivers';
 
 /** How long `sendNow` waits for the outcome of the attempt. */
-const patience = 3_000;
+const outcomeTimeoutMs = 3_000;
 /** How often `sendNow` reads the delivery while it waits for the outcome. */
-const pace = 50;
+const outcomePollIntervalMs = 50;
 
 /**
  * The next delivery of a receiver: the one that is due first, unless it is scheduled or behind another one of its key.
@@ -37,7 +37,7 @@ const pace = 50;
  *
  * @param inAnyLane ignores the lane
  */
-const nextOfSql = (schema: string, inAnyLane: boolean): string => {
+const nextDeliverySql = (schema: string, inAnyLane: boolean): string => {
   const inLane = inAnyLane ? '$2::text IS NOT NULL' : 'd.lane = $2';
   const first = (where: string, order = 'ORDER BY d.due_at'): string => `
   (SELECT d.id, d.due_at FROM ${schema}.deliveries d
@@ -82,12 +82,12 @@ const outcomeSql = (schema: string): string => `
 SELECT d.status, d.attempts, d.claim_token IS NOT NULL AS in_flight, d.last_error, d.due_at FROM ${schema}.deliveries d WHERE d.id = $1`;
 
 /** The state of a delivery when an extra attempt was requested, with the reason if the request was refused. */
-interface HurriedRow {
+interface SendRequestRow {
   readonly channel: string;
   readonly status: DeliveryStatus;
   readonly attempts: number;
   readonly in_flight: boolean;
-  readonly refusal: keyof typeof refusals | null;
+  readonly refusal: keyof typeof refusalMessages | null;
 }
 
 interface OutcomeRow {
@@ -99,7 +99,7 @@ interface OutcomeRow {
 }
 
 /** The error message for each reason why a delivery can't be sent now. */
-const refusals = {
+const refusalMessages = {
   ended: 'Only pending deliveries can be sent now. Retry a failed one instead.',
   incoming: 'It waits for a process that has its handler. Start one.',
   paused: 'Its channel or lane is paused. Resume it first.',
@@ -118,33 +118,33 @@ export class SendNow {
 
   async send(target: SendNowTarget, options: { readonly actor: string }): Promise<SentNow> {
     const actor = actorOf(options);
-    const id = await this.find(target);
+    const id = await this.findDeliveryId(target);
     if (id === undefined) return { id: null, outcome: 'nothing', error: null, nextAttemptAt: null };
     const [row] = await this.database.transaction(
-      (run) => run<HurriedRow>(sendNowSql(this.queue.schema), [id, actor, uuidv7()]),
+      (run) => run<SendRequestRow>(sendNowSql(this.queue.schema), [id, actor, uuidv7()]),
       10_000,
     );
     if (!row) throw new DeliveryNotFoundError(id, false);
-    if (row.refusal) throw new DeliveryStateError(id, 'send', row.status, row.in_flight, refusals[row.refusal]);
+    if (row.refusal) throw new DeliveryStateError(id, 'send', row.status, row.in_flight, refusalMessages[row.refusal]);
     this.wakeUps.changed(row.channel);
-    return this.outcome(id, row.attempts - (row.in_flight ? 1 : 0));
+    return this.waitForOutcome(id, row.attempts - (row.in_flight ? 1 : 0));
   }
 
   /** Returns the id of the delivery to send: the given one, or the receiver's next. Undefined if none is waiting. */
-  private async find(target: SendNowTarget): Promise<string | undefined> {
+  private async findDeliveryId(target: SendNowTarget): Promise<string | undefined> {
     refuseUnknownKeys(target, ['id', 'channel', 'lane']);
     const { id, channel, lane } = target as { id?: unknown; channel?: unknown; lane?: unknown };
     if (id !== undefined) {
       if (!isUuid(id)) throw new DeliveryNotFoundError(typeof id === 'string' ? id : typeof id, false);
       return id;
     }
-    const given = { channel: optionalText(channel, 'channel') ?? '', lane: optionalText(lane, 'lane') ?? '' };
-    if (!given.channel) throw new InvalidRequestError('channel', 'must name a channel, or id a delivery');
-    const of = await this.receivers.resolved(given);
+    const requested = { channel: optionalText(channel, 'channel') ?? '', lane: optionalText(lane, 'lane') ?? '' };
+    if (!requested.channel) throw new InvalidRequestError('channel', 'must name a channel, or id a delivery');
+    const receiver = await this.receivers.resolved(requested);
     // Up to 1.3.0, email handlers had no lanes, so programs name only their channel.
-    const inAnyLane = of.channel === emailHandlersChannel && of.lane === '';
-    const sql = nextOfSql(this.queue.schema, inAnyLane);
-    const [next] = await this.database.rows<{ id: string }>(sql, [of.channel, of.lane]);
+    const inAnyLane = receiver.channel === emailHandlersChannel && receiver.lane === '';
+    const sql = nextDeliverySql(this.queue.schema, inAnyLane);
+    const [next] = await this.database.rows<{ id: string }>(sql, [receiver.channel, receiver.lane]);
     return next?.id;
   }
 
@@ -153,19 +153,19 @@ export class SendNow {
    *
    * @param attemptsBefore the number of attempts that had ended before the request
    */
-  private async outcome(id: string, before: number): Promise<SentNow> {
-    const until = performance.now() + patience;
+  private async waitForOutcome(id: string, attemptsBefore: number): Promise<SentNow> {
+    const until = performance.now() + outcomeTimeoutMs;
     for (;;) {
       const [row] = await this.database.rows<OutcomeRow>(outcomeSql(this.queue.schema), [id]);
       if (row?.status === 'succeeded') return { id, outcome: 'succeeded', error: null, nextAttemptAt: null };
-      if (row && !row.in_flight && row.attempts > before) {
+      if (row && !row.in_flight && row.attempts > attemptsBefore) {
         const nextAttemptAt = row.status === 'pending' ? row.due_at : null;
         return { id, outcome: 'failed', error: row.last_error, nextAttemptAt };
       }
       if (!row || row.status === 'cancelled' || performance.now() > until) {
         return { id, outcome: 'waiting', error: null, nextAttemptAt: row?.due_at ?? null };
       }
-      await sleep(pace);
+      await sleep(outcomePollIntervalMs);
     }
   }
 }

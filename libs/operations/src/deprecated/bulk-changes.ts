@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, InvalidRequestError, OwnDatabase, Queue, WakeUps } from '../../../queue/src';
 import { dayMs } from '../../../utils/src';
-import { type Change, type Changed, changeSql, type Statement } from '../background/change.sql';
+import { type BatchChange, type BatchResult, changeSql, type Statement } from '../background/change.sql';
 import {
   actorOf,
   checkLimit,
@@ -13,7 +13,7 @@ import {
   readCursor,
   refuseUnknownKeys,
   requireConditions,
-  writtenCursor,
+  formatCursor,
 } from '../find/conditions';
 import { DeliveryFinder } from '../find/delivery-finder';
 import { matchingSql } from '../find/list.sql';
@@ -22,17 +22,17 @@ import { onlyRow } from '../only-row';
 import { QueueState } from '../situation/queue-state';
 import type { BulkCount, BulkOperation, BulkReport, BulkRetryOptions } from './types';
 
-const mostPerCall = 10_000;
+const maxDeliveriesPerCall = 10_000;
 /** The number of deliveries that one transaction changes. */
 const batchSize = 500;
 /** The number of deliveries per transaction with `restartAgeBehind`, where thousands may wait behind each. */
 const batchSizeWithRestartAge = 20;
 /** The time after which a bulk retry or cancel starts no further batch. */
-const patience = 10_000;
+const callTimeBudgetMs = 10_000;
 /** The timeout of each statement of a bulk change. Finding the oldest deliveries reads all that match. */
-const timeout = 60_000;
+const statementTimeoutMs = 60_000;
 /** The number of extra batches in which a bulk change retries deliveries that were locked. */
-const tries = 3;
+const maxLockedRetries = 3;
 
 /** Selects the database's time, rounded up to a whole ms because a `Date` is no more precise. */
 const nowSql = `SELECT date_trunc('milliseconds', clock_timestamp()) + interval '1 ms' AS now`;
@@ -70,14 +70,14 @@ export class BulkChanges {
 
   /** Retries or cancels the matching deliveries in batches, oldest first, for about ten seconds. */
   async change(kind: BulkOperation, conditions: DeliveryConditions, options: BulkRetryOptions): Promise<BulkReport> {
-    const until = performance.now() + patience;
+    const until = performance.now() + callTimeBudgetMs;
     requireConditions(conditions, kind);
-    const request = await this.read(kind, options);
-    const limit = checkLimit(options.limit, mostPerCall, mostPerCall);
+    const request = await this.readOptions(kind, options);
+    const limit = checkLimit(options.limit, maxDeliveriesPerCall, maxDeliveriesPerCall);
     const select = await this.finder.selector(conditions, { kind, asOf: request.asOf });
     // One more than the limit tells whether anything is left.
     const { text, values } = oldestSql(select(), readCursor(options.after), limit + 1);
-    const found = await this.database.transaction((run) => run<Cursor>(text, values), timeout);
+    const found = await this.database.transaction((run) => run<Cursor>(text, values), statementTimeoutMs);
     const ids = found.slice(0, limit).map(({ id }) => id);
     const maxBatchSize = request.restartAgeBehind ? batchSizeWithRestartAge : batchSize;
     const busy: string[] = [];
@@ -85,7 +85,9 @@ export class BulkChanges {
     let changed = 0;
     const changeBatch = async (batch: readonly string[]): Promise<void> => {
       const change = changeSql(this.queue.schema, { ...request, ids: batch }, this.channels.all());
-      const done = onlyRow(await this.database.transaction((run) => run<Changed>(change.text, change.values), timeout));
+      const done = onlyRow(
+        await this.database.transaction((run) => run<BatchResult>(change.text, change.values), statementTimeoutMs),
+      );
       this.state.forget();
       for (const channel of done.channels) this.wakeUps.changed(channel);
       changed += done.changed.length;
@@ -96,9 +98,10 @@ export class BulkChanges {
       await changeBatch(batch);
       taken += batch.length;
     }
-    for (let retry = 0; retry < tries && busy.length > 0; retry += 1) await changeBatch(busy.splice(0, maxBatchSize));
+    for (let retry = 0; retry < maxLockedRetries && busy.length > 0; retry += 1)
+      await changeBatch(busy.splice(0, maxBatchSize));
     const resumeAfter = taken < found.length ? found[taken - 1] : undefined;
-    return { changed, busy: busy.length, next: resumeAfter && writtenCursor(resumeAfter) };
+    return { changed, busy: busy.length, next: resumeAfter && formatCursor(resumeAfter) };
   }
 
   /**
@@ -106,14 +109,14 @@ export class BulkChanges {
    *
    * @throws InvalidRequestError
    */
-  private async read(kind: BulkOperation, options: BulkRetryOptions): Promise<Omit<Change, 'ids'>> {
-    const ofRetry = kind === 'retry' ? ['spreadOver', 'restartAgeBehind'] : [];
-    refuseUnknownKeys(options, ['actor', 'asOf', 'limit', 'after', ...ofRetry]);
+  private async readOptions(kind: BulkOperation, options: BulkRetryOptions): Promise<Omit<BatchChange, 'ids'>> {
+    const retryOnlyKeys = kind === 'retry' ? ['spreadOver', 'restartAgeBehind'] : [];
+    refuseUnknownKeys(options, ['actor', 'asOf', 'limit', 'after', ...retryOnlyKeys]);
     const spread = optionalDuration(options.spreadOver, 'spreadOver') ?? 0;
     if (spread > dayMs) throw new InvalidRequestError('spreadOver', 'must be 24 hours at most');
     return {
       kind,
-      spread,
+      spreadMs: spread,
       actor: actorOf(options),
       restartAgeBehind: optionalFlag(options.restartAgeBehind, 'restartAgeBehind'),
       asOf: optionalInstant(options.asOf, 'asOf') ?? onlyRow(await this.database.rows<{ now: Date }>(nowSql)).now,

@@ -11,11 +11,11 @@ import { onlyRow } from '../only-row';
 import type { ChannelThroughput, QueueStats, Throughput, ThroughputOptions } from './types';
 
 /** The cap of a channel's counts of pending and of failed deliveries in `stats`. */
-const mostCounted = 10_000;
+const maxBacklogCount = 10_000;
 /** The cap of a channel's count of due deliveries in `stats`. */
-const mostDue = 2_000;
+const maxDueCount = 2_000;
 /** The number of ended deliveries per channel and status up to which `throughput` counts exactly, without sampling. */
-const mostExact = 40_000;
+const maxExactCount = 40_000;
 /** The number of parts in which `throughput` samples a time bucket, so that a burst isn't taken for a steady rate. */
 const partsPerBucket = 4;
 /** The number of deliveries that `throughput` reads per part of a time bucket when it samples. */
@@ -54,9 +54,9 @@ function throughputSql(schema: string): string {
   const startOf = (nth: string): string => `$1::timestamptz + ${nth} * $2::float8 * interval '1 ms'`;
   return `
 WITH RECURSIVE ${endedPairsSql(schema)}, pair AS MATERIALIZED (
-  SELECT pair.*, CASE WHEN seen.count > ${mostExact} THEN ${sampleSizePerPart} ELSE ${mostExact + 1} END AS most
+  SELECT pair.*, CASE WHEN seen.count > ${maxExactCount} THEN ${sampleSizePerPart} ELSE ${maxExactCount + 1} END AS most
     FROM ended pair
-   CROSS JOIN LATERAL (SELECT count(*) FROM (SELECT ${ofPair} AND d.settled_at >= $1 LIMIT ${mostExact + 1}) d) seen
+   CROSS JOIN LATERAL (SELECT count(*) FROM (SELECT ${ofPair} AND d.settled_at >= $1 LIMIT ${maxExactCount + 1}) d) seen
    WHERE seen.count > 0
 )
 SELECT ${shownChannelSql('pair.channel')} AS channel, pair.status, part.nth / ${partsPerBucket} AS bucket, bool_or(seen.count = pair.most) AS estimated,
@@ -108,17 +108,17 @@ export class Statistics {
   async stats(): Promise<QueueStats> {
     const known = this.channels.names();
     const pauses = await this.pauses.all();
-    const rows = await this.database.rows<StatsRow>(statsSql(this.queue.schema), [known, mostCounted + 1]);
+    const rows = await this.database.rows<StatsRow>(statsSql(this.queue.schema), [known, maxBacklogCount + 1]);
     const channels = rows.map((row) => {
-      const own = pauses.filter(({ channel }) => channel === row.channel);
+      const channelPauses = pauses.filter(({ channel }) => channel === row.channel);
       return {
         channel: row.channel,
         known: known.includes(row.channel),
-        pauses: own.filter(({ lane }) => lane === null),
-        pausedLanes: own.filter(({ lane }) => lane !== null).length,
-        pending: capped(row.pending),
-        failed: capped(row.failed),
-        due: Math.min(row.due, mostDue),
+        pauses: channelPauses.filter(({ lane }) => lane === null),
+        pausedLanes: channelPauses.filter(({ lane }) => lane !== null).length,
+        pending: toCappedCount(row.pending),
+        failed: toCappedCount(row.failed),
+        due: Math.min(row.due, maxDueCount),
         inFlight: row.in_flight,
         oldestPendingSince: row.oldest,
       };
@@ -155,7 +155,10 @@ export class Statistics {
   }
 }
 
-const capped = (count: number): CappedCount => ({ count: Math.min(count, mostCounted), capped: count > mostCounted });
+const toCappedCount = (count: number): CappedCount => ({
+  count: Math.min(count, maxBacklogCount),
+  capped: count > maxBacklogCount,
+});
 
 /**
  * Validates the options of `throughput`, and returns the lengths of its window and buckets in ms.

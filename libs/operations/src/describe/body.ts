@@ -3,15 +3,15 @@ import type { MessageDescription } from '../../../queue/src';
 import type { DeliveryDetail } from '../find/views';
 
 /** Converts a channel's description into the `content` and `body` that `show` returns. Bytes become UTF-8 or base64. */
-export function contentOf({ content, body }: MessageDescription): Pick<DeliveryDetail, 'content' | 'body'> {
+export function toContentAndBody({ content, body }: MessageDescription): Pick<DeliveryDetail, 'content' | 'body'> {
   if (!(body instanceof Uint8Array)) return { content: content ?? null, ...(body === null && { body }) };
   const encoding = isUtf8(body) ? 'utf8' : 'base64';
   const text = Buffer.from(body).toString(encoding);
-  return { content: content ?? (encoding === 'utf8' ? parsed(text) : null), body: { text, encoding } };
+  return { content: content ?? (encoding === 'utf8' ? parseJsonOrKeepText(text) : null), body: { text, encoding } };
 }
 
 /** Parses a message body as JSON for display. Returns the text itself if it is no JSON, or can't be shown faithfully. */
-function parsed(text: string): unknown {
+function parseJsonOrKeepText(text: string): unknown {
   // Parsing would round large numbers, and operators must see what was sent.
   if (/[:,[]\s*-?[\d.]{16}/.test(text)) return text;
   try {

@@ -24,14 +24,14 @@ import { shownChannelSql } from '../find/incoming.sql';
 import { type StoredSubject, subjectSql } from '../find/subject.sql';
 import { type DeliveryDetail, type DeliverySummary, summaryColumns } from '../find/views';
 import { ReceiverNames } from '../situation/facts/receiver-names';
-import { contentOf } from './body';
+import { toContentAndBody } from './body';
 import type { MessageDelivery, MessageView } from './messages';
-import { previewOf } from './payload-preview';
+import { previewPayload } from './payload-preview';
 
 /** How long a channel may take to describe deliveries. After that, they are shown without its descriptions. */
-const patience = 2_000;
+const describeTimeoutMs = 2_000;
 /** The maximum number of deliveries that are shown as one message. An event with more is a broadcast. */
-const mostSiblings = 100;
+const maxDeliveriesPerMessage = 100;
 
 /** An SQL expression for the status code of the last failure of the delivery `d`, if it is pending or failed. */
 const statusCodeSql = (
@@ -43,10 +43,10 @@ const statusCodeSql = (
  * An SQL expression for the payload of a handler's delivery `d`, or null if it is above 2,000 bytes. A larger payload
  * is stored outside its row, and would cost further reads.
  */
-const smallPayload = `CASE WHEN ${ofHandlers('d.channel')} AND pg_column_size(d.payload) <= 2000 THEN d.payload END`;
+const smallPayloadSql = `CASE WHEN ${ofHandlers('d.channel')} AND pg_column_size(d.payload) <= 2000 THEN d.payload END`;
 
 /** The optional columns to read for the description of a delivery. */
-interface Extras {
+interface ExtraColumns {
   readonly withSubjects?: boolean;
   readonly withStatusCodes?: boolean;
   readonly withPayloads?: boolean;
@@ -58,7 +58,7 @@ interface Extras {
  *
  * $1 ids · $2 channels that describe their deliveries
  */
-const sourcesSql = (schema: string, { withSubjects = true, withStatusCodes, withPayloads }: Extras): string => `
+const sourcesSql = (schema: string, { withSubjects = true, withStatusCodes, withPayloads }: ExtraColumns): string => `
 SELECT d.id,
        d.channel,
        d.lane,
@@ -68,14 +68,14 @@ SELECT d.id,
        (SELECT nullif(e.type, 'delivery_enqueued') FROM ${schema}.events e WHERE e.id = d.event_id) AS type,
        ${withSubjects ? subjectSql(schema) : 'NULL'} AS subject,
        ${withStatusCodes ? statusCodeSql(schema) : 'NULL'} AS "statusCode",
-       ${withPayloads ? smallPayload : 'NULL'} AS payload
+       ${withPayloads ? smallPayloadSql : 'NULL'} AS payload
   FROM ${schema}.deliveries d
  WHERE d.id = ANY ($1::uuid[])`;
 
 /** Selects the ids of an event's deliveries, unless they were enqueued directly or are a broadcast. $1 event */
-const ofEventSql = (schema: string): string => `
+const eventDeliveryIdsSql = (schema: string): string => `
 SELECT to_jsonb(e.delivery_ids) AS ids FROM ${schema}.events e
- WHERE e.id = $1 AND e.type <> 'delivery_enqueued' AND cardinality(e.delivery_ids) <= ${mostSiblings}`;
+ WHERE e.id = $1 AND e.type <> 'delivery_enqueued' AND cardinality(e.delivery_ids) <= ${maxDeliveriesPerMessage}`;
 
 /** Selects the summary of each delivery, and whether it is scheduled for later. $1 ids */
 const statesSql = (schema: string): string =>
@@ -127,7 +127,7 @@ export const firstDeliveryId = ({ deliveryIds }: ChannelMessage): string => deli
 export class Descriptions {
   private readonly logger = new DeliveriesLogger();
   /** The channels whose `describe` threw last time. Only the first of several errors in a row is logged. */
-  private readonly failing = new Set<string>();
+  private readonly failingChannels = new Set<string>();
 
   constructor(
     private readonly database: OwnDatabase,
@@ -155,18 +155,18 @@ export class Descriptions {
   async rows(deliveries: readonly DeliverySummary[], canSeePayload: boolean): Promise<DeliveryRow[]> {
     const extras = { withStatusCodes: true, withPayloads: canSeePayload };
     const [{ found, sources }] = await Promise.all([this.read(deliveries, extras), this.names.of(deliveries)]);
-    return deliveries.map((each) => {
-      const { statusCode = null, payload, data, tenant = null } = sources.get(each.id) ?? {};
-      const preview = canSeePayload && hasHandlers(each.channel) ? previewOf(payload ?? data?.[0]) : undefined;
-      const priority = priorityOf(each.channel, each.lane, tenant);
-      return { ...this.labelled(each, found.get(each.id)), statusCode, preview, priority };
+    return deliveries.map((delivery) => {
+      const { statusCode = null, payload, data, tenant = null } = sources.get(delivery.id) ?? {};
+      const preview = canSeePayload && hasHandlers(delivery.channel) ? previewPayload(payload ?? data?.[0]) : undefined;
+      const priority = priorityOf(delivery.channel, delivery.lane, tenant);
+      return { ...this.withLabels(delivery, found.get(delivery.id)), statusCode, preview, priority };
     });
   }
 
   /** Reads the stored data of deliveries (`sources`), and merges it with their channels' descriptions (`found`). */
   private async read(
     deliveries: readonly DeliverySummary[],
-    extras: Extras,
+    extras: ExtraColumns,
     inDetail = false,
   ): Promise<{ found: Map<string, MessageDescription>; sources: Map<string, SourceRow> }> {
     if (deliveries.length === 0) return { found: new Map(), sources: new Map() };
@@ -177,17 +177,17 @@ export class Descriptions {
       describing,
     ]);
     const sources = new Map(rows.map((row) => [row.id, row]));
-    const found = new Map<string, MessageDescription>(rows.map((row) => [row.id, completed(row)]));
+    const found = new Map<string, MessageDescription>(rows.map((row) => [row.id, mergeDescription(row)]));
     await Promise.all(
       describing.map(async (channel) => {
         const toDescribe = deliveries.flatMap((summary) => {
           const source = summary.channel === channel ? sources.get(summary.id) : undefined;
           return source ? [{ summary, source }] : [];
         });
-        const channelDeliveries = toDescribe.map(({ summary, source }) => deliveryOf(summary, source));
-        const described = await this.ask(channel, channelDeliveries, inDetail);
+        const channelDeliveries = toDescribe.map(({ summary, source }) => toDelivery(summary, source));
+        const described = await this.callDescribe(channel, channelDeliveries, inDetail);
         for (const [index, { source }] of toDescribe.entries())
-          found.set(source.id, completed(source, described[index]));
+          found.set(source.id, mergeDescription(source, described[index]));
       }),
     );
     return { found, sources };
@@ -196,7 +196,7 @@ export class Descriptions {
   /** Adds the title, subject, customer and receiver name to each delivery of a list. */
   async summaries(deliveries: readonly DeliverySummary[]): Promise<DeliverySummary[]> {
     const [described] = await Promise.all([this.of(deliveries), this.names.of(deliveries)]);
-    return deliveries.map((each) => this.labelled(each, described.get(each.id)));
+    return deliveries.map((delivery) => this.withLabels(delivery, described.get(delivery.id)));
   }
 
   /** Adds to one delivery its description, its content and the message that it belongs to. */
@@ -206,12 +206,12 @@ export class Descriptions {
     const described = found.get(id) ?? {};
     const source = sources.get(id);
     const priority = source && priorityOf(source.channel, source.lane, source.tenant);
-    const siblings = described.deliveryIds ?? (await this.ofEvent(eventId));
+    const siblings = described.deliveryIds ?? (await this.readEventDeliveryIds(eventId));
     const deliveryIds = siblings.includes(id) ? siblings : [...siblings, id];
     const [message] = await this.messages([{ id, ...described, channel, deliveryIds }]);
     return {
-      ...this.labelled(delivery, described),
-      ...contentOf(described),
+      ...this.withLabels(delivery, described),
+      ...toContentAndBody(described),
       ...(priority && { priority }),
       message: message ?? null,
     };
@@ -221,7 +221,7 @@ export class Descriptions {
   async messages(messages: readonly ChannelMessage[]): Promise<MessageView[]> {
     if (messages.length === 0) return [];
     const stored = await this.stored(messages.flatMap(({ deliveryIds }) => deliveryIds.filter(isUuid)));
-    const withStates = messages.map((message) => ({ ...message, states: statesOf(message, stored) }));
+    const withStates = messages.map((message) => ({ ...message, states: collectDeliveryStates(message, stored) }));
     await this.names.of(withStates.flatMap(({ states }) => states));
     return withStates.map(({ channel, id, title, subject, key, customer, deliveryIds: [first = ''], states }) => ({
       channel,
@@ -230,8 +230,8 @@ export class Descriptions {
       subject: subject ?? null,
       key: key ?? null,
       customer: customer ?? null,
-      createdAt: stored.get(first)?.createdAt ?? timeIn(first),
-      deliveries: this.byReceiver(states),
+      createdAt: stored.get(first)?.createdAt ?? uuidTimestamp(first),
+      deliveries: this.sortByReceiver(states),
     }));
   }
 
@@ -253,25 +253,25 @@ export class Descriptions {
    *
    * @param states oldest first
    */
-  private byReceiver(states: readonly State[]): MessageDelivery[] {
+  private sortByReceiver(states: readonly DeliveryState[]): MessageDelivery[] {
     const seen = new Set<string>();
     const newestFirst = states.toReversed().map(({ channel, lane, ...state }) => {
-      const place = JSON.stringify([channel, lane, lane === null && state.destination]);
-      const isLatest = !seen.has(place);
-      seen.add(place);
+      const receiverKey = JSON.stringify([channel, lane, lane === null && state.destination]);
+      const isLatest = !seen.has(receiverKey);
+      seen.add(receiverKey);
       return { ...state, receiver: this.names.named({ channel, lane }), isLatest };
     });
     return newestFirst.toSorted((a, b) => a.receiver.name.localeCompare(b.receiver.name, 'en'));
   }
 
   /** Returns a copy of a delivery with its title, subject, customer and receiver name. */
-  private labelled<T extends DeliverySummary>(delivery: T, described: MessageDescription = {}): T {
+  private withLabels<T extends DeliverySummary>(delivery: T, described: MessageDescription = {}): T {
     const { title = null, subject = null, customer = null } = described;
     return { ...delivery, title, subject, customer, receiverName: this.names.named(delivery).name };
   }
 
-  private async ofEvent(event: string): Promise<readonly string[]> {
-    const [row] = await this.database.rows<{ ids: string[] }>(ofEventSql(this.queue.schema), [event]);
+  private async readEventDeliveryIds(event: string): Promise<readonly string[]> {
+    const [row] = await this.database.rows<{ ids: string[] }>(eventDeliveryIdsSql(this.queue.schema), [event]);
     return row?.ids ?? [];
   }
 
@@ -279,7 +279,7 @@ export class Descriptions {
    * Calls a channel's `describe`. Returns no descriptions if it throws or times out, because a failing channel must not
    * hide its deliveries from operators.
    */
-  private async ask(
+  private async callDescribe(
     channel: string,
     deliveries: readonly Delivery[],
     inDetail: boolean,
@@ -289,14 +289,14 @@ export class Descriptions {
       try {
         const describer = this.channels.describerOf(channel)!;
         described = [...(await inOwnContext(async () => describer.describe!(deliveries, { inDetail })))];
-        this.failing.delete(channel);
+        this.failingChannels.delete(channel);
       } catch (error) {
-        if (this.failing.has(channel)) return;
-        this.failing.add(channel);
+        if (this.failingChannels.has(channel)) return;
+        this.failingChannels.add(channel);
         this.logger.warn(`describe of channel "${channel}" threw ${codeOf(error)}, so operators see no descriptions.`);
       }
     };
-    await withTimeout(patience, load());
+    await withTimeout(describeTimeoutMs, load());
     return described;
   }
 }
@@ -305,22 +305,22 @@ export class Descriptions {
  * Fills the gaps in a channel's description from the stored data. A recorded subject takes precedence over the
  * channel's, and the channel's over one that is inherited from a cause.
  */
-function completed(
+function mergeDescription(
   { channel, lane, tenant, type, subject }: SourceRow,
   described: MessageDescription = {},
 ): MessageDescription {
-  const own = subject?.isOwn ? subject.name : undefined;
+  const recordedSubject = subject?.isOwn ? subject.name : undefined;
   const customer = handlerTenantOf(channel, lane, tenant);
   return {
     ...(customer !== undefined && { customer }),
     ...described,
     title: described.title ?? type,
-    subject: own ?? described.subject ?? subject?.name ?? null,
+    subject: recordedSubject ?? described.subject ?? subject?.name ?? null,
   };
 }
 
 /** Builds the `Delivery` that a channel's `describe` receives. */
-function deliveryOf(summary: DeliverySummary, { tenant, data }: SourceRow): Delivery {
+function toDelivery(summary: DeliverySummary, { tenant, data }: SourceRow): Delivery {
   const { id, eventId, channel, destination, lane, orderingKey, createdAt, retriedAt, deadline } = summary;
   const [payload, recipient] = data!;
   const stored = { id, eventId, channel, destination, lane, orderingKey, createdAt, retriedAt, deadline };
@@ -328,24 +328,27 @@ function deliveryOf(summary: DeliverySummary, { tenant, data }: SourceRow): Deli
 }
 
 /** The state of one delivery of a message, before its receiver is named. */
-interface State extends Omit<MessageDelivery, 'receiver' | 'isLatest'> {
+interface DeliveryState extends Omit<MessageDelivery, 'receiver' | 'isLatest'> {
   readonly channel: string;
   readonly lane: string | null;
 }
 
 /** Returns the state of each delivery of a message. For a deleted one, it uses the outcome that the channel kept. */
-function statesOf({ channel, deliveryIds, deleted = [] }: ChannelMessage, stored: Map<string, StateRow>): State[] {
-  const outcomes = new Map(deleted.map((each) => [each.id, each]));
-  return deliveryIds.flatMap((id): State[] => {
+function collectDeliveryStates(
+  { channel, deliveryIds, deleted = [] }: ChannelMessage,
+  stored: Map<string, StateRow>,
+): DeliveryState[] {
+  const outcomes = new Map(deleted.map((delivery) => [delivery.id, delivery]));
+  return deliveryIds.flatMap((id): DeliveryState[] => {
     const row = stored.get(id);
-    if (row) return [stateOf(row)];
+    if (row) return [toDeliveryState(row)];
     const outcome = outcomes.get(id);
     const unknown = { destination: null, inFlight: false, attempts: null, nextAttemptAt: null, settledAt: null };
     return outcome ? [{ ...outcome, ...unknown, channel, isDeleted: true }] : [];
   });
 }
 
-function stateOf(row: StateRow): State {
+function toDeliveryState(row: StateRow): DeliveryState {
   const { id, channel, lane, destination, status, inFlight, attempts, lastError, settledAt, replacedBy = null } = row;
   const nextAttemptAt = status === 'pending' && !inFlight && replacedBy === null ? row.dueAt : null;
   return {
@@ -366,4 +369,4 @@ function stateOf(row: StateRow): State {
 }
 
 /** The time in a UUID of version 7: its first 48 bits, in ms since 1970. */
-const timeIn = (id: string): Date => new Date(parseInt(id.slice(0, 8) + id.slice(9, 13), 16) || 0);
+const uuidTimestamp = (id: string): Date => new Date(parseInt(id.slice(0, 8) + id.slice(9, 13), 16) || 0);

@@ -6,12 +6,12 @@ import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Receiver } from '../situation/situation';
 
 /** The maximum number of recently active receivers whose names a search compares with its text. */
-const compared = 1_000;
+const maxComparedReceivers = 1_000;
 /** The maximum number of receivers that the error about an ambiguous name lists. */
-const listed = 10;
+const maxReceiversInError = 10;
 
 /** Whether a lane has had an attempt, or has deliveries that wait. $1 channel, null for all · $2 lane */
-const knownSql = (schema: string): string => {
+const isKnownLaneSql = (schema: string): string => {
   const has = (table: string, where = 'true'): string =>
     `EXISTS (SELECT FROM ${schema}.${table} d WHERE ${where} AND d.channel = $1 AND d.lane = $2)`;
   const waiting = [waits.inLane, waits.parked, waits.ordered].map(({ where }) => has('deliveries', where));
@@ -21,9 +21,9 @@ SELECT EXISTS (SELECT FROM ${schema}.delivery_receivers r WHERE ($1::text IS NUL
 };
 
 /** Selects the receivers with the most recent attempts. $1 channels */
-const latestSql = (schema: string): string => `
+const recentReceiversSql = (schema: string): string => `
 SELECT r.channel, r.lane FROM ${schema}.delivery_receivers r
- WHERE r.channel = ANY ($1::text[]) AND r.lane <> '' ORDER BY greatest(r.last_success_at, r.last_failure_at) DESC LIMIT ${compared}`;
+ WHERE r.channel = ANY ($1::text[]) AND r.lane <> '' ORDER BY greatest(r.last_success_at, r.last_failure_at) DESC LIMIT ${maxComparedReceivers}`;
 
 /** A receiver that a search has found. */
 export interface FoundReceiver {
@@ -52,12 +52,19 @@ export class ReceiverFinder {
    * Finds receivers by name or customer, exact matches first. If a channel's own search has an exact match, the names
    * of recent receivers are compared only for channels without such a search.
    */
-  async byName(text: string, limit: number, only?: string): Promise<FoundReceiver[]> {
-    const channels = this.channels.described().filter((channel) => only === undefined || channel === only);
-    const offered = (await Promise.all(channels.map((channel) => this.offered(channel, text, limit)))).flat();
+  async byName(text: string, limit: number, onlyChannel?: string): Promise<FoundReceiver[]> {
+    const channels = this.channels
+      .described()
+      .filter((channel) => onlyChannel === undefined || channel === onlyChannel);
+    const fromChannels = (
+      await Promise.all(channels.map((channel) => this.searchInChannel(channel, text, limit)))
+    ).flat();
     const unindexed = channels.filter((channel) => !this.channels.describerOf(channel)?.findReceivers);
-    const others = await this.containing(text, offered.some(({ isExact }) => isExact) ? unindexed : channels);
-    return [...offered, ...others].toSorted(exactMatchesFirst);
+    const others = await this.findByPartialName(
+      text,
+      fromChannels.some(({ isExact }) => isExact) ? unindexed : channels,
+    );
+    return [...fromChannels, ...others].toSorted(exactMatchesFirst);
   }
 
   /**
@@ -66,7 +73,7 @@ export class ReceiverFinder {
    * @param text a host or a URL; anything else finds nothing
    */
   async byHost(text: string, limit: number): Promise<FoundReceiver[]> {
-    const ask = (channel: string): Promise<FoundReceiver[]> => this.offered(channel, text, limit, 'findByHost');
+    const ask = (channel: string): Promise<FoundReceiver[]> => this.searchInChannel(channel, text, limit, 'findByHost');
     return (await Promise.all(this.channels.described().map(ask))).flat();
   }
 
@@ -77,22 +84,25 @@ export class ReceiverFinder {
    * @returns undefined if no such receiver is known
    * @throws InvalidRequestError if several receivers have this name
    */
-  async laneOf(channel: string | undefined, given: string): Promise<string | undefined> {
-    for (const lane of new Set([given, uuidIn(given) ?? pasted(given)])) {
-      const rows = await this.database.rows<{ known: boolean }>(knownSql(this.queue.schema), [channel ?? null, lane]);
+  async laneOf(channel: string | undefined, input: string): Promise<string | undefined> {
+    for (const lane of new Set([input, uuidIn(input) ?? pasted(input)])) {
+      const rows = await this.database.rows<{ known: boolean }>(isKnownLaneSql(this.queue.schema), [
+        channel ?? null,
+        lane,
+      ]);
       if (onlyRow(rows).known) return lane;
     }
-    for (const text of new Set([given, pasted(given)])) {
-      const exact = (await this.byName(text, listed + 1, channel)).filter(({ isExact }) => isExact);
-      if (exact.length > 1) throw ambiguous(text, exact);
+    for (const text of new Set([input, pasted(input)])) {
+      const exact = (await this.byName(text, maxReceiversInError + 1, channel)).filter(({ isExact }) => isExact);
+      if (exact.length > 1) throw ambiguousNameError(text, exact);
       if (exact[0]) return exact[0].receiver.lane!;
     }
     // The input may be the id of a receiver to which nothing has been sent yet.
-    const id = uuidIn(given);
-    return id && channel && (await this.nameOf(channel, id)) !== id ? id : undefined;
+    const id = uuidIn(input);
+    return id && channel && (await this.readName(channel, id)) !== id ? id : undefined;
   }
 
-  async nameOf(channel: string, lane: string): Promise<string> {
+  async readName(channel: string, lane: string): Promise<string> {
     return (await this.names.of([{ channel, lane }])).named({ channel, lane }).name;
   }
 
@@ -108,7 +118,7 @@ export class ReceiverFinder {
   }
 
   /** Runs a channel's own search for receivers, if it has one, and adds their names. */
-  private async offered(
+  private async searchInChannel(
     channel: string,
     text: string,
     limit: number,
@@ -121,20 +131,22 @@ export class ReceiverFinder {
   }
 
   /** Finds the recently active receivers whose name contains the text, ignoring case. */
-  private async containing(text: string, channels: readonly string[]): Promise<FoundReceiver[]> {
+  private async findByPartialName(text: string, channels: readonly string[]): Promise<FoundReceiver[]> {
     if (channels.length === 0) return [];
-    const lanes = await this.database.rows<{ channel: string; lane: string }>(latestSql(this.queue.schema), [channels]);
+    const lanes = await this.database.rows<{ channel: string; lane: string }>(recentReceiversSql(this.queue.schema), [
+      channels,
+    ]);
     await this.names.of(lanes);
     const wanted = text.toLowerCase();
     return lanes
-      .map((each) => this.names.named(each))
+      .map((receiver) => this.names.named(receiver))
       .filter(({ name, lane }) => name !== lane && name.toLowerCase().includes(wanted))
       .map((receiver) => ({ receiver, isExact: receiver.name === text }));
   }
 }
 
-function ambiguous(text: string, found: readonly FoundReceiver[]): InvalidRequestError {
-  const choices = found.slice(0, listed).map(({ receiver }) => `"${receiver.name}" (${receiver.lane})`);
-  const rest = found.length > listed ? ' and more' : '';
+function ambiguousNameError(text: string, found: readonly FoundReceiver[]): InvalidRequestError {
+  const choices = found.slice(0, maxReceiversInError).map(({ receiver }) => `"${receiver.name}" (${receiver.lane})`);
+  const rest = found.length > maxReceiversInError ? ' and more' : '';
   return new InvalidRequestError('lane', `must name one receiver, but "${text}" can mean ${choices.join(', ')}${rest}`);
 }

@@ -42,7 +42,7 @@ import {
 } from '../situation/facts/queue-watch';
 import type { Situation } from '../situation/situation';
 import { connectionProblem, messageOf } from './connection-problem';
-import { type Finding, note, ok, orOk, problem, type Topic, type Verdict } from './finding';
+import { type Finding, note, ok, verdictsOrOk, problem, type Topic, type Verdict } from './finding';
 import { type MissingGrant, missingGrants } from './rights';
 
 /** The results of one of the doctor's checks. */
@@ -80,25 +80,25 @@ export class Doctor {
       findings.push(...verdicts.map((verdict) => ({ topic, ...verdict })));
       return verdicts.every(({ status }) => status !== 'problem');
     };
-    await check('connection', () => this.connection(server));
-    await check('settings', () => settingsOf(server));
-    if (await check('pooler', () => this.pooler())) await check('listen', () => this.listen());
-    const hasTables = await check('schema', () => this.tables());
-    const hasRights = await check('rights', () => this.rights(hasTables));
-    if (hasTables && hasRights && this.sends) {
-      await check('pauses', () => this.pauses());
-      await check('deliveries', () => this.deliveries());
+    await check('connection', () => this.checkConnection(server));
+    await check('settings', () => checkSettings(server));
+    if (await check('pooler', () => this.checkPooler())) await check('listen', () => this.checkListen());
+    const hasTables = await check('schema', () => this.checkTables());
+    const hasRights = await check('rights', () => this.checkRights(hasTables));
+    if (hasTables && hasRights && this.hasWorkers) {
+      await check('pauses', () => this.checkPauses());
+      await check('deliveries', () => this.checkDeliveries());
     }
     return findings;
   }
 
   /** Whether this process is configured with workers. One without workers may use a role that can only record. */
-  private get sends(): boolean {
+  private get hasWorkers(): boolean {
     return this.queue.options.channelDefaults.workers > 0 || this.channels.all().some(({ workers }) => workers > 0);
   }
 
   /** Reports the server, database, user and TLS mode of the connection. */
-  private connection({ version }: Server): Verdicts {
+  private checkConnection({ version }: Server): Verdicts {
     const { host, database, user, ssl } = readByPg(this.queue.connection) ?? {};
     const isVerified = typeof ssl !== 'object' || ssl.rejectUnauthorized !== false;
     const tlsCaveat = isVerified ? '' : ', without verifying the certificate';
@@ -108,7 +108,7 @@ export class Doctor {
   }
 
   /** Reports whether workers connect directly or through a connection pooler. */
-  private async pooler(): Promise<Verdicts> {
+  private async checkPooler(): Promise<Verdicts> {
     await this.workers.query('deliveries_doctor', 'SELECT', []);
     if (!this.workers.isPooled) return [ok('Workers connect directly.')];
     return [
@@ -120,7 +120,7 @@ export class Doctor {
   }
 
   /** Checks that PostgreSQL's notifications reach this process. */
-  private async listen(): Promise<Verdicts> {
+  private async checkListen(): Promise<Verdicts> {
     const { state, warning } = await this.wakeUps.tryListening();
     if (warning === undefined) return [ok(state === 'off' ? 'LISTEN is turned off.' : 'Notifications arrive.')];
     const action =
@@ -129,7 +129,7 @@ export class Doctor {
   }
 
   /** Checks that the schema is up to date, its triggers are enabled, and Citus doesn't interfere. */
-  private async tables(): Promise<Verdicts> {
+  private async checkTables(): Promise<Verdicts> {
     try {
       await this.schema.requireCurrent();
     } catch (error) {
@@ -142,11 +142,11 @@ export class Doctor {
     );
     const citus = await citusObstacle(this.database, this.queue.schema);
     if (citus) found.push(problem(citus));
-    return orOk(found, `Schema "${this.schema.name}" is up to date.`);
+    return verdictsOrOk(found, `Schema "${this.schema.name}" is up to date.`);
   }
 
   /** Reports the grants that the role lacks. They are only a note for features that this process doesn't use. */
-  private async rights(hasTables: boolean): Promise<Verdicts> {
+  private async checkRights(hasTables: boolean): Promise<Verdicts> {
     const missing = await missingGrants(this.database, this.schema.name);
     const lacks = (part: MissingGrant['part'], needs: string, isUsed: boolean): Verdict[] => {
       const grants = missing.filter((each) => each.part === part).map(({ grant }) => grant);
@@ -154,15 +154,15 @@ export class Doctor {
       return grants.length === 0 ? [] : [(isUsed ? problem : note)(obstacle)];
     };
     const found = [
-      ...lacks('queue', 'sending', this.sends),
-      ...lacks('webhooks', 'WebhooksModule', this.sends && this.channels.names().includes('webhooks')),
+      ...lacks('queue', 'sending', this.hasWorkers),
+      ...lacks('webhooks', 'WebhooksModule', this.hasWorkers && this.channels.names().includes('webhooks')),
       ...lacks('inbox', 'the inbox for webhooks', false),
     ];
-    return hasTables ? orOk(found, 'The role has all rights.') : found;
+    return hasTables ? verdictsOrOk(found, 'The role has all rights.') : found;
   }
 
   /** Reports paused channels, and whether the database is a copy that must not send. */
-  private async pauses(): Promise<Verdicts> {
+  private async checkPauses(): Promise<Verdicts> {
     const { schema } = this.queue;
     const copyRows = await this.database.rows<Record<'restoring' | 'subscribed' | 'moved', boolean>>(
       `SELECT ${isBeingRestored(schema, 'database_identity')} AS restoring, ${isSubscribed(schema)} AS subscribed,
@@ -173,38 +173,40 @@ export class Doctor {
     if (copy.restoring || copy.subscribed) {
       return [problem(copyObstacles[copy.restoring ? 'restoring' : 'subscribed'])];
     }
-    const pauses = await this.pausesOf([...this.channels.names(), ...(await this.waitingChannels())]);
+    const pauses = await this.readPauses([...this.channels.names(), ...(await this.waitingChannels())]);
     const found = pauses.map((pause) => (pause.reason === 'operator' ? note : problem)(pausedObstacle(pause)[1]));
-    if (copy.moved && !pauses.some(({ reason }) => reason === pausedAsCopy)) found.push(problem(unseenCopy));
-    return orOk([...found, ...(await this.furtherPauses(pauses))], 'No channel is paused.');
+    if (copy.moved && !pauses.some(({ reason }) => reason === pausedAsCopy)) found.push(problem(unpausedCopyProblem));
+    return verdictsOrOk([...found, ...(await this.checkSelfImposedPauses(pauses))], 'No channel is paused.');
   }
 
   /**
    * Reports the pauses that channels have set themselves and that `listed` lacks, such as for one of several
    * transports. Channels with the same problem share one verdict.
    */
-  private async furtherPauses(listed: readonly PauseRow[]): Promise<Verdicts> {
-    const own = await this.database.rows<OwnPauseFacts>(ownPausesSql(this.queue.schema));
-    const adviceOf = new Map(own.map((each) => [each.problem, each.advice]));
-    for (const { channel, reason, problem: text } of own) {
-      if (listed.some((each) => each.channel === channel && each.reason === reason)) adviceOf.delete(text);
+  private async checkSelfImposedPauses(listed: readonly PauseRow[]): Promise<Verdicts> {
+    const selfImposed = await this.database.rows<OwnPauseFacts>(ownPausesSql(this.queue.schema));
+    const adviceByProblem = new Map(selfImposed.map((each) => [each.problem, each.advice]));
+    for (const { channel, reason, problem: text } of selfImposed) {
+      if (listed.some((each) => each.channel === channel && each.reason === reason)) adviceByProblem.delete(text);
     }
-    return [...adviceOf].flatMap(([text, action]): Verdicts =>
+    return [...adviceByProblem].flatMap(([text, action]): Verdicts =>
       text === null ? [] : [{ status: 'problem', text, ...(action !== null && { action }) }],
     );
   }
 
   /** Reports overdue deliveries: problems of handlers, channels that no process sends, and workers that are behind. */
-  private async deliveries(): Promise<Verdicts> {
+  private async checkDeliveries(): Promise<Verdicts> {
     const { schema, options } = this.queue;
     const channels = await this.waitingChannels();
-    const paused = (await this.pausesOf(channels)).map(({ channel }) => channel);
-    const ofHandlers = await this.handlerProblems();
-    const found = ofHandlers.map(verdictOf);
+    const paused = (await this.readPauses(channels)).map(({ channel }) => channel);
+    const handlerSituations = await this.handlerProblems();
+    const found = handlerSituations.map(situationToVerdict);
     const isExplained = (channel: string): boolean =>
       paused.includes(everyChannel) ||
       paused.includes(channel) ||
-      ofHandlers.some((each) => each.kind === 'not_sending' && (each.channel === channel || each.error === 'crashed'));
+      handlerSituations.some(
+        (each) => each.kind === 'not_sending' && (each.channel === channel || each.error === 'crashed'),
+      );
     for (const channel of channels.filter((each) => !isIncoming(each) && !isExplained(each))) {
       const rows = await this.database.rows<{ overdue: number | null; active: boolean }>(activitySql(schema), [
         channel,
@@ -215,7 +217,7 @@ export class Doctor {
       const due = `A delivery of ${isHandlers ? 'a handler' : `channel "${channel}"`} has been due for ${overdueSeconds} s`;
       if (!activity.active && overdueSeconds > unknownAfter + options.pollInterval / secondMs) {
         const action = isHandlers
-          ? forHandlers
+          ? unrunHandlerAdvice
           : `Start a process that has the channel's class and workers, and whose option run includes it. If the channel was removed, use the command "delete-channel ${channel}".`;
         found.push(problem({ problem: `${due}, and no process ${isHandlers ? 'runs' : 'sends'} it.`, action }));
       } else if (overdueSeconds * secondMs > options.health.maxPendingAge) {
@@ -224,7 +226,7 @@ export class Doctor {
         );
       }
     }
-    return orOk(
+    return verdictsOrOk(
       found,
       paused.length > 0 ? 'No delivery is overdue, except in paused channels.' : 'No delivery is overdue.',
     );
@@ -233,11 +235,11 @@ export class Doctor {
   /** Returns the problems that the dashboard reports about handlers and the processes that run them. */
   private async handlerProblems(): Promise<Situation[]> {
     const situation = judge(await this.state.load());
-    const usualWait = unknownAfter * 1_000 + this.queue.options.pollInterval;
+    const usualWaitMs = unknownAfter * 1_000 + this.queue.options.pollInterval;
     return [situation, ...situation.further].filter(({ kind, harm, handler, error, since, at }) => {
       if (kind === 'obstacle' && (error === 'no_answer' || error === checksOmitted)) return true;
       if (harm === 'at_risk') return kind !== 'sender_fails';
-      return handler && (kind === 'not_sending' ? at.getTime() - since!.getTime() > usualWait : harm);
+      return handler && (kind === 'not_sending' ? at.getTime() - since!.getTime() > usualWaitMs : harm);
     });
   }
 
@@ -248,7 +250,7 @@ export class Doctor {
   }
 
   /** Reads the pauses that stop these channels. */
-  private pausesOf(channels: readonly string[]): Promise<PauseRow[]> {
+  private readPauses(channels: readonly string[]): Promise<PauseRow[]> {
     return this.database.rows<PauseRow>(pausesOfSql(this.queue.schema), [channels]);
   }
 }
@@ -257,27 +259,27 @@ export class Doctor {
  * Converts a situation into a verdict. Warnings become notes, so that a failed delivery can't block the deployment of
  * its fix.
  */
-const verdictOf = (situation: Situation): Verdict => ({
+const situationToVerdict = (situation: Situation): Verdict => ({
   status: situation.severity === 'critical' ? 'problem' : 'note',
   text: plainLine(firstLine({ ...situation, advice: null, isOnly: false, further: [] })),
   ...(situation.advice !== null && { action: situation.advice }),
 });
 
 /** Checks the server's encoding and settings, and that it accepts writes. */
-function settingsOf(server: Server): Verdicts {
+function checkSettings(server: Server): Verdicts {
   const found = [
     encodingObstacle(server),
     ...refusedSettings(server),
     server.isReadOnly ? readOnlyObstacle : undefined,
   ];
-  return orOk(
+  return verdictsOrOk(
     found.flatMap((each) => (each ? problem(each) : [])),
     'The encoding is UTF8, and no setting is in the way.',
   );
 }
 
 /** The problem to report for a copied database that no process has paused yet. */
-const unseenCopy = {
+const unpausedCopyProblem = {
   problem:
     'This database is a copy, such as a restored dump. The first process with workers pauses it if it has deliveries.',
   action: 'If it may send to real receivers, start a process, and then run "npx nest-deliveries resume --all".',
@@ -303,6 +305,6 @@ SELECT late.overdue, EXISTS (
  * The advice for handler deliveries that no process runs. It doesn't suggest `delete-channel`, because that would
  * delete the deliveries of all handlers.
  */
-const forHandlers =
+const unrunHandlerAdvice =
   'Start a process that has their handler and workers. If the handler was removed or renamed, restore it, or find its deliveries with ' +
   '"list --channel handlers --status pending" and cancel them.';

@@ -23,5 +23,5 @@ export const note = ({ problem: text, action }: Obstacle): Verdict => ({ status:
 export const problem = (obstacle: Obstacle): Verdict => ({ ...note(obstacle), status: 'problem' });
 
 /** Returns the verdicts of a check, or a single `ok` with `okText` if there are none. */
-export const orOk = (found: readonly Verdict[], fine: string): readonly Verdict[] =>
-  found.length > 0 ? found : [ok(fine)];
+export const verdictsOrOk = (found: readonly Verdict[], okText: string): readonly Verdict[] =>
+  found.length > 0 ? found : [ok(okText)];

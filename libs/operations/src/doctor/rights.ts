@@ -1,18 +1,18 @@
 import type { OwnDatabase } from '../../../queue/src';
 
-const all = 'SELECT, INSERT, UPDATE, DELETE';
+const fullAccess = 'SELECT, INSERT, UPDATE, DELETE';
 
 /** The privileges that a sending process needs on each table. A test compares them with the grants in docs/rights.md. */
 export const neededRights: Readonly<Record<string, string>> = {
   schema_migrations: 'SELECT',
-  deliveries: all,
-  events: all,
-  delivery_orderings: all,
-  delivery_pauses: all,
-  delivery_lanes: all,
-  delivery_receivers: all,
-  delivery_counts: all,
-  delivery_operations: all,
+  deliveries: fullAccess,
+  events: fullAccess,
+  delivery_orderings: fullAccess,
+  delivery_pauses: fullAccess,
+  delivery_lanes: fullAccess,
+  delivery_receivers: fullAccess,
+  delivery_counts: fullAccess,
+  delivery_operations: fullAccess,
   delivery_operation_receivers: 'SELECT, INSERT, UPDATE',
   delivery_operation_parts: 'SELECT, INSERT, UPDATE',
   delivery_replays: 'SELECT, INSERT, UPDATE',
@@ -27,14 +27,14 @@ export const neededRights: Readonly<Record<string, string>> = {
   database_identity: 'SELECT, INSERT, UPDATE',
   webhook_namespaces: 'SELECT, INSERT, UPDATE',
   webhook_places: 'SELECT, INSERT, UPDATE',
-  webhook_endpoints: all,
-  webhook_messages: all,
+  webhook_endpoints: fullAccess,
+  webhook_messages: fullAccess,
   webhook_attempts: 'SELECT, INSERT, DELETE',
   webhook_reseals: 'SELECT, DELETE',
   webhook_storage_keys: 'INSERT',
-  webhook_paces: all,
-  webhook_receipts: all,
-  webhook_inbox: all,
+  webhook_paces: fullAccess,
+  webhook_receipts: fullAccess,
+  webhook_inbox: fullAccess,
   webhook_senders: 'SELECT, INSERT, UPDATE',
 };
 
@@ -50,7 +50,7 @@ export interface MissingGrant {
  * Selects a `GRANT` statement for each privilege that the current role lacks. It reads only the catalog, so it needs no
  * rights itself. $1 schema · $2 {@link neededRights}
  */
-const missingSql = `
+const missingGrantsSql = `
 SELECT format('GRANT USAGE ON SCHEMA %I TO %I;', n.nspname, current_user) AS "grant", 'queue' AS part
   FROM pg_namespace n WHERE n.nspname = $1 AND NOT has_schema_privilege(n.oid, 'USAGE')
  UNION ALL
@@ -68,4 +68,4 @@ SELECT format('GRANT USAGE ON SCHEMA %I TO %I;', n.nspname, current_user) AS "gr
  * @param schema the schema's name, not quoted
  */
 export const missingGrants = (database: OwnDatabase, schema: string): Promise<MissingGrant[]> =>
-  database.rows<MissingGrant>(missingSql, [schema, JSON.stringify(neededRights)]);
+  database.rows<MissingGrant>(missingGrantsSql, [schema, JSON.stringify(neededRights)]);

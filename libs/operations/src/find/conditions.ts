@@ -10,22 +10,22 @@ import {
 } from '../../../queue/src';
 import { read } from './read';
 
-const uuid = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
+const uuidPattern = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 /**
  * Whether a value is a UUID of any version. Rows can be inserted with SQL, so this must accept the versions that
  * PostgreSQL accepts and the package `uuid` refuses.
  */
-export const isUuid = (value: unknown): value is string => typeof value === 'string' && uuid.test(value);
+export const isUuid = (value: unknown): value is string => typeof value === 'string' && uuidPattern.test(value);
 
 /**
  * Checks that a request is an object with only known keys.
  *
  * @throws InvalidRequestError that suggests the closest known key
  */
-export function refuseUnknownKeys(given: object, known: readonly string[]): void {
-  if (typeof given !== 'object' || given === null) throw new InvalidRequestError('the request', 'must be an object');
-  const unknown = Object.keys(given).find((key) => !known.includes(key));
+export function refuseUnknownKeys(input: object, known: readonly string[]): void {
+  if (typeof input !== 'object' || input === null) throw new InvalidRequestError('the request', 'must be an object');
+  const unknown = Object.keys(input).find((key) => !known.includes(key));
   if (unknown === undefined) return;
   if (known.length === 0) throw new InvalidRequestError(unknown, 'is not known here');
   const rule = `is unknown; the nearest is ${closest(unknown, known)}. Known are ${known.join(', ')}`;
@@ -37,8 +37,8 @@ export function refuseUnknownKeys(given: object, known: readonly string[]): void
  *
  * @throws InvalidRequestError
  */
-export function checkLimit(limit: unknown, byDefault: number, most: number): number {
-  return limit === undefined ? byDefault : read.whole(limit, 'limit', 1, most);
+export function checkLimit(limit: unknown, defaultLimit: number, maxLimit: number): number {
+  return limit === undefined ? defaultLimit : read.whole(limit, 'limit', 1, maxLimit);
 }
 
 /** Position in a list: the last row of the previous page, with its creation time in µs since 1970. */
@@ -50,10 +50,10 @@ export interface Cursor {
 }
 
 /** Serialises a cursor as the `next` of a page. */
-export const writtenCursor = ({ us, id, walked }: Cursor): string => `${us}_${id}${walked ? '_walked' : ''}`;
+export const formatCursor = ({ us, id, walked }: Cursor): string => `${us}_${id}${walked ? '_walked' : ''}`;
 
 /** A cursor before every row, for use as the `after` of a list's first page. */
-export const listStart = writtenCursor({ us: '99999999999999999', id: 'ffffffff-ffff-ffff-ffff-ffffffffffff' });
+export const listStart = formatCursor({ us: '99999999999999999', id: 'ffffffff-ffff-ffff-ffff-ffffffffffff' });
 
 /**
  * Parses the `after` of a request into a cursor. Returns undefined for the first page.
@@ -105,7 +105,7 @@ export function recipientJson(recipient: unknown): string {
 }
 
 /** The maximum nesting of a recipient to purge. `record` accepts no recipient that is nested deeper. */
-const deepest = 200;
+const maxRecipientDepth = 200;
 
 /** Checks that a recipient to purge is plain JSON without empty objects, empty lists or undefined values. */
 function requireConcrete(value: unknown, path: string, depth = 1): void {
@@ -114,7 +114,8 @@ function requireConcrete(value: unknown, path: string, depth = 1): void {
   const isPlain =
     typeof value === 'object' && (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype);
   if (!isPlain) throw new InvalidRequestError(path, 'must be JSON without undefined values');
-  if (depth > deepest) throw new InvalidRequestError('recipient', `must not nest deeper than ${deepest} levels`);
+  if (depth > maxRecipientDepth)
+    throw new InvalidRequestError('recipient', `must not nest deeper than ${maxRecipientDepth} levels`);
   const entries = Object.entries(value as object);
   if (entries.length === 0) throw new InvalidRequestError(path, 'must not be empty, because that would match everyone');
   for (const [key, inner] of entries) {
@@ -210,7 +211,7 @@ export interface ConditionText {
 }
 
 /** The kind of value and the example that all conditions with a time share. */
-const instant = { value: 'instant', example: '2026-03-01T08:30:00Z' } as const;
+const instantValueText = { value: 'instant', example: '2026-03-01T08:30:00Z' } as const;
 
 /** The label and help text of each delivery condition, for the API, the command line and the dashboard. */
 export const conditionTexts: Readonly<Record<keyof DeliveryConditions, ConditionText>> = {
@@ -233,10 +234,14 @@ export const conditionTexts: Readonly<Record<keyof DeliveryConditions, Condition
     description: 'with this value in their recipient, or as the tenant of their handler',
     value: 'text',
   },
-  from: { label: 'From', description: 'that ended, or were last attempted, at this time or later', ...instant },
-  until: { label: 'Until', description: 'that ended, or were last attempted, before this time', ...instant },
-  createdAfter: { label: 'Created from', description: 'created at this time or later', ...instant },
-  createdBefore: { label: 'Created before', description: 'created before this time', ...instant },
+  from: {
+    label: 'From',
+    description: 'that ended, or were last attempted, at this time or later',
+    ...instantValueText,
+  },
+  until: { label: 'Until', description: 'that ended, or were last attempted, before this time', ...instantValueText },
+  createdAfter: { label: 'Created from', description: 'created at this time or later', ...instantValueText },
+  createdBefore: { label: 'Created before', description: 'created before this time', ...instantValueText },
   olderThan: { label: 'Older than', description: 'created at least this long ago', value: 'duration', example: '1h' },
   newerThan: { label: 'Newer than', description: 'created at most this long ago', value: 'duration', example: '7d' },
   eventId: { label: 'Event id', description: 'of this event, or of the events that followed from it', value: 'id' },
@@ -246,7 +251,7 @@ export const conditionTexts: Readonly<Record<keyof DeliveryConditions, Condition
 export const conditionNames = Object.keys(conditionTexts) as (keyof DeliveryConditions)[];
 
 /** Returns the kind of field as which a condition's value is parsed. */
-const kindOf = ({ value, choices }: ConditionText): FieldKinds[string] => {
+const toFieldKind = ({ value, choices }: ConditionText): FieldKinds[string] => {
   if (choices) return value === 'states' ? { someOf: choices } : choices;
   if (value === 'instant') return 'time';
   return value === 'ids' ? 'ids' : 'text';
@@ -254,7 +259,7 @@ const kindOf = ({ value, choices }: ConditionText): FieldKinds[string] => {
 
 /** How `read.fields` parses each delivery condition. Durations stay as they were written, so that pages can show them. */
 export const conditionKinds: FieldKinds = Object.fromEntries(
-  conditionNames.map((name) => [name, kindOf(conditionTexts[name])]),
+  conditionNames.map((name) => [name, toFieldKind(conditionTexts[name])]),
 );
 
 /** Whether the name is that of a condition with a `Date`. */
@@ -265,8 +270,8 @@ export const isInstant = (name: string): boolean => conditionKinds[name] === 'ti
  *
  * @throws InvalidRequestError
  */
-export const readConditions = (given: unknown, options?: FieldOptions): DeliveryConditions =>
-  read.fields(given, conditionKinds, options) as DeliveryConditions;
+export const readConditions = (input: unknown, options?: FieldOptions): DeliveryConditions =>
+  read.fields(input, conditionKinds, options) as DeliveryConditions;
 
 /** Whether only deliveries of handlers can match. */
 export const selectsHandlers = ({ handler, channel = '' }: DeliveryConditions): boolean =>
@@ -276,20 +281,23 @@ export const selectsHandlers = ({ handler, channel = '' }: DeliveryConditions): 
  * The lists of states that appear in a situation's `messages`. Programs copy these conditions and set another status,
  * or retry them without one. Such a list is then ignored instead of refused.
  */
-const ofSituations = ['running,due,retrying', 'running,due'];
+const situationStateLists = ['running,due,retrying', 'running,due'];
 
 /**
  * Returns the condition `state` as a list. Undefined if it is missing, or is overridden by another status.
  *
  * @throws InvalidRequestError
  */
-export function statesOf(conditions: DeliveryConditions, kind?: keyof typeof possible): PendingState[] | undefined {
+export function statesOf(
+  conditions: DeliveryConditions,
+  kind?: keyof typeof changeableStatuses,
+): PendingState[] | undefined {
   const { state, channel } = conditions;
   const defaultStatus = kind === 'retry' && channel !== undefined ? 'failed' : 'pending';
   const { status = defaultStatus } = conditions;
   if (state === undefined) return undefined;
   const states = [read.someOf(state, 'state', pendingStates)].flat();
-  return status !== 'pending' && ofSituations.includes(states.join()) ? undefined : states;
+  return status !== 'pending' && situationStateLists.includes(states.join()) ? undefined : states;
 }
 
 /**
@@ -333,7 +341,11 @@ export function checkConditions(conditions: DeliveryConditions): void {
 }
 
 /** Statuses that each operation can change. */
-const possible = { retry: ['failed', 'cancelled'], send: ['pending'], cancel: ['pending', 'failed'] } as const;
+const changeableStatuses = {
+  retry: ['failed', 'cancelled'],
+  send: ['pending'],
+  cancel: ['pending', 'failed'],
+} as const;
 
 /**
  * Checks the conditions of an operation on many. At least one is required, to avoid changing all deliveries by
@@ -341,14 +353,17 @@ const possible = { retry: ['failed', 'cancelled'], send: ['pending'], cancel: ['
  *
  * @throws InvalidRequestError
  */
-export function requireConditions(conditions: DeliveryConditions, kind: keyof typeof possible): void {
+export function requireConditions(conditions: DeliveryConditions, kind: keyof typeof changeableStatuses): void {
   refuseUnknownKeys(conditions, conditionNames);
-  if (!Object.hasOwn(possible, kind)) {
-    throw new InvalidRequestError('operation', `must be one of ${Object.keys(possible).join(', ')}`);
+  if (!Object.hasOwn(changeableStatuses, kind)) {
+    throw new InvalidRequestError('operation', `must be one of ${Object.keys(changeableStatuses).join(', ')}`);
   }
-  const states: readonly unknown[] = possible[kind];
+  const states: readonly unknown[] = changeableStatuses[kind];
   if (conditions.status !== undefined && !states.includes(conditions.status)) {
-    throw new InvalidRequestError('status', `must be ${states.join(' or ')}: only those can be ${pastOf[kind]}`);
+    throw new InvalidRequestError(
+      'status',
+      `must be ${states.join(' or ')}: only those can be ${pastParticiples[kind]}`,
+    );
   }
   const pending = statesOf(conditions, kind);
   if (pending && kind === 'retry') {
@@ -372,4 +387,4 @@ export function requireConditions(conditions: DeliveryConditions, kind: keyof ty
 }
 
 /** The past participle of each kind of operation, for error messages. */
-const pastOf = { retry: 'retried', send: 'sent now', cancel: 'cancelled' } as const;
+const pastParticiples = { retry: 'retried', send: 'sent now', cancel: 'cancelled' } as const;

@@ -13,12 +13,12 @@ import {
   ofTenant,
   readCursor,
   refuseUnknownKeys,
-  writtenCursor,
+  formatCursor,
 } from './conditions';
 import { type Hindrance, hindrancesSql } from './hindrances.sql';
-import { countSql, crowdSql, listSql, skipSql, walkSql } from './list.sql';
+import { countSql, hasTooManyPendingSql, listSql, nextPendingIdSql, listByIdSql } from './list.sql';
 import { RecipientShapes } from './recipient-shapes';
-import { type Purpose, Selection } from './selection';
+import { type OperationScope, Selection } from './selection';
 import { countStates, type StateCounts } from './state-counts';
 import { numberAsText, read } from './read';
 
@@ -31,20 +31,20 @@ export interface DeliveryFilter extends DeliveryConditions {
 }
 
 /** Maximum number of rows to check for a page if no index covers the conditions, which takes about 8 ms. */
-const look = 5_000;
+const maxScannedRows = 5_000;
 /**
  * Maximum number of pending deliveries that are sorted for a page, which takes about 8 ms. With more, the search is by
  * id.
  */
-const gathered = 5_000;
+const maxSortedPending = 5_000;
 /** How long `list` continues a scan by id that has found nothing yet. */
-const emptyPatience = 500;
+const emptyScanBudgetMs = 500;
 /** The time that a count of deliveries may take. A count that would take longer is returned as capped. */
-const countPatience = 1_000;
+const countBudgetMs = 1_000;
 /** The row limit of a count's first query. Its duration decides whether a query with a higher limit follows. */
-const firstCount = 200_000;
+const initialCountLimit = 200_000;
 /** The statement timeout of a count of deliveries. */
-const countTimeout = 5_000;
+const countTimeoutMs = 5_000;
 
 /** Finds and counts deliveries. */
 @Injectable()
@@ -64,17 +64,21 @@ export class DeliveryFinder {
    * @throws InvalidRequestError
    */
   async selector(
-    given: DeliveryConditions,
-    purpose?: Omit<Purpose, 'revivable'>,
+    input: DeliveryConditions,
+    purpose?: Omit<OperationScope, 'revivable'>,
   ): Promise<(more?: DeliveryConditions) => Selection> {
-    const conditions = given?.customer === undefined ? given : { ...given, customer: numberAsText(given.customer) };
+    const conditions = input?.customer === undefined ? input : { ...input, customer: numberAsText(input.customer) };
     checkConditions(conditions);
     const { customer } = conditions;
-    const people = customer === undefined ? [] : await this.shapes.of(customer);
-    const whole = purpose && { ...purpose, revivable: purpose.kind === 'retry' ? await this.revivable.names() : [] };
-    const meant = ofTenant in conditions ? conditions : await this.receivers.resolved(conditions);
+    const recipientPatterns = customer === undefined ? [] : await this.shapes.patternsFor(customer);
+    const fullPurpose = purpose && {
+      ...purpose,
+      revivable: purpose.kind === 'retry' ? await this.revivable.names() : [],
+    };
+    const resolvedConditions = ofTenant in conditions ? conditions : await this.receivers.resolved(conditions);
     const eventId = conditions.eventId === undefined ? undefined : read.id(conditions.eventId, 'eventId');
-    return (more) => new Selection(this.queue.schema, { ...meant, eventId, ...more }, people, whole);
+    return (more) =>
+      new Selection(this.queue.schema, { ...resolvedConditions, eventId, ...more }, recipientPatterns, fullPurpose);
   }
 
   /** Reads a page of the deliveries that match a filter, without their descriptions. */
@@ -86,28 +90,32 @@ export class DeliveryFinder {
     const select = await this.selector(conditions);
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
-      const walked = from?.walked || (await this.isCrowd(run, select()));
+      const walked = from?.walked || (await this.hasTooManyToSort(run, select()));
       // Reads one row more than the page size to find out whether there is another page.
-      const page = async (start: Cursor | undefined): Promise<Turned> => {
+      const page = async (start: Cursor | undefined): Promise<ScannedPage> => {
         const selection = select();
-        const text = (walked ? walkSql : listSql)(selection, start, limit + 1, look);
-        return pageOf(await run<PageRow>(text, selection.values), limit, walked);
+        const text = (walked ? listByIdSql : listSql)(selection, start, limit + 1, maxScannedRows);
+        return toScannedPage(await run<PageRow>(text, selection.values), limit, walked);
       };
       let found = await page(from);
       if (walked && found.rows.length === 0 && found.next) {
         if (select().statuses.join() === 'pending') {
           const { us, id } = found.next;
-          const [skip] = await run<{ id: string }>(skipSql(this.queue.schema), [conditions.channel ?? null, us, id]);
+          const [skip] = await run<{ id: string }>(nextPendingIdSql(this.queue.schema), [
+            conditions.channel ?? null,
+            us,
+            id,
+          ]);
           if (!skip) return { deliveries: [], next: undefined, searchedTo: null, asOf: found.asOf };
           found = await page({ us, id: skip.id });
         }
-        const until = performance.now() + emptyPatience;
+        const until = performance.now() + emptyScanBudgetMs;
         while (found.rows.length === 0 && found.next && performance.now() < until) found = await page(found.next);
       }
       return {
         deliveries: found.rows,
-        next: found.next && writtenCursor(found.next),
-        searchedTo: found.early ?? null,
+        next: found.next && formatCursor(found.next),
+        searchedTo: found.searchedTo ?? null,
         asOf: found.asOf,
       };
     });
@@ -118,31 +126,31 @@ export class DeliveryFinder {
    *
    * @param purpose counts only what an operation can change
    */
-  async count(conditions: DeliveryConditions, purpose?: Omit<Purpose, 'revivable'>): Promise<Counted> {
+  async count(conditions: DeliveryConditions, purpose?: Omit<OperationScope, 'revivable'>): Promise<TimedCount> {
     const select = await this.selector(conditions, purpose);
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
-      let most = firstCount;
+      let maxRows = initialCountLimit;
       for (;;) {
-        const began = performance.now();
-        const counted = await countOnce(run, select(), most);
-        const affordable = Math.floor((most * countPatience) / Math.max(1, performance.now() - began));
-        if (!counted.capped || affordable < most * 1.5) return counted;
-        most = affordable;
+        const startedAt = performance.now();
+        const counted = await countOnce(run, select(), maxRows);
+        const affordable = Math.floor((maxRows * countBudgetMs) / Math.max(1, performance.now() - startedAt));
+        if (!counted.capped || affordable < maxRows * 1.5) return counted;
+        maxRows = affordable;
       }
-    }, countTimeout);
+    }, countTimeoutMs);
   }
 
   /**
    * Counts matching deliveries up to `maxCount`. Returns undefined if no index covers the conditions, because that
    * could take long.
    */
-  async countUpTo(most: number, conditions: DeliveryConditions): Promise<CappedCount | undefined> {
+  async countUpTo(maxCount: number, conditions: DeliveryConditions): Promise<CappedCount | undefined> {
     const select = await this.selector(conditions);
     if (!select().isCountable) return undefined;
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
-      return countOnce(run, select(), most + 1);
+      return countOnce(run, select(), maxCount + 1);
     });
   }
 
@@ -152,7 +160,7 @@ export class DeliveryFinder {
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
       return countStates(run, select);
-    }, countPatience);
+    }, countBudgetMs);
   }
 
   /** Reads what keeps each delivery from running, by id. Deliveries that ended without an error have no entry. */
@@ -170,13 +178,13 @@ export class DeliveryFinder {
    * Whether a list has too many pending deliveries to sort them, and must scan by id instead. Ended deliveries have an
    * index, and need no sorting.
    */
-  private async isCrowd(run: WorkerStatement, selection: Selection): Promise<boolean> {
-    const { readsAllPending, channel, states, looksAhead } = selection;
+  private async hasTooManyToSort(run: WorkerStatement, selection: Selection): Promise<boolean> {
+    const { readsAllPending, channel, states, isScheduledOnly } = selection;
     // Running deliveries are few, and they are the oldest of a backlog, which a scan by id would reach last.
-    if (looksAhead || states?.join() === 'running') return false;
-    if (states) return (await countOnce(run, selection, gathered + 1)).capped;
+    if (isScheduledOnly || states?.join() === 'running') return false;
+    if (states) return (await countOnce(run, selection, maxSortedPending + 1)).capped;
     if (!readsAllPending) return false;
-    const rows = await run<{ crowd: boolean }>(crowdSql(this.queue.schema), [channel, gathered]);
+    const rows = await run<{ crowd: boolean }>(hasTooManyPendingSql(this.queue.schema), [channel, maxSortedPending]);
     return onlyRow(rows).crowd;
   }
 }
@@ -190,24 +198,24 @@ async function allowBitmaps(run: WorkerStatement, { customer }: DeliveryConditio
 }
 
 /** A count of deliveries, with the time at which it was taken, by PostgreSQL's clock. */
-export interface Counted extends CappedCount {
+export interface TimedCount extends CappedCount {
   readonly asOf: Date;
 }
 
 /** Counts a selection in one statement that reads at most `maxRows`. If it reaches that limit, the count is capped. */
-async function countOnce(run: WorkerStatement, selection: Selection, most: number): Promise<Counted> {
-  const text = countSql(selection, most);
+async function countOnce(run: WorkerStatement, selection: Selection, maxRows: number): Promise<TimedCount> {
+  const text = countSql(selection, maxRows);
   const rows = await run<{ count: number; as_of: Date }>(text, selection.values);
   const { count, as_of: asOf } = onlyRow(rows);
-  const capped = count === most;
+  const capped = count === maxRows;
   return { count: capped ? count - 1 : count, capped, asOf };
 }
 
 /** A page, the start of the next one, and, if the search stopped early, the time that it reached. */
-interface Turned {
+interface ScannedPage {
   readonly rows: readonly DeliverySummary[];
   readonly next: Cursor | undefined;
-  readonly early: Date | undefined;
+  readonly searchedTo: Date | undefined;
   readonly asOf: Date;
 }
 
@@ -228,7 +236,7 @@ type PageRow = ListRow | (EdgeRow & { readonly id: null });
  * Builds a page from the rows of a list statement. The next page starts after the last row of a full page, or where the
  * search stopped early.
  */
-function pageOf(all: readonly PageRow[], limit: number, walked: boolean): Turned {
+function toScannedPage(all: readonly PageRow[], limit: number, walked: boolean): ScannedPage {
   const found = all.filter((row): row is ListRow => row.id !== null);
   const rows = found
     .slice(0, limit)
@@ -236,8 +244,8 @@ function pageOf(all: readonly PageRow[], limit: number, walked: boolean): Turned
   const { edge_us: us, edge_id: id, edge_at: at, as_of: asOf } = all[0]!;
   const last = found.length > limit ? found[limit - 1] : undefined;
   if (last) {
-    return { rows, next: { us: last.at_us, id: last.id, walked }, early: undefined, asOf };
+    return { rows, next: { us: last.at_us, id: last.id, walked }, searchedTo: undefined, asOf };
   }
-  if (us === null || id === null || at === null) return { rows, next: undefined, early: undefined, asOf };
-  return { rows, next: { us, id, walked }, early: at, asOf };
+  if (us === null || id === null || at === null) return { rows, next: undefined, searchedTo: undefined, asOf };
+  return { rows, next: { us, id, walked }, searchedTo: at, asOf };
 }

@@ -8,12 +8,12 @@ const maxTimestampMs = 2 ** 47;
  * recording processes and of PostgreSQL may differ by up to an hour. The arguments are ms since 1970.
  */
 export const idsBetween = (from: number, until: number): { readonly from: string; readonly until: string } => ({
-  from: idAt(from - hourMs),
-  until: idAt(Math.min(maxTimestampMs, until) + hourMs),
+  from: lowestIdAt(from - hourMs),
+  until: lowestIdAt(Math.min(maxTimestampMs, until) + hourMs),
 });
 
 /** The lowest UUIDv7 of a millisecond (RFC 9562, section 5.7). */
-function idAt(ms: number): string {
+function lowestIdAt(ms: number): string {
   const hex = Math.max(0, ms).toString(16).padStart(12, '0');
   return `${hex.slice(0, 8)}-${hex.slice(8)}-0000-0000-000000000000`;
 }

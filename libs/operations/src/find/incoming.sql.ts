@@ -11,12 +11,12 @@ export const storedChannels = (channel: string): string[] =>
 
 /** An SQL condition: the channel is an incoming one, whose deliveries wait for a process that has their handler. */
 export const isIncomingSql = (channel: string): string =>
-  `${channel} IN (${handlerChannels.map((each) => `'${incomingOf(each)}'`).join(', ')})`;
+  `${channel} IN (${handlerChannels.map((handlerChannel) => `'${incomingOf(handlerChannel)}'`).join(', ')})`;
 
 /** An SQL expression for the channel that operators see. It maps an incoming channel to that of its handlers. */
 export const shownChannelSql = (channel: string): string =>
-  `CASE ${channel} ${handlerChannels.map((each) => `WHEN '${incomingOf(each)}' THEN '${each}'`).join(' ')} ELSE ${channel} END`;
+  `CASE ${channel} ${handlerChannels.map((handlerChannel) => `WHEN '${incomingOf(handlerChannel)}' THEN '${handlerChannel}'`).join(' ')} ELSE ${channel} END`;
 
 /** An SQL expression for the incoming channel of a handler channel. It is null for a channel without handlers. */
 export const incomingChannelSql = (channel: string): string =>
-  `CASE ${channel} ${handlerChannels.map((each) => `WHEN '${each}' THEN '${incomingOf(each)}'`).join(' ')} END`;
+  `CASE ${channel} ${handlerChannels.map((handlerChannel) => `WHEN '${handlerChannel}' THEN '${incomingOf(handlerChannel)}'`).join(' ')} END`;

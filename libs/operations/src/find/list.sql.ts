@@ -10,14 +10,14 @@ export interface ListPosition {
   readonly id: string;
 }
 
-const lastId = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
+const maxUuid = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
 
 /**
  * Whether there are too many pending deliveries to sort for a page. An index-only scan, which takes about 1 ms.
  *
  * $1 channel, null for all · $2 maximum number to sort
  */
-export const crowdSql = (schema: string): string => `
+export const hasTooManyPendingSql = (schema: string): string => `
 WITH RECURSIVE ${waitingChannelsSql(schema)}
 SELECT count(*) > $2::bigint AS crowd
   FROM (
@@ -36,45 +36,50 @@ SELECT count(*) > $2::bigint AS crowd
  * so that no page has gaps, and `edge` is the start of the next page. At least one row is returned; its `id` is null if
  * the page is empty.
  */
-export function listSql(selection: Selection, after: ListPosition | undefined, limit: number, look: number): string {
-  const { direction, beyond, first } = selection.looksAhead
+export function listSql(
+  selection: Selection,
+  after: ListPosition | undefined,
+  limit: number,
+  maxScannedRows: number,
+): string {
+  const { direction, beyond, first } = selection.isScheduledOnly
     ? { direction: 'ASC', beyond: '>', first: '-infinity' }
     : { direction: 'DESC', beyond: '<', first: 'infinity' };
   // As a float, a time in the far future would lose its last digits.
   const start = after
     ? `(timestamptz 'epoch' + ${selection.add(`${after.us} microseconds`, 'interval')}, ${selection.add(after.id, 'uuid')})`
-    : `('${first}'::timestamptz, '${lastId}'::uuid)`;
-  const most = selection.add(limit, 'bigint');
+    : `('${first}'::timestamptz, '${maxUuid}'::uuid)`;
+  const pageLimit = selection.add(limit, 'bigint');
   const order = `ORDER BY at ${direction}, id ${direction}`;
-  const ended = selection.ended(`d.*, ${selection.timeOf('ended')} AS at`);
+  const ended = selection.ended(`d.*, ${selection.sortTimeSql('ended')} AS at`);
   // A search across several pairs checks a share of the rows of each. Most pairs of a handler are empty.
-  const least = selection.isOfOneHandler ? 2 * look : 200;
-  const share = `greatest(${least}, ${selection.isExact || !ended ? most : selection.add(look, 'bigint')} / count(*) OVER ())`;
-  const looked = selection.isExact || !ended ? most : 'chosen.most';
+  const minRowsPerPair = selection.isOfOneHandler ? 2 * maxScannedRows : 200;
+  const share = `greatest(${minRowsPerPair}, ${selection.isExact || !ended ? pageLimit : selection.add(maxScannedRows, 'bigint')} / count(*) OVER ())`;
+  const scanLimit = selection.isExact || !ended ? pageLimit : 'chosen.most';
   const parts = [
     ...(ended
       ? [
           `SELECT * FROM (
-      SELECT d.at, d.id, ${selection.filter} AS fits, row_number() OVER (${order}) = ${looked} AND NOT ${selection.isExact} AS last
+      SELECT d.at, d.id, ${selection.filter} AS fits, row_number() OVER (${order}) = ${scanLimit} AND NOT ${selection.isExact} AS last
         FROM (${ended}) d
        WHERE (d.at, d.id) < ${start}
        ${order}
-       LIMIT ${looked}) seen
-     WHERE seen.fits OR seen.last ${order} LIMIT ${most}`,
+       LIMIT ${scanLimit}) seen
+     WHERE seen.fits OR seen.last ${order} LIMIT ${pageLimit}`,
         ]
       : []),
     ...selection
-      .pending(`${selection.timeOf('pending')} AS at, d.id`)
+      .pending(`${selection.sortTimeSql('pending')} AS at, d.id`)
       .map(
         (rows) =>
-          `SELECT at, id, true AS fits, false AS last FROM (${rows}) d WHERE (d.at, d.id) ${beyond} ${start} ${order} LIMIT ${most}`,
+          `SELECT at, id, true AS fits, false AS last FROM (${rows}) d WHERE (d.at, d.id) ${beyond} ${start} ${order} LIMIT ${pageLimit}`,
       ),
   ];
   const found = `WITH RECURSIVE ${selection.chosen}, found AS MATERIALIZED (
   SELECT m.* FROM (SELECT *, ${share} AS most FROM chosen) chosen CROSS JOIN LATERAL (
     (${parts.join(`)\n    UNION ALL (`)})) m
 )`;
-  return pageSql(selection, found, '(at, id)', most, direction);
+  return pageSql(selection, found, '(at, id)', pageLimit, direction);
 }
 
 /**
@@ -82,51 +87,56 @@ export function listSql(selection: Selection, after: ListPosition | undefined, l
  * 9562, section 5.7), which start with the time of recording in ms, so the primary key can be used. It checks at most
  * `maxScannedRows` rows.
  */
-export function walkSql(selection: Selection, after: ListPosition | undefined, limit: number, look: number): string {
+export function listByIdSql(
+  selection: Selection,
+  after: ListPosition | undefined,
+  limit: number,
+  maxScannedRows: number,
+): string {
   const { from, until } = selection.ids;
   const start = selection.add(after && after.id < until ? after.id : until, 'uuid');
-  const looked = selection.add(look, 'bigint');
-  const most = selection.add(limit, 'bigint');
+  const scanLimit = selection.add(maxScannedRows, 'bigint');
+  const pageLimit = selection.add(limit, 'bigint');
   const found = `WITH found AS MATERIALIZED (
   SELECT * FROM (
-    SELECT d.created_at AS at, d.id, ${selection.everything} AS fits, row_number() OVER (ORDER BY d.id DESC) = ${looked} AS last
+    SELECT d.created_at AS at, d.id, ${selection.allConditionsSql} AS fits, row_number() OVER (ORDER BY d.id DESC) = ${scanLimit} AS last
       FROM ${selection.schema}.deliveries d
      WHERE d.id < ${start} AND d.id >= ${selection.add(from, 'uuid')}
      ORDER BY d.id DESC
-     LIMIT ${looked}) seen
+     LIMIT ${scanLimit}) seen
    WHERE seen.fits OR seen.last
    ORDER BY seen.id DESC
-   LIMIT ${most}
+   LIMIT ${pageLimit}
 )`;
-  return pageSql(selection, found, 'id', most);
+  return pageSql(selection, found, 'id', pageLimit);
 }
 
 /** The SQL column `as_of`: the time of the statement, rounded up to a whole ms because a `Date` is no more precise. */
-const asOf = `date_trunc('milliseconds', statement_timestamp()) + interval '1 ms' AS as_of`;
+const asOfColumn = `date_trunc('milliseconds', statement_timestamp()) + interval '1 ms' AS as_of`;
 
 /**
  * Completes a list statement: it cuts the CTE `found` to one page, and adds the columns of each delivery.
  *
  * @param key the sort key, in terms of the columns `at` and `id`
  */
-function pageSql({ schema }: Selection, found: string, key: string, most: string, direction = 'DESC'): string {
-  const of = (alias: string): string => key.replaceAll(/\b(at|id)\b/g, `${alias}.$1`);
+function pageSql({ schema }: Selection, found: string, key: string, pageLimit: string, direction = 'DESC'): string {
+  const sortKeyFor = (alias: string): string => key.replaceAll(/\b(at|id)\b/g, `${alias}.$1`);
   return `${found}, edge AS MATERIALIZED (
-  SELECT at, id FROM found WHERE last ORDER BY ${of('found')} DESC LIMIT 1
+  SELECT at, id FROM found WHERE last ORDER BY ${sortKeyFor('found')} DESC LIMIT 1
 ), page AS MATERIALIZED (
   SELECT f.at, f.id
     FROM found f
-   WHERE f.fits AND NOT EXISTS (SELECT FROM edge WHERE ${of('f')} < ${of('edge')})
-   ORDER BY ${of('f')} ${direction}
-   LIMIT ${most}
+   WHERE f.fits AND NOT EXISTS (SELECT FROM edge WHERE ${sortKeyFor('f')} < ${sortKeyFor('edge')})
+   ORDER BY ${sortKeyFor('f')} ${direction}
+   LIMIT ${pageLimit}
 )
 SELECT ${summaryColumns}, ${runColumns},
        (extract(epoch FROM page.at) * 1000000)::bigint::text AS at_us, edge.id AS edge_id, edge.at AS edge_at,
-       (extract(epoch FROM edge.at) * 1000000)::bigint::text AS edge_us, ${asOf}
+       (extract(epoch FROM edge.at) * 1000000)::bigint::text AS edge_us, ${asOfColumn}
   FROM (SELECT 1) always
   LEFT JOIN (page JOIN ${schema}.deliveries d ON ${byId('d', 'page.id')}) ON true
   LEFT JOIN edge ON true
- ORDER BY ${of('page')} ${direction}`;
+ ORDER BY ${sortKeyFor('page')} ${direction}`;
 }
 
 /**
@@ -138,7 +148,7 @@ SELECT ${summaryColumns}, ${runColumns},
  *
  * $1 channel, null for all · $2 µs since 1970 and $3 id at which the search stopped
  */
-export const skipSql = (schema: string): string => `
+export const nextPendingIdSql = (schema: string): string => `
 WITH RECURSIVE ${waitingChannelsSql(schema)}
 SELECT least($3::uuid, (lpad(to_hex((extract(epoch FROM max(d.created_at) + interval '1 hour') * 1000)::bigint), 12, '0') || repeat('0', 20))::uuid) AS id
   FROM waiting CROSS JOIN LATERAL (
@@ -148,10 +158,10 @@ SELECT least($3::uuid, (lpad(to_hex((extract(epoch FROM max(d.created_at) + inte
 HAVING count(*) > 0`;
 
 /** Builds the statement that counts matching deliveries, up to `maxRows`. */
-export function countSql(selection: Selection, most: number): string {
+export function countSql(selection: Selection, maxRows: number): string {
   return `WITH RECURSIVE ${selection.chosen}
-SELECT count(*)::integer AS count, ${asOf}
-  FROM (SELECT FROM chosen CROSS JOIN LATERAL (${matchingSql(selection, '1')}) m LIMIT ${selection.add(most, 'bigint')}) found`;
+SELECT count(*)::integer AS count, ${asOfColumn}
+  FROM (SELECT FROM chosen CROSS JOIN LATERAL (${matchingSql(selection, '1')}) m LIMIT ${selection.add(maxRows, 'bigint')}) found`;
 }
 
 /**

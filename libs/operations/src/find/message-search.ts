@@ -15,37 +15,37 @@ import { outboxPrefix } from '../change/delete-channel.sql';
 import { type ChannelMessage, Descriptions, firstDeliveryId } from '../describe/descriptions';
 import type { MessageView } from '../describe/messages';
 import { DeliveryFinder } from './delivery-finder';
-import { namedDeliveriesSql, unnamedSql } from './named.sql';
+import { namedDeliveriesSql, hasUnnamedDeliverySql } from './named.sql';
 import type { DeliverySummary } from './views';
 
 /** Messages per page of a search. */
 const pageSize = 20;
 /** The maximum number of deliveries that a search by name reads for a page. A message may have several. */
-const mostNamed = 100;
+const maxNamedDeliveries = 100;
 /** How many of the newest deliveries a search compares with its text, for a channel without a message search. */
-const newest = 500;
+const maxComparedDeliveries = 500;
 /** The maximum number of channels whose newest deliveries a search compares with its text. */
-const mostCompared = 20;
+const maxComparedChannels = 20;
 
 /** The hint for a search without results, which says how far back some fields are searched. */
-export const searchLimit = `Event types, and subjects that only a channel describes, are searched in at most the newest ${newest} deliveries of each channel.`;
+export const searchLimit = `Event types, and subjects that only a channel describes, are searched in at most the newest ${maxComparedDeliveries} deliveries of each channel.`;
 
 /** Whether a recent event has this type, in any case. $1 type */
 const isRecentTypeSql = (schema: string): string => `
-SELECT FROM (SELECT e.type FROM ${schema}.events e ORDER BY e.id DESC LIMIT ${newest}) e WHERE lower(e.type) = lower($1) LIMIT 1`;
+SELECT FROM (SELECT e.type FROM ${schema}.events e ORDER BY e.id DESC LIMIT ${maxComparedDeliveries}) e WHERE lower(e.type) = lower($1) LIMIT 1`;
 
 /**
  * The fields of a message that a search compares with its text, in order of precedence. The key comes before the
  * subject, because a received message without a subject is shown under its key.
  */
-const fields = ['id', 'key', 'subject', 'title', 'customer'] as const;
+const searchedFields = ['id', 'key', 'subject', 'title', 'customer'] as const;
 
 /** The field of a message that a search has matched. */
-export type MessageField = (typeof fields)[number];
+export type MessageField = (typeof searchedFields)[number];
 
 /** Returns the first field of a message that equals the searched text. Titles are compared ignoring case. */
 export function matchedField(message: ChannelMessage | MessageView, text: string): MessageField | undefined {
-  return fields.find((field) => {
+  return searchedFields.find((field) => {
     const value = message[field];
     if (field === 'id' && uuidIn(text) !== undefined) return uuidIn(value) === uuidIn(text);
     return field === 'title' ? value?.toLowerCase() === text.toLowerCase() : value === text;
@@ -72,11 +72,11 @@ export class MessageSearch {
     query: Omit<MessageQuery, 'limit'>,
     stored: readonly string[],
   ): Promise<{ messages: MessageView[]; next: string | undefined }> {
-    const whole = { ...query, limit: pageSize + 1 };
-    const [own, named] = await Promise.all([this.ofChannels(whole), this.named(whole)]);
-    const compared = await this.compared(whole, stored, named.length > 0);
+    const pageQuery = { ...query, limit: pageSize + 1 };
+    const [fromChannels, named] = await Promise.all([this.searchInChannels(pageQuery), this.findByName(pageQuery)]);
+    const compared = await this.findInNewest(pageQuery, stored, named.length > 0);
     const messages = new Map<string, ChannelMessage>();
-    for (const message of [...own, ...named, ...compared]) {
+    for (const message of [...fromChannels, ...named, ...compared]) {
       const id = `${message.channel} ${message.id ?? firstDeliveryId(message)}`;
       if (!messages.has(id)) messages.set(id, message);
     }
@@ -88,27 +88,27 @@ export class MessageSearch {
   }
 
   /** Runs the query in each channel that implements a message search, and returns all results. */
-  async ofChannels(query: MessageQuery): Promise<ChannelMessage[]> {
+  async searchInChannels(query: MessageQuery): Promise<ChannelMessage[]> {
     const ask = async (channel: string): Promise<ChannelMessage[]> => {
       const found = await inOwnContext(async () => this.channels.describerOf(channel)!.find!(query));
       return found.filter(({ deliveryIds }) => deliveryIds.length > 0).map((message) => ({ ...message, channel }));
     };
-    return (await Promise.all(this.finding().map(ask))).flat();
+    return (await Promise.all(this.channelsWithSearch().map(ask))).flat();
   }
 
   /** Returns the names of the channels that implement a message search. */
-  private finding(): string[] {
+  private channelsWithSearch(): string[] {
     return this.channels.described().filter((channel) => this.channels.describerOf(channel)?.find !== undefined);
   }
 
   /** Finds messages by the names, such as subjects and keys, that were indexed when they were recorded. */
-  private async named({ text, customer, before = MAX }: MessageQuery): Promise<ChannelMessage[]> {
+  private async findByName({ text, customer, before = MAX }: MessageQuery): Promise<ChannelMessage[]> {
     const values = [storedName(text), digestOf(text), before];
     const deliveries = await this.database.rows<DeliverySummary>(
-      namedDeliveriesSql(this.queue.schema, mostNamed),
+      namedDeliveriesSql(this.queue.schema, maxNamedDeliveries),
       values,
     );
-    const messages = await this.messagesOf(deliveries, true);
+    const messages = await this.groupIntoMessages(deliveries, true);
     return messages.filter((message) => customer === undefined || message.customer === customer);
   }
 
@@ -116,24 +116,24 @@ export class MessageSearch {
    * Finds messages by comparing the newest deliveries of each channel with the text. This covers what no index has:
    * event types, values that only `describe` knows, and deliveries from before names were indexed.
    */
-  private async compared(
+  private async findInNewest(
     { text, customer, before }: MessageQuery,
     stored: readonly string[],
     isName: boolean,
   ): Promise<ChannelMessage[]> {
-    const finding = this.finding();
+    const finding = this.channelsWithSearch();
     // Without `describe`, a delivery can only match by the type of its event. Most texts are no type, and need no
     // comparison.
     const types = await this.database.rows(isRecentTypeSql(this.queue.schema), [text]);
-    const isIndexEnough = isName && (await this.database.rows(unnamedSql(this.queue.schema))).length === 0;
+    const isIndexEnough = isName && (await this.database.rows(hasUnnamedDeliverySql(this.queue.schema))).length === 0;
     const describesMore = (describer: ChannelDescriber | undefined): boolean =>
       describer?.describe !== undefined && !(describer.isIndexed && isIndexEnough);
-    const newestOf = async (channel: string): Promise<ChannelMessage[]> =>
-      this.messagesOf((await this.finder.list({ channel, limit: newest })).deliveries, false);
+    const readNewestMessages = async (channel: string): Promise<ChannelMessage[]> =>
+      this.groupIntoMessages((await this.finder.list({ channel, limit: maxComparedDeliveries })).deliveries, false);
     const channels = stored
       .filter((channel) => !finding.includes(channel) && !channel.startsWith(outboxPrefix))
       .filter((channel) => types.length > 0 || describesMore(this.channels.describerOf(channel)));
-    const messages = (await Promise.all(channels.slice(0, mostCompared).map(newestOf))).flat();
+    const messages = (await Promise.all(channels.slice(0, maxComparedChannels).map(readNewestMessages))).flat();
     return messages.filter(
       (message) =>
         matchedField(message, text) !== undefined &&
@@ -143,7 +143,10 @@ export class MessageSearch {
   }
 
   /** Describes deliveries, and groups those that belong to the same message. */
-  private async messagesOf(deliveries: readonly DeliverySummary[], withSubjects: boolean): Promise<ChannelMessage[]> {
+  private async groupIntoMessages(
+    deliveries: readonly DeliverySummary[],
+    withSubjects: boolean,
+  ): Promise<ChannelMessage[]> {
     const descriptions = await this.descriptions.of(deliveries, { withSubjects });
     const messages = new Map<string, ChannelMessage>();
     for (const { id, channel } of deliveries.toSorted((a, b) => (a.id < b.id ? -1 : 1))) {

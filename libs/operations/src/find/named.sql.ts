@@ -24,13 +24,13 @@ export function namedDeliveriesSql(schema: string, limit: number): string {
  *
  * @param tenant an SQL expression
  */
-export const ofHandlerTenantSql = (schema: string, tenant: string): string => `
+export const tenantDeliveryIdsSql = (schema: string, tenant: string): string => `
   SELECT d.id FROM ${schema}.delivery_subjects s CROSS JOIN LATERAL (
     SELECT d.id FROM ${schema}.deliveries d WHERE d.id = s.delivery_id AND d.tenant = ${storedTenantSql('d.lane', tenant)} LIMIT 1) d
    WHERE s.name = ${tenant} AND s.kind = 'account'`;
 
 /** Has a row if a delivery from before migration 18 is left, which has no names. Ids begin with their time in ms. */
-export const unnamedSql = (schema: string): string => `
+export const hasUnnamedDeliverySql = (schema: string): string => `
 SELECT FROM ${schema}.deliveries d
  WHERE d.id < (SELECT rpad(lpad(to_hex((extract(epoch FROM m.applied_at) * 1000)::bigint), 12, '0'), 32, '0')::uuid
                  FROM ${schema}.schema_migrations m WHERE m.version = 18)

@@ -23,20 +23,20 @@ export interface PendingRange {
 }
 
 /** Which pending deliveries a statement needs. `channel`, `handler` and `lane` are SQL expressions. */
-interface Wanted {
+interface PendingQuery {
   readonly states: readonly PendingState[] | undefined;
   readonly channel: string;
   readonly handler: string | undefined;
   readonly lane?: string | undefined;
   /** The maximum number of rows that the caller reads, if it has a limit. */
-  readonly most?: number | undefined;
+  readonly maxRows?: number | undefined;
 }
 
 /** The index range of pending deliveries that have a last error. */
 export const withError: PendingRange = { where: `d.status = 'pending' AND d.last_error IS NOT NULL` };
 
 /** Returns the index ranges that together contain all pending deliveries that a statement needs. */
-export function pendingRanges(schema: string, wanted: Wanted): PendingRange[] {
+export function pendingRanges(schema: string, wanted: PendingQuery): PendingRange[] {
   const { states, handler, lane } = wanted;
   if (states?.length === 1 && (handler ?? lane) === undefined) {
     if (states[0] === 'retrying') return [withError];
@@ -45,7 +45,7 @@ export function pendingRanges(schema: string, wanted: Wanted): PendingRange[] {
   }
   const inLane = lane === undefined ? 'true' : `d.lane = ${lane}`;
   const indexes = handler === undefined ? Object.values(waits) : rangesOfHandler(handler);
-  const ranges = indexes.map((index) => part(index, inLane));
+  const ranges = indexes.map((index) => narrowIndex(index, inLane));
   if (states === undefined || states.includes('scheduled')) return ranges;
   return [
     ...ranges.map((range) => withoutScheduled(schema, wanted, range)),
@@ -55,23 +55,26 @@ export function pendingRanges(schema: string, wanted: Wanted): PendingRange[] {
 }
 
 /** A partial index on pending deliveries, or a range of it: its SQL condition, and the columns that order it. */
-interface Index {
+interface PendingIndex {
   readonly where: string;
   readonly order: string;
 }
 
 /** Restricts an index to the rows that also match an SQL condition. */
-const part = ({ where, order }: Index, range: string): Index => ({ where: `${where} AND ${range}`, order });
+const narrowIndex = ({ where, order }: PendingIndex, range: string): PendingIndex => ({
+  where: `${where} AND ${range}`,
+  order,
+});
 
 /** Returns the index ranges that can hold the pending deliveries of one handler. */
-function rangesOfHandler(handler: string): Index[] {
+function rangesOfHandler(handler: string): PendingIndex[] {
   return [
     waits.plain,
-    part(waits.inLane, inTenantsOfHandler(handler)),
-    part(waits.parked, `d.lane = ${handler}`),
-    part(waits.ordered, inKeysOfHandler(handler, 'orderingKey')),
-    part(waits.ordered, inKeysOfHandler(handler, 'latestOnly')),
-    part(waits.ordered, `d.ordering_key = ${handler}`),
+    narrowIndex(waits.inLane, inTenantsOfHandler(handler)),
+    narrowIndex(waits.parked, `d.lane = ${handler}`),
+    narrowIndex(waits.ordered, inKeysOfHandler(handler, 'orderingKey')),
+    narrowIndex(waits.ordered, inKeysOfHandler(handler, 'latestOnly')),
+    narrowIndex(waits.ordered, `d.ordering_key = ${handler}`),
   ];
 }
 
@@ -80,15 +83,19 @@ function rangesOfHandler(handler: string): Index[] {
  * `waiting_since`, but only an index-only scan can filter by it. So such a scan first finds the last unscheduled
  * delivery of each lane or key.
  */
-function withoutScheduled(schema: string, { channel, most }: Wanted, { where, order }: Index): PendingRange {
+function withoutScheduled(
+  schema: string,
+  { channel, maxRows }: PendingQuery,
+  { where, order }: PendingIndex,
+): PendingRange {
   const groups = order.split(', ');
   const last = groups.pop()!;
   const wanted = order === waits.ordered.order ? isWaiting : `(${isWaiting} OR d.due_at <= now())`;
-  const index = Object.values(waits).find((each) => each.order === order)!;
+  const index = Object.values(waits).find((candidate) => candidate.order === order)!;
   return {
     bounds: `SELECT ${[...groups, `max(${last}) AS last`].join(', ')}
                FROM (SELECT ${order} FROM ${schema}.deliveries d
-                      WHERE ${where} AND d.channel = ${channel} AND ${wanted} ORDER BY ${order} LIMIT ${most ?? 'ALL'}) d
+                      WHERE ${where} AND d.channel = ${channel} AND ${wanted} ORDER BY ${order} LIMIT ${maxRows ?? 'ALL'}) d
               GROUP BY (${groups.join(', ')})`,
     where: [
       index.where,

@@ -10,7 +10,7 @@ const sampleSql = (schema: string, where: string, order: string): string =>
  * The keys of recipients in the newest deliveries, and in a sample of each channel and status, so that a busy channel
  * doesn't hide the others. A null key stands for recipients that are plain values.
  */
-const keysSql = (schema: string): string => `
+const recipientKeysSql = (schema: string): string => `
 WITH RECURSIVE ${endedPairsSql(schema)}, ${waitingChannelsSql(schema)}, sample AS (
   (SELECT d.recipient FROM ${schema}.deliveries d ORDER BY d.id DESC LIMIT 1000)
    UNION ALL
@@ -40,18 +40,18 @@ export class RecipientShapes {
   ) {}
 
   /** Returns the JSON patterns, such as `{"accountId":42}`, that a recipient with this value may contain. */
-  async of(value: string): Promise<string[]> {
+  async patternsFor(value: string): Promise<string[]> {
     // JSON numbers have no leading zeros.
     const isNumber = /^-?(0|[1-9]\d{0,14})(\.\d{1,6})?$/.test(value);
     const values = isNumber ? [JSON.stringify(value), value] : [JSON.stringify(value)];
-    return (await this.known()).flatMap((key) =>
-      values.map((each) => (key === null ? each : `{${JSON.stringify(key)}:${each}}`)),
+    return (await this.readKeys()).flatMap((key) =>
+      values.map((json) => (key === null ? json : `{${JSON.stringify(key)}:${json}}`)),
     );
   }
 
   /** Reads the keys that occur in a sample of recipients. Null stands for recipients that are plain values. */
-  private async known(): Promise<(string | null)[]> {
-    const rows = await this.database.rows<{ key: string | null }>(keysSql(this.queue.schema), []);
+  private async readKeys(): Promise<(string | null)[]> {
+    const rows = await this.database.rows<{ key: string | null }>(recipientKeysSql(this.queue.schema), []);
     return rows.map(({ key }) => key);
   }
 }

@@ -7,8 +7,8 @@ import { numberAsText } from './read';
  *
  * @throws InvalidRequestError if the text is empty or too long
  */
-export function searchText(given: string): string {
-  const text = optionalText(numberAsText(given), 'text');
+export function readSearchText(input: string): string {
+  const text = optionalText(numberAsText(input), 'text');
   if (!text?.trim() || text.length > 500) throw new InvalidRequestError('text', 'must be 1 to 500 characters');
   return text;
 }

@@ -10,7 +10,7 @@ import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Receiver } from '../situation/situation';
 import { type DeliveryConditions, isUuid, optionalFlag, optionalText, refuseUnknownKeys } from './conditions';
 import { DeliveryFinder } from './delivery-finder';
-import { searchText } from './search-text';
+import { readSearchText } from './search-text';
 import { matchedField, type MessageField, MessageSearch } from './message-search';
 import { numberAsText } from './read';
 
@@ -57,9 +57,9 @@ export interface SearchOptions {
 }
 
 /** Maximum number of hits of each kind that only begin with the text, or contain it. */
-const most = 5;
+const maxSimilarHits = 5;
 /** Maximum number of receivers with exactly this name or customer. */
-const mostExact = 50;
+const maxExactHits = 50;
 
 /** The delivery with this id, or the deliveries of the event with this id. $1 id */
 const byIdSql = (schema: string): string => `
@@ -79,14 +79,14 @@ SELECT channel.name AS channel, found.*
   FROM unnest($1::text[]) AS channel (name)
  CROSS JOIN LATERAL (
    (SELECT 'ordering_key' AS kind, o.ordering_key AS value FROM ${schema}.delivery_orderings o
-     WHERE o.channel = channel.name AND o.ordering_key >= $2 AND o.ordering_key < $2 || chr(1114111) ORDER BY o.ordering_key LIMIT ${most + 1})
+     WHERE o.channel = channel.name AND o.ordering_key >= $2 AND o.ordering_key < $2 || chr(1114111) ORDER BY o.ordering_key LIMIT ${maxSimilarHits + 1})
     UNION ALL
    (SELECT 'receiver', r.lane FROM ${schema}.delivery_receivers r
-     WHERE r.channel = channel.name AND r.lane >= $2 AND r.lane < $2 || chr(1114111) ORDER BY r.lane LIMIT ${most + 1})
+     WHERE r.channel = channel.name AND r.lane >= $2 AND r.lane < $2 || chr(1114111) ORDER BY r.lane LIMIT ${maxSimilarHits + 1})
     UNION ALL
    (SELECT DISTINCT 'destination', d.destination FROM (
       SELECT d.destination FROM ${schema}.deliveries d
-       WHERE d.status = 'failed' AND d.channel = channel.name AND d.destination LIKE $3 LIMIT 1000) d ORDER BY 2 LIMIT ${most + 1})) found`;
+       WHERE d.status = 'failed' AND d.channel = channel.name AND d.destination LIKE $3 LIMIT 1000) d ORDER BY 2 LIMIT ${maxSimilarHits + 1})) found`;
 
 /** An ordering key, lane or destination that begins with the searched text. */
 interface PrefixRow {
@@ -102,7 +102,7 @@ export class Search {
     private readonly database: OwnDatabase,
     private readonly channels: ChannelList,
     private readonly finder: DeliveryFinder,
-    private readonly one: OneDelivery,
+    private readonly oneDelivery: OneDelivery,
     private readonly descriptions: Descriptions,
     private readonly messages: MessageSearch,
     private readonly receivers: ReceiverFinder,
@@ -111,9 +111,9 @@ export class Search {
   ) {}
 
   /** Searches for the text as it is, then without pasted quotes and spaces, and finally as a host. */
-  async find(given: string, options: SearchOptions): Promise<SearchHit[]> {
+  async find(input: string, options: SearchOptions): Promise<SearchHit[]> {
     refuseUnknownKeys(options, ['recipients', 'customer', 'after']);
-    const text = searchText(given);
+    const text = readSearchText(input);
     if (options.after !== undefined && !isUuid(options.after)) {
       throw new InvalidRequestError('after', 'must be the `next` of another search');
     }
@@ -122,19 +122,19 @@ export class Search {
     // Subjects and keys are compared exactly, and may begin with a space or a quote.
     const cleaned = pasted(text);
     for (const spelling of new Set([text, cleaned || text])) {
-      const found = await this.findExactly(spelling, { ...options, customer });
+      const found = await this.findSpelling(spelling, { ...options, customer });
       if (found.length > 0) return found;
     }
-    return options.customer === undefined && options.after === undefined ? this.byHost(cleaned) : [];
+    return options.customer === undefined && options.after === undefined ? this.findByHost(cleaned) : [];
   }
 
   /** Runs all kinds of search for one spelling of the text, and orders their hits with exact matches first. */
-  private async findExactly(text: string, { recipients, customer, after }: SearchOptions): Promise<SearchHit[]> {
+  private async findSpelling(text: string, { recipients, customer, after }: SearchOptions): Promise<SearchHit[]> {
     const isNarrowed = customer !== undefined || after !== undefined;
     const id = uuidIn(text);
     // Channels put prefixes before ids, and an email's Message-ID is `<id@domain>`.
-    const inside = id ?? uuidIn(text.replace(/^[a-z]{2,10}_|^<?([^@]{36})@.*$/i, '$1'));
-    const byId = inside === undefined || isNarrowed ? [] : await this.byId(inside);
+    const embeddedId = id ?? uuidIn(text.replace(/^[a-z]{2,10}_|^<?([^@]{36})@.*$/i, '$1'));
+    const byId = embeddedId === undefined || isNarrowed ? [] : await this.findById(embeddedId);
     if (byId.length > 0) return byId;
     const channels = await this.channels.names();
     const { messages, next } = await this.messages.find({ text, customer, before: after }, channels);
@@ -143,13 +143,13 @@ export class Search {
       ...(next !== undefined && at === messages.length - 1 && { more: true as const, next }),
     }));
     if (isNarrowed) return found;
-    const prefixed = await this.byPrefix(id ?? text, channels, text);
-    const receivers = await this.byReceiver(id ?? text, text, prefixed);
+    const prefixed = await this.findByPrefix(id ?? text, channels, text);
+    const receivers = await this.findReceivers(id ?? text, text, prefixed);
     const others = (['ordering_key', 'destination'] as const).map((kind) => valueHits(kind, prefixed, text));
     return [
       ...receivers.exact,
       ...others.flatMap(({ exact }) => exact),
-      ...(recipients ? await this.byRecipient(text) : []),
+      ...(recipients ? await this.findByRecipient(text) : []),
       ...found,
       ...receivers.similar,
       ...others.flatMap(({ similar }) => similar),
@@ -157,13 +157,14 @@ export class Search {
   }
 
   /** Finds the delivery, message or event with this id. */
-  private async byId(id: string): Promise<SearchHit[]> {
+  private async findById(id: string): Promise<SearchHit[]> {
     const rows = await this.database.rows<{ id: string; event: string | null }>(byIdSql(this.queue.schema), [id]);
-    const own = rows.length === 1 ? rows[0] : rows.find(({ event }) => event === null);
-    if (own) {
-      const { message } = await this.descriptions.detail(await this.one.show(own.id));
-      const isMessage = message && message.id !== own.id && uuidIn(message.id) === id && message.deliveries.length > 1;
-      return [isMessage ? messageHit(message, 'id') : { kind: 'delivery', id: own.id }];
+    const delivery = rows.length === 1 ? rows[0] : rows.find(({ event }) => event === null);
+    if (delivery) {
+      const { message } = await this.descriptions.detail(await this.oneDelivery.show(delivery.id));
+      const isMessage =
+        message && message.id !== delivery.id && uuidIn(message.id) === id && message.deliveries.length > 1;
+      return [isMessage ? messageHit(message, 'id') : { kind: 'delivery', id: delivery.id }];
     }
     if (rows.length === 0) return [];
     const conditions = { ids: rows.slice(0, 1_000).map((row) => row.id) };
@@ -175,44 +176,47 @@ export class Search {
    *
    * @param normalized the text, or the id that it spells
    */
-  private async byPrefix(normal: string, channels: readonly string[], text: string): Promise<PrefixRow[]> {
+  private async findByPrefix(normalized: string, channels: readonly string[], text: string): Promise<PrefixRow[]> {
     const read = (start: string): Promise<PrefixRow[]> =>
       this.database.rows(byPrefixSql(this.queue.schema), [
         channels,
         start,
         `${start.replaceAll(/[\\%_]/g, String.raw`\$&`)}%`,
       ]);
-    return (await Promise.all([...new Set([text, normal])].map(read))).flat();
+    return (await Promise.all([...new Set([text, normalized])].map(read))).flat();
   }
 
   /** Merges the receivers that match by name with those whose lane begins with the text, without duplicates. */
-  private async byReceiver(lane: string, text: string, prefixed: readonly PrefixRow[]): Promise<Ranked> {
+  private async findReceivers(lane: string, text: string, prefixed: readonly PrefixRow[]): Promise<RankedHits> {
     const lanes = prefixed.flatMap(({ kind, channel, value }) =>
       kind === 'receiver' ? [{ channel, lane: value }] : [],
     );
-    const [named] = await Promise.all([this.receivers.byName(text, mostExact + 1), this.names.of(lanes)]);
+    const [named] = await Promise.all([this.receivers.byName(text, maxExactHits + 1), this.names.of(lanes)]);
     const all: FoundReceiver[] = [
       ...named,
-      ...lanes.map((each) => ({ receiver: this.names.named(each), isExact: each.lane === lane || each.lane === text })),
+      ...lanes.map((match) => ({
+        receiver: this.names.named(match),
+        isExact: match.lane === lane || match.lane === text,
+      })),
     ].toSorted(exactMatchesFirst);
     const isFirst = ({ receiver: { channel, lane: own } }: FoundReceiver, at: number): boolean =>
       all.findIndex(({ receiver }) => receiver.channel === channel && receiver.lane === own) === at;
-    const hits = all.filter(isFirst).map((each) => ({ kind: 'receiver' as const, ...each }));
-    return ranked(hits, ({ isExact }) => isExact);
+    const hits = all.filter(isFirst).map((match) => ({ kind: 'receiver' as const, ...match }));
+    return rankHits(hits, ({ isExact }) => isExact);
   }
 
   /** Finds receivers by their host. This is the last resort of a search, because no index has hosts. */
-  private async byHost(text: string): Promise<SearchHit[]> {
-    const found = await this.receivers.byHost(text, mostExact + 1);
-    const { exact, similar } = ranked(
-      found.map((each) => ({ kind: 'receiver' as const, ...each })),
+  private async findByHost(text: string): Promise<SearchHit[]> {
+    const found = await this.receivers.byHost(text, maxExactHits + 1);
+    const { exact, similar } = rankHits(
+      found.map((match) => ({ kind: 'receiver' as const, ...match })),
       ({ isExact }) => isExact,
     );
     return [...exact, ...similar];
   }
 
   /** Returns a `customer` hit if the recipient of any delivery contains this value. */
-  private async byRecipient(customer: string): Promise<SearchHit[]> {
+  private async findByRecipient(customer: string): Promise<SearchHit[]> {
     const { deliveries } = await this.finder.list({ customer, limit: 2 });
     return deliveries.length === 0 ? [] : [{ kind: 'customer', value: customer, conditions: { customer } }];
   }
@@ -227,22 +231,22 @@ const messageHit = (message: MessageView, matched: MessageField): Extract<Search
 });
 
 /** Search hits, split into those that equal the text and those that only begin with it or contain it. */
-interface Ranked {
+interface RankedHits {
   readonly exact: readonly SearchHit[];
   readonly similar: readonly SearchHit[];
 }
 
 /** Splits hits into exact and similar ones, and cuts each list to its limit. The last hit of a cut list has `more`. */
-function ranked<Hit extends SearchHit>(hits: readonly Hit[], isExact: (hit: Hit) => boolean): Ranked {
-  const cut = (some: readonly Hit[], limit: number): SearchHit[] =>
-    some.slice(0, limit).map((hit, at) => (at === limit - 1 && some.length > limit ? { ...hit, more: true } : hit));
+function rankHits<Hit extends SearchHit>(hits: readonly Hit[], isExact: (hit: Hit) => boolean): RankedHits {
+  const cut = (group: readonly Hit[], limit: number): SearchHit[] =>
+    group.slice(0, limit).map((hit, at) => (at === limit - 1 && group.length > limit ? { ...hit, more: true } : hit));
   const exactHits = hits.filter(isExact);
   const similarHits = hits.filter((hit) => !isExact(hit));
-  return { exact: cut(exactHits, mostExact), similar: cut(similarHits, most) };
+  return { exact: cut(exactHits, maxExactHits), similar: cut(similarHits, maxSimilarHits) };
 }
 
 /** Converts the ordering keys or destinations that begin with the text into ranked search hits. */
-function valueHits(kind: 'ordering_key' | 'destination', rows: readonly PrefixRow[], text: string): Ranked {
+function valueHits(kind: 'ordering_key' | 'destination', rows: readonly PrefixRow[], text: string): RankedHits {
   const hits = rows
     .filter((row) => row.kind === kind)
     .map(({ channel, value }) => {
@@ -250,5 +254,5 @@ function valueHits(kind: 'ordering_key' | 'destination', rows: readonly PrefixRo
         kind === 'ordering_key' ? { channel, orderingKey: value } : { channel, status: 'failed', destination: value };
       return { kind, value, conditions };
     });
-  return ranked(hits, ({ value }) => value === text);
+  return rankHits(hits, ({ value }) => value === text);
 }

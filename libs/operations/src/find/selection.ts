@@ -17,11 +17,11 @@ import { eventTreeSql } from './event-tree.sql';
 import { idsBetween } from './id-range';
 import { storedChannels } from './incoming.sql';
 import { endedPairsSql, waitingChannelsSql } from './pairs.sql';
-import { ofHandlerTenantSql } from './named.sql';
+import { tenantDeliveryIdsSql } from './named.sql';
 import { type PendingRange, pendingRanges, withError } from './pending.sql';
 
 /** Restricts a selection to the deliveries that an operation can change, and already could at `asOf`. */
-export interface Purpose {
+export interface OperationScope {
   readonly kind: 'retry' | 'send' | 'cancel';
   readonly asOf: Date | 'infinity';
   /** Channels whose cancelled deliveries can be retried. */
@@ -31,14 +31,16 @@ export interface Purpose {
 }
 
 /** Statuses that each operation can change. Cancelled deliveries are retried only if they are selected by id. */
-const possible = (kind: Purpose['kind'], { ids }: DeliveryConditions): readonly DeliveryStatus[] => {
+const changeableStatuses = (kind: OperationScope['kind'], { ids }: DeliveryConditions): readonly DeliveryStatus[] => {
   if (kind === 'retry') return ids === undefined ? ['failed'] : ['failed', 'cancelled'];
   return kind === 'send' ? ['pending'] : ['pending', 'failed'];
 };
 
 /** Returns the statuses that a selection covers if its conditions name none. */
-const defaultStatuses = (conditions: DeliveryConditions, purpose: Purpose | undefined): readonly DeliveryStatus[] =>
-  purpose ? possible(purpose.kind, conditions) : deliveryStatuses;
+const defaultStatuses = (
+  conditions: DeliveryConditions,
+  purpose: OperationScope | undefined,
+): readonly DeliveryStatus[] => (purpose ? changeableStatuses(purpose.kind, conditions) : deliveryStatuses);
 
 /** Returns the channels that conditions select; undefined for all channels. */
 function selectedChannels({ channel, handler }: DeliveryConditions): readonly string[] | undefined {
@@ -58,7 +60,16 @@ export class Parameters {
 }
 
 /** The condition whose index a selection uses; `none` for the index on all ended deliveries. */
-type Narrowing = 'none' | 'error' | 'destination' | 'handler' | 'lane' | 'orderingKey' | 'ids' | 'eventId' | 'customer';
+type IndexedCondition =
+  | 'none'
+  | 'error'
+  | 'destination'
+  | 'handler'
+  | 'lane'
+  | 'orderingKey'
+  | 'ids'
+  | 'eventId'
+  | 'customer';
 
 /**
  * SQL that selects deliveries, built from the conditions that are given. All parts share the parameters in `values`.
@@ -74,17 +85,17 @@ export class Selection extends Parameters {
   private handler: string | undefined;
   /** The SQL placeholder of the lane, if the conditions select a single lane. */
   private lane: string | undefined;
-  private readonly narrowing: Narrowing;
+  private readonly indexedCondition: IndexedCondition;
   /** The SQL condition that the chosen index covers. */
-  private readonly covered: string;
+  private readonly coveredSql: string;
   /** The SQL conditions that the chosen index doesn't cover, and that are checked row by row. */
-  private readonly others: readonly string[];
+  private readonly uncoveredSql: readonly string[];
   /** The SQL placeholder of the condition `from`. */
   private readonly from: string | undefined;
   /** The SQL placeholder of the condition `until`. */
   private readonly until: string | undefined;
   /** The SQL placeholders of the selected channels, separated by commas. Undefined if all channels are selected. */
-  private readonly ofChannel: string | undefined;
+  private readonly channelPlaceholders: string | undefined;
 
   /**
    * Chooses the index for the conditions, and turns their values into parameters.
@@ -94,40 +105,40 @@ export class Selection extends Parameters {
   constructor(
     readonly schema: string,
     private readonly conditions: DeliveryConditions,
-    people: readonly string[] = [],
-    purpose?: Purpose,
+    recipientPatterns: readonly string[] = [],
+    purpose?: OperationScope,
   ) {
     super();
     const { from, until, place } = conditions;
     this.states = statesOf(conditions, purpose?.kind);
     const status = this.states ? 'pending' : conditions.status;
     this.statuses = status === undefined ? defaultStatuses(conditions, purpose) : [status];
-    this.narrowing = narrowingOf(conditions, this.statuses);
-    this.ofChannel = selectedChannels(conditions)
+    this.indexedCondition = chooseIndexedCondition(conditions, this.statuses);
+    this.channelPlaceholders = selectedChannels(conditions)
       ?.flatMap(storedChannels)
       .map((each) => this.add(each, 'text'))
       .join();
     this.from = from && this.add(from, 'timestamptz');
     this.until = until && this.add(until, 'timestamptz');
-    const fits = this.fitting(people);
-    const indexed = fits.get(this.narrowing) ?? 'true';
+    const fits = this.indexableConditions(recipientPatterns);
+    const indexed = fits.get(this.indexedCondition) ?? 'true';
     const tenant = (conditions as { readonly [ofTenant]?: string })[ofTenant];
     const others = [
       ...(tenant === undefined ? [] : [`d.tenant = ${this.add(tenant, 'text')}`]),
-      ...[...fits].filter(([name]) => name !== this.narrowing).map(([, sql]) => sql),
+      ...[...fits].filter(([name]) => name !== this.indexedCondition).map(([, sql]) => sql),
       ...(place === undefined ? [] : [`coalesce(${placeOf(schema)}, '${noPlace}') = ${this.add(place, 'text')}`]),
-      ...this.ages(),
-      ...(purpose ? this.changeable(purpose) : []),
+      ...this.ageConditions(),
+      ...(purpose ? this.changeableConditions(purpose) : []),
     ];
     // All deliveries of an event are read anyway, so a page checks them all. IS TRUE keeps the planner on the primary
     // key.
-    const checksAll = this.narrowing === 'eventId' && others.length > 0;
-    this.covered = checksAll ? `${indexed} AND (${others.join(' AND ')}) IS TRUE` : indexed;
-    this.others = checksAll ? [] : others;
+    const checksAll = this.indexedCondition === 'eventId' && others.length > 0;
+    this.coveredSql = checksAll ? `${indexed} AND (${others.join(' AND ')}) IS TRUE` : indexed;
+    this.uncoveredSql = checksAll ? [] : others;
   }
 
   /** Whether it selects only scheduled deliveries, which are listed soonest first. */
-  get looksAhead(): boolean {
+  get isScheduledOnly(): boolean {
     return this.states?.join() === 'scheduled';
   }
 
@@ -135,9 +146,9 @@ export class Selection extends Parameters {
    * Returns the SQL expression by which lists are ordered: when a delivery ended, was recorded, or is due. It is
    * written exactly as in the index that is used.
    */
-  timeOf(status: 'ended' | 'pending'): string {
-    if (this.looksAhead) return 'd.due_at';
-    if (this.narrowing === 'error') return 'coalesce(d.settled_at, d.created_at)';
+  sortTimeSql(status: 'ended' | 'pending'): string {
+    if (this.isScheduledOnly) return 'd.due_at';
+    if (this.indexedCondition === 'error') return 'coalesce(d.settled_at, d.created_at)';
     return status === 'ended' ? 'd.settled_at' : 'd.created_at';
   }
 
@@ -146,7 +157,7 @@ export class Selection extends Parameters {
     const { lane, handler } = this.conditions;
     return (
       this.statuses.includes('pending') &&
-      ['none', 'destination', 'lane'].includes(this.narrowing) &&
+      ['none', 'destination', 'lane'].includes(this.indexedCondition) &&
       !lane &&
       handler === undefined
     );
@@ -163,7 +174,7 @@ export class Selection extends Parameters {
 
   /** Whether the index returns only matching rows. */
   get isExact(): boolean {
-    return this.others.length === 0;
+    return this.uncoveredSql.length === 0;
   }
 
   /** Whether matching rows can be counted without reading others. */
@@ -173,13 +184,15 @@ export class Selection extends Parameters {
     if (this.statuses.includes('pending') && (from || until)) return false;
     // The indexes on pending deliveries have the lane and the handler as well.
     const isInLane =
-      (lane ?? handler) !== undefined && this.narrowing === 'none' && this.statuses.every((each) => each === 'pending');
-    return this.others.length === (isInLane ? 1 : 0);
+      (lane ?? handler) !== undefined &&
+      this.indexedCondition === 'none' &&
+      this.statuses.every((each) => each === 'pending');
+    return this.uncoveredSql.length === (isInLane ? 1 : 0);
   }
 
   /** The SQL condition that is checked row by row, because no index covers it. */
   get filter(): string {
-    return this.others.join(' AND ') || 'true';
+    return this.uncoveredSql.join(' AND ') || 'true';
   }
 
   /** The lowest and the highest id that can match. */
@@ -197,9 +210,9 @@ export class Selection extends Parameters {
   /** Defines `chosen`: the pairs of status and channel to read. For use in WITH RECURSIVE. */
   get chosen(): string {
     const list = this.statuses.map((status) => `'${status}'`).join();
-    if (this.isPicked) return 'chosen AS (SELECT NULL AS status, NULL AS channel)';
-    if (this.ofChannel) {
-      return `chosen AS MATERIALIZED (SELECT * FROM unnest(ARRAY[${list}]) AS status, unnest(ARRAY[${this.ofChannel}]) AS channel)`;
+    if (this.isDirectLookup) return 'chosen AS (SELECT NULL AS status, NULL AS channel)';
+    if (this.channelPlaceholders) {
+      return `chosen AS MATERIALIZED (SELECT * FROM unnest(ARRAY[${list}]) AS status, unnest(ARRAY[${this.channelPlaceholders}]) AS channel)`;
     }
     return `${endedPairsSql(this.schema)}, ${waitingChannelsSql(this.schema)}, chosen AS MATERIALIZED (
   SELECT * FROM (SELECT status, channel FROM ended UNION ALL SELECT 'pending', channel FROM waiting WHERE channel IS NOT NULL) pair
@@ -223,15 +236,15 @@ export class Selection extends Parameters {
       ids: `d.status <> 'pending'`,
       eventId: `d.status || '' <> 'pending'`,
       customer: `d.status <> 'pending'`,
-    }[this.narrowing];
+    }[this.indexedCondition];
     return `SELECT ${columns} FROM ${this.schema}.deliveries d
-             WHERE ${this.ofPair} AND ${index} AND ${this.covered} AND ${this.between(this.timeOf('ended'))}`;
+             WHERE ${this.statusAndChannelSql} AND ${index} AND ${this.coveredSql} AND ${this.inPeriodSql(this.sortTimeSql('ended'))}`;
   }
 
   /** Returns subqueries for the matching pending deliveries of the channel in `chosen`, one for each index. */
   pending(columns: string): string[] {
     if (!this.statuses.includes('pending')) return [];
-    return this.inRanges(columns, this.fitsPending);
+    return this.pendingRangeQueries(columns, this.pendingFilterSql);
   }
 
   /**
@@ -241,45 +254,50 @@ export class Selection extends Parameters {
    * @param value SQL for the only column, which is null for rows that don't match
    * @param maxRows how many rows the caller reads
    */
-  candidates(value: string, most: number): string {
+  candidates(value: string, maxRows: number): string {
     const column = (fits: string): string => `CASE WHEN ${fits} THEN ${value} END`;
-    return this.ended(column(this.filter)) ?? this.inRanges(column(this.fitsPending), 'true', most).join(' UNION ALL ');
+    return (
+      this.ended(column(this.filter)) ??
+      this.pendingRangeQueries(column(this.pendingFilterSql), 'true', maxRows).join(' UNION ALL ')
+    );
   }
 
   /** All conditions of the selection as one SQL condition, for a scan in the order of ids. */
-  get everything(): string {
+  get allConditionsSql(): string {
     const list = this.statuses.map((status) => `'${status}'`).join();
-    const time = `CASE d.status WHEN 'pending' THEN ${this.triedBetween} ELSE ${this.between('d.settled_at')} END`;
-    return `(d.status IN (${list}) AND ${this.ofChannel ? `d.channel IN (${this.ofChannel})` : 'true'} AND ${time}
-             AND ${this.inStates} AND ${this.covered} AND ${this.filter})`;
+    const time = `CASE d.status WHEN 'pending' THEN ${this.lastAttemptInPeriodSql} ELSE ${this.inPeriodSql('d.settled_at')} END`;
+    return `(d.status IN (${list}) AND ${this.channelPlaceholders ? `d.channel IN (${this.channelPlaceholders})` : 'true'} AND ${time}
+             AND ${this.inStates} AND ${this.coveredSql} AND ${this.filter})`;
   }
 
   /** The SQL condition that is checked on each pending delivery in an index range. */
-  private get fitsPending(): string {
-    return `${this.inStates} AND ${this.filter} AND ${this.triedBetween}`;
+  private get pendingFilterSql(): string {
+    return `${this.inStates} AND ${this.filter} AND ${this.lastAttemptInPeriodSql}`;
   }
 
   /** Returns one subquery for each index range that can hold matching pending deliveries. */
-  private inRanges(columns: string, fits: string, most?: number): string[] {
-    const ofPair = this.isPicked ? this.ofPair : `d.channel = chosen.channel AND chosen.status = 'pending'`;
-    return this.ranges(most).map(({ where, bounds }) => {
-      const rows = `SELECT ${columns} FROM ${this.schema}.deliveries d WHERE ${where} AND ${ofPair} AND ${this.covered} AND ${fits}`;
+  private pendingRangeQueries(columns: string, fits: string, maxRows?: number): string[] {
+    const ofPair = this.isDirectLookup
+      ? this.statusAndChannelSql
+      : `d.channel = chosen.channel AND chosen.status = 'pending'`;
+    return this.ranges(maxRows).map(({ where, bounds }) => {
+      const rows = `SELECT ${columns} FROM ${this.schema}.deliveries d WHERE ${where} AND ${ofPair} AND ${this.coveredSql} AND ${fits}`;
       // OFFSET keeps the planner from joining the bounds with all rows.
       return bounds ? `SELECT d.* FROM (${bounds}) bound CROSS JOIN LATERAL (${rows} OFFSET 0) d` : rows;
     });
   }
 
   /** Chooses the index ranges in which the selection reads pending deliveries. */
-  private ranges(most: number | undefined): PendingRange[] {
-    if (this.narrowing === 'error') return [withError];
-    if (this.narrowing === 'orderingKey') return [{ where: `${unfinished('d')} AND d.status = 'pending'` }];
-    if (this.isPicked) return [{ where: `d.status = 'pending'` }];
+  private ranges(maxRows: number | undefined): PendingRange[] {
+    if (this.indexedCondition === 'error') return [withError];
+    if (this.indexedCondition === 'orderingKey') return [{ where: `${unfinished('d')} AND d.status = 'pending'` }];
+    if (this.isDirectLookup) return [{ where: `d.status = 'pending'` }];
     return pendingRanges(this.schema, {
       states: this.states,
       channel: 'chosen.channel',
       handler: this.handler,
       lane: this.lane,
-      most,
+      maxRows,
     });
   }
 
@@ -291,40 +309,40 @@ export class Selection extends Parameters {
   }
 
   /** Whether the rows are found by id, event or recipient, in any status and channel. */
-  private get isPicked(): boolean {
-    return ['ids', 'eventId', 'customer'].includes(this.narrowing);
+  private get isDirectLookup(): boolean {
+    return ['ids', 'eventId', 'customer'].includes(this.indexedCondition);
   }
 
   /**
    * The SQL condition on a delivery's status and channel. For a lookup by id, event or recipient, it is written so that
    * no other index matches.
    */
-  private get ofPair(): string {
-    if (!this.isPicked) return 'd.status = chosen.status AND d.channel = chosen.channel';
+  private get statusAndChannelSql(): string {
+    if (!this.isDirectLookup) return 'd.status = chosen.status AND d.channel = chosen.channel';
     const list = this.statuses.map((status) => `'${status}'`).join();
-    return `d.status || '' IN (${list}) AND ${this.ofChannel ? `d.channel || '' IN (${this.ofChannel})` : 'true'}`;
+    return `d.status || '' IN (${list}) AND ${this.channelPlaceholders ? `d.channel || '' IN (${this.channelPlaceholders})` : 'true'}`;
   }
 
   /** Returns the SQL condition that a time lies between the conditions `from` and `until`. */
-  private between(time: string): string {
+  private inPeriodSql(time: string): string {
     const bounds = [this.from && `${time} >= ${this.from}`, this.until && `${time} < ${this.until}`];
     return bounds.filter((bound) => bound !== undefined).join(' AND ') || 'true';
   }
 
   /** The SQL condition that a delivery's last attempt ended between the conditions `from` and `until`. */
-  private get triedBetween(): string {
+  private get lastAttemptInPeriodSql(): string {
     if (!this.from && !this.until) return 'true';
     return `EXISTS (
                  SELECT FROM (SELECT a.ended_at FROM ${this.schema}.delivery_attempts a
                                WHERE a.delivery_id = d.id ORDER BY a.number DESC LIMIT 1) a
-                  WHERE ${this.between('a.ended_at')})`;
+                  WHERE ${this.inPeriodSql('a.ended_at')})`;
   }
 
   /** Builds the SQL for each given condition that an index could cover, by the condition's name. */
-  private fitting(people: readonly string[]): Map<Narrowing, string> {
+  private indexableConditions(recipientPatterns: readonly string[]): Map<IndexedCondition, string> {
     const { channel, handler, lane, orderingKey, destination, error, ids, eventId, customer } = this.conditions;
-    const fits = new Map<Narrowing, string>();
-    const equal = (name: Narrowing, column: string, value: string | undefined): void => {
+    const fits = new Map<IndexedCondition, string>();
+    const equal = (name: IndexedCondition, column: string, value: string | undefined): void => {
       if (value !== undefined) fits.set(name, `d.${column} = ${this.add(value, 'text')}`);
     };
     if (lane !== undefined) {
@@ -346,19 +364,19 @@ export class Selection extends Parameters {
       // table.
       fits.set(
         'eventId',
-        this.narrowing === 'eventId' ? `d.id = ANY (ARRAY (${tree}))` : `(d.id IN (${tree})) IS TRUE`,
+        this.indexedCondition === 'eventId' ? `d.id = ANY (ARRAY (${tree}))` : `(d.id IN (${tree})) IS TRUE`,
       );
     }
     if (customer !== undefined) {
-      const any = people.map((each) => `d.recipient @> ${this.add(each, 'jsonb')}`);
-      const asTenant = `d.id = ANY (ARRAY (${ofHandlerTenantSql(this.schema, this.add(customer, 'text'))}))`;
+      const any = recipientPatterns.map((each) => `d.recipient @> ${this.add(each, 'jsonb')}`);
+      const asTenant = `d.id = ANY (ARRAY (${tenantDeliveryIdsSql(this.schema, this.add(customer, 'text'))}))`;
       fits.set('customer', `(${[...any, asTenant].join(' OR ')})`);
     }
     return fits;
   }
 
   /** Builds the SQL conditions on when a delivery was created. */
-  private ages(): string[] {
+  private ageConditions(): string[] {
     const { createdAfter, createdBefore, newerThan, olderThan } = this.conditions;
     const ago = (ms: number | null): string => `now() - ${this.add(ms, 'float8')} * interval '1 ms'`;
     return [
@@ -370,7 +388,7 @@ export class Selection extends Parameters {
   }
 
   /** Builds the SQL conditions that an operation can change a delivery. */
-  private changeable({ kind, asOf, revivable, ordered }: Purpose): string[] {
+  private changeableConditions({ kind, asOf, revivable, ordered }: OperationScope): string[] {
     const at = this.add(asOf, 'timestamptz');
     if (kind === 'retry') return [retryable(at, this.add(revivable, 'text[]'))];
     return [
@@ -416,8 +434,8 @@ export const sendable = (asOf: string): string =>
   `(d.status = 'pending' AND ${isWaiting} AND d.waiting_since <= ${asOf})`;
 
 /** Chooses the most selective condition that has an index for these statuses. */
-function narrowingOf(conditions: DeliveryConditions, statuses: readonly DeliveryStatus[]): Narrowing {
-  const only = (...some: DeliveryStatus[]): boolean => statuses.every((status) => some.includes(status));
+function chooseIndexedCondition(conditions: DeliveryConditions, statuses: readonly DeliveryStatus[]): IndexedCondition {
+  const only = (...allowed: DeliveryStatus[]): boolean => statuses.every((status) => allowed.includes(status));
   if (conditions.ids !== undefined) return 'ids';
   if (conditions.customer !== undefined) return 'customer';
   if (conditions.eventId !== undefined) return 'eventId';

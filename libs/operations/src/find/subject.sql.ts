@@ -1,7 +1,7 @@
 import { wholeEvent } from '../../../queue/src';
 
 /** The maximum number of steps that a query follows from an event back to the events that caused it. */
-export const mostCauses = 10;
+export const maxCauseDepth = 10;
 
 /** The subject of a delivery, as {@link subjectSql} returns it. */
 export interface StoredSubject {
@@ -21,7 +21,7 @@ export const subjectSql = (schema: string): string => `(
      UNION ALL
     SELECT c.cause_event_id, c.cause_delivery_id, up.depth + 1
       FROM up CROSS JOIN LATERAL (SELECT * FROM ${schema}.delivery_causes c WHERE c.event_id = up.event_id LIMIT 1) c
-     WHERE up.depth < ${mostCauses}
+     WHERE up.depth < ${maxCauseDepth}
   )
   SELECT jsonb_build_object('name', s.name, 'isOwn', s.kind = 'subject' AND up.depth = 0)
     FROM up CROSS JOIN LATERAL (

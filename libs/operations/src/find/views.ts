@@ -171,18 +171,18 @@ export const handlerOf = ({
 export const eventColumns = 'e.id, e.type, e.payload, e.actor, e.occurred_at AS "occurredAt"';
 
 /** Converts the time of an event that was read as JSON into a `Date`. */
-const eventOf = (event: EventView): EventView => ({ ...event, occurredAt: new Date(event.occurredAt) });
+const parseEventTime = (event: EventView): EventView => ({ ...event, occurredAt: new Date(event.occurredAt) });
 
 /** Converts the times in a delivery's nested values, which are read as JSON, into `Date`s. */
-export const detailOf = (row: DeliveryDetail): DeliveryDetail => ({
+export const parseDetailTimes = (row: DeliveryDetail): DeliveryDetail => ({
   ...row,
-  attemptRows: row.attemptRows.map((each) => ({
-    ...each,
-    startedAt: new Date(each.startedAt),
-    endedAt: new Date(each.endedAt),
+  attemptRows: row.attemptRows.map((attempt) => ({
+    ...attempt,
+    startedAt: new Date(attempt.startedAt),
+    endedAt: new Date(attempt.endedAt),
   })),
-  event: row.event && eventOf(row.event),
-  operations: row.operations.map(eventOf),
+  event: row.event && parseEventTime(row.event),
+  operations: row.operations.map(parseEventTime),
   // An incoming delivery waits for a process, not for the one before it.
   blockedBy:
     row.blockedBy && row.orderingKey !== null ? { ...row.blockedBy, dueAt: new Date(row.blockedBy.dueAt) } : null,

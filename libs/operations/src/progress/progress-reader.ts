@@ -34,7 +34,7 @@ export class ProgressReader {
     this.statement = progressSql(schema);
   }
 
-  async progressOf(givenId: unknown, givenNames: unknown): Promise<EventProgress> {
+  async readProgress(givenId: unknown, givenNames: unknown): Promise<EventProgress> {
     const names = readNames(givenNames);
     const eventId = uuidIn(givenId);
     if (eventId === undefined) {
@@ -52,10 +52,10 @@ export class ProgressReader {
 
     const catalog = this.withLocalNames(stored);
     requireKnownNames(names, groups, catalog);
-    requireFirstStep(names, groups, catalog, eventType);
+    requireReceiverOfEvent(names, groups, catalog, eventType);
     return {
       hasEnded: !groups.some(({ isActive }) => isActive),
-      counts: Object.fromEntries(names.map((name) => [name, countsOf(name, groups)])),
+      counts: Object.fromEntries(names.map((name) => [name, countByOutcome(name, groups)])),
       deleted: groups.find(({ name }) => name === null)?.count ?? 0,
     };
   }
@@ -73,8 +73,8 @@ export class ProgressReader {
 }
 
 /** Validates the `names` of `eventProgress`, and returns them as a list. */
-function readNames(given: unknown): string[] {
-  const list: unknown[] = Array.isArray(given) ? Array.from(given) : [given];
+function readNames(input: unknown): string[] {
+  const list: unknown[] = Array.isArray(input) ? Array.from(input) : [input];
   if (!list.every((name) => name === undefined || typeof name === 'string')) {
     throw new InvalidRequestError('names', 'must be the name of a handler or a channel, or a list of such names');
   }
@@ -114,7 +114,7 @@ function requireKnownNames(names: readonly string[], groups: readonly OutcomeGro
  * Throws if none of the named handlers or channels can receive the event itself. Only the events of named handlers are
  * followed, so nothing would be counted.
  */
-function requireFirstStep(
+function requireReceiverOfEvent(
   names: readonly string[],
   groups: readonly OutcomeGroup[],
   catalog: Catalog,
@@ -137,7 +137,7 @@ function requireFirstStep(
 }
 
 /** Returns the number of deliveries with each outcome for one handler or channel. */
-function countsOf(name: string, groups: readonly OutcomeGroup[]): Record<CountedOutcome, number> {
+function countByOutcome(name: string, groups: readonly OutcomeGroup[]): Record<CountedOutcome, number> {
   const counts = { pending: 0, succeeded: 0, skipped: 0, failed: 0, cancelled: 0 };
   for (const group of groups) {
     if (group.name === name) {

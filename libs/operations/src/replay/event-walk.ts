@@ -5,7 +5,7 @@ import type { ReplaySkips } from './replay';
  * Which events a replay scans, and for which handler. They are read in the order of their ids, which begin with their
  * time, from after `afterId` to before `beforeId`.
  */
-export interface Walk {
+export interface EventRange {
   readonly channel: string;
   /** The handler's destinations, by event type. */
   readonly destinations: Readonly<Record<string, string>>;
@@ -21,14 +21,14 @@ export interface Walk {
  * The maximum number of events that one statement of a replay scans. Their type has no index, because each `record`
  * would have to pay for it.
  */
-export const mostRead = 5_000;
+export const maxScannedEvents = 5_000;
 
 /** Selects all events between the ids $1 and $2, oldest first. */
-const allEvents = (schema: string): string => `
+const allEventsSql = (schema: string): string => `
     SELECT e.id, e.type, e.audit, e.occurred_at FROM ${schema}.events e WHERE e.id > $1 AND e.id < $2 ORDER BY e.id`;
 
 /** Selects the events with the subject $7 between the ids $1 and $2, oldest first. */
-const eventsOfSubject = (schema: string): string => `
+const subjectEventsSql = (schema: string): string => `
     SELECT s.event_id AS id, e.type, e.audit, e.occurred_at
       FROM (SELECT DISTINCT s.event_id FROM ${schema}.delivery_subjects s
              WHERE s.name = $7 AND s.kind = 'subject' AND s.event_id > $1 AND s.event_id < $2) s
@@ -36,16 +36,16 @@ const eventsOfSubject = (schema: string): string => `
      ORDER BY s.event_id`;
 
 /**
- * Selects the next events that match a replay. If the scan stops at {@link mostRead}, that event is returned too, even
- * if it doesn't match.
+ * Selects the next events that match a replay. If the scan stops at {@link maxScannedEvents}, that event is returned
+ * too, even if it doesn't match.
  *
  * $1 after and $2 before this id · $3 types · $4 from · $5 until · $6 maximum number · $7 subject
  */
 const pageSql = (events: string): string => `
 SELECT * FROM (
-  SELECT e.id, row_number() OVER (ORDER BY e.id) = ${mostRead} AS last,
+  SELECT e.id, row_number() OVER (ORDER BY e.id) = ${maxScannedEvents} AS last,
          NOT e.audit AND e.type = ANY ($3::text[]) AND e.occurred_at >= $4::timestamptz AND e.occurred_at < $5::timestamptz AS fits
-    FROM (${events} LIMIT ${mostRead}) e) seen
+    FROM (${events} LIMIT ${maxScannedEvents}) e) seen
  WHERE fits OR last
  ORDER BY id
  LIMIT $6`;
@@ -58,18 +58,18 @@ SELECT * FROM (
 export async function nextEvents(
   run: WorkerStatement,
   schema: string,
-  { afterId, beforeId, destinations, from, until, subject }: Walk,
-  most: number,
+  { afterId, beforeId, destinations, from, until, subject }: EventRange,
+  limit: number,
 ): Promise<{ ids: string[]; next: string | undefined }> {
-  const values = [afterId, beforeId, Object.keys(destinations), from ?? '-infinity', until, most];
+  const values = [afterId, beforeId, Object.keys(destinations), from ?? '-infinity', until, limit];
   const rows = await run<{ id: string; fits: boolean; last: boolean }>(
-    pageSql(subject === null ? allEvents(schema) : eventsOfSubject(schema)),
+    pageSql(subject === null ? allEventsSql(schema) : subjectEventsSql(schema)),
     subject === null ? values : [...values, storedName(subject)],
   );
   const end = rows.at(-1);
   return {
     ids: rows.filter(({ fits }) => fits).map(({ id }) => id),
-    next: end && (end.last || rows.length === most) ? end.id : undefined,
+    next: end && (end.last || rows.length === limit) ? end.id : undefined,
   };
 }
 
@@ -77,7 +77,7 @@ export async function nextEvents(
  * An SQL condition: a purge has erased the payload of the event `e`. A payload that was recorded empty before the
  * column `empty_payload` existed looks the same.
  */
-export const isEmptied = `(e.empty_payload IS NULL AND e.payload = '{}')`;
+export const isPayloadErased = `(e.empty_payload IS NULL AND e.payload = '{}')`;
 
 /**
  * Decides for each event whether a replay gives it to the handler, or why not. A handler provably never got an event if
@@ -87,7 +87,7 @@ export const isEmptied = `(e.empty_payload IS NULL AND e.payload = '{}')`;
  * $1 events · $2 channel · $3 destinations by type · $4 again
  */
 const verdictsSql = (schema: string): string => `
-SELECT e.id, CASE WHEN ${isEmptied} OR removed.is_marked THEN 'purged'
+SELECT e.id, CASE WHEN ${isPayloadErased} OR removed.is_marked THEN 'purged'
                   WHEN kept.statuses && '{pending,failed}' THEN 'unfinished'
                   WHEN $4::boolean THEN 'replay'
                   WHEN kept.statuses IS NOT NULL OR removed.was_own THEN 'handled'
@@ -117,7 +117,7 @@ export interface JudgedEvent {
 export async function judgeEvents(
   run: WorkerStatement,
   schema: string,
-  { channel, destinations, again }: Walk,
+  { channel, destinations, again }: EventRange,
   ids: readonly string[],
 ): Promise<JudgedEvent[]> {
   return ids.length === 0

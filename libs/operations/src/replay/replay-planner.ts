@@ -5,19 +5,26 @@ import { numberAsText, read } from '../find/read';
 import { idsAround, idsBetween } from '../find/id-range';
 import { onlyRow } from '../only-row';
 import { type ListedHandler, HandlerList } from '../processes/handler-list';
-import { addSkips, judgeEvents, mostRead, nextEvents, type Walk } from './event-walk';
+import { addSkips, judgeEvents, maxScannedEvents, nextEvents, type EventRange } from './event-walk';
 import { noSkips, type ReplayPreview, type ReplayRequest } from './replay';
-import { type Reach, reachText, staleWarnings, subjectReach, warningsOf, whyNoReplay } from './replay-words';
+import {
+  type StoredPeriod,
+  describeStoredPeriod,
+  staleWarnings,
+  subjectLimitWarning,
+  replayWarnings,
+  whyNoReplay,
+} from './replay-words';
 import { StaleEvents, type Staleness } from './stale-events';
 
 /** The maximum time for counting the events of a replay. */
-const countFor = 10_000;
+const countBudgetMs = 10_000;
 
 /** Selects the database's time, rounded up to a whole ms because a `Date` is no more precise. */
 const nowSql = `SELECT date_trunc('milliseconds', statement_timestamp()) + interval '1 ms' AS now`;
 
 /** When the oldest or newest event of the types in $1 was recorded. */
-const edgeSql = (schema: string, order: 'ASC' | 'DESC'): string =>
+const boundaryEventTimeSql = (schema: string, order: 'ASC' | 'DESC'): string =>
   `(SELECT e.occurred_at FROM ${schema}.events e WHERE e.type = ANY ($1::text[]) AND NOT e.audit ORDER BY e.id ${order} LIMIT 1)`;
 
 /** Selects when an event was recorded, if it has one of the given types. $1 id · $2 types */
@@ -41,28 +48,30 @@ export class ReplayPlanner {
    */
   async plan(
     request: ReplayRequest,
-  ): Promise<{ handler: string; eventId: string | null; walk: Walk; preview: ReplayPreview }> {
+  ): Promise<{ handler: string; eventId: string | null; walk: EventRange; preview: ReplayPreview }> {
     refuseUnknownKeys(request, ['handler', 'channel', 'from', 'until', 'subject', 'eventId', 'again']);
-    const handler = await this.handlerOf(request);
+    const handler = await this.findReplayableHandler(request);
     const eventId = request.eventId === undefined ? null : read.id(request.eventId, 'eventId');
-    const walk = await (eventId === null ? this.walkOf(handler, request) : this.walkTo(eventId, handler, request));
+    const walk = await (eventId === null
+      ? this.rangeForPeriod(handler, request)
+      : this.rangeForEvent(eventId, handler, request));
     const types = Object.keys(walk.destinations);
     const counted = await this.count(walk);
-    const reach = eventId === null ? await this.reachOf(types) : undefined;
+    const storedPeriod = eventId === null ? await this.readStoredPeriod(types) : undefined;
     if (!counted.capped && counted.count === 0 && !Object.values(counted.skipped).some(Boolean)) {
-      const exists = reachText(types, reach);
-      if (walk.subject === null) read.refuse('from', `and until must span at least one event. ${exists}`);
-      read.refuse('subject', `must be that of an event in the period. ${subjectReach} ${exists}`);
+      const storedEventsHint = describeStoredPeriod(types, storedPeriod);
+      if (walk.subject === null) read.refuse('from', `and until must span at least one event. ${storedEventsHint}`);
+      read.refuse('subject', `must be that of an event in the period. ${subjectLimitWarning} ${storedEventsHint}`);
     }
-    const stale = await this.stalenessOf(handler, walk, counted.capped ? Infinity : counted.count);
-    const warnings = [...warningsOf(handler, walk, reach), ...staleWarnings(handler, walk, stale)];
+    const stale = await this.countStaleEvents(handler, walk, counted.capped ? Infinity : counted.count);
+    const warnings = [...replayWarnings(handler, walk, storedPeriod), ...staleWarnings(handler, walk, stale)];
     return { handler: handler.name, eventId, walk, preview: { ...counted, until: walk.until, warnings } };
   }
 
   /** Finds the handler that a request names, and throws if it can't be replayed. */
-  private async handlerOf({ handler: name, channel }: ReplayRequest): Promise<ListedHandler> {
+  private async findReplayableHandler({ handler: name, channel }: ReplayRequest): Promise<ListedHandler> {
     const named = await this.handlers.named(name);
-    const channels = named.map((each) => each.channel);
+    const channels = named.map((candidate) => candidate.channel);
     const chosen = read.choice(channel ?? (named.length === 1 ? channels[0] : ''), 'channel', channels);
     const handler = named[channels.indexOf(chosen)]!;
     const reason = whyNoReplay(handler);
@@ -70,7 +79,7 @@ export class ReplayPlanner {
   }
 
   /** Builds the range of events for a replay of a period or a subject. The range ends now at the latest. */
-  private async walkOf({ channel, destinations }: ListedHandler, request: ReplayRequest): Promise<Walk> {
+  private async rangeForPeriod({ channel, destinations }: ListedHandler, request: ReplayRequest): Promise<EventRange> {
     const from = optionalInstant(request.from, 'from');
     const end = optionalInstant(request.until, 'until');
     read.span(request.from, request.until);
@@ -86,11 +95,11 @@ export class ReplayPlanner {
    * Builds the range for a replay of one event. Its ids enclose only this event, so a process of 1.1.0 that continues
    * the replay finds no other.
    */
-  private async walkTo(
+  private async rangeForEvent(
     eventId: string,
     { channel, destinations }: ListedHandler,
     request: ReplayRequest,
-  ): Promise<Walk> {
+  ): Promise<EventRange> {
     if ((request.from ?? request.until ?? request.subject) !== undefined) {
       read.refuse('eventId', 'cannot be combined with from, until or subject');
     }
@@ -104,48 +113,48 @@ export class ReplayPlanner {
   }
 
   /** Counts the events that a replay would give to the handler and those that it would skip, for up to ten seconds. */
-  private count(walk: Walk): Promise<Pick<ReplayPreview, 'count' | 'capped' | 'skipped'>> {
+  private count(walk: EventRange): Promise<Pick<ReplayPreview, 'count' | 'capped' | 'skipped'>> {
     const { schema } = this.queue;
     return this.database.read(async (run) => {
-      const end = performance.now() + countFor;
+      const end = performance.now() + countBudgetMs;
       let count = 0;
       let skipped = noSkips;
       let afterId: string | undefined = walk.afterId;
       while (afterId !== undefined && performance.now() < end) {
-        const { ids, next } = await nextEvents(run, schema, { ...walk, afterId }, mostRead);
+        const { ids, next } = await nextEvents(run, schema, { ...walk, afterId }, maxScannedEvents);
         const judged = await judgeEvents(run, schema, walk, ids);
         count += judged.filter(({ verdict }) => verdict === 'replay').length;
         skipped = addSkips(skipped, judged);
         afterId = next;
       }
       return { count, capped: afterId !== undefined, skipped };
-    }, countFor);
+    }, countBudgetMs);
   }
 
   /** Counts the events that would reach the handler too late or out of order, for the warnings of a preview. */
-  private async stalenessOf(
+  private async countStaleEvents(
     { channel, name, timing: reported }: ListedHandler,
-    walk: Walk,
+    walk: EventRange,
     total: number,
   ): Promise<Staleness> {
-    const local = this.known.local.find((each) => each.channel === channel && each.name === name);
+    const local = this.known.local.find((candidate) => candidate.channel === channel && candidate.name === name);
     const timing = local ? local.timing : reported;
     if (!timing || total === 0) return {};
     return await this.database.read(async (run) => {
       const { now } = onlyRow(await run<{ now: Date }>(nowSql));
       return new StaleEvents(run, this.queue.schema, walk, local).count(timing, total, now);
-    }, countFor);
+    }, countBudgetMs);
   }
 
   /**
    * Reads when the oldest and newest stored events of these types were recorded. Returns undefined if the types are too
    * rare to be found in time.
    */
-  private async reachOf(types: readonly string[]): Promise<Reach | undefined> {
+  private async readStoredPeriod(types: readonly string[]): Promise<StoredPeriod | undefined> {
     const { schema } = this.queue;
     try {
-      const sql = `SELECT ${edgeSql(schema, 'ASC')} AS oldest, ${edgeSql(schema, 'DESC')} AS newest`;
-      return (await this.database.rows<Reach>(sql, [types]))[0];
+      const sql = `SELECT ${boundaryEventTimeSql(schema, 'ASC')} AS oldest, ${boundaryEventTimeSql(schema, 'DESC')} AS newest`;
+      return (await this.database.rows<StoredPeriod>(sql, [types]))[0];
     } catch (error) {
       if (error instanceof RequestTimeoutError) return undefined;
       throw error;

@@ -2,19 +2,27 @@ import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { codeOf, incomingOf, OwnDatabase, Queue, WakeUps, type WorkerStatement } from '../../../queue/src';
 import { onlyRow } from '../only-row';
-import { addSkips, judgeEvents, nextEvents, type Walk } from './event-walk';
+import { addSkips, judgeEvents, nextEvents, type EventRange } from './event-walk';
 import type { ReplaySkips } from './replay';
-import { advanceSql, byIndexesSql, lockEventsSql, queueSql, takeSql, turnSize, waitSql } from './replay.sql';
+import {
+  advanceSql,
+  forceIndexScansSql,
+  lockEventsSql,
+  queueSql,
+  lockDueReplaySql,
+  turnSize,
+  postponeReplaySql,
+} from './replay.sql';
 
 /** The timeout of each statement in a replay's turn. */
-const turnTimeout = 30_000;
+const turnTimeoutMs = 30_000;
 /** The minimum delay of a replay's next turn: after a lock conflict, while the handler catches up, and after a failure. */
-const waits = { lock: 50, handler: 200, failure: 5_000 };
+const minDelaysMs = { lock: 50, handler: 200, failure: 5_000 };
 /** The time that one turn covers in a replay that is spread over a period. */
-const pace = 1_000;
+const turnIntervalMs = 1_000;
 
 /** The replay that this process has locked for a turn. */
-interface Taken extends Walk {
+interface LockedReplay extends EventRange {
   readonly id: string;
   readonly handler: string;
   readonly skipped: ReplaySkips;
@@ -39,21 +47,21 @@ export class ReplayTurns {
    * @returns the number of new deliveries; undefined if no replay was due
    */
   async turn(): Promise<number | undefined> {
-    let taken: Taken | undefined;
+    let lockedReplay: LockedReplay | undefined;
     try {
       const queued = await this.database.transaction(async (run) => {
-        await run(byIndexesSql);
-        [taken] = await run<Taken>(takeSql(this.queue.schema));
-        return taken && this.advance(run, taken);
-      }, turnTimeout);
+        await run(forceIndexScansSql);
+        [lockedReplay] = await run<LockedReplay>(lockDueReplaySql(this.queue.schema));
+        return lockedReplay && this.advance(run, lockedReplay);
+      }, turnTimeoutMs);
       // Wake the workers even without new deliveries, because a preparation may have found the handler locked.
-      if (taken && taken.waiting <= turnSize) this.wakeUps.changed(incomingOf(taken.channel));
+      if (lockedReplay && lockedReplay.waiting <= turnSize) this.wakeUps.changed(incomingOf(lockedReplay.channel));
       return queued;
     } catch (error) {
-      const failedReplay = taken;
+      const failedReplay = lockedReplay;
       if (failedReplay) {
         // Unless it is postponed, the failing replay comes first again and blocks the others.
-        await this.database.transaction((run) => this.wait(run, failedReplay, waits.failure), turnTimeout);
+        await this.database.transaction((run) => this.postpone(run, failedReplay, minDelaysMs.failure), turnTimeoutMs);
       } else if (codeOf(error) === '42501') {
         // 42501, insufficient_privilege: a role without rights on replays still continues operations.
         return undefined;
@@ -63,16 +71,17 @@ export class ReplayTurns {
   }
 
   /** Queues the next events of a locked replay, and stores its position. Returns the number of new deliveries. */
-  private async advance(run: WorkerStatement, replay: Taken): Promise<number> {
+  private async advance(run: WorkerStatement, replay: LockedReplay): Promise<number> {
     const { schema } = this.queue;
-    if (replay.waiting > turnSize) return this.wait(run, replay, waits.handler);
+    if (replay.waiting > turnSize) return this.postpone(run, replay, minDelaysMs.handler);
     const page = await nextEvents(run, schema, replay, turnSize);
-    if (page.ids.length > 0 && !(await this.lockHandler(run, replay))) return this.wait(run, replay, waits.lock);
+    if (page.ids.length > 0 && !(await this.lockHandler(run, replay)))
+      return this.postpone(run, replay, minDelaysMs.lock);
     const judged = await judgeEvents(run, schema, replay, page.ids);
     const wanted = judged.filter(({ verdict }) => verdict === 'replay').map(({ id }) => id);
-    const events = wanted.slice(0, Math.ceil(pace / replay.gap));
+    const events = wanted.slice(0, Math.ceil(turnIntervalMs / replay.gap));
     const deliveries = await this.enqueue(run, replay, events);
-    if (!deliveries) return this.wait(run, replay, waits.lock);
+    if (!deliveries) return this.postpone(run, replay, minDelaysMs.lock);
     const next = events.length < wanted.length ? events.at(-1) : page.next;
     const passed = judged.filter(({ id }) => next === undefined || id <= next);
     await run(advanceSql(schema), [replay.id, deliveries, JSON.stringify(addSkips(replay.skipped, passed)), next]);
@@ -83,7 +92,7 @@ export class ReplayTurns {
    * Tries to take the handler's lock, which keeps out purges and other replays, so that the verdicts hold until the
    * commit.
    */
-  private async lockHandler(run: WorkerStatement, { channel, handler }: Taken): Promise<boolean> {
+  private async lockHandler(run: WorkerStatement, { channel, handler }: LockedReplay): Promise<boolean> {
     const rows = await run<{ free: boolean }>(`SELECT ${this.queue.schema}.try_preparing($1, $2) AS free`, [
       channel,
       handler,
@@ -98,7 +107,7 @@ export class ReplayTurns {
    */
   private async enqueue(
     run: WorkerStatement,
-    { channel, handler, destinations }: Taken,
+    { channel, handler, destinations }: LockedReplay,
     events: readonly string[],
   ): Promise<string[] | undefined> {
     if (events.length === 0) return [];
@@ -110,8 +119,8 @@ export class ReplayTurns {
   }
 
   /** Postpones a replay's next turn by at least `ms`. Returns 0, the number of deliveries that this turn has queued. */
-  private async wait(run: WorkerStatement, { id, waiting }: Taken, ms: number): Promise<0> {
-    await run(waitSql(this.queue.schema), [id, waiting, ms]);
+  private async postpone(run: WorkerStatement, { id, waiting }: LockedReplay, ms: number): Promise<0> {
+    await run(postponeReplaySql(this.queue.schema), [id, waiting, ms]);
     return 0;
   }
 }

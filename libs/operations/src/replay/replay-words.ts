@@ -1,11 +1,11 @@
 import { handlersChannel, scheduleDestination } from '../../../queue/src';
 import type { ListedHandler } from '../processes/handler-list';
-import type { Walk } from './event-walk';
+import type { EventRange } from './event-walk';
 import type { Replay, ReplayPreview, ReplaySkips } from './replay';
 import type { StaleCount, Staleness } from './stale-events';
 
 /** When the oldest and the newest stored event of some types were recorded. Both are null if there are none. */
-export interface Reach {
+export interface StoredPeriod {
   readonly oldest: Date | null;
   readonly newest: Date | null;
 }
@@ -15,18 +15,18 @@ export const eventsText = (count: number, capped = false): string =>
   `${capped ? 'at least ' : ''}${count.toLocaleString('en-GB')} ${count === 1 ? 'event' : 'events'}`;
 
 /** The warning that a replay by subject can miss old events. */
-export const subjectReach =
+export const subjectLimitWarning =
   'A subject finds only the events that its story still shows, because clean-up deletes it with their last delivery.';
 
 /**
  * Says which period the stored events of these types cover. The sentence has no full stop, because it ends an error
  * message.
  */
-export function reachText(types: readonly string[], reach: Reach | undefined): string {
+export function describeStoredPeriod(types: readonly string[], storedPeriod: StoredPeriod | undefined): string {
   const ofTypes = `events of type ${types.join(' or ')}`;
-  if (!reach) return `The handler takes ${ofTypes}`;
-  if (!reach.oldest || !reach.newest) return `No ${ofTypes} are stored`;
-  return `The stored ${ofTypes} reach from ${reach.oldest.toISOString()} to ${reach.newest.toISOString()}`;
+  if (!storedPeriod) return `The handler takes ${ofTypes}`;
+  if (!storedPeriod.oldest || !storedPeriod.newest) return `No ${ofTypes} are stored`;
+  return `The stored ${ofTypes} reach from ${storedPeriod.oldest.toISOString()} to ${storedPeriod.newest.toISOString()}`;
 }
 
 /** Returns the reason why a handler can't be replayed, or undefined if it can. */
@@ -39,20 +39,20 @@ export function whyNoReplay({ name, destinations, otherDestinations, latestOnly 
 }
 
 /** Returns the warnings of a replay's preview about repeated work, missing events, and a handler that no process runs. */
-export function warningsOf(
+export function replayWarnings(
   { name, channel, isRun }: ListedHandler,
-  { from, subject, again }: Walk,
-  reach: Reach | undefined,
+  { from, subject, again }: EventRange,
+  storedPeriod: StoredPeriod | undefined,
 ): string[] {
   const repeats =
     channel === handlersChannel
       ? 'Events that the handler already got run again under new delivery ids, so its writes and emails are repeated, also if it is transactional.'
       : 'Emails that were already sent are sent again.';
-  const oldest = reach?.oldest;
+  const oldest = storedPeriod?.oldest;
   return [
     again && repeats,
     from && oldest && from < oldest && `The stored events of this handler reach back only to ${oldest.toISOString()}.`,
-    subject !== null && subjectReach,
+    subject !== null && subjectLimitWarning,
     !isRun && `No live process reports that it runs "${name}". The events wait until one does.`,
   ].filter((warning) => typeof warning === 'string');
 }
@@ -60,7 +60,7 @@ export function warningsOf(
 /** Returns the warnings of a replay's preview about events that would run too late or out of order. */
 export function staleWarnings(
   { application }: ListedHandler,
-  { again }: Walk,
+  { again }: EventRange,
   { overdue, overtaken }: Staleness,
 ): string[] {
   const warning = (stale: StaleCount | undefined, problem: string): string[] => {
@@ -91,7 +91,7 @@ export function staleWarnings(
 }
 
 /** The wording of each reason why a replay skips events. It follows a number of events. */
-const reasons: Readonly<Record<keyof ReplaySkips, string>> = {
+const skipReasonTexts: Readonly<Record<keyof ReplaySkips, string>> = {
   handled: 'that the handler already got',
   unknown: 'that the handler may already have got',
   unfinished: 'whose delivery is pending or has failed',
@@ -100,9 +100,9 @@ const reasons: Readonly<Record<keyof ReplaySkips, string>> = {
 
 /** Lists the events that a replay skips, as a sentence with a leading space. Empty if it skips none. */
 function skipsText(skipped: ReplaySkips): string {
-  const parts = (Object.keys(reasons) as (keyof ReplaySkips)[])
+  const parts = (Object.keys(skipReasonTexts) as (keyof ReplaySkips)[])
     .filter((reason) => skipped[reason] > 0)
-    .map((reason) => `${eventsText(skipped[reason])} ${reasons[reason]}`);
+    .map((reason) => `${eventsText(skipped[reason])} ${skipReasonTexts[reason]}`);
   return parts.length === 0 ? '' : ` Left out: ${parts.join('; ')}.`;
 }
 

@@ -1,4 +1,4 @@
-import { isEmptied } from './event-walk';
+import { isPayloadErased } from './event-walk';
 
 /**
  * The maximum number of deliveries that a replay queues per turn. A turn adds none while more than this many are
@@ -49,10 +49,11 @@ INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
 SELECT $3, 'replay_stopped', jsonb_build_object('channel', channel, 'handler', handler, 'replay', id, 'events', queued), $2, true, ended_at FROM stopped`;
 
 /** Forces index scans for the rest of a transaction. With poor statistics, each turn would otherwise read whole tables. */
-export const byIndexesSql = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off';
+export const forceIndexScansSql =
+  'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off';
 
 /** Locks a replay that has work to do now. Deliveries that the handler has scheduled for later don't count as waiting. */
-export const takeSql = (schema: string): string => `
+export const lockDueReplaySql = (schema: string): string => `
 SELECT r.id, r.channel, r.handler, r.destinations, r.since AS "from", r.until, r.subject, r.again, r.skipped,
        r.after_id AS "afterId", r.before_id AS "beforeId", r.gap_ms AS gap,
        (SELECT count(*) FILTER (WHERE d.status = 'pending' AND (d.attempts > 0 OR d.due_at <= now()))
@@ -68,7 +69,7 @@ SELECT r.id, r.channel, r.handler, r.destinations, r.since AS "from", r.until, r
  *
  * $1 replay · $2 waiting deliveries · $3 minimum delay in ms
  */
-export const waitSql = (schema: string): string => `
+export const postponeReplaySql = (schema: string): string => `
 UPDATE ${schema}.delivery_replays r
    SET waiting = $2, moved_at = CASE r.waiting WHEN $2 THEN r.moved_at ELSE clock_timestamp() END,
        next_at = clock_timestamp() + greatest($3::float8 * interval '1 ms', CASE r.waiting WHEN $2 THEN least((now() - r.moved_at) / 4, interval '5 s') END)
@@ -80,7 +81,7 @@ UPDATE ${schema}.delivery_replays r
  */
 export const lockEventsSql = (schema: string): string => `
 SELECT count(*)::integer AS locked
-  FROM (SELECT FROM ${schema}.events e WHERE e.id = ANY ($1::uuid[]) AND NOT ${isEmptied} FOR UPDATE SKIP LOCKED) free`;
+  FROM (SELECT FROM ${schema}.events e WHERE e.id = ANY ($1::uuid[]) AND NOT ${isPayloadErased} FOR UPDATE SKIP LOCKED) free`;
 
 /**
  * Inserts incoming deliveries, as the trigger `fan_out` does for subscribers. Payloads don't leave PostgreSQL.

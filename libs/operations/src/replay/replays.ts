@@ -12,7 +12,7 @@ import { ReplayTurns } from './replay-turns';
 import { beginSql, replaysSql, stopSql } from './replay.sql';
 
 /** The timeout for storing or stopping a replay. */
-const changeTimeout = 10_000;
+const changeTimeoutMs = 10_000;
 
 /** Begins, lists and stops replays. `ReplayTurns` does the work. */
 @Injectable()
@@ -45,7 +45,7 @@ export class Replays {
     const values = [...target, ...events, actor, count, capped, gapMs, JSON.stringify(noSkips)];
     const rows = await this.database.transaction(
       (run) => run<Replay>(beginSql(this.queue.schema), [...values, eventId]),
-      changeTimeout,
+      changeTimeoutMs,
     );
     // Run a turn now, so that a drain right after this call finds the first events. If the turn fails, the runner
     // repeats it and logs the error.
@@ -57,7 +57,7 @@ export class Replays {
   async stop(id: string, options: { readonly actor: string }): Promise<Replay> {
     const actor = actorOf(options);
     await this.one(id);
-    await this.database.transaction((run) => run(stopSql(this.queue.schema), [id, actor, uuidv7()]), changeTimeout);
+    await this.database.transaction((run) => run(stopSql(this.queue.schema), [id, actor, uuidv7()]), changeTimeoutMs);
     return this.one(id);
   }
 

@@ -1,6 +1,6 @@
 import { MAX } from 'uuid';
 import type { HandlerTiming, LocalHandler, LocalSource, WorkerStatement } from '../../../queue/src';
-import { type JudgedEvent, judgeEvents, nextEvents, type Walk } from './event-walk';
+import { type JudgedEvent, judgeEvents, nextEvents, type EventRange } from './event-walk';
 
 /** The number of events that a replay would give to the handler too late or out of order. */
 export interface StaleCount {
@@ -29,7 +29,7 @@ interface EventRow {
 }
 
 /** The maximum time for counting the stale events of a replay. */
-const countStaleFor = 5_000;
+const staleCountBudgetMs = 5_000;
 
 /** The number of events that are read at a time to count stale ones. Their payloads are in memory together. */
 const pageSize = 200;
@@ -44,16 +44,16 @@ const isReplayed = ({ verdict }: JudgedEvent): boolean => verdict === 'replay';
 /** Counts the events of one replay that would reach its handler too late, or after newer ones. */
 export class StaleEvents {
   /** The deadline of the count, by `performance.now()`. */
-  private readonly endsAt = performance.now() + countStaleFor;
+  private readonly endsAt = performance.now() + staleCountBudgetMs;
   /** The handler's functions for each event type. Undefined unless this process has them for all types of the replay. */
   private readonly sources: ReadonlyMap<string | null, LocalSource> | undefined;
   /** Whether the count reached its deadline before it had read all events. */
-  private isCut = false;
+  private hasTimedOut = false;
 
   constructor(
     private readonly run: WorkerStatement,
     private readonly schema: string,
-    private readonly walk: Walk,
+    private readonly walk: EventRange,
     local: LocalHandler | undefined,
   ) {
     const sources = new Map(local?.sources.map((source) => [source.type, source]));
@@ -68,51 +68,54 @@ export class StaleEvents {
    */
   async count({ isOrdered, delay }: HandlerTiming, total: number, now: Date): Promise<Staleness> {
     const result = (count: number, isExact: boolean): StaleCount => {
-      if (this.isCut || count === Infinity) return { count: total, lacks: 'time' };
+      if (this.hasTimedOut || count === Infinity) return { count: total, lacks: 'time' };
       return { count, lacks: isExact ? undefined : 'code' };
     };
-    if (isOrdered) return { overtaken: result(await this.overtaken(now), this.sources !== undefined) };
-    const overdue = delay || this.sources ? result(await this.overdue(delay, now), true) : result(total, false);
+    if (isOrdered) return { overtaken: result(await this.countOvertaken(now), this.sources !== undefined) };
+    const overdue = delay || this.sources ? result(await this.countOverdue(delay, now), true) : result(total, false);
     return { overdue: { ...overdue, areOldest: delay !== undefined } };
   }
 
   /** Counts the replayed events whose `delay` or `notBefore` has already passed. */
-  private async overdue(delay: number | undefined, now: Date): Promise<number> {
+  private async countOverdue(delay: number | undefined, now: Date): Promise<number> {
     let count = 0;
-    for await (const event of this.events(this.walk, isReplayed)) {
+    for await (const event of this.readEvents(this.walk, isReplayed)) {
       const dueAt = delay
         ? event.occurred_at.getTime() + delay
-        : this.ask(event, (source) => source.notBeforeOf(event.payload)?.getTime());
+        : this.callHandlerFunction(event, (source) => source.notBeforeOf(event.payload)?.getTime());
       if (dueAt !== undefined && dueAt < now.getTime()) count += 1;
     }
     return count;
   }
 
   /** Counts the replayed events for whose ordering key the handler already got a newer event. */
-  private async overtaken(now: Date): Promise<number> {
+  private async countOvertaken(now: Date): Promise<number> {
     const keys = new Map<string, string | undefined>();
-    for await (const event of this.events(this.walk, isReplayed)) keys.set(event.id, this.keyOf(event));
+    for await (const event of this.readEvents(this.walk, isReplayed)) keys.set(event.id, this.orderingKey(event));
     const [oldest = MAX] = keys.keys();
 
-    const later: Walk = { ...this.walk, afterId: oldest, beforeId: MAX, until: now, subject: null, again: false };
+    const later: EventRange = { ...this.walk, afterId: oldest, beforeId: MAX, until: now, subject: null, again: false };
     const staysAhead = ({ id, verdict }: JudgedEvent): boolean =>
       !keys.has(id) && (verdict === 'handled' || verdict === 'unfinished');
     const newest = new Map<string | undefined, string>();
-    for await (const event of this.events(later, staysAhead)) newest.set(this.keyOf(event), event.id);
+    for await (const event of this.readEvents(later, staysAhead)) newest.set(this.orderingKey(event), event.id);
     return [...keys].filter(([id, key]) => key !== undefined && id < (newest.get(key) ?? '')).length;
   }
 
   /** Returns the ordering key of an event. Without the handler's code, all events are assumed to share one key. */
-  private keyOf(event: EventRow): string | undefined {
+  private orderingKey(event: EventRow): string | undefined {
     if (!this.sources) return '';
-    return this.ask(event, (source) => source.draftOf(event.payload, event.occurred_at).orderingKey ?? undefined);
+    return this.callHandlerFunction(
+      event,
+      (source) => source.draftOf(event.payload, event.occurred_at).orderingKey ?? undefined,
+    );
   }
 
   /** Calls a function of the handler for an event. Returns undefined if it throws. */
-  private ask<T>({ type }: EventRow, question: (source: LocalSource) => T): T | undefined {
+  private callHandlerFunction<T>({ type }: EventRow, call: (source: LocalSource) => T): T | undefined {
     try {
       const source = this.sources?.get(type);
-      return source && question(source);
+      return source && call(source);
     } catch {
       // The delivery of this event will fail when it is prepared, so the handler won't run for it.
       return undefined;
@@ -120,7 +123,7 @@ export class StaleEvents {
   }
 
   /** Yields the wanted events of a range, oldest first, until the deadline of the count. */
-  private async *events(walk: Walk, isWanted: (event: JudgedEvent) => boolean): AsyncGenerator<EventRow> {
+  private async *readEvents(walk: EventRange, isWanted: (event: JudgedEvent) => boolean): AsyncGenerator<EventRow> {
     const { run, schema } = this;
     let afterId: string | undefined = walk.afterId;
     while (afterId !== undefined && performance.now() < this.endsAt) {
@@ -129,6 +132,6 @@ export class StaleEvents {
       if (wanted.length > 0) yield* await run<EventRow>(eventsSql(schema), [wanted, this.sources !== undefined]);
       afterId = next;
     }
-    this.isCut ||= afterId !== undefined;
+    this.hasTimedOut ||= afterId !== undefined;
   }
 }

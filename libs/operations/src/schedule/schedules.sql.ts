@@ -24,20 +24,20 @@ const isRemoved = (schema: string): string => `(
             FROM ${schema}.delivery_processes p WHERE ${hasSchedule()}) had)`;
 
 /** An SQL condition: some live process `p` meets `condition`. */
-const anyLive = (schema: string, condition: string): string =>
+const anyLiveProcess = (schema: string, condition: string): string =>
   `EXISTS (SELECT FROM ${schema}.delivery_processes p WHERE p.live_until > now() AND ${condition})`;
 
 /** SQL condition: no live process has the schedule `s` on. One that doesn't run the handler only counts if none does. */
-const noneHasItOn = (schema: string): string => `CASE WHEN ${anyLive(schema, runsSchedule)}
-  THEN NOT ${anyLive(schema, `${runsSchedule} AND NOT ${hasScheduleOff}`)}
-  ELSE NOT ${anyLive(schema, `${hasSchedule()} AND NOT ${hasScheduleOff}`)} END`;
+const noneHasItOn = (schema: string): string => `CASE WHEN ${anyLiveProcess(schema, runsSchedule)}
+  THEN NOT ${anyLiveProcess(schema, `${runsSchedule} AND NOT ${hasScheduleOff}`)}
+  ELSE NOT ${anyLiveProcess(schema, `${hasSchedule()} AND NOT ${hasScheduleOff}`)} END`;
 
 /**
  * An SQL condition: the schedule `s` is switched off. If the processes can't tell that it is off on purpose, an
  * operator confirms that with a pause.
  */
 const isOff = (schema: string): string =>
-  `((s.off_at IS NOT NULL OR ${anyLive(schema, hasScheduleOff)} AND ${isSchedulePaused(schema)}) AND ${noneHasItOn(schema)})`;
+  `((s.off_at IS NOT NULL OR ${anyLiveProcess(schema, hasScheduleOff)} AND ${isSchedulePaused(schema)}) AND ${noneHasItOn(schema)})`;
 
 /** Selects the schedules of all applications, except those of removed handlers. */
 const schedulesSql = (schema: string): string => `
@@ -81,7 +81,7 @@ export const hasDueTicks = (schema: string): string =>
 /** Selects the schedules that are on and have a due or skipped tick, each as an {@link OverdueTick}. */
 export const overdueTicksSql = (schema: string): string => `
 SELECT s.channel, s.name AS handler, s.application, s.next_at AS since, ${isSchedulePaused(schema)} AS "isPaused",
-       s.skipped_at AS "skippedAt", ${anyLive(schema, hasScheduleOff)} AND ${noneHasItOn(schema)} AS "mayBeOff",
+       s.skipped_at AS "skippedAt", ${anyLiveProcess(schema, hasScheduleOff)} AND ${noneHasItOn(schema)} AS "mayBeOff",
        (SELECT (h.settings->>'lateAfter')::float8 FROM ${schema}.delivery_handlers h
          WHERE h.channel = s.channel AND h.destination = ${scheduleDestinationSql('s.name')}) AS "lateAfter"
   FROM ${schema}.stored_schedules() s

@@ -10,9 +10,9 @@ import type { ExtraRun, ScheduleView } from './schedule';
 import { readSchedules, runNowSql } from './schedules.sql';
 
 /** The statement timeout for recording an extra tick. */
-const timeout = 10_000;
+const runNowTimeoutMs = 10_000;
 /** The maximum number of scheduled handlers that the error about an unknown name lists. */
-const mostListed = 30;
+const maxNamesInError = 30;
 
 /** Lists the schedules of all applications on this database, and runs their handlers on request. */
 @Injectable()
@@ -33,14 +33,14 @@ export class Schedules {
   async runNow(name: string, options: { readonly actor: string; readonly channel?: string }): Promise<ExtraRun> {
     const actor = actorOf(options);
     refuseUnknownKeys(options, ['actor', 'channel']);
-    const { channel, handler, paused } = await this.named(name, options.channel);
+    const { channel, handler, paused } = await this.findSchedule(name, options.channel);
     const listed = paused ? await this.handlers.one(channel, handler) : undefined;
     const eventId = uuidv7();
     const deliveryId = uuidv7();
     const values = [channel, handler, actor, eventId, deliveryId, uuidv7()];
     const rows = await this.database.transaction(
       (run) => run<{ isRun: boolean; isChannelPaused: boolean }>(runNowSql(this.queue.schema), values),
-      timeout,
+      runNowTimeoutMs,
     );
     this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: 1 }]);
     const queued = { channel, handler, deliveryId };
@@ -51,20 +51,20 @@ export class Schedules {
   }
 
   /** Finds the schedule of a handler by name. Throws if it has none, or if the name is ambiguous without a channel. */
-  private async named(given: unknown, channel: string | undefined): Promise<ScheduleView> {
+  private async findSchedule(input: unknown, channel: string | undefined): Promise<ScheduleView> {
     const all = await this.list();
     const names = [...new Set(all.map(({ handler }) => handler))];
-    const name = choiceIn(given, names);
+    const name = choiceIn(input, names);
     if (name === undefined) {
-      const listed = names.slice(0, mostListed).join(', ') + (names.length > mostListed ? ', …' : '');
-      const known = names.length > 0 ? `: one of ${listed}${didYouMean(given, names)}` : ', and none has one yet';
+      const listed = names.slice(0, maxNamesInError).join(', ') + (names.length > maxNamesInError ? ', …' : '');
+      const known = names.length > 0 ? `: one of ${listed}${didYouMean(input, names)}` : ', and none has one yet';
       return read.refuse(
         'handler',
         `must have a schedule${known}. A schedule is known once its application has started with the handler's class in the providers of a module`,
       );
     }
     const named = all.filter(({ handler }) => handler === name);
-    const channels = named.map((each) => each.channel);
+    const channels = named.map((schedule) => schedule.channel);
     const chosen = read.choice(channel ?? (named.length === 1 ? channels[0] : ''), 'channel', channels);
     return named[channels.indexOf(chosen)]!;
   }

@@ -12,7 +12,7 @@ import {
 } from '../../../queue/src';
 import { type ChannelMessage, Descriptions, firstDeliveryId } from '../describe/descriptions';
 import { isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
-import { searchText } from '../find/search-text';
+import { readSearchText } from '../find/search-text';
 import type { DeliverySummary } from '../find/views';
 import type { Story, StoryEntry } from './story';
 import { type StoryNodes, StoryPlaces } from './story-places';
@@ -28,7 +28,7 @@ const maxDeliveriesPerPage = 1_000;
 const countTimeoutMs = 1_000;
 
 /** An entry of a story, before the states of its deliveries are read. */
-interface Draft extends Omit<StoryEntry, 'deliveries' | 'deleted' | 'at'> {
+interface EntryDraft extends Omit<StoryEntry, 'deliveries' | 'deleted' | 'at'> {
   readonly at?: Date;
   readonly message: ChannelMessage;
 }
@@ -44,36 +44,36 @@ export class Stories {
     private readonly queue: Queue,
   ) {}
 
-  async find(given: string, options: { readonly after?: string }): Promise<Story> {
+  async find(input: string, options: { readonly after?: string }): Promise<Story> {
     refuseUnknownKeys(options, ['after']);
-    const text = optionalText(numberAsText(given), 'text');
+    const text = optionalText(numberAsText(input), 'text');
     if (!text?.trim()) throw new InvalidRequestError('text', 'must not be empty');
     const { after } = options;
     if (after !== undefined && !isUuid(after)) throw new InvalidRequestError('after', 'must be the `next` of a story');
     // A subject may begin with a space or a quote, so the text is first taken as it is.
     for (const spelling of new Set([text, text.trim(), pasted(text), uuidIn(text) ?? text])) {
-      const places = await this.places.of(spelling, after);
+      const places = await this.places.findPage(spelling, after);
       if (!places) continue;
       return {
         text: storedName(spelling),
-        entries: await this.entries(places),
+        entries: await this.readEntries(places),
         next: places.next,
         isCut: places.isCut,
       };
     }
     // A recorded subject can have any length, so the limit applies only to a text that names nothing.
-    return { text: storedName(pasted(searchText(text)) || text), entries: [], next: null, isCut: false };
+    return { text: storedName(pasted(readSearchText(text)) || text), entries: [], next: null, isCut: false };
   }
 
   /** Reads the events and deliveries of a page of a story, and returns them as entries, oldest first. */
-  private async entries(places: StoryNodes): Promise<StoryEntry[]> {
+  private async readEntries(places: StoryNodes): Promise<StoryEntry[]> {
     const ids = [...new Set([...places.found, ...places.causes].map(({ event_id }) => event_id))];
     const evenShare = Math.floor(maxDeliveriesPerPage / ids.length);
-    const most = Math.min(maxDeliveriesPerEvent, Math.max(10, evenShare));
-    const events = await this.database.rows<EventRow>(eventsSql(this.queue.schema), [ids, most]);
-    const chosen = events.map((event) => ({ event, ...deliveriesOf(event, places) }));
+    const deliveriesPerEvent = Math.min(maxDeliveriesPerEvent, Math.max(10, evenShare));
+    const events = await this.database.rows<EventRow>(eventsSql(this.queue.schema), [ids, deliveriesPerEvent]);
+    const chosen = events.map((event) => ({ event, ...selectStoryDeliveries(event, places) }));
     const stored = await this.descriptions.stored(chosen.flatMap((each) => each.ids));
-    const published = await this.published(
+    const published = await this.readPublishedMessages(
       chosen.flatMap(({ event, ids: own }) => (event.type ? [] : own)),
       stored,
     );
@@ -103,7 +103,9 @@ export class Stories {
         ...(counts.has(draft.id) && { counts: counts.get(draft.id) }),
       };
     });
-    return entries.toSorted((a, b) => a.at.getTime() - b.at.getTime() || rank(a) - rank(b) || (a.id < b.id ? -1 : 1));
+    return entries.toSorted(
+      (a, b) => a.at.getTime() - b.at.getTime() || tieBreakRank(a) - tieBreakRank(b) || (a.id < b.id ? -1 : 1),
+    );
   }
 
   /**
@@ -130,7 +132,7 @@ export class Stories {
    * Returns the published message of each delivery, by delivery id, for channels that store their own messages. Such a
    * message also lists the deliveries that sent it again.
    */
-  private async published(
+  private async readPublishedMessages(
     ids: readonly string[],
     stored: ReadonlyMap<string, DeliverySummary>,
   ): Promise<Map<string, ChannelMessage>> {
@@ -152,13 +154,14 @@ export class Stories {
  * includes the other deliveries of the same event or received message, but not those that were only enqueued in the
  * same call.
  */
-function deliveriesOf(event: EventRow, { found, causes }: StoryNodes): { ids: string[]; omitted: number } {
-  const idsIn = (places: StoryNodes['found']): string[] =>
+function selectStoryDeliveries(event: EventRow, { found, causes }: StoryNodes): { ids: string[]; omitted: number } {
+  const deliveryIdsAmong = (places: StoryNodes['found']): string[] =>
     places.filter(({ event_id }) => event_id === event.id).map(({ delivery_id }) => delivery_id);
-  const own = idsIn(found);
-  const leading = idsIn(causes);
-  const named = [...own, ...leading].filter((id) => id !== wholeEvent);
-  const isWhole = own.includes(wholeEvent) || event.received !== null || (leading.length > 0 && event.type !== null);
+  const foundIds = deliveryIdsAmong(found);
+  const causeIds = deliveryIdsAmong(causes);
+  const named = [...foundIds, ...causeIds].filter((id) => id !== wholeEvent);
+  const isWhole =
+    foundIds.includes(wholeEvent) || event.received !== null || (causeIds.length > 0 && event.type !== null);
   const ids = [...new Set(isWhole ? [...event.ids, ...named] : named)];
   return { ids, omitted: isWhole ? Math.max(0, event.count - ids.length) : 0 };
 }
@@ -168,7 +171,7 @@ function eventDraft(
   { id, type, at, subject, causedBy, received }: EventRow,
   deliveryIds: string[],
   omitted: number,
-): Draft {
+): EntryDraft {
   const kindUnlessReceived = type === null ? 'enqueued' : 'recorded';
   return {
     kind: received ? 'received' : kindUnlessReceived,
@@ -185,10 +188,10 @@ function eventDraft(
 }
 
 /** Drafts the story entry of a published message, such as a webhook. */
-function publishedDraft(message: ChannelMessage, causedBy: string | null): Draft {
+function publishedDraft(message: ChannelMessage, causedBy: string | null): EntryDraft {
   const { id = firstDeliveryId(message), title = null, subject = null, key = null } = message;
   return { kind: 'published', id, title, subject, key, sender: null, causedBy, omitted: 0, message };
 }
 
 /** Orders the story entries of the same ms, so that a handler's event comes before its webhook. */
-const rank = ({ kind }: StoryEntry): number => (kind === 'published' ? 1 : 0);
+const tieBreakRank = ({ kind }: StoryEntry): number => (kind === 'published' ? 1 : 0);

@@ -4,14 +4,14 @@ import { uuidIn } from '../../../options/src';
 import { digestOf, OwnDatabase, Queue, storedName } from '../../../queue/src';
 import { type ChannelMessage, firstDeliveryId } from '../describe/descriptions';
 import { matchedField, MessageSearch } from '../find/message-search';
-import { byIdSql, causesSql, consequencesSql, namedSql, placesSql } from './story.sql';
+import { nodeByIdSql, causesSql, consequencesSql, nodesByNameSql, deliveryNodesSql } from './story.sql';
 
 /** The number of events and messages with the searched name on a page of a story. */
 const pageSize = 25;
 /** The maximum number of follow-up events, recorded by handlers, on a page of a story. */
-const mostConsequences = 100;
+const maxConsequences = 100;
 /** The maximum number of matches of a name that a story reads. An event can have one for each of its deliveries. */
-const mostNames = 500;
+const maxNameMatches = 500;
 
 /** A node of a story: an event with one of its deliveries, or with `wholeEvent` for all of them. */
 export interface StoryNode {
@@ -44,47 +44,47 @@ export class StoryPlaces {
    *
    * @param before a UUIDv7; only older events and messages are returned
    */
-  async of(text: string, before: string = MAX): Promise<StoryNodes | undefined> {
-    const [named, published] = await Promise.all([this.named(text, before), this.published(text, before)]);
+  async findPage(text: string, before: string = MAX): Promise<StoryNodes | undefined> {
+    const [named, published] = await Promise.all([this.findByName(text, before), this.findPublished(text, before)]);
     const ids = [...named.map(({ event_id }) => event_id), ...published.map(firstDeliveryId)];
     const newest = [...new Set(ids)].toSorted().toReversed();
     const page = new Set(newest.slice(0, pageSize));
     const oldestOfPage = [...page].at(-1);
     if (oldestOfPage === undefined) return undefined;
     const messages = published.filter((message) => page.has(firstDeliveryId(message)));
-    const hasMore = newest.length > pageSize || named.length >= mostNames;
+    const hasMore = newest.length > pageSize || named.length >= maxNameMatches;
     const { schema } = this.queue;
     return this.database.read(async (run) => {
       const seeds = named.filter(({ event_id }) => page.has(event_id));
       // Only its first delivery has the event with which a message was published.
       if (messages.length > 0)
-        seeds.push(...(await run<StoryNode>(placesSql(schema), [messages.map(firstDeliveryId)])));
+        seeds.push(...(await run<StoryNode>(deliveryNodesSql(schema), [messages.map(firstDeliveryId)])));
       const events = seeds.map(({ event_id }) => event_id);
       const values = [events, seeds.map(({ delivery_id }) => delivery_id)];
-      const consequences = await run<StoryNode>(consequencesSql(schema, mostConsequences + 1), values);
+      const consequences = await run<StoryNode>(consequencesSql(schema, maxConsequences + 1), values);
       return {
-        found: [...seeds, ...consequences.slice(0, mostConsequences)],
+        found: [...seeds, ...consequences.slice(0, maxConsequences)],
         causes: await run<StoryNode>(causesSql(schema), [events]),
         messages,
         next: hasMore ? oldestOfPage : null,
-        isCut: consequences.length > mostConsequences || named.length >= mostNames,
+        isCut: consequences.length > maxConsequences || named.length >= maxNameMatches,
       };
     });
   }
 
   /** Finds the events and deliveries that have the text as an indexed name or as their id. */
-  private async named(text: string, before: string): Promise<StoryNode[]> {
+  private async findByName(text: string, before: string): Promise<StoryNode[]> {
     const { schema } = this.queue;
     const id = uuidIn(text);
     return this.database.read(async (run) => [
-      ...(await run<StoryNode>(namedSql(schema, mostNames), [storedName(text), digestOf(text), before])),
-      ...(id === undefined ? [] : await run<StoryNode>(byIdSql(schema), [id, before])),
+      ...(await run<StoryNode>(nodesByNameSql(schema, maxNameMatches), [storedName(text), digestOf(text), before])),
+      ...(id === undefined ? [] : await run<StoryNode>(nodeByIdSql(schema), [id, before])),
     ]);
   }
 
   /** Finds the published messages whose id, subject or key is the text, through their channels' own search. */
-  private async published(text: string, before: string): Promise<ChannelMessage[]> {
-    const found = await this.search.ofChannels({ text, customer: undefined, before, limit: pageSize + 1 });
+  private async findPublished(text: string, before: string): Promise<ChannelMessage[]> {
+    const found = await this.search.searchInChannels({ text, customer: undefined, before, limit: pageSize + 1 });
     return found.filter((message) => ['id', 'subject', 'key'].includes(matchedField(message, text) ?? ''));
   }
 }

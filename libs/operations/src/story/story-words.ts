@@ -11,7 +11,7 @@ import type { SearchHit } from '../find/search';
 import type { Story, StoryEntry } from './story';
 
 /** The labels that a story shows for the channels of this package, by their default names. */
-const channelWords = new Map([
+const channelLabels = new Map([
   [handlersChannel, 'Handler'],
   ['webhooks', 'Webhook'],
   ['email', 'Email'],
@@ -20,7 +20,7 @@ const channelWords = new Map([
 
 /** The channels whose destination may be the UUID of an account, which a story doesn't show. */
 const emailChannels = new Set(['email', 'announcement']);
-const uuid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i;
+const uuidPattern = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i;
 
 /**
  * Returns the labels of a delivery in a story: who gets it, and through which channel. A handler is shown by its name,
@@ -30,13 +30,13 @@ export function recipientWords({ receiver, destination }: MessageDelivery): { na
   const { channel, lane, name } = receiver;
   const handler = handlerChannels.includes(channel) ? (lane ?? (destination && handlerNameOf(destination))) : undefined;
   // A UUID tells the reader of a story nothing. The delivery's own page has it.
-  const label = emailChannels.has(channel) && uuid.test(destination ?? '') ? 'To an account' : destination;
+  const label = emailChannels.has(channel) && uuidPattern.test(destination ?? '') ? 'To an account' : destination;
   const receiverLabel = lane === null ? (label ?? name) : name;
-  return { name: handler ?? receiverLabel, channel: channelWords.get(channel) ?? channel };
+  return { name: handler ?? receiverLabel, channel: channelLabels.get(channel) ?? channel };
 }
 
 /** The verb that begins each kind of story entry. */
-const verbs: Readonly<Record<StoryEntry['kind'], string>> = {
+const entryVerbs: Readonly<Record<StoryEntry['kind'], string>> = {
   received: 'Received',
   recorded: 'Recorded',
   published: 'Published',
@@ -55,7 +55,7 @@ export function entryWords(
   const by = cause ? `by ${recipientWords(cause).name}` : causedBy && 'by a handler';
   const note = kind === 'received' ? key : subject;
   return {
-    verb: verbs[kind],
+    verb: entryVerbs[kind],
     title,
     origin: sender === null ? by : `from ${sender}`,
     note: note === story.text ? null : note,
@@ -104,10 +104,10 @@ export const isWorthTelling = ({ entries }: Story): boolean =>
 
 /** The hits of a search that a story neither shows nor has on its later pages. */
 export function hitsBeside(story: Story, hits: readonly SearchHit[]): SearchHit[] {
-  const told = new Set(deliveriesIn(story).map(({ id }) => id));
+  const shownIds = new Set(deliveriesIn(story).map(({ id }) => id));
   return hits.filter((hit) => {
     if (hit.kind !== 'message') return true;
     const isOlder = story.next !== null && (hit.matched === 'subject' || hit.matched === 'key');
-    return !isOlder && !hit.message.deliveries.some(({ id }) => told.has(id));
+    return !isOlder && !hit.message.deliveries.some(({ id }) => shownIds.has(id));
   });
 }

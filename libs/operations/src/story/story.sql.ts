@@ -1,6 +1,6 @@
 import { type DeliveryStatus, deliveryStatuses, handlersChannel, wholeEvent } from '../../../queue/src';
 import { eventTreeSql } from '../find/event-tree.sql';
-import { mostCauses } from '../find/subject.sql';
+import { maxCauseDepth } from '../find/subject.sql';
 
 /*
  * A node is an event with one of its deliveries, or with `wholeEvent`. Each statement follows indexes, so its cost
@@ -14,7 +14,7 @@ import { mostCauses } from '../find/subject.sql';
  *
  * $1 name · $2 its digest · $3 before this event id
  */
-export const namedSql = (schema: string, limit: number): string => {
+export const nodesByNameSql = (schema: string, limit: number): string => {
   const newest = (where: string): string => `(
   SELECT s.event_id, s.delivery_id FROM ${schema}.delivery_subjects s
    WHERE ${where} AND s.event_id < $3::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;
@@ -22,22 +22,22 @@ export const namedSql = (schema: string, limit: number): string => {
 };
 
 /** Selects the story node of the delivery or event with an id. $1 id · $2 before this event id */
-export const byIdSql = (schema: string): string => `
+export const nodeByIdSql = (schema: string): string => `
 SELECT d.event_id, d.id AS delivery_id FROM ${schema}.deliveries d WHERE d.id = $1 AND d.event_id < $2::uuid
  UNION ALL
 SELECT e.id, '${wholeEvent}' FROM ${schema}.events e WHERE e.id = $1 AND e.id < $2::uuid AND NOT e.audit`;
 
 /** Selects the story node of each delivery: its id with that of its event. $1 ids of deliveries */
-export const placesSql = (schema: string): string =>
+export const deliveryNodesSql = (schema: string): string =>
   `SELECT d.event_id, d.id AS delivery_id FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
 /** The SQL table `given`, which pairs the event ids in $1 with the delivery ids in $2. */
-const given = 'unnest($1::uuid[], $2::uuid[]) AS given (event_id, delivery_id)';
+const givenNodesSql = 'unnest($1::uuid[], $2::uuid[]) AS given (event_id, delivery_id)';
 
 /** Selects the events that handlers have recorded as a result of these nodes, nearest first. $1 events · $2 deliveries */
 export const consequencesSql = (schema: string, limit: number): string => `
 WITH RECURSIVE down (event_id, delivery_id, is_given) AS (
-  SELECT given.*, true FROM ${given}
+  SELECT given.*, true FROM ${givenNodesSql}
    UNION
   SELECT c.event_id, '${wholeEvent}'::uuid, false FROM down CROSS JOIN LATERAL (
     SELECT c.event_id FROM ${schema}.delivery_causes c
@@ -53,7 +53,7 @@ WITH RECURSIVE up (event_id, delivery_id, depth) AS (
    UNION
   SELECT c.cause_event_id, c.cause_delivery_id, up.depth + 1
     FROM up CROSS JOIN LATERAL (SELECT * FROM ${schema}.delivery_causes c WHERE c.event_id = up.event_id LIMIT 1) c
-   WHERE up.depth < ${mostCauses}
+   WHERE up.depth < ${maxCauseDepth}
 )
 SELECT DISTINCT event_id, delivery_id FROM up WHERE depth > 0`;
 

@@ -7,15 +7,15 @@ interface Tick {
 /** Lets all waits with the same pause wake up together, so that their polls share a statement. */
 export class PollTicks {
   /** The pending shared timer for each poll interval in ms. */
-  private readonly byPause = new Map<number, Tick>();
+  private readonly ticksByInterval = new Map<number, Tick>();
 
   /**
    * Resolves at the next shared tick of this interval, which is at most `intervalMs` away.
    *
    * @param maxWaitMs the time after which it resolves at the latest
    */
-  next(pause: number, limit: number, signal: AbortSignal | undefined): Promise<void> {
-    const tick = this.byPause.get(pause) ?? this.plan(pause);
+  next(intervalMs: number, maxWaitMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const tick = this.ticksByInterval.get(intervalMs) ?? this.startTick(intervalMs);
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer);
@@ -23,11 +23,11 @@ export class PollTicks {
         tick.sleepers.delete(wake);
         if (tick.sleepers.size === 0) {
           clearTimeout(tick.timer);
-          this.byPause.delete(pause);
+          this.ticksByInterval.delete(intervalMs);
         }
         resolve();
       };
-      const timer = limit < pause ? setTimeout(wake, Math.ceil(limit)) : undefined;
+      const timer = maxWaitMs < intervalMs ? setTimeout(wake, Math.ceil(maxWaitMs)) : undefined;
       signal?.addEventListener('abort', wake);
       tick.sleepers.add(wake);
     });
@@ -35,14 +35,14 @@ export class PollTicks {
 
   /** Ends all current sleeps at once, for a shutdown. */
   wakeAll(): void {
-    for (const { sleepers } of this.byPause.values()) for (const wake of sleepers) wake();
+    for (const { sleepers } of this.ticksByInterval.values()) for (const wake of sleepers) wake();
   }
 
   /** Starts the shared timer of a poll interval. */
-  private plan(pause: number): Tick {
+  private startTick(intervalMs: number): Tick {
     const sleepers = new Set<() => void>();
-    const tick = { sleepers, timer: setTimeout(() => sleepers.forEach((wake) => wake()), pause) };
-    this.byPause.set(pause, tick);
+    const tick = { sleepers, timer: setTimeout(() => sleepers.forEach((wake) => wake()), intervalMs) };
+    this.ticksByInterval.set(intervalMs, tick);
     return tick;
   }
 }

@@ -7,7 +7,7 @@ import { statusSql } from './status.sql';
 const fallbackDelayMs = 500;
 
 /** A request for the status of the delivery that an event has for one handler. */
-export interface StatusQuestion {
+export interface StatusRequest {
   readonly eventId: string;
   readonly handler: string;
   /** Whether to read the output and the payload even if the delivery is pending. */
@@ -25,8 +25,8 @@ type StatusRow = JobStatus & { readonly n: number };
  * and its errors say what to do.
  */
 export class StatusReader {
-  private readonly text: string;
-  private readonly loader = new BatchLoader((questions: readonly StatusQuestion[]) => this.readAll(questions));
+  private readonly statement: string;
+  private readonly loader = new BatchLoader((questions: readonly StatusRequest[]) => this.readAll(questions));
   /**
    * Whether a status read occupies a connection of the workers. Only one may, because a statement that hangs keeps its
    * connection, and the workers need the others for claims.
@@ -43,16 +43,16 @@ export class StatusReader {
     private readonly workerDatabase: WorkerDatabase,
     private readonly ownDatabase: OwnDatabase,
   ) {
-    this.text = statusSql(schema);
+    this.statement = statusSql(schema);
   }
 
   /** Reads the status of one job, batched with concurrent reads. Returns undefined if no such delivery is stored. */
-  read(question: StatusQuestion): Promise<JobStatus | undefined> {
+  read(question: StatusRequest): Promise<JobStatus | undefined> {
     return this.loader.load(question);
   }
 
   /** Reads the statuses of a batch of requests with one statement, in the order of the requests. */
-  private async readAll(questions: readonly StatusQuestion[]): Promise<(JobStatus | undefined)[]> {
+  private async readAll(questions: readonly StatusRequest[]): Promise<(JobStatus | undefined)[]> {
     const values = (['eventId', 'handler', 'isWhole'] as const).map((key) => questions.map((each) => each[key]));
     const rows = await inOwnContext(() => this.query(values));
     const statuses = new Map(rows.map(({ n, ...status }) => [n, status]));
@@ -66,7 +66,7 @@ export class StatusReader {
     if (rows) {
       return rows;
     }
-    const fallback = this.ownDatabase.rows<StatusRow>(this.text, values);
+    const fallback = this.ownDatabase.rows<StatusRow>(this.statement, values);
     return Promise.race([fallback, prepared.then((lateRows) => lateRows ?? fallback)]);
   }
 
@@ -81,7 +81,7 @@ export class StatusReader {
     }
     this.isUsingWorkerConnection = true;
     try {
-      return await this.workerDatabase.readQuietly<StatusRow>('deliveries_job_status', this.text, values);
+      return await this.workerDatabase.readQuietly<StatusRow>('deliveries_job_status', this.statement, values);
     } catch {
       return undefined;
     } finally {

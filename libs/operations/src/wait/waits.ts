@@ -17,14 +17,14 @@ import { withTimeout } from '../../../utils/src';
 import { read } from '../find/read';
 import type { JobStatus, WaitOptions } from './job-status';
 import { PollTicks } from './poll-ticks';
-import { type StatusQuestion, StatusReader } from './status-reader';
+import { type StatusRequest, StatusReader } from './status-reader';
 import { storedDeliveriesSql } from './status.sql';
 import { unreadStatus } from './unread-status';
 
 /** The pauses between the first polls of a wait. */
 const firstPausesMs = [25, 25, 25, 25, 50, 50, 50, 50, 100, 100, 100, 100, 250, 250, 250, 250];
 /** The pause between two polls of a wait, after its first polls. */
-const longestPauseMs = 500;
+const maxPauseMs = 500;
 
 /** How long a read of a job's status may take even if its wait is over. */
 const readGraceMs = 500;
@@ -58,7 +58,7 @@ export class Waits implements OnModuleDestroy {
   private readonly isDelivery: BatchLoader<string, boolean>;
   private readonly ticks = new PollTicks();
   /** The waits in progress, which a shutdown lets finish. */
-  private readonly running = new Set<Promise<JobStatus>>();
+  private readonly runningWaits = new Set<Promise<JobStatus>>();
   private isClosing = false;
 
   constructor(
@@ -81,7 +81,7 @@ export class Waits implements OnModuleDestroy {
     const handler = read.text(name, 'handler');
     if (signal !== undefined && !(signal instanceof AbortSignal)) read.refuse('signal', 'must be an AbortSignal');
     const eventId = uuidIn(id);
-    if (eventId === undefined) throw this.notFound(String(id), handler);
+    if (eventId === undefined) throw this.notFoundError(String(id), handler);
     // Node warns of a leak if many waits listen to one signal.
     const wait = {
       eventId,
@@ -90,8 +90,8 @@ export class Waits implements OnModuleDestroy {
       signal: signal && AbortSignal.any([signal]),
     };
     const result = timeoutMs === 0 ? this.readOnce(wait) : this.poll(wait);
-    this.running.add(result);
-    return result.finally(() => this.running.delete(result));
+    this.runningWaits.add(result);
+    return result.finally(() => this.runningWaits.delete(result));
   }
 
   /**
@@ -101,7 +101,7 @@ export class Waits implements OnModuleDestroy {
   async onModuleDestroy(): Promise<void> {
     this.isClosing = true;
     this.ticks.wakeAll();
-    await withTimeout(shutdownGraceMs, Promise.allSettled(this.running));
+    await withTimeout(shutdownGraceMs, Promise.allSettled(this.runningWaits));
   }
 
   /** Reads the status once, for a timeout of 0. Only the signal or a shutdown cuts this read short. */
@@ -140,7 +140,7 @@ export class Waits implements OnModuleDestroy {
         }
       }
       if (!this.isOver(wait)) {
-        await this.pause(wait, firstPausesMs[polls] ?? longestPauseMs);
+        await this.pause(wait, firstPausesMs[polls] ?? maxPauseMs);
       }
     }
     return known ?? unreadStatus(failure);
@@ -152,7 +152,7 @@ export class Waits implements OnModuleDestroy {
    * @returns undefined if it gave up. The statement then ends by its own timeout
    */
   private async readInTime(wait: Wait, isWhole: boolean, graceMs: number): Promise<JobStatus | undefined> {
-    const reading = this.statusOf({ eventId: wait.eventId, handler: wait.handler, isWhole });
+    const reading = this.readStatus({ eventId: wait.eventId, handler: wait.handler, isWhole });
     let status: JobStatus | undefined;
     for (let waitedMs = 0; !status && (waitedMs < graceMs || !this.isOver(wait)); waitedMs += graceStepMs) {
       status = await withTimeout(graceStepMs, reading);
@@ -170,18 +170,18 @@ export class Waits implements OnModuleDestroy {
   }
 
   /** Reads a job's status. Throws `DeliveryNotFoundError` if it has no delivery. */
-  private async statusOf(question: StatusQuestion): Promise<JobStatus> {
+  private async readStatus(question: StatusRequest): Promise<JobStatus> {
     const found = await this.statuses.read(question);
     if (found) return found;
     const { eventId, handler } = question;
     // It only improves the advice, so its failure must not replace the error.
-    if (!(await this.isDelivery.load(eventId).catch(() => false))) throw this.notFound(eventId, handler);
+    if (!(await this.isDelivery.load(eventId).catch(() => false))) throw this.notFoundError(eventId, handler);
     const advice = 'This is the id of a delivery. Pass the eventId that emit returned, or call show with this id.';
     throw new DeliveryNotFoundError(eventId, false, handler, advice);
   }
 
   /** Builds the error for an event without a delivery to this handler, with a suggestion if the name is unknown. */
-  private notFound(eventId: string, handler: string): DeliveryNotFoundError {
+  private notFoundError(eventId: string, handler: string): DeliveryNotFoundError {
     const { names } = this.handlers;
     // A process that knows no handler at all may not have read those of the others.
     if (names.length === 0 || names.includes(handler)) return new DeliveryNotFoundError(eventId, false, handler);
