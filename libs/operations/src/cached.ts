@@ -31,8 +31,9 @@ export class Cached<T> {
   /** Returns the cached answer for this key, or calls `load`. Errors are not cached. */
   get(key: string, load: () => Promise<T>): Promise<T> {
     const now = performance.now();
-    for (const [entryKey, { startedAt }] of this.entries)
+    for (const [entryKey, { startedAt }] of this.entries) {
       if (startedAt + this.usableForMs <= now) this.entries.delete(entryKey);
+    }
     const cached = this.entries.get(key);
     if (cached) {
       if (cached.startedAt + this.freshForMs <= now) this.refresh(key, cached, load);

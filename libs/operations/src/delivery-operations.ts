@@ -353,7 +353,7 @@ export class DeliveryOperations extends DeprecatedOperations {
     return this.invalidateCacheAfter(this.processList.unsubscribe(handler, options));
   }
 
-  /** Lists the scheduled handlers of all applications by name, with their last and next tick. Omits removed handlers. */
+  /** Lists the schedules of all applications by handler, with their last and next tick. Omits removed handlers. */
   schedules(): Promise<ScheduleView[]> {
     return this.scheduleList.list();
   }

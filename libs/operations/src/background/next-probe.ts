@@ -48,7 +48,7 @@ export function chooseNextProbe(
   return leastAttempted?.candidate;
 }
 
-/** Returns the candidates with the most frequent error, because an outage leaves many deliveries with the same error. */
+/** Returns the candidates with the most frequent error. An outage leaves many deliveries with the same error. */
 function withCommonestError(candidates: readonly ProbeCandidate[]): ProbeCandidate[] {
   const counts = new Map<string | null, number>();
   for (const { error } of candidates) counts.set(error, (counts.get(error) ?? 0) + 1);

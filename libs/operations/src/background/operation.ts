@@ -92,7 +92,7 @@ export interface BeginOptions {
   readonly startIn?: Duration;
   /** The `asOf` of a preview. Default: now. */
   readonly asOf?: Date;
-  /** Also restart the `maxAge` of deliveries behind a retried one in its ordering key. Default: false. */
+  /** Whether to restart the `maxAge` of deliveries behind a retried one in its ordering key. Default: false. */
   readonly restartAgeBehind?: boolean;
 }
 

@@ -36,7 +36,10 @@ export const adviceAfterGivingUp =
 export const hasSucceeded = ({ results, done }: Operation): boolean =>
   results !== undefined && results.succeeded >= done;
 
-/** Summarises an operation's results, as in `2 succeeded, 105 failed again.` Empty if they are unknown or all succeeded. */
+/**
+ * Summarises an operation's results, as in `2 succeeded, 105 failed again.` The text is empty if the results are
+ * unknown, or if all deliveries have succeeded.
+ */
 export function resultsText(operation: Operation): string {
   if (!operation.results || hasSucceeded(operation)) return '';
   const { succeeded, failed, waiting, capped }: OperationResults = operation.results;

@@ -32,7 +32,10 @@ SELECT ${eventColumns}, e.delivery_id AS "deliveryId", e.fits, e.nth = $6::bigin
 /** The maximum number of audit events that are checked against the filter for one page. */
 const maxScannedEvents = 10_000;
 
-/** An audit event with its cursor, whether it matches the filter (`fits`), and whether the scan ended at it (`last`). */
+/**
+ * An audit event with its cursor, whether it matches the filter (`fits`), and whether the scan stopped at it (`last`)
+ * because of the limit on scanned events.
+ */
 interface AuditRow extends AuditEvent {
   readonly occurred_us: string;
   readonly fits: boolean;

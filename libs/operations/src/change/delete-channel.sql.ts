@@ -1,6 +1,9 @@
 import { waitingSql } from '../find/pairs.sql';
 
-/** Name prefix of webhook outbox channels. They are opened at run time, and their deliveries must not be deleted here. */
+/**
+ * The name prefix of webhook outbox channels. They are opened at run time, so they may look like removed channels, but
+ * `deleteChannel` must not delete their deliveries.
+ */
 export const outboxPrefix = 'webhooks.';
 
 /**

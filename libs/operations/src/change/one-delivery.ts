@@ -83,7 +83,7 @@ export function retrySql(schema: string): string {
 /** The key of the internal option of `cancel` that marks a delivery as skipped by its receiver. */
 const skippedOptionKey = Symbol('skips');
 
-/** An internal option of `cancel`, for the package's own libraries. It records that the receiver skipped the delivery. */
+/** An option of `cancel` for the package's libraries. It records that the receiver skipped the delivery. */
 export const asSkipped = { [skippedOptionKey]: true };
 
 /**

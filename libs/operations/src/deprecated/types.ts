@@ -46,7 +46,7 @@ export interface BulkRetryOptions extends BulkOptions {
    * channel's `maxAge`, or past its deadline. Default: all are due now.
    */
   readonly spreadOver?: Duration;
-  /** Also restart the `maxAge` of deliveries behind a retried one in its ordering key. Default: false. */
+  /** Whether to restart the `maxAge` of deliveries behind a retried one in its ordering key. Default: false. */
   readonly restartAgeBehind?: boolean;
 }
 

@@ -10,7 +10,7 @@ export function toContentAndBody({ content, body }: MessageDescription): Pick<De
   return { content: content ?? (encoding === 'utf8' ? parseJsonOrKeepText(text) : null), body: { text, encoding } };
 }
 
-/** Parses a message body as JSON for display. Returns the text itself if it is no JSON, or can't be shown faithfully. */
+/** Parses a message body as JSON for display. Returns the text if it isn't JSON or can't be shown exactly. */
 function parseJsonOrKeepText(text: string): unknown {
   // Parsing would round large numbers, and operators must see what was sent.
   if (/[:,[]\s*-?[\d.]{16}/.test(text)) return text;

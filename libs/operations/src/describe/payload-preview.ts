@@ -1,4 +1,7 @@
-/** The maximum characters of a payload's preview, and of each value in it, so that a long value leaves space for others. */
+/**
+ * The maximum number of characters in a payload's preview, and in each of its values. The second limit keeps one long
+ * value from crowding out the others.
+ */
 const maxPreviewLengths = { preview: 80, value: 36 };
 
 /** The beginning of a payload in one line, such as `userId: 42, plan: pro`. Undefined if the payload is empty. */

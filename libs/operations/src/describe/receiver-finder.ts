@@ -34,8 +34,8 @@ export interface FoundReceiver {
 
 /** A comparator that sorts the receivers that match a search exactly before the others. */
 export function exactMatchesFirst(a: FoundReceiver, b: FoundReceiver): number {
-  if (a.isExact === b.isExact) return 0;
-  return a.isExact ? -1 : 1;
+  if (a.isExact) return b.isExact ? 0 : -1;
+  return b.isExact ? 1 : 0;
 }
 
 /** Finds receivers by the names that operators know. */

@@ -48,7 +48,10 @@ import { type MissingGrant, missingGrants } from './rights';
 /** The results of one of the doctor's checks. */
 type Verdicts = readonly Verdict[];
 
-/** Diagnoses the connection, settings, tables, rights and backlog, using the module's connections. It changes nothing. */
+/**
+ * Diagnoses the connection, settings, tables, rights and backlog for the command `doctor`. It uses the module's
+ * connections, and changes nothing.
+ */
 @Injectable()
 export class Doctor {
   constructor(
@@ -149,7 +152,7 @@ export class Doctor {
   private async checkRights(hasTables: boolean): Promise<Verdicts> {
     const missing = await missingGrants(this.database, this.schema.name);
     const lacks = (part: MissingGrant['part'], needs: string, isUsed: boolean): Verdict[] => {
-      const grants = missing.filter((each) => each.part === part).map(({ grant }) => grant);
+      const grants = missing.filter((grant) => grant.part === part).map(({ grant }) => grant);
       const obstacle = { problem: `The role lacks rights that ${needs} needs.`, action: grants.join(' ') };
       return grants.length === 0 ? [] : [(isUsed ? problem : note)(obstacle)];
     };
@@ -185,9 +188,9 @@ export class Doctor {
    */
   private async checkSelfImposedPauses(listed: readonly PauseRow[]): Promise<Verdicts> {
     const selfImposed = await this.database.rows<OwnPauseFacts>(ownPausesSql(this.queue.schema));
-    const adviceByProblem = new Map(selfImposed.map((each) => [each.problem, each.advice]));
+    const adviceByProblem = new Map(selfImposed.map((pause) => [pause.problem, pause.advice]));
     for (const { channel, reason, problem: text } of selfImposed) {
-      if (listed.some((each) => each.channel === channel && each.reason === reason)) adviceByProblem.delete(text);
+      if (listed.some((pause) => pause.channel === channel && pause.reason === reason)) adviceByProblem.delete(text);
     }
     return [...adviceByProblem].flatMap(([text, action]): Verdicts =>
       text === null ? [] : [{ status: 'problem', text, ...(action !== null && { action }) }],
@@ -205,9 +208,10 @@ export class Doctor {
       paused.includes(everyChannel) ||
       paused.includes(channel) ||
       handlerSituations.some(
-        (each) => each.kind === 'not_sending' && (each.channel === channel || each.error === 'crashed'),
+        (situation) =>
+          situation.kind === 'not_sending' && (situation.channel === channel || situation.error === 'crashed'),
       );
-    for (const channel of channels.filter((each) => !isIncoming(each) && !isExplained(each))) {
+    for (const channel of channels.filter((name) => !isIncoming(name) && !isExplained(name))) {
       const rows = await this.database.rows<{ overdue: number | null; active: boolean }>(activitySql(schema), [
         channel,
       ]);
@@ -273,7 +277,7 @@ function checkSettings(server: Server): Verdicts {
     server.isReadOnly ? readOnlyObstacle : undefined,
   ];
   return verdictsOrOk(
-    found.flatMap((each) => (each ? problem(each) : [])),
+    found.flatMap((obstacle) => (obstacle ? problem(obstacle) : [])),
     'The encoding is UTF8, and no setting is in the way.',
   );
 }

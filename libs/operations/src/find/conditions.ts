@@ -257,7 +257,7 @@ const toFieldKind = ({ value, choices }: ConditionText): FieldKinds[string] => {
   return value === 'ids' ? 'ids' : 'text';
 };
 
-/** How `read.fields` parses each delivery condition. Durations stay as they were written, so that pages can show them. */
+/** How `read.fields` parses each delivery condition. Durations stay text, so that pages can show them. */
 export const conditionKinds: FieldKinds = Object.fromEntries(
   conditionNames.map((name) => [name, toFieldKind(conditionTexts[name])]),
 );

@@ -199,8 +199,8 @@ export class Search {
         isExact: match.lane === lane || match.lane === text,
       })),
     ].toSorted(exactMatchesFirst);
-    const isFirst = ({ receiver: { channel, lane: own } }: FoundReceiver, at: number): boolean =>
-      all.findIndex(({ receiver }) => receiver.channel === channel && receiver.lane === own) === at;
+    const isFirst = ({ receiver: { channel, lane: matchLane } }: FoundReceiver, at: number): boolean =>
+      all.findIndex(({ receiver }) => receiver.channel === channel && receiver.lane === matchLane) === at;
     const hits = all.filter(isFirst).map((match) => ({ kind: 'receiver' as const, ...match }));
     return rankHits(hits, ({ isExact }) => isExact);
   }

@@ -116,7 +116,7 @@ export class Selection extends Parameters {
     this.indexedCondition = chooseIndexedCondition(conditions, this.statuses);
     this.channelPlaceholders = selectedChannels(conditions)
       ?.flatMap(storedChannels)
-      .map((each) => this.add(each, 'text'))
+      .map((channel) => this.add(channel, 'text'))
       .join();
     this.from = from && this.add(from, 'timestamptz');
     this.until = until && this.add(until, 'timestamptz');
@@ -186,7 +186,7 @@ export class Selection extends Parameters {
     const isInLane =
       (lane ?? handler) !== undefined &&
       this.indexedCondition === 'none' &&
-      this.statuses.every((each) => each === 'pending');
+      this.statuses.every((status) => status === 'pending');
     return this.uncoveredSql.length === (isInLane ? 1 : 0);
   }
 
@@ -368,7 +368,7 @@ export class Selection extends Parameters {
       );
     }
     if (customer !== undefined) {
-      const any = recipientPatterns.map((each) => `d.recipient @> ${this.add(each, 'jsonb')}`);
+      const any = recipientPatterns.map((pattern) => `d.recipient @> ${this.add(pattern, 'jsonb')}`);
       const asTenant = `d.id = ANY (ARRAY (${tenantDeliveryIdsSql(this.schema, this.add(customer, 'text'))}))`;
       fits.set('customer', `(${[...any, asTenant].join(' OR ')})`);
     }

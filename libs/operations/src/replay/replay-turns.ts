@@ -16,7 +16,7 @@ import {
 
 /** The timeout of each statement in a replay's turn. */
 const turnTimeoutMs = 30_000;
-/** The minimum delay of a replay's next turn: after a lock conflict, while the handler catches up, and after a failure. */
+/** The minimum delays of a replay's next turn: after a lock conflict, for a busy handler, and after a failure. */
 const minDelaysMs = { lock: 50, handler: 200, failure: 5_000 };
 /** The time that one turn covers in a replay that is spread over a period. */
 const turnIntervalMs = 1_000;

@@ -38,7 +38,7 @@ export function whyNoReplay({ name, destinations, otherDestinations, latestOnly 
   return latestOnly ? 'it has latestOnly, so an old event could replace a newer one' : undefined;
 }
 
-/** Returns the warnings of a replay's preview about repeated work, missing events, and a handler that no process runs. */
+/** Returns a replay's warnings about repeated work, missing events, and a handler that no process runs. */
 export function replayWarnings(
   { name, channel, isRun }: ListedHandler,
   { from, subject, again }: EventRange,

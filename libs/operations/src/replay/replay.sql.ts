@@ -48,11 +48,14 @@ WITH stopped AS (
 INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
 SELECT $3, 'replay_stopped', jsonb_build_object('channel', channel, 'handler', handler, 'replay', id, 'events', queued), $2, true, ended_at FROM stopped`;
 
-/** Forces index scans for the rest of a transaction. With poor statistics, each turn would otherwise read whole tables. */
+/** Forces index scans in a replay's turn. With poor statistics, the planner would read whole tables. */
 export const forceIndexScansSql =
   'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off';
 
-/** Locks a replay that has work to do now. Deliveries that the handler has scheduled for later don't count as waiting. */
+/**
+ * Locks the replay that is due longest, and counts its waiting deliveries. Those that the handler has scheduled for
+ * later don't count as waiting.
+ */
 export const lockDueReplaySql = (schema: string): string => `
 SELECT r.id, r.channel, r.handler, r.destinations, r.since AS "from", r.until, r.subject, r.again, r.skipped,
        r.after_id AS "afterId", r.before_id AS "beforeId", r.gap_ms AS gap,

@@ -32,7 +32,7 @@ export interface ReplaySkips {
   readonly handled: number;
   /** A delivery was deleted, and it is not known whether it was this handler's. 0 with `again`. */
   readonly unknown: number;
-  /** Their delivery to the handler is pending or has failed. */
+  /** Events whose delivery to the handler is pending or has failed. */
   readonly unfinished: number;
   /** `purge` has erased them, or one of their deliveries. */
   readonly purged: number;
@@ -41,7 +41,7 @@ export interface ReplaySkips {
 /** The counts of a replay that has skipped no events. */
 export const noSkips: ReplaySkips = { handled: 0, unknown: 0, unfinished: 0, purged: 0 };
 
-/** What a replay would do. `count` is the number of events that the handler would get. Counting ends after ten seconds. */
+/** What a replay would do. `count` is how many events the handler would get. Counting ends after ten seconds. */
 export interface ReplayPreview extends CappedCount {
   readonly skipped: ReplaySkips;
   /** The end of the period. Pass it to `replay` to leave out what was recorded since the preview. */

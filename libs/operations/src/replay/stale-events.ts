@@ -45,7 +45,7 @@ const isReplayed = ({ verdict }: JudgedEvent): boolean => verdict === 'replay';
 export class StaleEvents {
   /** The deadline of the count, by `performance.now()`. */
   private readonly endsAt = performance.now() + staleCountBudgetMs;
-  /** The handler's functions for each event type. Undefined unless this process has them for all types of the replay. */
+  /** The handler's functions by event type. Undefined unless this process has them for all replayed types. */
   private readonly sources: ReadonlyMap<string | null, LocalSource> | undefined;
   /** Whether the count reached its deadline before it had read all events. */
   private hasTimedOut = false;

@@ -6,7 +6,10 @@ export interface ScheduleView {
   readonly timeZone: string;
   /** The planned time of the last recorded tick; null before the first. `runNow` doesn't change it. */
   readonly lastAt: Date | null;
-  /** In the past while the handler is paused, or no worker runs it. Meaningless while the schedule is `off`. */
+  /**
+   * The time of the next tick. It is in the past while the handler is paused or no worker runs it, and meaningless
+   * while the schedule is `off`.
+   */
   readonly nextAt: Date;
   readonly paused: boolean;
   /** Set if the schedule is switched off in all processes. */

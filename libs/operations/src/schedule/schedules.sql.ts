@@ -27,7 +27,10 @@ const isRemoved = (schema: string): string => `(
 const anyLiveProcess = (schema: string, condition: string): string =>
   `EXISTS (SELECT FROM ${schema}.delivery_processes p WHERE p.live_until > now() AND ${condition})`;
 
-/** SQL condition: no live process has the schedule `s` on. One that doesn't run the handler only counts if none does. */
+/**
+ * An SQL condition: no live process has the schedule `s` switched on. Processes that don't run the handler count only
+ * if no process runs it.
+ */
 const noneHasItOn = (schema: string): string => `CASE WHEN ${anyLiveProcess(schema, runsSchedule)}
   THEN NOT ${anyLiveProcess(schema, `${runsSchedule} AND NOT ${hasScheduleOff}`)}
   ELSE NOT ${anyLiveProcess(schema, `${hasSchedule()} AND NOT ${hasScheduleOff}`)} END`;
@@ -72,8 +75,8 @@ export interface OverdueTick {
 }
 
 /**
- * An SQL condition: some schedule has a due or skipped tick. It is a pre-check for {@link overdueTicksSql} that needs no
- * rights.
+ * An SQL condition: some schedule has a due or skipped tick. It needs no rights, and shows whether `overdueTicksSql`
+ * can find anything.
  */
 export const hasDueTicks = (schema: string): string =>
   `EXISTS (SELECT FROM ${schema}.stored_schedules() s WHERE s.next_at < now() OR s.skipped_at IS NOT NULL)`;

@@ -72,18 +72,18 @@ export class Stories {
     const deliveriesPerEvent = Math.min(maxDeliveriesPerEvent, Math.max(10, evenShare));
     const events = await this.database.rows<EventRow>(eventsSql(this.queue.schema), [ids, deliveriesPerEvent]);
     const chosen = events.map((event) => ({ event, ...selectStoryDeliveries(event, places) }));
-    const stored = await this.descriptions.stored(chosen.flatMap((each) => each.ids));
+    const stored = await this.descriptions.stored(chosen.flatMap((selected) => selected.ids));
     const published = await this.readPublishedMessages(
-      chosen.flatMap(({ event, ids: own }) => (event.type ? [] : own)),
+      chosen.flatMap(({ event, ids: deliveryIds }) => (event.type ? [] : deliveryIds)),
       stored,
     );
 
     const drafts = new Map(places.messages.map((message) => [firstDeliveryId(message), publishedDraft(message, null)]));
-    for (const { event, ids: own, omitted } of chosen) {
-      for (const message of own.flatMap((id) => published.get(id) ?? [])) {
+    for (const { event, ids: deliveryIds, omitted } of chosen) {
+      for (const message of deliveryIds.flatMap((id) => published.get(id) ?? [])) {
         drafts.set(firstDeliveryId(message), publishedDraft(message, event.causedBy));
       }
-      const rest = own.filter((id) => !published.has(id));
+      const rest = deliveryIds.filter((id) => !published.has(id));
       // Only their deliveries describe what was received or enqueued.
       if (event.type !== null || rest.some((id) => stored.has(id))) {
         drafts.set(event.id, eventDraft(event, rest, omitted));
@@ -143,7 +143,7 @@ export class Stories {
     const messages = new Map<string, ChannelMessage>();
     for (const { id, channel } of own) {
       const { deliveryIds = [], ...message } = described.get(id) ?? {};
-      for (const each of deliveryIds) messages.set(each, { ...message, channel, deliveryIds });
+      for (const deliveryId of deliveryIds) messages.set(deliveryId, { ...message, channel, deliveryIds });
     }
     return messages;
   }

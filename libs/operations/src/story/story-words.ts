@@ -78,7 +78,10 @@ export function countWords({ counts }: StoryEntry): { status: DeliveryStatus; wo
 /** The label of a story entry's counts by status. */
 export const countsLabel = 'All deliveries that followed from this event';
 
-/** Says how many deliveries a story entry neither lists nor counts, such as `3 deliveries no longer kept`. May be empty. */
+/**
+ * Says how many deliveries a story entry neither lists nor counts, such as `3 deliveries no longer kept`. The text is
+ * empty if there are none.
+ */
 export function unlistedWords(entry: StoryEntry): string {
   const { deliveries, omitted, deleted } = entry;
   const count = (number: number, more = ''): string => `${number} ${more}${number === 1 ? 'delivery' : 'deliveries'}`;

@@ -34,7 +34,11 @@ export const deliveryNodesSql = (schema: string): string =>
 /** The SQL table `given`, which pairs the event ids in $1 with the delivery ids in $2. */
 const givenNodesSql = 'unnest($1::uuid[], $2::uuid[]) AS given (event_id, delivery_id)';
 
-/** Selects the events that handlers have recorded as a result of these nodes, nearest first. $1 events · $2 deliveries */
+/**
+ * Selects the events that handlers have recorded as a result of these nodes, nearest first.
+ *
+ * $1 events · $2 deliveries
+ */
 export const consequencesSql = (schema: string, limit: number): string => `
 WITH RECURSIVE down (event_id, delivery_id, is_given) AS (
   SELECT given.*, true FROM ${givenNodesSql}
@@ -65,10 +69,10 @@ export interface EventRow {
   readonly at: Date;
   readonly subject: string | null;
   readonly causedBy: string | null;
-  /** Its first deliveries. */
+  /** The ids of the event's first deliveries. */
   readonly ids: readonly string[];
   readonly count: number;
-  /** Only the inbox enqueues for handlers. This is the payload of one such delivery, with its destination. */
+  /** The payload and destination of one delivery of a received message. Only the inbox enqueues for handlers. */
   readonly received: { readonly id: string; readonly kind?: string; readonly destination: string } | null;
 }
 

@@ -22,7 +22,7 @@ export interface StoryEntry {
   readonly at: Date;
   /** The type of the event, or the kind of the message. */
   readonly title: string | null;
-  /** Its own subject, not that of its cause. */
+  /** The subject that was recorded with this entry, not one inherited from its cause. */
   readonly subject: string | null;
   /** The sender's id of a received message, or the idempotency key of a published one. */
   readonly key: string | null;

@@ -190,7 +190,10 @@ export class Waits implements OnModuleDestroy {
   }
 }
 
-/** Whether a later read may succeed. A missing right, a wrong setting or a closed pool must reach the caller at once. */
+/**
+ * Whether a failed read of a job's status may succeed later. A missing right, a wrong setting or a closed pool must
+ * reach the caller at once.
+ */
 function isTransient(error: unknown): boolean {
   const code = codeOf(error);
   const isMisconfigured = wrongSettingCodes.test(code) || tlsProblemOf(error) !== undefined;
