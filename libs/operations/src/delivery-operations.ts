@@ -268,7 +268,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError if no operation has this id
    */
   operation(id: string): Promise<Operation> {
-    return this.backgroundOperations.one(normalizeId(id));
+    return this.backgroundOperations.getById(normalizeId(id));
   }
 
   /**
@@ -307,7 +307,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError if there is no such replay
    */
   replayProgress(id: string): Promise<Replay> {
-    return this.replayer.one(normalizeId(id));
+    return this.replayer.getById(normalizeId(id));
   }
 
   /**

@@ -18,9 +18,9 @@ export interface NewOperation {
   /** The delay until the operation starts to change deliveries, in ms. */
   readonly startDelayMs: number;
   /** The planned duration of the operation, in ms. */
-  readonly over: number;
+  readonly durationMs: number;
   /** Whether the operation probes each receiver with one delivery before it sends the rest. */
-  readonly tries: boolean;
+  readonly sendsProbes: boolean;
 }
 
 /**
@@ -72,15 +72,15 @@ function insertOperationSql(selection: Selection, found: string, operation: NewO
   const conditions = selection.add(operation.conditions, 'jsonb');
   const startsAt = `clock_timestamp() + ${selection.add(operation.startDelayMs, 'float8')} * interval '1 ms'`;
   const ordered = operation.kind === 'cancel' ? 'count(ordering_key)' : '0';
-  const state = operation.tries ? 'trying' : 'open';
-  const activeStatus = operation.tries ? 'trying' : 'running';
+  const state = operation.sendsProbes ? 'trying' : 'open';
+  const activeStatus = operation.sendsProbes ? 'trying' : 'running';
   const status = operation.startDelayMs > 0 ? 'starting' : activeStatus;
   const text = `${found}, operation AS (
   INSERT INTO ${schema}.delivery_operations
          (id, kind, conditions, actor, status, restart_age_behind, expected, ordered, started_at, next_at, ends_at, ended_at)
   SELECT ${id}, ${kind}, ${conditions}, ${actor}, CASE count(*) WHEN 0 THEN 'done' ELSE '${status}' END,
          ${selection.add(operation.restartAgeBehind, 'boolean')}, count(*), ${ordered}, statement_timestamp(), ${startsAt},
-         ${startsAt} + ${selection.add(operation.over, 'float8')} * interval '1 ms', CASE count(*) WHEN 0 THEN clock_timestamp() END
+         ${startsAt} + ${selection.add(operation.durationMs, 'float8')} * interval '1 ms', CASE count(*) WHEN 0 THEN clock_timestamp() END
     FROM found
 ), receivers AS (
   INSERT INTO ${schema}.delivery_operation_receivers (operation, channel, lane, state, expected, opened_at)

@@ -70,7 +70,7 @@ export class Operations {
 
   /** Begins an operation that makes the deliveries of an ended `cancel` pending again. */
   async restore(id: string, options: { readonly actor: string }): Promise<Operation> {
-    const cancelled = await this.one(id);
+    const cancelled = await this.getById(id);
     const revivable = await this.revivable.names();
     if (revivable.length === 0) {
       throw new InvalidRequestError('id', 'must be restored in an application that has its channels');
@@ -83,12 +83,12 @@ export class Operations {
 
   async stop(id: string, options: { readonly actor: string }): Promise<Operation> {
     const actor = actorOf(options);
-    await this.one(id);
+    await this.getById(id);
     await this.database.transaction((run) => run(stopSql(this.queue.schema), [id, actor]));
-    return this.one(id);
+    return this.getById(id);
   }
 
-  async one(id: string): Promise<Operation> {
+  async getById(id: string): Promise<Operation> {
     const [found] = isUuid(id) ? await this.readOperations(id, false, null, 1) : [];
     if (!found) throw new InvalidRequestError('id', 'must be that of an operation');
     return found;
@@ -102,8 +102,8 @@ export class Operations {
   }
 
   private newOperation(kind: OperationKind, conditions: DeliveryConditions, options: BeginOptions): NewOperation {
-    const over = optionalDelay(options.over, 'over') ?? 0;
-    const startsIn = optionalDelay(options.startIn, 'startIn') ?? (kind === 'cancel' ? cancelUndoWindowMs : 0);
+    const durationMs = optionalDelay(options.over, 'over') ?? 0;
+    const startDelayMs = optionalDelay(options.startIn, 'startIn') ?? (kind === 'cancel' ? cancelUndoWindowMs : 0);
     // Don't store the customer, because personal data in the conditions would outlive a purge.
     const { customer: _, ...stored } = conditions;
     return {
@@ -112,9 +112,9 @@ export class Operations {
       conditions: JSON.stringify(stored),
       actor: actorOf(options),
       restartAgeBehind: optionalFlag(options.restartAgeBehind, 'restartAgeBehind'),
-      startDelayMs: startsIn,
-      over,
-      tries: kind === 'retry' || kind === 'send',
+      startDelayMs,
+      durationMs,
+      sendsProbes: kind === 'retry' || kind === 'send',
     };
   }
 
@@ -122,7 +122,7 @@ export class Operations {
   private async store({ text, values }: Statement, id: string): Promise<Operation> {
     await this.database.transaction((run) => run(text, values), beginTimeoutMs);
     this.runner.wake();
-    return this.one(id);
+    return this.getById(id);
   }
 
   /** Reads operations, newest first, and adds the names of their receivers and the results of the newest five. */

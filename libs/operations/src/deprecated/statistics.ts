@@ -50,13 +50,13 @@ SELECT ${shownChannelSql('channel.name')} AS channel, sum(pending.pending)::inte
  * projected onto it. $1 start of the first bucket · $2 length of a part in ms · $3 number of parts
  */
 function throughputSql(schema: string): string {
-  const ofPair = `FROM ${schema}.deliveries d WHERE d.status <> 'pending' AND d.channel = pair.channel AND d.status = pair.status`;
-  const startOf = (nth: string): string => `$1::timestamptz + ${nth} * $2::float8 * interval '1 ms'`;
+  const fromEndedDeliveries = `FROM ${schema}.deliveries d WHERE d.status <> 'pending' AND d.channel = pair.channel AND d.status = pair.status`;
+  const partStartSql = (nth: string): string => `$1::timestamptz + ${nth} * $2::float8 * interval '1 ms'`;
   return `
 WITH RECURSIVE ${endedPairsSql(schema)}, pair AS MATERIALIZED (
   SELECT pair.*, CASE WHEN seen.count > ${maxExactCount} THEN ${sampleSizePerPart} ELSE ${maxExactCount + 1} END AS most
     FROM ended pair
-   CROSS JOIN LATERAL (SELECT count(*) FROM (SELECT ${ofPair} AND d.settled_at >= $1 LIMIT ${maxExactCount + 1}) d) seen
+   CROSS JOIN LATERAL (SELECT count(*) FROM (SELECT ${fromEndedDeliveries} AND d.settled_at >= $1 LIMIT ${maxExactCount + 1}) d) seen
    WHERE seen.count > 0
 )
 SELECT ${shownChannelSql('pair.channel')} AS channel, pair.status, part.nth / ${partsPerBucket} AS bucket, bool_or(seen.count = pair.most) AS estimated,
@@ -64,11 +64,11 @@ SELECT ${shownChannelSql('pair.channel')} AS channel, pair.status, part.nth / ${
                 ELSE seen.count * extract(epoch FROM greatest(seen.reached, least(part.until, now())) - part.since)
                                 / extract(epoch FROM seen.reached - part.since) END)::float8 AS count
   FROM pair
- CROSS JOIN (SELECT nth, ${startOf('nth')} AS since, ${startOf('(nth + 1)')} AS until
+ CROSS JOIN (SELECT nth, ${partStartSql('nth')} AS since, ${partStartSql('(nth + 1)')} AS until
                FROM generate_series(0, $3::integer - 1) nth) part
  CROSS JOIN LATERAL (
     SELECT count(*), max(settled_at) AS reached
-      FROM (SELECT d.settled_at ${ofPair} AND d.settled_at >= part.since AND d.settled_at < part.until
+      FROM (SELECT d.settled_at ${fromEndedDeliveries} AND d.settled_at >= part.since AND d.settled_at < part.until
              ORDER BY d.settled_at LIMIT pair.most) d) seen
  WHERE seen.count > 0
  GROUP BY 1, 2, 3`;

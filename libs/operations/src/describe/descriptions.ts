@@ -220,7 +220,7 @@ export class Descriptions {
   /** Reads the state of each delivery of these messages. */
   async messages(messages: readonly ChannelMessage[]): Promise<MessageView[]> {
     if (messages.length === 0) return [];
-    const stored = await this.stored(messages.flatMap(({ deliveryIds }) => deliveryIds.filter(isUuid)));
+    const stored = await this.readStates(messages.flatMap(({ deliveryIds }) => deliveryIds.filter(isUuid)));
     const withStates = messages.map((message) => ({ ...message, states: collectDeliveryStates(message, stored) }));
     await this.names.of(withStates.flatMap(({ states }) => states));
     return withStates.map(({ channel, id, title, subject, key, customer, deliveryIds: [first = ''], states }) => ({
@@ -236,7 +236,7 @@ export class Descriptions {
   }
 
   /** Reads the states of the deliveries with these ids, by id. Deleted deliveries are missing from the result. */
-  async stored(ids: readonly string[]): Promise<Map<string, StateRow>> {
+  async readStates(ids: readonly string[]): Promise<Map<string, StateRow>> {
     const rows = await this.database.rows<StateRow>(statesSql(this.queue.schema), [ids]);
     const byId = new Map(rows.map((row) => [row.id, row]));
     const keyed = rows.filter(hasLatestOnlyKey).map(({ id }) => id);

@@ -1,7 +1,7 @@
 import { codeOf, DatabaseUnreachableError, type Obstacle, passwordProblemOf, tlsProblemOf } from '../../../queue/src';
 
 /** Returns an error's message, or its code if the message is empty, as for a host with several addresses. */
-export const messageOf = (error: unknown): string => (error as Error | undefined)?.message || codeOf(error);
+export const errorMessage = (error: unknown): string => (error as Error | undefined)?.message || codeOf(error);
 
 /** Common connection errors by their code, each with its explanation and remedy. */
 const knownConnectionErrors: readonly (Obstacle & { readonly code: RegExp })[] = [
@@ -28,7 +28,7 @@ export function connectionProblem(error: unknown): Obstacle {
   const known = tlsProblemOf(error) ?? passwordProblemOf(error);
   if (known) return known;
   const { problem, action } = knownConnectionErrors.find(({ code }) => code.test(codeOf(error))) ?? {};
-  const reason = error instanceof DatabaseUnreachableError ? 'no response' : messageOf(error).replace(/\.$/, '');
+  const reason = error instanceof DatabaseUnreachableError ? 'no response' : errorMessage(error).replace(/\.$/, '');
   return {
     problem: `${problem ?? 'PostgreSQL cannot be reached'}: ${reason}.`,
     action: action ?? 'Check the URL, that the server runs, and that its firewall admits this machine.',

@@ -41,8 +41,8 @@ import {
   unknownChannelsSql,
 } from '../situation/facts/queue-watch';
 import type { Situation } from '../situation/situation';
-import { connectionProblem, messageOf } from './connection-problem';
-import { type Finding, note, ok, verdictsOrOk, problem, type Topic, type Verdict } from './finding';
+import { connectionProblem, errorMessage } from './connection-problem';
+import { type Finding, noteVerdict, okVerdict, verdictsOrOk, problem, type Topic, type Verdict } from './finding';
 import { type MissingGrant, missingGrants } from './rights';
 
 /** The results of one of the doctor's checks. */
@@ -76,7 +76,7 @@ export class Doctor {
     const check = async (topic: Topic, work: () => Verdicts | Promise<Verdicts>): Promise<boolean> => {
       const verdicts = await (async () => work())().catch((error: unknown) => [
         problem({
-          problem: `The check failed: ${messageOf(error)}`,
+          problem: `The check failed: ${errorMessage(error)}`,
           action: 'Solve the other problems, and try again.',
         }),
       ]);
@@ -107,15 +107,15 @@ export class Doctor {
     const tlsCaveat = isVerified ? '' : ', without verifying the certificate';
     const tls = ssl ? `with TLS${tlsCaveat}` : 'without TLS';
     const transport = this.queue.connection.stream ? '' : `, ${tls}`;
-    return [ok(`PostgreSQL ${version}, database "${database}" on ${host}, as "${user}"${transport}.`)];
+    return [okVerdict(`PostgreSQL ${version}, database "${database}" on ${host}, as "${user}"${transport}.`)];
   }
 
   /** Reports whether workers connect directly or through a connection pooler. */
   private async checkPooler(): Promise<Verdicts> {
     await this.workers.query('deliveries_doctor', 'SELECT', []);
-    if (!this.workers.isPooled) return [ok('Workers connect directly.')];
+    if (!this.workers.isPooled) return [okVerdict('Workers connect directly.')];
     return [
-      note({
+      noteVerdict({
         problem: 'Workers connect through a pooler.',
         action: this.workers.poolerAdvice ?? 'That works, and costs about as much as a direct connection.',
       }),
@@ -125,7 +125,7 @@ export class Doctor {
   /** Checks that PostgreSQL's notifications reach this process. */
   private async checkListen(): Promise<Verdicts> {
     const { state, warning } = await this.wakeUps.tryListening();
-    if (warning === undefined) return [ok(state === 'off' ? 'LISTEN is turned off.' : 'Notifications arrive.')];
+    if (warning === undefined) return [okVerdict(state === 'off' ? 'LISTEN is turned off.' : 'Notifications arrive.')];
     const action =
       "If your application sets the option listen, run this command in your own command line: npx nest-deliveries doesn't know your options.";
     return [problem({ problem: warning, action })];
@@ -154,7 +154,7 @@ export class Doctor {
     const lacks = (part: MissingGrant['part'], needs: string, isUsed: boolean): Verdict[] => {
       const grants = missing.filter((grant) => grant.part === part).map(({ grant }) => grant);
       const obstacle = { problem: `The role lacks rights that ${needs} needs.`, action: grants.join(' ') };
-      return grants.length === 0 ? [] : [(isUsed ? problem : note)(obstacle)];
+      return grants.length === 0 ? [] : [(isUsed ? problem : noteVerdict)(obstacle)];
     };
     const found = [
       ...lacks('queue', 'sending', this.hasWorkers),
@@ -177,7 +177,9 @@ export class Doctor {
       return [problem(copyObstacles[copy.restoring ? 'restoring' : 'subscribed'])];
     }
     const pauses = await this.readPauses([...this.channels.names(), ...(await this.waitingChannels())]);
-    const found = pauses.map((pause) => (pause.reason === 'operator' ? note : problem)(pausedObstacle(pause)[1]));
+    const found = pauses.map((pause) =>
+      (pause.reason === 'operator' ? noteVerdict : problem)(pausedObstacle(pause)[1]),
+    );
     if (copy.moved && !pauses.some(({ reason }) => reason === pausedAsCopy)) found.push(problem(unpausedCopyProblem));
     return verdictsOrOk([...found, ...(await this.checkSelfImposedPauses(pauses))], 'No channel is paused.');
   }

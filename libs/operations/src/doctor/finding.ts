@@ -16,12 +16,12 @@ export interface Finding {
 export type Verdict = Omit<Finding, 'topic'>;
 
 /** Creates the verdict of a check that passed. */
-export const ok = (text: string): Verdict => ({ status: 'ok', text });
+export const okVerdict = (text: string): Verdict => ({ status: 'ok', text });
 /** Creates a verdict about something that is worth knowing, but may be intended. */
-export const note = ({ problem: text, action }: Obstacle): Verdict => ({ status: 'note', text, action });
+export const noteVerdict = ({ problem: text, action }: Obstacle): Verdict => ({ status: 'note', text, action });
 /** Creates a verdict about something that must be fixed. */
-export const problem = (obstacle: Obstacle): Verdict => ({ ...note(obstacle), status: 'problem' });
+export const problem = (obstacle: Obstacle): Verdict => ({ ...noteVerdict(obstacle), status: 'problem' });
 
 /** Returns the verdicts of a check, or a single `ok` with `okText` if there are none. */
 export const verdictsOrOk = (found: readonly Verdict[], okText: string): readonly Verdict[] =>
-  found.length > 0 ? found : [ok(okText)];
+  found.length > 0 ? found : [okVerdict(okText)];

@@ -277,11 +277,11 @@ export class Selection extends Parameters {
 
   /** Returns one subquery for each index range that can hold matching pending deliveries. */
   private pendingRangeQueries(columns: string, fits: string, maxRows?: number): string[] {
-    const ofPair = this.isDirectLookup
+    const statusAndChannel = this.isDirectLookup
       ? this.statusAndChannelSql
       : `d.channel = chosen.channel AND chosen.status = 'pending'`;
     return this.ranges(maxRows).map(({ where, bounds }) => {
-      const rows = `SELECT ${columns} FROM ${this.schema}.deliveries d WHERE ${where} AND ${ofPair} AND ${this.coveredSql} AND ${fits}`;
+      const rows = `SELECT ${columns} FROM ${this.schema}.deliveries d WHERE ${where} AND ${statusAndChannel} AND ${this.coveredSql} AND ${fits}`;
       // OFFSET keeps the planner from joining the bounds with all rows.
       return bounds ? `SELECT d.* FROM (${bounds}) bound CROSS JOIN LATERAL (${rows} OFFSET 0) d` : rows;
     });

@@ -48,24 +48,24 @@ export class ReplayPlanner {
    */
   async plan(
     request: ReplayRequest,
-  ): Promise<{ handler: string; eventId: string | null; walk: EventRange; preview: ReplayPreview }> {
+  ): Promise<{ handler: string; eventId: string | null; range: EventRange; preview: ReplayPreview }> {
     refuseUnknownKeys(request, ['handler', 'channel', 'from', 'until', 'subject', 'eventId', 'again']);
     const handler = await this.findReplayableHandler(request);
     const eventId = request.eventId === undefined ? null : read.id(request.eventId, 'eventId');
-    const walk = await (eventId === null
+    const range = await (eventId === null
       ? this.rangeForPeriod(handler, request)
       : this.rangeForEvent(eventId, handler, request));
-    const types = Object.keys(walk.destinations);
-    const counted = await this.count(walk);
+    const types = Object.keys(range.destinations);
+    const counted = await this.count(range);
     const storedPeriod = eventId === null ? await this.readStoredPeriod(types) : undefined;
     if (!counted.capped && counted.count === 0 && !Object.values(counted.skipped).some(Boolean)) {
       const storedEventsHint = describeStoredPeriod(types, storedPeriod);
-      if (walk.subject === null) read.refuse('from', `and until must span at least one event. ${storedEventsHint}`);
+      if (range.subject === null) read.refuse('from', `and until must span at least one event. ${storedEventsHint}`);
       read.refuse('subject', `must be that of an event in the period. ${subjectLimitWarning} ${storedEventsHint}`);
     }
-    const stale = await this.countStaleEvents(handler, walk, counted.capped ? Infinity : counted.count);
-    const warnings = [...replayWarnings(handler, walk, storedPeriod), ...staleWarnings(handler, walk, stale)];
-    return { handler: handler.name, eventId, walk, preview: { ...counted, until: walk.until, warnings } };
+    const stale = await this.countStaleEvents(handler, range, counted.capped ? Infinity : counted.count);
+    const warnings = [...replayWarnings(handler, range, storedPeriod), ...staleWarnings(handler, range, stale)];
+    return { handler: handler.name, eventId, range, preview: { ...counted, until: range.until, warnings } };
   }
 
   /** Finds the handler that a request names, and throws if it can't be replayed. */
@@ -113,16 +113,16 @@ export class ReplayPlanner {
   }
 
   /** Counts the events that a replay would give to the handler and those that it would skip, for up to ten seconds. */
-  private count(walk: EventRange): Promise<Pick<ReplayPreview, 'count' | 'capped' | 'skipped'>> {
+  private count(range: EventRange): Promise<Pick<ReplayPreview, 'count' | 'capped' | 'skipped'>> {
     const { schema } = this.queue;
     return this.database.read(async (run) => {
       const end = performance.now() + countBudgetMs;
       let count = 0;
       let skipped = noSkips;
-      let afterId: string | undefined = walk.afterId;
+      let afterId: string | undefined = range.afterId;
       while (afterId !== undefined && performance.now() < end) {
-        const { ids, next } = await nextEvents(run, schema, { ...walk, afterId }, maxScannedEvents);
-        const judged = await judgeEvents(run, schema, walk, ids);
+        const { ids, next } = await nextEvents(run, schema, { ...range, afterId }, maxScannedEvents);
+        const judged = await judgeEvents(run, schema, range, ids);
         count += judged.filter(({ verdict }) => verdict === 'replay').length;
         skipped = addSkips(skipped, judged);
         afterId = next;
@@ -134,7 +134,7 @@ export class ReplayPlanner {
   /** Counts the events that would reach the handler too late or out of order, for the warnings of a preview. */
   private async countStaleEvents(
     { channel, name, timing: reported }: ListedHandler,
-    walk: EventRange,
+    range: EventRange,
     total: number,
   ): Promise<Staleness> {
     const local = this.known.local.find((candidate) => candidate.channel === channel && candidate.name === name);
@@ -142,7 +142,7 @@ export class ReplayPlanner {
     if (!timing || total === 0) return {};
     return await this.database.read(async (run) => {
       const { now } = onlyRow(await run<{ now: Date }>(nowSql));
-      return new StaleEvents(run, this.queue.schema, walk, local).count(timing, total, now);
+      return new StaleEvents(run, this.queue.schema, range, local).count(timing, total, now);
     }, countBudgetMs);
   }
 

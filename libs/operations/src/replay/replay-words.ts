@@ -23,10 +23,10 @@ export const subjectLimitWarning =
  * message.
  */
 export function describeStoredPeriod(types: readonly string[], storedPeriod: StoredPeriod | undefined): string {
-  const ofTypes = `events of type ${types.join(' or ')}`;
-  if (!storedPeriod) return `The handler takes ${ofTypes}`;
-  if (!storedPeriod.oldest || !storedPeriod.newest) return `No ${ofTypes} are stored`;
-  return `The stored ${ofTypes} reach from ${storedPeriod.oldest.toISOString()} to ${storedPeriod.newest.toISOString()}`;
+  const typedEvents = `events of type ${types.join(' or ')}`;
+  if (!storedPeriod) return `The handler takes ${typedEvents}`;
+  if (!storedPeriod.oldest || !storedPeriod.newest) return `No ${typedEvents} are stored`;
+  return `The stored ${typedEvents} reach from ${storedPeriod.oldest.toISOString()} to ${storedPeriod.newest.toISOString()}`;
 }
 
 /** Returns the reason why a handler can't be replayed, or undefined if it can. */

@@ -34,13 +34,13 @@ export class Replays {
     const actor = actorOf(options);
     refuseUnknownKeys(options, ['actor', 'over']);
     const over = optionalDelay(options.over, 'over') ?? 0;
-    const { handler, eventId, walk, preview } = await this.planner.plan(request);
+    const { handler, eventId, range, preview } = await this.planner.plan(request);
     const { count, capped, warnings } = preview;
     if (capped && over > 0) {
       read.refuse('over', 'needs the number of events, and there are too many to count. Choose a shorter period');
     }
-    const target = [uuidv7(), walk.channel, handler, JSON.stringify(walk.destinations)];
-    const events = [walk.from, walk.until, walk.subject, walk.again, walk.afterId, walk.beforeId];
+    const target = [uuidv7(), range.channel, handler, JSON.stringify(range.destinations)];
+    const events = [range.from, range.until, range.subject, range.again, range.afterId, range.beforeId];
     const gapMs = over / Math.max(1, count);
     const values = [...target, ...events, actor, count, capped, gapMs, JSON.stringify(noSkips)];
     const rows = await this.database.transaction(
@@ -56,12 +56,12 @@ export class Replays {
 
   async stop(id: string, options: { readonly actor: string }): Promise<Replay> {
     const actor = actorOf(options);
-    await this.one(id);
+    await this.getById(id);
     await this.database.transaction((run) => run(stopSql(this.queue.schema), [id, actor, uuidv7()]), changeTimeoutMs);
-    return this.one(id);
+    return this.getById(id);
   }
 
-  async one(id: string): Promise<Replay> {
+  async getById(id: string): Promise<Replay> {
     const [found] = isUuid(id) ? await this.database.rows<Replay>(replaysSql(this.queue.schema), [id, null, 1]) : [];
     return found ?? read.refuse('id', 'must be that of a replay');
   }

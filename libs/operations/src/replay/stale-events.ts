@@ -53,11 +53,11 @@ export class StaleEvents {
   constructor(
     private readonly run: WorkerStatement,
     private readonly schema: string,
-    private readonly walk: EventRange,
+    private readonly range: EventRange,
     local: LocalHandler | undefined,
   ) {
     const sources = new Map(local?.sources.map((source) => [source.type, source]));
-    this.sources = Object.keys(walk.destinations).every((type) => sources.has(type)) ? sources : undefined;
+    this.sources = Object.keys(range.destinations).every((type) => sources.has(type)) ? sources : undefined;
   }
 
   /**
@@ -79,7 +79,7 @@ export class StaleEvents {
   /** Counts the replayed events whose `delay` or `notBefore` has already passed. */
   private async countOverdue(delay: number | undefined, now: Date): Promise<number> {
     let count = 0;
-    for await (const event of this.readEvents(this.walk, isReplayed)) {
+    for await (const event of this.readEvents(this.range, isReplayed)) {
       const dueAt = delay
         ? event.occurred_at.getTime() + delay
         : this.callHandlerFunction(event, (source) => source.notBeforeOf(event.payload)?.getTime());
@@ -91,10 +91,17 @@ export class StaleEvents {
   /** Counts the replayed events for whose ordering key the handler already got a newer event. */
   private async countOvertaken(now: Date): Promise<number> {
     const keys = new Map<string, string | undefined>();
-    for await (const event of this.readEvents(this.walk, isReplayed)) keys.set(event.id, this.orderingKey(event));
+    for await (const event of this.readEvents(this.range, isReplayed)) keys.set(event.id, this.orderingKey(event));
     const [oldest = MAX] = keys.keys();
 
-    const later: EventRange = { ...this.walk, afterId: oldest, beforeId: MAX, until: now, subject: null, again: false };
+    const later: EventRange = {
+      ...this.range,
+      afterId: oldest,
+      beforeId: MAX,
+      until: now,
+      subject: null,
+      again: false,
+    };
     const staysAhead = ({ id, verdict }: JudgedEvent): boolean =>
       !keys.has(id) && (verdict === 'handled' || verdict === 'unfinished');
     const newest = new Map<string | undefined, string>();
@@ -123,12 +130,12 @@ export class StaleEvents {
   }
 
   /** Yields the wanted events of a range, oldest first, until the deadline of the count. */
-  private async *readEvents(walk: EventRange, isWanted: (event: JudgedEvent) => boolean): AsyncGenerator<EventRow> {
+  private async *readEvents(range: EventRange, isWanted: (event: JudgedEvent) => boolean): AsyncGenerator<EventRow> {
     const { run, schema } = this;
-    let afterId: string | undefined = walk.afterId;
+    let afterId: string | undefined = range.afterId;
     while (afterId !== undefined && performance.now() < this.endsAt) {
-      const { ids, next } = await nextEvents(run, schema, { ...walk, afterId }, pageSize);
-      const wanted = (await judgeEvents(run, schema, walk, ids)).filter(isWanted).map(({ id }) => id);
+      const { ids, next } = await nextEvents(run, schema, { ...range, afterId }, pageSize);
+      const wanted = (await judgeEvents(run, schema, range, ids)).filter(isWanted).map(({ id }) => id);
       if (wanted.length > 0) yield* await run<EventRow>(eventsSql(schema), [wanted, this.sources !== undefined]);
       afterId = next;
     }

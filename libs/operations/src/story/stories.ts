@@ -72,7 +72,7 @@ export class Stories {
     const deliveriesPerEvent = Math.min(maxDeliveriesPerEvent, Math.max(10, evenShare));
     const events = await this.database.rows<EventRow>(eventsSql(this.queue.schema), [ids, deliveriesPerEvent]);
     const chosen = events.map((event) => ({ event, ...selectStoryDeliveries(event, places) }));
-    const stored = await this.descriptions.stored(chosen.flatMap((selected) => selected.ids));
+    const stored = await this.descriptions.readStates(chosen.flatMap((selected) => selected.ids));
     const published = await this.readPublishedMessages(
       chosen.flatMap(({ event, ids: deliveryIds }) => (event.type ? [] : deliveryIds)),
       stored,
@@ -136,12 +136,12 @@ export class Stories {
     ids: readonly string[],
     stored: ReadonlyMap<string, DeliverySummary>,
   ): Promise<Map<string, ChannelMessage>> {
-    const own = ids
+    const publishedDeliveries = ids
       .flatMap((id) => stored.get(id) ?? [])
       .filter(({ channel }) => this.channels.describerOf(channel)?.find !== undefined);
-    const described = await this.descriptions.of(own, { inDetail: true, withSubjects: false });
+    const described = await this.descriptions.of(publishedDeliveries, { inDetail: true, withSubjects: false });
     const messages = new Map<string, ChannelMessage>();
-    for (const { id, channel } of own) {
+    for (const { id, channel } of publishedDeliveries) {
       const { deliveryIds = [], ...message } = described.get(id) ?? {};
       for (const deliveryId of deliveryIds) messages.set(deliveryId, { ...message, channel, deliveryIds });
     }

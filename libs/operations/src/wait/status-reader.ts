@@ -53,7 +53,7 @@ export class StatusReader {
 
   /** Reads the statuses of a batch of requests with one statement, in the order of the requests. */
   private async readAll(questions: readonly StatusRequest[]): Promise<(JobStatus | undefined)[]> {
-    const values = (['eventId', 'handler', 'isWhole'] as const).map((key) => questions.map((each) => each[key]));
+    const values = (['eventId', 'handler', 'isWhole'] as const).map((key) => questions.map((request) => request[key]));
     const rows = await inOwnContext(() => this.query(values));
     const statuses = new Map(rows.map(({ n, ...status }) => [n, status]));
     return questions.map((_, index) => statuses.get(index + 1));

@@ -170,10 +170,10 @@ export class Waits implements OnModuleDestroy {
   }
 
   /** Reads a job's status. Throws `DeliveryNotFoundError` if it has no delivery. */
-  private async readStatus(question: StatusRequest): Promise<JobStatus> {
-    const found = await this.statuses.read(question);
+  private async readStatus(statusRequest: StatusRequest): Promise<JobStatus> {
+    const found = await this.statuses.read(statusRequest);
     if (found) return found;
-    const { eventId, handler } = question;
+    const { eventId, handler } = statusRequest;
     // It only improves the advice, so its failure must not replace the error.
     if (!(await this.isDelivery.load(eventId).catch(() => false))) throw this.notFoundError(eventId, handler);
     const advice = 'This is the id of a delivery. Pass the eventId that emit returned, or call show with this id.';
