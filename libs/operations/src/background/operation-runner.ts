@@ -183,8 +183,9 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     const { text, values } = changeSql(this.queue.schema, change, this.channels.all());
     const result = ids.length === 0 ? emptyBatchResult : onlyRow(await run<BatchResult>(text, values));
     const { changed, busy, arrived } = result;
-    if (slices.length > 0)
+    if (slices.length > 0) {
       await run(storeProgressSql(this.queue.schema), [id, ...progressParameters(slices, changed, busy)]);
+    }
     const delayMs = nextTurnDelayMs({ status, share, slices, batchSize: ids.length, result });
     const doneCount = changed.length + arrived;
     const skippedCount = ids.length - doneCount - busy.length;

@@ -141,14 +141,16 @@ export class Pauses {
     ]);
     if (!row) throw new InvalidRequestError('until', 'must be in the future');
     if (lane === '') return toPauseView(row);
-    if (handler)
+    if (handler) {
       return {
         ...toPauseView(row),
         receiverName: lane,
         ...(missedEmailsWarning !== undefined && { warning: missedEmailsWarning }),
       };
-    if (knownLane !== undefined)
+    }
+    if (knownLane !== undefined) {
       return { ...toPauseView(row), receiverName: await this.receivers.readName(channel, lane) };
+    }
     const warning = `No receiver "${lane}" of ${channel} is known, so the pause holds back nothing yet. Check the name with a search.`;
     return { ...toPauseView(row), warning };
   }

@@ -98,8 +98,9 @@ export class BulkChanges {
       await changeBatch(batch);
       taken += batch.length;
     }
-    for (let retry = 0; retry < maxLockedRetries && busy.length > 0; retry += 1)
+    for (let retry = 0; retry < maxLockedRetries && busy.length > 0; retry += 1) {
       await changeBatch(busy.splice(0, maxBatchSize));
+    }
     const resumeAfter = taken < found.length ? found[taken - 1] : undefined;
     return { changed, busy: busy.length, next: resumeAfter && formatCursor(resumeAfter) };
   }

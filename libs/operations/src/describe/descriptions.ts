@@ -186,8 +186,9 @@ export class Descriptions {
         });
         const channelDeliveries = toDescribe.map(({ summary, source }) => toDelivery(summary, source));
         const described = await this.callDescribe(channel, channelDeliveries, inDetail);
-        for (const [index, { source }] of toDescribe.entries())
+        for (const [index, { source }] of toDescribe.entries()) {
           found.set(source.id, mergeDescription(source, described[index]));
+        }
       }),
     );
     return { found, sources };

@@ -7,8 +7,9 @@ const maxPreviewLengths = { preview: 80, value: 36 };
 /** The beginning of a payload in one line, such as `userId: 42, plan: pro`. Undefined if the payload is empty. */
 export function previewPayload(payload: unknown): string | undefined {
   if (payload === null || payload === undefined) return undefined;
-  if (typeof payload !== 'object' || Array.isArray(payload))
+  if (typeof payload !== 'object' || Array.isArray(payload)) {
     return truncate(payload, maxPreviewLengths.preview) || undefined;
+  }
   const fields = Object.entries(payload)
     .slice(0, maxPreviewLengths.preview)
     .map(([name, value]) => `${name}: ${truncate(value, maxPreviewLengths.value)}`);

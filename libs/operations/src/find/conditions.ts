@@ -114,8 +114,9 @@ function requireConcrete(value: unknown, path: string, depth = 1): void {
   const isPlain =
     typeof value === 'object' && (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype);
   if (!isPlain) throw new InvalidRequestError(path, 'must be JSON without undefined values');
-  if (depth > maxRecipientDepth)
+  if (depth > maxRecipientDepth) {
     throw new InvalidRequestError('recipient', `must not nest deeper than ${maxRecipientDepth} levels`);
+  }
   const entries = Object.entries(value as object);
   if (entries.length === 0) throw new InvalidRequestError(path, 'must not be empty, because that would match everyone');
   for (const [key, inner] of entries) {

@@ -75,8 +75,9 @@ export class ReplayTurns {
     const { schema } = this.queue;
     if (replay.waiting > turnSize) return this.postpone(run, replay, minDelaysMs.handler);
     const page = await nextEvents(run, schema, replay, turnSize);
-    if (page.ids.length > 0 && !(await this.lockHandler(run, replay)))
+    if (page.ids.length > 0 && !(await this.lockHandler(run, replay))) {
       return this.postpone(run, replay, minDelaysMs.lock);
+    }
     const judged = await judgeEvents(run, schema, replay, page.ids);
     const wanted = judged.filter(({ verdict }) => verdict === 'replay').map(({ id }) => id);
     const events = wanted.slice(0, Math.ceil(turnIntervalMs / replay.gap));

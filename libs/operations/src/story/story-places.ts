@@ -57,8 +57,9 @@ export class StoryPlaces {
     return this.database.read(async (run) => {
       const seeds = named.filter(({ event_id }) => page.has(event_id));
       // Only its first delivery has the event with which a message was published.
-      if (messages.length > 0)
+      if (messages.length > 0) {
         seeds.push(...(await run<StoryNode>(deliveryNodesSql(schema), [messages.map(firstDeliveryId)])));
+      }
       const events = seeds.map(({ event_id }) => event_id);
       const values = [events, seeds.map(({ delivery_id }) => delivery_id)];
       const consequences = await run<StoryNode>(consequencesSql(schema, maxConsequences + 1), values);
