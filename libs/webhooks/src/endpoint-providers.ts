@@ -40,17 +40,22 @@ import {
   type ResolvedWebhooksOptions,
 } from './webhooks.options';
 
+/** Creates the `AttemptDetails`, which decide what is stored about a failed attempt, from the module's options. */
 function detailsOf(options: ResolvedWebhooksOptions, { userAgent }: OutboundHttp): AttemptDetails {
   const rules = { responses: options.endpoints.responses, locations: !reachesInternalHosts(options), userAgent };
   return new AttemptDetails(requireKeyring(options.keyring, 'endpoints'), rules);
 }
 
+/** Adds the body of the event type's example request to a catalogue entry, if it has one. */
 function withExampleBody(entry: CatalogEntry, examples: FormatExamples): CatalogEntry {
   const exampleBody = examples.requestOf(entry.type)?.body;
   return exampleBody === undefined ? entry : { ...entry, exampleBody };
 }
 
-/** Stops the start of a process whose workers could send no webhook. A process that only publishes doesn't need undici. */
+/**
+ * Returns a provider that fails the startup if this process sends webhooks and has no usable undici. A process that
+ * only publishes doesn't need undici.
+ */
 function undiciCheck(deliveries: string | undefined): Provider {
   return {
     provide: Symbol('nest-deliveries webhooks: check of undici'),
@@ -66,9 +71,9 @@ function undiciCheck(deliveries: string | undefined): Provider {
 }
 
 /**
- * The providers for tenants' endpoints.
+ * Returns the providers that publish messages, manage the endpoints of tenants and send to them.
  *
- * @param deliveries name of the `DeliveriesModule`
+ * @param deliveries the name of the `DeliveriesModule`
  */
 export function endpointProviders(deliveries: string | undefined): Provider[] {
   const channelClass = channelIn(EndpointChannel, deliveries);
@@ -226,7 +231,7 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
           turns,
           rules: {
             http,
-            // Receivers of tests listen on any port.
+            // Test receivers may listen on any port.
             ports: options.http?.testMode ? undefined : endpoints.ports,
             eventTypes: new Set(Object.keys(eventTypes)),
           },

@@ -3,7 +3,7 @@ import { excerpt } from '../../options/src';
 
 /**
  * Base class of errors that customers cause. Nest turns them into a response with this status and the body `{
- * statusCode, code, message, field }`. `code` is stable; the message says what to do and never contains the given
+ * statusCode, code, message, field }`. `code` is stable. The message says what to do, and never contains the given
  * value.
  */
 export abstract class WebhookError extends HttpException {
@@ -25,7 +25,7 @@ export abstract class WebhookError extends HttpException {
   }
 }
 
-/** Why a URL or a header was refused, for forms that say it in their own words. Later versions may add reasons. */
+/** Why a URL or a header was refused, for forms that show their own error messages. Later versions may add reasons. */
 export type WebhookInputReason =
   | 'empty'
   | 'not-https'
@@ -43,20 +43,21 @@ export type WebhookInputReason =
   | 'header-twice'
   | 'header-reserved';
 
+/** Builds the message of an input error from the name of the invalid value and the rule that it breaks. */
 const inputMessage = (subject: string, rule: string): string =>
   `The ${subject} ${rule.startsWith('must ') ? rule : `must be ${rule}`}. Nothing was done; correct it and try again.`;
 
 /**
- * An invalid argument. The message never contains the value, which may be a secret. For what customers enter, the
- * status is 400. For what only the application's code provides, such as a message to publish, Nest logs the error and
+ * An argument is invalid. The message never contains the value, which may be a secret. If customers enter the value,
+ * the status is 400. If only the application's code provides it, such as a message to publish, Nest logs the error and
  * answers 500.
  */
 export class WebhookInputError extends WebhookError {
-  /** Set for URLs and headers. */
+  /** Why a URL or a header was refused. Undefined for other values. */
   readonly reason?: WebhookInputReason;
   /** The refused header's name, if it is a valid one. */
   readonly header?: string;
-  /** The refused line of a form's field, from 1. */
+  /** The number of the refused line in a form's field, counted from 1. */
   readonly line?: number;
 
   /**
@@ -74,7 +75,7 @@ export class WebhookInputError extends WebhookError {
   }
 
   /**
-   * The error for an argument that the application's code provides.
+   * Creates the error for an invalid argument from the application's code, which Nest logs and answers with 500.
    *
    * @internal
    */
@@ -82,6 +83,7 @@ export class WebhookInputError extends WebhookError {
     return new ApplicationInputError(subject, rule, field);
   }
 
+  /** Makes `instanceof WebhookInputError` also hold for invalid arguments from the application's code. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     return super[Symbol.hasInstance](value) || (this === WebhookInputError && value instanceof ApplicationInputError);
   }
@@ -138,18 +140,21 @@ abstract class WebhookFailure extends Error {
     this.name = new.target.name;
   }
 
-  /** For exception filters that catch `WebhookError`. */
+  /** Returns the HTTP status, for exception filters that catch `WebhookError`. */
   getStatus(): number {
     return 500;
   }
 
-  /** Leaves out the message, which is written for the application's developers. */
+  /** Returns the HTTP response body. It omits the message, which is written for the application's developers. */
   getResponse(): object {
     return { statusCode: 500, code: this.code, message: 'Internal server error' };
   }
 }
 
-/** To its catchers, a `WebhookInputError`. It can't extend that class, because Nest never logs an `HttpException`. */
+/**
+ * An invalid argument from the application's code. Code that catches it sees a `WebhookInputError`. It can't extend
+ * that class, because Nest never logs an `HttpException`.
+ */
 class ApplicationInputError extends WebhookFailure {
   readonly code = 'WEBHOOK_INPUT';
   override readonly name = 'WebhookInputError';
@@ -165,7 +170,10 @@ class ApplicationInputError extends WebhookFailure {
 
 ApplicationInputError.prototype.constructor = WebhookInputError;
 
-/** Applies checks that also serve customers' input to arguments of the application. */
+/**
+ * Runs a check on an argument from the application's code. An input error then becomes a logged 500, instead of the 400
+ * that a customer would get.
+ */
 export function checkedForApplication<T>(check: () => T): T {
   try {
     return check();
@@ -176,7 +184,7 @@ export function checkedForApplication<T>(check: () => T): T {
   }
 }
 
-/** Invalid options, or options that differ from those with which a namespace was created. Nothing is sent. */
+/** The options are invalid, or differ from those with which a namespace was created. Nothing is sent. */
 export class WebhookConfigurationError extends WebhookFailure {
   readonly code = 'WEBHOOK_CONFIGURATION';
 }
@@ -231,7 +239,7 @@ export class WebhookCapacityError extends WebhookFailure {
 }
 
 /**
- * Concurrent transactions held the last places of the quota for ten seconds, or used the same event key. Nothing was
+ * Concurrent transactions locked the rest of the quota for ten seconds, or used the same event key. Nothing was
  * recorded, and the transaction stays usable.
  */
 export class WebhookBusyError extends WebhookFailure {

@@ -23,10 +23,11 @@ export interface StorageKeyUse {
   readonly messages: number;
 }
 
+/** An endpoint or namespace to reseal, with its primary key as `name` and its encrypted column as `seal`. */
 type Row = EndpointRow & { readonly namespace: string; readonly name: string; readonly seal: Sealed };
 
 /**
- * Returns the row's sealed value under the primary key, as JSON.
+ * A function that encrypts a row's sealed value again under the primary storage key, and returns it as JSON.
  *
  * @throws SealBrokenError
  */
@@ -37,11 +38,13 @@ const resealEndpoint: Reseal = (keyring, row) => sealContent(keyring, row, openC
 const resealNamespace: Reseal = (keyring, { namespace, seal }) =>
   JSON.stringify(keyring.seal(controlPlace(namespace), keyring.open(controlPlace(namespace), seal)));
 
+/** The tables that a key rotation reseals, each with the names of its key column and its encrypted column. */
 const tables = [
   { table: 'webhook_endpoints', name: 'id', seal: 'sealed', reseal: resealEndpoint },
   { table: 'webhook_namespaces', name: 'namespace', seal: 'control', reseal: resealNamespace },
 ];
 
+/** How many rows are read at a time for resealing. */
 const pageSize = 500;
 
 /** Manages the data that is encrypted with storage keys. */
@@ -55,8 +58,8 @@ export class WebhookStorage {
   }
 
   /**
-   * Reseals endpoints, namespaces and the inbox under the primary storage key. Run it after every process has that key
-   * as its primary key.
+   * Reseals (encrypts again) endpoints, namespaces and the inbox under the primary storage key. Run it after every
+   * process has that key as its primary key.
    *
    * @param keyring default: the module's keyring
    * @returns the other keys that are still in use. Older keys that are not listed can be removed
@@ -75,14 +78,15 @@ export class WebhookStorage {
     return database.transaction((run) => run<StorageKeyUse>(keysInUseSql(schema, withInbox), [keyring.primary.id]));
   }
 
-  /** The role of an application that doesn't use the inbox may have no rights on its table. */
+  /** Whether this role may read the inbox's table. An application that doesn't use the inbox may have no rights on it. */
   private async mayReadInbox(): Promise<boolean> {
     const { database, schema } = this.seam;
     const text = "SELECT has_table_privilege($1::text, 'SELECT') AS may";
     const [row] = await database.rows<{ may: boolean }>(text, [`${schema}.webhook_inbox`]);
-    return row!.may;
+    return row?.may === true;
   }
 
+  /** Encrypts each row of a table that uses an older storage key again under the primary one. */
   private async resealTable(
     keyring: WebhookKeyring,
     { table, name, seal, reseal }: (typeof tables)[number],
@@ -101,8 +105,8 @@ SELECT *, ${name}::text AS name, ${seal} AS seal FROM ${from}
       for (const row of page) {
         after = row.name;
         const renewed = unlessSealBroken(() => reseal(keyring, row));
-        // One transaction per row, so that sends and calls never wait for a whole page.
         if (!renewed) continue;
+        // Each row gets its own transaction, so that sends and calls never wait for a whole page.
         const change = [row.name, JSON.stringify(row.seal), renewed];
         await this.seam.database.transaction((run) => run(resealSql, change), 10_000);
       }
@@ -110,7 +114,7 @@ SELECT *, ${name}::text AS name, ${seal} AS seal FROM ${from}
   }
 }
 
-/** Returns undefined if the value can't be opened. */
+/** Runs `reseal` and returns its result, or undefined if the value can't be decrypted. */
 function unlessSealBroken(reseal: () => string): string | undefined {
   try {
     return reseal();
@@ -121,9 +125,10 @@ function unlessSealBroken(reseal: () => string): string | undefined {
 }
 
 /**
- * Accepted events of namespaces are never opened again, so they don't count. Pending and ended ones are queried
- * separately because they have separate indexes. Messages to endpoints can be seen and sent again until they are
- * deleted, so all of them are read: no index has their keys. $1 id of the primary key
+ * Counts the endpoints, namespaces and messages that still need each storage key other than the primary one. Accepted
+ * events of namespaces are never opened again, so they don't count. Pending and ended ones are queried separately
+ * because they have separate indexes. Messages to endpoints can be seen and sent again until they are deleted, so all
+ * of them are read: no index has their keys. $1 id of the primary key
  */
 const keysInUseSql = (schema: string, withInbox: boolean): string => `
 SELECT key,

@@ -52,7 +52,10 @@ export interface WebhooksAsyncOptions
 /** The options that the factory may return. */
 type LateOptions = Omit<WebhooksOptions, keyof EarlyOptions>;
 
-/** Signed webhooks: outboxes with a fixed destination, endpoints of tenants, and receiving. Requires `DeliveriesModule`. */
+/**
+ * Sends signed webhooks to fixed destinations and to the endpoints of tenants, and receives webhooks. It requires
+ * `DeliveriesModule`.
+ */
 @Module({})
 export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnApplicationShutdown {
   @Inject(InboxRoutes) private readonly routes!: InboxRoutes;
@@ -65,14 +68,22 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
     private readonly discovery: DiscoveryService,
   ) {}
 
-  /** @throws WebhookConfigurationError at startup */
+  /**
+   * Registers the module globally with fixed options.
+   *
+   * @throws WebhookConfigurationError at startup
+   */
   static forRoot(options: WebhooksOptions = {}): DynamicModule {
     // Without a keyring and messages, `endpoints` only holds settings that nothing uses.
     const hasEndpoints = Boolean(options?.endpoints && options.keyring);
     return build([], options ?? {}, hasEndpoints, { provide: optionsToken, useFactory: () => readOptions(options) });
   }
 
-  /** @throws WebhookConfigurationError at startup */
+  /**
+   * Registers the module globally with options from a factory.
+   *
+   * @throws WebhookConfigurationError at startup
+   */
   static forRootAsync({ imports, inject, useFactory, ...early }: WebhooksAsyncOptions): DynamicModule {
     return build(imports, early, Boolean(early.endpoints), {
       provide: optionsToken,
@@ -82,8 +93,10 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
   }
 
   /**
-   * Nest calls it in HTTP applications: after `main.ts` has set the global prefix, and before it adds the routes of
-   * controllers. @internal
+   * Adds the routes of senders. Nest calls it in HTTP applications, after `main.ts` has set the global prefix, and
+   * before it adds the routes of controllers.
+   *
+   * @internal
    */
   configure(): void {
     this.routes.beforeControllers();
@@ -105,7 +118,7 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
   }
 
   /**
-   * Runs after the hook that migrates the tables.
+   * Opens the outboxes of the option `outboxes`. Nest calls it after the hook that migrates the tables.
    *
    * @throws WebhookConfigurationError
    */
@@ -115,12 +128,17 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
     }
   }
 
+  /** Closes the HTTP client that sends to the endpoints of tenants. */
   onApplicationShutdown(): void {
     this.http.close();
   }
 }
 
-/** @param hasEndpoints adds the channel for endpoints even without `eventTypes` */
+/**
+ * Builds the dynamic module for `forRoot` and `forRootAsync`.
+ *
+ * @param hasEndpoints adds the channel for endpoints even without `eventTypes`
+ */
 function build(
   imports: ModuleMetadata['imports'],
   given: EarlyOptions,
@@ -177,7 +195,7 @@ function build(
         provide: WebhookStorage,
         inject: [ofDeliveries(QueueSeam), ofDeliveries(DeliveryHandlers), optionsToken],
         useFactory: (seam: QueueSeam, handlers: DeliveryHandlers, { keyring }: ResolvedWebhooksOptions) =>
-          new WebhookStorage(seam, keyring, () => handlers.all().some(({ sources }) => sources[0]!.messages)),
+          new WebhookStorage(seam, keyring, () => handlers.all().some(({ sources }) => sources[0]?.messages)),
       },
       {
         provide: WebhookInbox,

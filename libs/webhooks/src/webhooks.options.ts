@@ -18,6 +18,7 @@ import {
   type Rule,
   secretLike,
 } from '../../options/src';
+import { dayMs } from '../../utils/src';
 import { type ResolvedTenantApi, tenantApi, type TenantApiOptions } from './api/api-options';
 import type { Catalog } from './catalog/event-type';
 import type { MessagesOf } from './deprecated/tenant-messages';
@@ -31,6 +32,7 @@ import type { LegacyHeaders } from './endpoint/endpoint-requests';
 /** A namespace that is opened at startup. */
 export interface OutboxOptions extends Given<typeof outboxOptions> {}
 
+/** Validates the option `outboxes`: a list of namespaces to open. */
 const outboxes: Rule<readonly OutboxOptions[], readonly OutboxOptions[]> = {
   read: (value, at) =>
     secretLike<unknown[]>(Array.isArray, 'must be a list', 'Write outboxes: [{ config, signingKey }]')
@@ -38,6 +40,7 @@ const outboxes: Rule<readonly OutboxOptions[], readonly OutboxOptions[]> = {
       .map((each, index) => at.at(String(index)).read(outboxOptions, each)),
 };
 
+/** Validates the option `receive`: the settings of each sender, by name. */
 const receive: Rule<
   Readonly<Record<string, WebhookVerifierOptions>>,
   Readonly<Record<string, WebhookVerifierOptions>>
@@ -49,6 +52,7 @@ const receive: Rule<
   },
 };
 
+/** The option rules for `endpoints`: the limits and formats of the endpoints of tenants. */
 const endpoints = {
   /** Maximum number of endpoints per tenant, including disabled ones: 1 to 1,000. Each gets a copy of every message. */
   maxPerTenant: byDefault(20, count(1, 1_000)),
@@ -93,8 +97,10 @@ const endpoints = {
   ),
 };
 
+/** The option `endpoints`: settings that apply to the endpoints of all tenants. */
 export interface EndpointOptions extends Given<typeof endpoints> {}
 
+/** The option rules for the catalogue of event types and for the JSON API. */
 const catalog = {
   /**
    * The events that your customers can subscribe to, declared with `eventType`. Required to use the `Webhooks`
@@ -108,8 +114,10 @@ const catalog = {
 /** Options that must be known before a factory runs, since they determine the module's providers. */
 const early: typeof catalog & typeof deliveriesOption = { ...catalog, ...deliveriesOption };
 
+/** The options that `forRootAsync` takes beside its factory, because they determine the module's providers. */
 export interface EarlyOptions extends Given<typeof early> {}
 
+/** The rules for the options that the factory of `forRootAsync` may return. */
 const lateOptions = {
   /** Storage keys that encrypt events, endpoints and the inbox. Required unless you only verify webhooks. */
   keyring: instanceOf(WebhookKeyring),
@@ -132,6 +140,7 @@ const lateOptions = {
   http: nested(webhookHttpOptions) as Rule<WebhookHttpOptions, WebhookHttpOptions>,
 };
 
+/** The rules for all options of `WebhooksModule`. */
 export const webhooksOptions: typeof lateOptions & typeof early = { ...lateOptions, ...early };
 
 /** Options of `WebhooksModule.forRoot`. */
@@ -143,9 +152,14 @@ export interface ResolvedWebhooksOptions extends Resolved<typeof webhooksOptions
 /** The default of each option, as you would write it. Undefined for options without a fixed default. */
 export const webhooksOptionDefaults = defaultsOf(webhooksOptions);
 
+/** Reads options, and throws errors that name `WebhooksModule` and the path of the invalid option. */
 const place = new OptionPath('WebhooksModule', WebhookConfigurationError);
 
-/** @throws WebhookConfigurationError that names the option and the rule, and says what to do */
+/**
+ * Validates the module's options, and applies their defaults.
+ *
+ * @throws WebhookConfigurationError that names the option and the rule, and says what to do
+ */
 export function readOptions(given: WebhooksOptions): ResolvedWebhooksOptions {
   const read = place.read(webhooksOptions, given);
   if (read.outboxes.length > 0) requireKeyring(read.keyring, 'outboxes');
@@ -164,8 +178,11 @@ export function readOptions(given: WebhooksOptions): ResolvedWebhooksOptions {
   return read;
 }
 
-/** The default isn't part of `webhooksOptionDefaults.endpoints`, whose value and type programs may rely on. */
-export const defaultDisableAfterMs = 5 * 86_400_000;
+/**
+ * How long an endpoint may fail before it is disabled, by default. It isn't part of `webhooksOptionDefaults.endpoints`,
+ * whose value and type programs may rely on.
+ */
+export const defaultDisableAfterMs = 5 * dayMs;
 
 /** Whether customers can point an endpoint at internal hosts. */
 export const reachesInternalHosts = ({ http }: ResolvedWebhooksOptions): boolean => (http?.allow?.length ?? 0) > 0;
@@ -200,7 +217,11 @@ export function readLateOptions(
   return readOptions({ ...given, ...beside, ...both });
 }
 
-/** @throws WebhookConfigurationError */
+/**
+ * Returns the keyring that `option` needs.
+ *
+ * @throws WebhookConfigurationError if there is none
+ */
 export function requireKeyring(keyring: WebhookKeyring | undefined, option: string): WebhookKeyring {
   if (keyring) return keyring;
   throw new WebhookConfigurationError(

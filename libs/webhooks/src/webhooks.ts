@@ -25,7 +25,7 @@ export class Webhooks<C extends Catalog> {
     return this.parts.catalog;
   }
 
-  /** The option `endpoints.maxPerTenant`. */
+  /** The maximum number of endpoints per tenant, from the option `endpoints.maxPerTenant`. */
   get maxPerTenant(): number {
     return this.parts.maxPerTenant;
   }

@@ -14,7 +14,7 @@ export const tenantApi = {
       'Without one, anyone could read messages. Write guards: [YourGuard]',
     ),
   ),
-  /** `(request) => string`, or a promise: the tenant of the request's user. Without one, requests are rejected with 403. */
+  /** `(request) => string`, or a promise: the tenant of the request's user. A request without one gets a 403. */
   tenantOf: required(
     like<(request: any) => string | number | bigint | undefined | Promise<string | number | bigint | undefined>>(
       (value) => typeof value === 'function',
@@ -45,5 +45,7 @@ export const tenantApi = {
   ),
 };
 
+/** The option `api` of `WebhooksModule`, which serves the JSON API for tenants. */
 export interface TenantApiOptions extends Given<typeof tenantApi> {}
+/** The options of the JSON API for tenants, with defaults applied. */
 export interface ResolvedTenantApi extends Resolved<typeof tenantApi> {}

@@ -13,10 +13,10 @@ import type { ResolvedTenantApi } from './api-options';
 import { TenantApiController, tenantApiToken } from './tenant-api.controller';
 
 /**
- * The controller of the JSON API. It is a new class, because applications in the same process can have different guards
- * and paths.
+ * Returns the controller, providers and imports that add the JSON API to the module. Each call creates a controller
+ * class, because applications in the same process can have different guards and paths.
  *
- * @throws WebhookConfigurationError
+ * @throws WebhookConfigurationError if a guard injects `Reflector` and `decorators` is missing
  */
 export function apiParts(
   options: ResolvedTenantApi,

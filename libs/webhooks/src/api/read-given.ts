@@ -2,7 +2,7 @@ import type { FieldKinds, Fields } from '../../../options/src';
 import { read } from '../read';
 
 /**
- * Reads a query or a JSON body. An empty one is allowed.
+ * Validates and returns the fields of a request's query or JSON body, which may be empty.
  *
  * @throws WebhookInputError for unknown and malformed fields
  */

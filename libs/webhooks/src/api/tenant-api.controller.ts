@@ -37,13 +37,19 @@ import type { ResolvedTenantApi } from './api-options';
 import { csvFile } from './csv-file';
 import { readGiven } from './read-given';
 
+/** The injection token of the JSON API's resolved options. */
 export const tenantApiToken = Symbol('nest-deliveries webhooks api');
 
+/** Sets a route's summary in the OpenAPI document. */
 const summary = (text: string): MethodDecorator => ApiOperation({ summary: text });
 
+/** Injects the request's `Idempotency-Key` header. */
 const IdempotencyKey = (): ParameterDecorator => Headers('idempotency-key');
 
-/** The JSON API for tenants. The logic is in `TenantWebhooks`. `api-parts.ts` adds path and guards. */
+/**
+ * The routes of the JSON API for tenants, which delegate to `TenantWebhooks`. `api-parts.ts` adds the path and the
+ * guards.
+ */
 @Controller()
 export class TenantApiController implements OnModuleInit {
   constructor(
@@ -52,6 +58,7 @@ export class TenantApiController implements OnModuleInit {
     @Inject(HttpAdapterHost) private readonly host: HttpAdapterHost,
   ) {}
 
+  /** Lets clients remove an endpoint with a DELETE request that has a JSON content type but no body. */
   onModuleInit(): void {
     acceptEmptyDelete(this.host, `/${this.options.path}/endpoints/:endpoint`);
   }
@@ -242,7 +249,7 @@ export class TenantApiController implements OnModuleInit {
     @Param('message') id: string,
     @Query() query: unknown,
   ): Promise<MessageDetail> {
-    // Other parameters have always been ignored on this route.
+    // This route ignores unknown query parameters, for backward compatibility.
     const { endpoint } = readGiven({ endpoint: Object(query).endpoint }, { endpoint: 'text' });
     return (await this.own(request)).message(id, { endpoint });
   }
@@ -270,7 +277,11 @@ export class TenantApiController implements OnModuleInit {
     await (await this.own(request)).skip(message, endpoint);
   }
 
-  /** @throws ForbiddenException if the user has no tenant */
+  /**
+   * Returns the rate-limited `TenantWebhooks` of the request's user.
+   *
+   * @throws ForbiddenException if the user has no tenant
+   */
   private async own(request: unknown): Promise<TenantWebhooks> {
     const tenant = await this.options.tenantOf(request);
     if (tenant) return this.webhooks.of(tenant, { limited: true });
@@ -279,6 +290,7 @@ export class TenantApiController implements OnModuleInit {
   }
 }
 
+/** The query parameters that filter the message list and its CSV export, with their types. */
 const filters = {
   search: 'text',
   endpoint: 'text',
@@ -289,6 +301,7 @@ const filters = {
   until: 'time',
 } as const;
 
+/** The body fields that create or update an endpoint. `TenantWebhooks` validates their values. */
 const settings = {
   url: 'any',
   eventTypes: 'any',

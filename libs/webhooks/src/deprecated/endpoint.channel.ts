@@ -14,7 +14,10 @@ import { EndpointSender, senderOptions } from '../endpoint/endpoint.channel';
 import type { MessageReference } from '../message/publisher';
 import type { EndpointDraft, TenantMessage, TenantMessages } from './tenant-messages';
 
-/** The channel that sends messages to the endpoints of tenants. It also accepts the calls and the deliveries of 0.1.0. */
+/**
+ * The channel that sends messages to the endpoints of tenants. It also supports the methods and the deliveries of
+ * release 0.1.0.
+ */
 @DeliveryChannel(senderOptions)
 export class EndpointChannel extends EndpointSender {
   constructor(
@@ -25,7 +28,10 @@ export class EndpointChannel extends EndpointSender {
     Object.assign(this[tuning], { ignoresEvents: !tenantMessages.readsEvents });
   }
 
-  /** Empty without the deprecated option `endpoints.messages`: `Webhooks.publish` records messages. */
+  /**
+   * Returns the deliveries that the deprecated option `endpoints.messages` derives from an event. Without that option
+   * there are none, because `Webhooks.publish` records messages directly.
+   */
   deliveries(): [];
   deliveries(event: DeliveryEvent, tx: TransactionHandle): Promise<EndpointDraft[]>;
   deliveries(event?: DeliveryEvent, tx?: TransactionHandle): [] | Promise<EndpointDraft[]> {
@@ -42,12 +48,19 @@ export class EndpointChannel extends EndpointSender {
     return this.tenantMessages.draft(endpoint, kind, body);
   }
 
-  /** @internal */
+  /**
+   * Deletes the deliveries, messages and attempts of a purged recipient, and counts the deliveries.
+   *
+   * @internal
+   */
   [purgeHook](tx: CallerTransaction, recipient: unknown): Promise<number> {
     return this.tenantMessages.purge(tx, endpointChannel, recipient);
   }
 
-  /** Only old deliveries have a recipient or carry their message. Their drafts could be made for any endpoint. */
+  /**
+   * Sends a delivery, after copying a message that is embedded in its payload to the message log. Deliveries of the
+   * deprecated API have a recipient and skip the subscription check, because a draft can name any endpoint.
+   */
   override async send(delivery: Delivery<MessageReference>, attempt: Attempt): Promise<Outcome> {
     const claimedAt = performance.now();
     if ('sealedBody' in Object(delivery.payload)) await this.tenantMessages.store(delivery.id);

@@ -33,23 +33,28 @@ export type MessagesOf = (
   tx: EntityManager,
 ) => readonly TenantMessage[] | Promise<readonly TenantMessage[]>;
 
-/** A payload that contains its message, because making a draft must not write anything. */
+/** A delivery's payload that embeds its message, because creating a draft must not write to the database. */
 interface CarriedMessage {
   readonly message: string;
   readonly type: string;
-  /** In base64, sealed as in `webhook_messages`. */
+  /** The body in base64, encrypted as in `webhook_messages`. */
   readonly sealedBody: string;
   readonly storageKey: string;
 }
 
+/** A delivery of the deprecated API that is not recorded yet: one message for one endpoint. */
 export type EndpointDraft = DeliveryDraft<CarriedMessage, { readonly tenant: string; readonly endpointId: string }>;
 
+/** Selects the ids of a tenant's endpoints that subscribe to any of `entries`. Both arguments are SQL placeholders. */
 const subscribedSql = (schema: string, tenant: string, entries: string): string => `
 SELECT e.id::text AS id FROM ${schema}.webhook_endpoints e
  WHERE e.tenant = ${tenant}::text AND e.event_types && ${entries}::text::text[]
  ORDER BY e.id`;
 
-/** The lock waits for a purge, which would not see the new row. A forgotten tenant has no endpoint. $1 delivery */
+/**
+ * Copies the message that is embedded in a delivery to `webhook_messages`. The lock waits for a concurrent purge, which
+ * would not see the new row. Nothing is copied for a forgotten tenant, which has no endpoints. $1 delivery id
+ */
 const storeSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_messages (tenant, id, type, deliveries, body)
 SELECT d.tenant, d.id, d.payload->>'type', ARRAY[d.id], decode(d.payload->>'sealedBody', 'base64')
@@ -58,6 +63,7 @@ SELECT d.tenant, d.id, d.payload->>'type', ARRAY[d.id], decode(d.payload->>'seal
    FOR KEY SHARE OF d
 ON CONFLICT DO NOTHING`;
 
+/** A delivery that the purge of a recipient has found. */
 interface Purged {
   readonly tenant: string;
   readonly message: string | null;
@@ -65,10 +71,10 @@ interface Purged {
 }
 
 /**
- * Deliveries of `Webhooks.publish` have no recipient. Their ordering keys belong to one endpoint, so they are deleted
- * whole.
- *
- * $2 channel · $3 tenant or null · $4 endpoint or null
+ * Deletes the deliveries of a tenant or an endpoint. It matches by tenant and lane, because deliveries of
+ * `Webhooks.publish` have no recipient. Their ordering keys belong to one endpoint, so they are deleted whole. If any
+ * delivery has another kind of ordering key (`ordered`), nothing is deleted. $2 channel · $3 tenant or null · $4
+ * endpoint or null
  */
 const purgeDeliveries = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -87,8 +93,8 @@ const purgeDeliveries = (schema: string): GuardedStatement =>
   );
 
 /**
- * Deletes attempts, and the messages that no other endpoint was sent. $2 tenant · $3 endpoint or null · $4 messages of
- * the deliveries that were just deleted
+ * Deletes the attempts of a tenant or an endpoint, and the messages that were sent to no other endpoint. $2 tenant · $3
+ * endpoint or null · $4 messages of the deliveries that were just deleted
  */
 const purgeMessages = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -109,13 +115,16 @@ const purgeMessages = (schema: string): GuardedStatement =>
 )`,
   );
 
-/** $2 endpoint */
+/** Selects the tenant that owns an endpoint. $2 endpoint */
 const owner = (schema: string): GuardedStatement =>
   new GuardedStatement(`owner AS (SELECT e.tenant FROM ${schema}.webhook_endpoints e WHERE e.id = $2::text::uuid)`, {
     rows: `SELECT tenant FROM owner WHERE ${isOpen()}`,
   });
 
-/** Messages as 0.1.0 has them: one per endpoint, each with its own id, and with the recipient `{ tenant, endpointId }`. */
+/**
+ * Creates, stores and purges messages in the model of release 0.1.0: one per endpoint, each with its own id and the
+ * recipient `{ tenant, endpointId }`.
+ */
 export class TenantMessages {
   private readonly subscribed: GuardedStatement;
 
@@ -130,6 +139,7 @@ export class TenantMessages {
     });
   }
 
+  /** Creates the drafts for all messages that the option `endpoints.messages` derives from a recorded event. */
   async draftsOfEvent(event: DeliveryEvent, tx: Transaction): Promise<EndpointDraft[]> {
     const drafts: EndpointDraft[] = [];
     for (const message of (await this.messagesOf?.(event, tx as EntityManager)) ?? []) {
@@ -138,31 +148,34 @@ export class TenantMessages {
     return drafts;
   }
 
+  /** Whether the option `endpoints.messages` is set, so that recorded events can trigger messages. */
   get readsEvents(): boolean {
     return this.messagesOf !== undefined;
   }
 
+  /** Creates a draft for each endpoint that subscribes to the message, reading in the caller's transaction. */
   draftsIn(joined: CallerTransaction, message: TenantMessage): Promise<EndpointDraft[]> {
     return this.fanOut(message, (values) => joined.query(this.subscribed, [joined.token, ...values]));
   }
 
-  /** Needs no transaction. */
+  /** Creates a draft for each endpoint that subscribes to the message. It needs no transaction. */
   drafts(manager: Pick<EntityManager, 'query'>, message: TenantMessage): Promise<EndpointDraft[]> {
     return this.fanOut(message, (values) => manager.query(subscribedSql(this.seam.schema, '$1', '$2'), values));
   }
 
+  /** Validates a message, and creates a draft for each endpoint that the given query finds for its tenant and kind. */
   private async fanOut(
     { tenant, kind, body }: TenantMessage,
     subscribed: (values: string[]) => Promise<{ id: string }[]>,
   ): Promise<EndpointDraft[]> {
     checkedForApplication(() => checkKind(kind));
     const bytes = checkBody(body);
-    const entries = `{${entriesFor(kind)
-      .map((entry) => `"${entry}"`)
-      .join()}}`;
-    return (await subscribed([tenant, entries])).map(({ id }) => this.draft({ id, tenant }, kind, bytes));
+    const quotedEntries = entriesFor(kind).map((entry) => `"${entry}"`);
+    const endpoints = await subscribed([tenant, `{${quotedEntries.join()}}`]);
+    return endpoints.map(({ id }) => this.draft({ id, tenant }, kind, bytes));
   }
 
+  /** Creates the draft of a delivery to one endpoint, with the encrypted body embedded in its payload. */
   draft({ id: endpointId, tenant }: { id: string; tenant: string }, kind: string, body: Uint8Array): EndpointDraft {
     const id = uuidv7();
     const sealedBody = sealBody(this.keyring, tenant, id, body).toString('base64');
@@ -196,12 +209,12 @@ export class TenantMessages {
     const values = [token, channel, tenant ?? null, endpointId ?? null];
     const erased = await joined.query<Purged>(purgeDeliveries(schema), values);
     if (erased.some(({ ordered }) => ordered)) return 0;
-    const [known] = validate(endpointId)
+    const [endpoint] = validate(endpointId)
       ? await joined.query<{ tenant: string }>(owner(schema), [token, endpointId])
       : [];
     const messages = endpointId === undefined ? [] : erased.map(({ message }) => message).filter(validate);
-    const whose = tenant ?? known?.tenant ?? erased[0]?.tenant ?? null;
-    await joined.query(purgeMessages(schema), [token, whose, endpointId ?? null, `{${messages.join()}}`]);
+    const purgedTenant = tenant ?? endpoint?.tenant ?? erased[0]?.tenant ?? null;
+    await joined.query(purgeMessages(schema), [token, purgedTenant, endpointId ?? null, `{${messages.join()}}`]);
     return erased.length;
   }
 }

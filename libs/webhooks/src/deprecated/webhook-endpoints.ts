@@ -12,6 +12,7 @@ import {
 import { NIL, validate } from 'uuid';
 import { ofTenant } from '../../../operations/src';
 import { QueueSeam } from '../../../queue/src';
+import { dayMs } from '../../../utils/src';
 import type { Catalog } from '../catalog/event-type';
 import { testType } from '../catalog/read-catalog';
 import { endpointChannel, type EndpointName, type EndpointRow, openContent } from '../endpoint/endpoint-store';
@@ -49,7 +50,7 @@ export interface RegisteredEndpoint {
   readonly status: 'enabled' | 'disabled';
   readonly disabledReason: Exclude<DisabledReason, 'manual'> | 'operator' | null;
   readonly disabledAt: Date | null;
-  /** The first failure since the last success. */
+  /** The time of the first failure since the last success. */
   readonly failingSince: Date | null;
   readonly createdAt: Date;
 }
@@ -61,7 +62,7 @@ export interface RegisteredEndpoint {
  */
 export interface FailedRange {
   readonly from?: Date;
-  /** Exclusive. */
+  /** The exclusive end of the range. */
   readonly until?: Date;
 }
 
@@ -71,7 +72,7 @@ export type CountedRetryOptions = BulkRetryOptions & Pick<BulkCount, 'asOf'>;
 const pageSize = 100;
 
 /**
- * Endpoints of tenants, without a catalogue and without limits on their number or their ports.
+ * Manages the endpoints of tenants, without a catalogue and without limits on their number or their ports.
  *
  * @deprecated Use `Webhooks.publish` and `Webhooks.of(tenant)`.
  */
@@ -86,6 +87,8 @@ export class WebhookEndpoints {
   ) {}
 
   /**
+   * Registers an endpoint for a tenant.
+   *
    * @returns the endpoint, and its secrets, which can't be read again
    * @throws WebhookInputError
    */
@@ -105,7 +108,7 @@ export class WebhookEndpoints {
   }
 
   /**
-   * Lists 100 endpoints at a time.
+   * Lists a tenant's endpoints, 100 at a time.
    *
    * @param after the last id of the previous page
    */
@@ -115,14 +118,18 @@ export class WebhookEndpoints {
     return (await this.parts.store.list(tenant, after, pageSize)).map(({ row }) => endpointOf(row));
   }
 
-  /** @throws WebhookNotFoundError */
+  /**
+   * Returns an endpoint with its decrypted URL.
+   *
+   * @throws WebhookNotFoundError
+   */
   async get(tenant: string, id: string): Promise<RegisteredEndpoint & { readonly url: string }> {
     const row = await this.rowOf(tenant, id);
     return { ...endpointOf(row), url: openContent(this.keyring, row).url };
   }
 
   /**
-   * Waiting messages are sent to the new URL.
+   * Changes an endpoint's URL or kinds. Waiting messages are sent to the new URL.
    *
    * @throws WebhookNotFoundError, WebhookInputError
    */
@@ -137,21 +144,33 @@ export class WebhookEndpoints {
    *
    * @throws WebhookNotFoundError, WebhookInputError, WebhookStateError
    */
-  async rotateSecret(tenant: string, id: string, { overlap = 86_400_000 } = {}): Promise<ShownSecrets> {
+  async rotateSecret(tenant: string, id: string, { overlap = dayMs } = {}): Promise<ShownSecrets> {
     return this.of(tenant).rotateSecret(id, { overlap });
   }
 
-  /** @throws WebhookNotFoundError */
+  /**
+   * Stops sending to an endpoint until it is enabled again.
+   *
+   * @throws WebhookNotFoundError
+   */
   async disable(tenant: string, id: string): Promise<void> {
     await this.of(tenant).disable(id);
   }
 
-  /** @throws WebhookNotFoundError */
+  /**
+   * Resumes sending to a disabled endpoint.
+   *
+   * @throws WebhookNotFoundError
+   */
   async enable(tenant: string, id: string): Promise<void> {
     await this.of(tenant).enable(id);
   }
 
-  /** @throws WebhookNotFoundError */
+  /**
+   * Removes an endpoint. Its waiting messages fail.
+   *
+   * @throws WebhookNotFoundError
+   */
   async remove(tenant: string, id: string): Promise<void> {
     await this.of(tenant).remove(id);
   }
@@ -181,8 +200,9 @@ export class WebhookEndpoints {
     const draft = this.messages.draft(await this.enabledRowOf(tenant, id), testKind, bytes);
     const test = { ...draft, payload: { ...draft.payload, test: true as const } };
     await this.recorder.transaction((tx) => this.recorder.enqueue(tx, this.channelClass, test));
-    await this.parts.resender.sendFirst(messageIdOf(draft.id!));
-    return messageIdOf(draft.id!);
+    const messageId = messageIdOf(draft.id!);
+    await this.parts.resender.sendFirst(messageId);
+    return messageId;
   }
 
   /**
@@ -209,16 +229,22 @@ export class WebhookEndpoints {
     return asInput(() => this.parts.failed.operations.retryMatching(conditionsOf(row, range), options));
   }
 
-  /** @param kinds stand in for the catalogue */
+  /**
+   * Returns the current API for a tenant, without the limits that release 0.1.0 didn't have.
+   *
+   * @param kinds the event types to accept, instead of those of the catalogue
+   */
   private of(tenant: string, kinds: readonly string[] = []): TenantWebhooks {
     const rules = { ...this.parts.rules, ports: undefined, eventTypes: new Set(kinds) };
     return new TenantWebhooks({ ...this.parts, rules, maxPerTenant: Infinity }, checkTenant(tenant), false);
   }
 
+  /** Reads an endpoint's row, or throws `WebhookNotFoundError`. */
   private async rowOf(tenant: string, id: string): Promise<EndpointRow> {
     return (await this.parts.store.require(checkTenant(tenant), id)).row;
   }
 
+  /** Reads an endpoint's row, and throws `WebhookStateError` if the endpoint is disabled. */
   private async enabledRowOf(tenant: string, id: string): Promise<EndpointRow> {
     const row = await this.rowOf(tenant, id);
     if (row.status === 'disabled') throw new WebhookStateError(`Endpoint ${id} is disabled. Enable it first.`);
@@ -226,7 +252,11 @@ export class WebhookEndpoints {
   }
 }
 
-/** @param deliveries name of the `DeliveriesModule` */
+/**
+ * Returns the Nest provider of the deprecated `WebhookEndpoints`.
+ *
+ * @param deliveries the name of the `DeliveriesModule`
+ */
 export const webhookEndpointsProvider = (
   channelClass: Type<EndpointChannel>,
   deliveries: string | undefined,
@@ -260,6 +290,7 @@ const endpointOf = (row: EndpointRow): RegisteredEndpoint => ({
   createdAt: row.created_at,
 });
 
+/** Returns the event kinds that an endpoint subscribes to, or throws `WebhookInputError` if they are invalid. */
 function checkKinds(kinds: readonly string[]): readonly string[] {
   if (!Array.isArray(kinds) || kinds.length < 1 || kinds.length > 100) {
     throw new WebhookInputError('list of event kinds', '1 to 100 kinds, or * for all', 'kinds');
@@ -268,6 +299,7 @@ function checkKinds(kinds: readonly string[]): readonly string[] {
   return kinds;
 }
 
+/** Returns the conditions that select an endpoint's failed deliveries in a time range. */
 const conditionsOf = ({ id, tenant }: EndpointName, { from, until }: FailedRange): DeliveryConditions => ({
   channel: endpointChannel,
   lane: id,
@@ -277,9 +309,14 @@ const conditionsOf = ({ id, tenant }: EndpointName, { from, until }: FailedRange
   ...(until && { createdBefore: until }),
 });
 
+/** The field of `FailedRange` behind each condition of the queue, so that errors name what the caller passed. */
 const rangeNames: Readonly<Record<string, string>> = { createdAfter: 'from', createdBefore: 'until' };
 
-/** @throws WebhookInputError for an invalid range or option */
+/**
+ * Runs a bulk operation of the queue, and converts its validation error.
+ *
+ * @throws WebhookInputError for an invalid range or option
+ */
 async function asInput<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();

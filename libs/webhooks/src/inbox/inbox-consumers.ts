@@ -2,7 +2,14 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import type { Obstacles } from 'nest-deliveries';
-import { Loop, type MessageSink, type QueueSeam, type SourcedMessage, type SourceProblem } from '../../../queue/src';
+import {
+  Loop,
+  type MessageSink,
+  type MessageSource,
+  type QueueSeam,
+  type SourcedMessage,
+  type SourceProblem,
+} from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
 import { WebhookInboxError } from '../errors';
 import type { WebhookReceivers } from '../receive/webhook-receivers';
@@ -10,14 +17,14 @@ import type { WebhookVerifier } from '../receive/webhook-verifier';
 import type { WebhookInbox } from './webhook-inbox';
 
 /**
- * Between two tries to connect or to store, in ms. Up to as much again is added, since replicas lose their broker
- * together.
+ * The minimum delay before a consumer retries connecting or storing. Jitter of up to 100% is added, because all
+ * replicas lose their broker at the same time.
  */
 const retryAfter = 500;
-/** How long a shutdown waits for the message that is being stored, in ms. Without its acknowledgement, it arrives again. */
+/** How long a shutdown waits for the message that is being stored. The broker redelivers an unacknowledged message. */
 const stopPatience = 5_000;
 
-/** Runs the consumers of the senders that have the option `from`. */
+/** Consumes the brokers of the senders that have the option `from`, and stores their messages in the inbox. */
 export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new Logger('Webhooks');
   private readonly stopping = new AbortController();
@@ -30,30 +37,36 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
     private readonly inbox: WebhookInbox,
   ) {}
 
+  /** Starts a consumer for each sender that has a broker and a handler in this process. */
   onApplicationBootstrap(): void {
     if (this.seam.isCommandProcess) return;
-    for (const sender of this.receivers.all().filter(({ from }) => from)) {
+    for (const sender of this.receivers.all()) {
+      const consume = sender.from;
+      if (!consume) continue;
       if (!this.receivers.inInbox.has(sender.source)) {
         this.logger.warn(
           `This process has no handler for "${sender.source}", so it leaves those messages to other processes.`,
         );
         continue;
       }
-      const loop = new Loop(() => this.keepConsuming(sender));
+      const loop = new Loop(() => this.keepConsuming(sender, consume));
       this.loops.push(loop);
-      // Not awaited: a broker that is down must not hold up the start.
+      // The loop isn't awaited, because a broker that is down must not delay the startup.
       this.seam.afterStart(() => void loop.runOnce());
     }
   }
 
-  /** Runs before the hook that closes the inbox's connections. */
+  /** Stops the consumers. Nest calls it before the hook that closes the inbox's connections. */
   async onModuleDestroy(): Promise<void> {
     this.stopping.abort();
     await withTimeout(stopPatience, Promise.all(this.loops.map((loop) => loop.stop())));
   }
 
-  /** Never rejects. Its timers keep a process alive that only consumes. */
-  private async keepConsuming(sender: WebhookVerifier): Promise<void> {
+  /**
+   * Consumes a sender's broker until shutdown, and reconnects after each disconnect. It never rejects. Its timers keep
+   * a process alive that only consumes.
+   */
+  private async keepConsuming(sender: WebhookVerifier, consume: MessageSource): Promise<void> {
     const { signal } = this.stopping;
     let lastNews: string | undefined;
     const sink: MessageSink = {
@@ -66,12 +79,13 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
       take: (...given) => this.take(sender, ...given),
     };
     while (!signal.aborted) {
-      const problem = await sender.from!(sink);
+      const problem = await consume(sink);
       if (problem && !signal.aborted) this.report(sender.source, problem);
       await pause(signal).catch(() => undefined);
     }
   }
 
+  /** Reports a problem with a sender's broker to operators, or clears the last report if `problem` is undefined. */
   private report(source: string, problem: SourceProblem | undefined): void {
     const key = `inbox:${source}`;
     if (!problem) {
@@ -84,14 +98,15 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
       problem: sentence,
       action: problem.action,
       solved: `Messages from "${source}" are received again.`,
-      // They wait in the broker. Taking this process out of service would not help.
+      // The messages wait in the broker, so taking this process out of service would not help.
       isNote: true,
     });
   }
 
   /**
-   * Holds the message until it has a place. Returning it to the broker would use up its deliveries, and could change
-   * the order.
+   * Stores a broker's message, or sets it aside (dead-letters it) if it can never be stored. It retries until one of
+   * the two succeeds, because returning the message to the broker would use up its delivery limit, and could change the
+   * order.
    */
   private async take(
     { source, limit }: WebhookVerifier,
@@ -102,17 +117,22 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
         ? `it has ${message.body.length} bytes, and the limit is ${limit}`
         : await this.store(source, message, lost);
     if (refusal === undefined) return;
-    let place: string | SourceProblem;
-    while (typeof (place = await setAside()) !== 'string') {
+    let place = await setAside();
+    while (typeof place !== 'string') {
       this.report(source, place);
       await pause(lost);
+      place = await setAside();
     }
     this.report(source, undefined);
     this.receivers.log.note(source, 'set_aside', { kind: message.kind });
     this.logger.error(`A message from "${source}" can't be stored, because ${refusal}. It was set aside ${place}.`);
   }
 
-  /** @returns why the message can never be stored */
+  /**
+   * Stores a message in the inbox, and retries temporary failures until the connection to the broker is lost.
+   *
+   * @returns why the message can never be stored, or undefined once it is stored
+   */
   private async store(source: string, message: SourcedMessage, lost: AbortSignal): Promise<string | undefined> {
     const id = /^[^\0]{1,255}$/.test(message.id) ? message.id : createHash('sha256').update(message.id).digest('hex');
     for (;;) {
@@ -121,7 +141,7 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
         await this.inbox.store({ ...message, source, id, kind: message.kind || undefined });
         return undefined;
       } catch (error) {
-        // `store` has logged it.
+        // The inbox has already logged the error.
         if (error instanceof WebhookInboxError && !error.isTemporary) return 'it is invalid';
         await pause(lost);
       }
@@ -129,4 +149,5 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
   }
 }
 
+/** Waits for the retry delay plus jitter. It rejects when `signal` aborts. */
 const pause = (signal: AbortSignal): Promise<void> => sleep(retryAfter * (1 + Math.random()), undefined, { signal });

@@ -14,10 +14,17 @@ import type { CheckedMessage } from './inbox-message';
 import { bodySql, headersPlace, inboxPlace, type SealedRow } from './inbox.sql';
 import { parse, type Parsed, select, type Selected, selects } from './select-message';
 
-/** The payload of a handler's delivery. Operators can see it, so it has nothing else of the body. */
+/** A source of a handler that selects inbox messages: one `received(…)`. */
+type InboxSource = Handler['sources'][number] & { readonly messages: InboxSelection };
+
+/**
+ * The payload of a handler's delivery, which points to a stored message. Operators can see it, so it has nothing of the
+ * body except id and kind.
+ */
 interface Reference {
-  /** Id of the row in `webhook_inbox`. */
+  /** The id of the row in `webhook_inbox`. */
   readonly stored: string;
+  /** The id that the sender gave the message. */
   readonly id: string;
   readonly kind?: string | undefined;
   /**
@@ -25,23 +32,25 @@ interface Reference {
    * or time.
    */
   readonly isUnkeyed?: true;
-  /** Set if the kind could not be read. Each attempt tries again. */
+  /** The body field from which the kind could not be read. Each attempt tries to read it again. */
   readonly unreadField?: CheckedMessage['unreadField'];
-  /** The kind in `received(…)`, if that of the message is unfit to be shown. */
+  /** The kind in the matching `received(…)`. It is set if the message's kind is unsafe to show, and so is not stored. */
   readonly selectedBy?: string | undefined;
 }
 
 /**
- * The deliveries of the handlers that select a message.
+ * Creates the draft of a delivery for each handler that selects a message.
  *
- * @param stored id of its row
+ * @param stored the id of the message's row in `webhook_inbox`
  */
 export function draftsFor(handlers: readonly Handler[], message: CheckedMessage, stored: string): DeliveryDraft[] {
   const { id, unreadField } = message;
   return handlers.flatMap((handler) => {
-    const sources = handler.sources.filter(({ messages }) => messages!.sender === message.source);
+    const sources = handler.sources.filter(
+      (source): source is InboxSource => source.messages?.sender === message.source,
+    );
     const selected = select(
-      sources.map(({ messages }) => messages!),
+      sources.map(({ messages }) => messages),
       message,
     );
     if (!selected) return [];
@@ -53,27 +62,29 @@ export function draftsFor(handlers: readonly Handler[], message: CheckedMessage,
       kind,
       ...(kind !== selected.kind && { selectedBy: selected.selection.kind }),
     };
-    // It gets no ordering key, because a message that may be for another handler must not block this one.
+    // This delivery gets no ordering key, because a message that may be for another handler must not block this one.
     if (selected.isUncertain) return [handlerDraft(handler, source, { ...reference, unreadField }, {})];
-    // A body that a function can't read is stored anyway. Its delivery fails where operators see it.
-    const { error, ...placement } = placementOf(handler, () => parse(source.messages!, message.body));
-    // A scheduled delivery would block the key of a broker's message.
+    // The message is stored even if a handler's function can't read it. Its delivery then fails, visibly to operators.
+    const { error, ...placement } = placementOf(handler, () => parse(source.messages, message.body));
+    // A handler that orders or delays its deliveries ignores the broker's key, which a scheduled delivery would block.
     const hasOwnOrder = handler.orderingKey ?? handler.latestOnly ?? handler.notBefore ?? handler.delay;
     const key = hasOwnOrder ? placement.key : message.orderingKey;
-    return [
-      handlerDraft(handler, source, error ? { ...reference, isUnkeyed: true } : reference, { ...placement, key }),
-    ];
+    const payload: Reference = error ? { ...reference, isUnkeyed: true } : reference;
+    return [handlerDraft(handler, source, payload, { ...placement, key })];
   });
 }
 
-/** What the handler's functions return. `error` names the first one that throws or returns something invalid. */
+/**
+ * Calls the handler's functions for the ordering key, tenant, priority and time of a delivery. `error` names the first
+ * function that throws or returns an invalid value.
+ */
 function placementOf(
   handler: Handler,
   parsed: () => Parsed | undefined,
 ): Placement & { readonly error: string | undefined } {
   let error: string | undefined;
   let once: Parsed | undefined;
-  // It throws for a body that can't be parsed, which counts as an error of the function that asks.
+  // This throws for a body that can't be parsed, which counts as an error of the function that needs the payload.
   const payload = (): unknown => (once ??= parsed())!.payload;
   const ask = <T>(kind: string, read: (handler: Handler, payload: () => unknown) => T): T | undefined => {
     try {
@@ -93,6 +104,7 @@ function placementOf(
   };
 }
 
+/** Finds the selection of a handler that applies to a stored message, when its delivery is attempted. */
 function selectAgain(
   selections: readonly InboxSelection[],
   { kind, unreadField, selectedBy }: Reference,
@@ -102,11 +114,15 @@ function selectAgain(
   const named = selectedBy === undefined ? undefined : selections.find((each) => each.kind === selectedBy);
   const matching = (one: string | undefined): InboxSelection | undefined =>
     selections.find((each) => selects(each, one));
-  // GitHub's kinds are also selected without their action. No kind matches if the handler has changed since.
-  return { selection: named ?? matching(kind) ?? matching(kind?.split('.')[0]) ?? selections[0]!, kind };
+  // A GitHub kind also matches without its action. No kind matches if the handler has changed since it was stored.
+  const selection = named ?? matching(kind) ?? matching(kind?.split('.')[0]) ?? selections[0]!;
+  return { selection, kind };
 }
 
-/** Reads the message of a handler's delivery. */
+/**
+ * Loads, decrypts and parses the message of a handler's delivery. If the handler can't run, it returns the outcome of
+ * the attempt instead.
+ */
 export async function openStored(
   seam: QueueSeam,
   keyring: WebhookKeyring,
@@ -125,19 +141,19 @@ export async function openStored(
     if (!selected) return skipped('other_kind');
     const parsed = !selected.isUncertain && parse(selected.selection, body);
     if (!parsed) return failed('invalid_body');
-    // Asked again, so that a retry runs once the function is corrected.
+    // The functions are called again, so that a retry succeeds once the faulty one is corrected.
     const invalid = isUnkeyed && placementOf(handler, () => parsed).error;
     if (invalid) return failed(invalid);
     const headers = row.headers && (JSON.parse(open(headersPlace, row.headers).toString()) as Record<string, string>);
     return { ...parsed, message: { id, kind: shownKind(selected.kind), ...(headers && { headers }) } };
   } catch (error) {
     if (!(error instanceof SealBrokenError)) throw error;
-    // The right key may come back, or another process may have it.
+    // The right storage key may be restored, or another process may have it.
     return retry(error.reason);
   }
 }
 
-/** The body of a handler's delivery, for operators. Null if clean-up has deleted it, or it can't be decrypted. */
+/** Returns the body of a handler's delivery for operators, or null if it was cleaned up or can't be decrypted. */
 export async function storedBody(
   seam: QueueSeam,
   keyring: WebhookKeyring,

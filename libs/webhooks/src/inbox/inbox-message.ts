@@ -8,9 +8,9 @@ import { isJson, textField } from '../sign/values';
 export interface InboxMessage {
   /** A sender in the option `receive`. */
   readonly source: string;
-  /** The same on every attempt of the sender, 1 to 255 characters. A message with a known id is a duplicate. */
+  /** An id of 1 to 255 characters that is the same on every attempt. A message with a known id is a duplicate. */
   readonly id: string;
-  /** What handlers select by. Default: the field `type` of a JSON body. */
+  /** The kind by which handlers select the message. Default: the field `type` of a JSON body. */
   readonly kind?: string | undefined;
   readonly body: Uint8Array;
   /**
@@ -22,17 +22,20 @@ export interface InboxMessage {
   readonly headers?: Readonly<Record<string, string | undefined>> | undefined;
 }
 
+/** An inbox message that has been validated, with its kind resolved. */
 export interface CheckedMessage extends InboxMessage {
   readonly body: Buffer;
   /** The kinds by which handlers can select it. */
   readonly kinds: readonly string[];
-  /** The field of the body that has the kind or its second half, if the body is not valid JSON. */
+  /** The body field that should hold the kind or its action. It is set only if the body is not valid JSON. */
   readonly unreadField: 'type' | 'action' | undefined;
 }
 
 /**
- * @param limit of the body, in bytes
- * @throws WebhookInboxError
+ * Validates a message for the inbox, and determines its kind.
+ *
+ * @param limit the maximum size of the body, in bytes
+ * @throws WebhookInboxError if the message is invalid
  */
 export function checkMessage(message: InboxMessage, limit: number): CheckedMessage {
   const { source, id, orderingKey, scheme } = message as InboxMessage & { readonly scheme?: string };
@@ -47,15 +50,31 @@ export function checkMessage(message: InboxMessage, limit: number): CheckedMessa
   for (const field of ['kind', 'orderingKey'] as const) {
     if (typeof (message[field] ?? '') !== 'string') refuse(field, 'must be text');
   }
-  const body = Buffer.from(scheme === 'github' ? gitHubJson(message.body) : message.body);
+  const isGitHub = scheme === 'github';
+  const body = Buffer.from(isGitHub ? gitHubJson(message.body) : message.body);
   const kind = message.kind ?? textField(body)('type');
-  const kinds = kind === undefined ? [] : scheme === 'github' ? [kind, kind.split('.')[0]!] : [kind];
-  const missing = kind === undefined ? 'type' : scheme === 'github' && !kind.includes('.') ? 'action' : undefined;
-  const unreadField = missing && body.length > 0 && !isJson(body) ? missing : undefined;
+  const kinds = selectableKinds(kind, isGitHub);
+  const missingField = missingKindField(kind, isGitHub);
+  const unreadField = missingField && body.length > 0 && !isJson(body) ? missingField : undefined;
   return { source, id, kind, kinds, unreadField, body, orderingKey, headers: textHeaders(message.headers) };
 }
 
-/** Leaves out what isn't a plain value, since applications pass on objects that happen to have a field `headers`. */
+/** Returns the kinds by which handlers can select a message. GitHub's `issues.opened` also counts as `issues`. */
+function selectableKinds(kind: string | undefined, isGitHub: boolean): string[] {
+  if (kind === undefined) return [];
+  return isGitHub ? [kind, ...kind.split('.', 1)] : [kind];
+}
+
+/** Returns the body field that would supply a missing kind, or the missing action of a GitHub event. */
+function missingKindField(kind: string | undefined, isGitHub: boolean): CheckedMessage['unreadField'] {
+  if (kind === undefined) return 'type';
+  return isGitHub && !kind.includes('.') ? 'action' : undefined;
+}
+
+/**
+ * Converts a message's headers to text. It drops values that aren't primitive, because applications pass on objects
+ * that happen to have a field `headers`.
+ */
 function textHeaders(given: unknown): Record<string, string> | undefined {
   const entries = Object.entries(isObject(given) ? given : {}).flatMap(([name, value]): [string, string][] =>
     ['string', 'number', 'boolean', 'bigint'].includes(typeof value) ? [[name, String(value)]] : [],

@@ -10,14 +10,19 @@ import { type PlatformRequest, WebhookReceivers } from '../receive/webhook-recei
 import type { WebhookVerifier } from '../receive/webhook-verifier';
 import { WebhookInbox } from './webhook-inbox';
 
+/** A sender with the option `path`, for which the module serves a route. */
+type RoutedSender = WebhookVerifier & { readonly path: string };
+
+const hasPath = (sender: WebhookVerifier): sender is RoutedSender => Boolean(sender.path);
+
 /**
- * Serves the senders that have a `path`, and has the bodies of all webhooks read before the application's parsers. The
- * routes belong to no controller: a factory supplies their paths too late for one, and a global guard or filter would
- * change their answers.
+ * Serves a route for each sender that has a `path`, and makes sure that the bodies of all webhooks are read before the
+ * application's parsers run. The routes belong to no controller, because a factory supplies their paths too late for
+ * one, and a global guard or filter would change their responses.
  */
 @Injectable()
 export class InboxRoutes {
-  /** Undefined in a process without HTTP, or without a route for webhooks. */
+  /** The HTTP adapter. Undefined in a process without HTTP, or without a route for webhooks. */
   private adapter: AbstractHttpAdapter | undefined;
 
   constructor(
@@ -29,13 +34,13 @@ export class InboxRoutes {
   ) {}
 
   /**
-   * Call it before Nest adds the routes of controllers, so that none with a wildcard takes ours.
+   * Adds the senders' routes. Call it before Nest adds the routes of controllers, so that no wildcard shadows them.
    *
-   * @throws WebhookConfigurationError
+   * @throws WebhookConfigurationError if two senders have the same path
    */
   beforeControllers(): void {
     const adapter = this.host.httpAdapter;
-    const senders = this.receivers.all().filter(({ path }) => path);
+    const senders = this.receivers.all().filter(hasPath);
     const hasControllers = this.markControllers();
     if (!adapter || (senders.length === 0 && !hasControllers)) return;
     this.adapter = adapter;
@@ -47,7 +52,12 @@ export class InboxRoutes {
     }
   }
 
-  /** @throws WebhookConfigurationError */
+  /**
+   * Checks that each sender with a path has a handler, and installs early body reading on Express. Call it after Nest
+   * has added the routes of controllers.
+   *
+   * @throws WebhookConfigurationError
+   */
   afterControllers(): void {
     const { adapter, receivers } = this;
     if (!adapter) return;
@@ -62,7 +72,10 @@ export class InboxRoutes {
     new ExpressBodies(adapter.getInstance(), (source, refusal) => receivers.refuse(source, refusal)).install();
   }
 
-  /** A method that serves several senders gets the highest limit, and its guard applies the exact one. */
+  /**
+   * Marks the controller methods with `@VerifyWebhook` for early body reading, and returns whether there are any. A
+   * method that serves several senders gets the highest limit, and its guard applies the exact one.
+   */
   private markControllers(): boolean {
     const senders = this.receivers.all().toSorted((a, b) => b.limit - a.limit);
     let hasAny = false;
@@ -75,7 +88,7 @@ export class InboxRoutes {
     return hasAny;
   }
 
-  private serve(adapter: AbstractHttpAdapter, { source, limit, path, methods }: WebhookVerifier): void {
+  private serve(adapter: AbstractHttpAdapter, { source, limit, path, methods }: RoutedSender): void {
     const handler = async (request: PlatformRequest, response: unknown): Promise<unknown> => {
       const { status, type, body } = await this.answer(source, request);
       adapter.setHeader(response, 'Content-Type', type);
@@ -83,12 +96,15 @@ export class InboxRoutes {
       return adapter.reply(response, body, status);
     };
     markRoute(handler, { source, limit, isOwn: true });
-    const fullPath = servedPath(this.config, path!, RequestMethod.POST);
+    const fullPath = servedPath(this.config, path, RequestMethod.POST);
     for (const method of methods) adapter[method](fullPath, handler);
     new Logger('Webhooks').log(`Receiving webhooks from "${source}" at ${fullPath}`);
   }
 
-  /** Never rejects. The senders' log has the cause of a failure. */
+  /**
+   * Verifies and stores a request, and returns the response for its sender. It never rejects, and `SenderLog` has
+   * already recorded the cause of a failure.
+   */
   private async answer(
     source: string,
     request: PlatformRequest,
@@ -109,15 +125,22 @@ export class InboxRoutes {
   }
 }
 
-/** Equal for paths that match the same requests. A parameter sorts after any plain segment. */
-const patternOf = ({ path }: WebhookVerifier): string => path!.toLowerCase().replaceAll(/:\w+/g, '\x7f');
+/**
+ * Normalizes a sender's path, so that paths that match the same requests are equal. A parameter sorts after any plain
+ * segment.
+ */
+const patternOf = ({ path }: RoutedSender): string => path.toLowerCase().replaceAll(/:\w+/g, '\x7f');
 
-function requireDistinctPaths(senders: readonly WebhookVerifier[]): void {
+/** Throws `WebhookConfigurationError` if the paths of two senders match the same requests. */
+function requireDistinctPaths(senders: readonly RoutedSender[]): void {
+  const byPattern = new Map<string, RoutedSender>();
   for (const sender of senders) {
-    const first = senders.find((other) => patternOf(other) === patternOf(sender))!;
-    if (first === sender) continue;
-    throw new WebhookConfigurationError(
-      `WebhooksModule: the senders "${first.source}" and "${sender.source}" have the same path. Give each its own.`,
-    );
+    const first = byPattern.get(patternOf(sender));
+    if (first) {
+      throw new WebhookConfigurationError(
+        `WebhooksModule: the senders "${first.source}" and "${sender.source}" have the same path. Give each its own.`,
+      );
+    }
+    byPattern.set(patternOf(sender), sender);
   }
 }

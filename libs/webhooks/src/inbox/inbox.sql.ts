@@ -1,8 +1,9 @@
 import { type CleanUpBatch, GuardedStatement } from '../../../queue/src';
 import { acceptSql } from '../receive/receipts.sql';
 
-/** What a body is bound to when it is sealed. */
+/** Returns the encryption context (associated data) that binds a stored body to its sender and its row. */
 export const inboxPlace = (source: string, id: string): string[] => ['inbox', source, id];
+/** Returns the encryption context (associated data) that binds stored headers to their sender and their row. */
 export const headersPlace = (source: string, id: string): string[] => ['inbox headers', source, id];
 
 /**
@@ -19,21 +20,23 @@ export const storeOnce = (schema: string): GuardedStatement =>
     { rows: 'SELECT message_id FROM accepted' },
   );
 
-/** A row of {@link bodySql}, in base64. */
+/** A stored inbox message as {@link bodySql} returns it, with its encrypted body and headers in base64. */
 export interface SealedRow {
   readonly source: string;
   readonly body: string;
   readonly headers: string | null;
 }
 
+/** Selects the sender and the encrypted body and headers of an inbox message. $1 id */
 export const bodySql = (schema: string): string =>
   `SELECT source, encode(body, 'base64') AS body, encode(headers, 'base64') AS headers FROM ${schema}.webhook_inbox WHERE id = $1`;
 
+/** The maximum number of rows that one clean-up statement examines. */
 const batchSize = 1_000;
 
 /**
- * Deletes messages whose deliveries have all succeeded or were deleted, since no handler can run for them again. The
- * others are looked at again after a quarter of their age, so that a large backlog isn't read in every pass.
+ * Deletes inbox messages whose deliveries have all succeeded or were deleted, because no handler can run for them
+ * again. The others are checked again after a quarter of their age, so that a large backlog isn't read in every pass.
  */
 const messagesSql = (schema: string): string => `
 WITH due AS MATERIALIZED (
@@ -48,7 +51,7 @@ WITH due AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count FROM due`;
 
-/** New receipts delete old ones as well, but a sender may fall silent. */
+/** Deletes a batch of expired receipts. New receipts also delete expired ones, but a sender may stop sending. */
 const receiptsSql = (schema: string): string => `
 WITH due AS MATERIALIZED (
   SELECT r.ctid FROM ${schema}.webhook_receipts r
@@ -58,8 +61,10 @@ WITH due AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count FROM due`;
 
+/** Returns the clean-up steps for inbox messages and receipts. Each resolves to whether more rows may be due. */
 export const inboxCleanUp = (schema: string): CleanUpBatch[] =>
   [messagesSql(schema), receiptsSql(schema)].map((text) => async (run) => {
     await run('SET LOCAL enable_seqscan = off; SET LOCAL jit = off');
-    return (await run<{ count: number }>(text))[0]!.count === batchSize;
+    const [batch] = await run<{ count: number }>(text);
+    return batch?.count === batchSize;
   });

@@ -3,6 +3,7 @@ import type { InboxSelection } from '../../../handlers/src';
 import { like, OptionPath } from '../../../options/src';
 import { WebhookConfigurationError } from '../errors';
 
+/** Options of `received(…)`. */
 export interface ReceivedOptions<Payload> {
   /**
    * Turns the body into the handler's payload. If it throws, the delivery fails with `invalid_body`. Default: parses

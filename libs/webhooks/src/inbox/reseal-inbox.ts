@@ -5,7 +5,10 @@ import { bodySql, headersPlace, inboxPlace, type SealedRow } from './inbox.sql';
 
 const pageSize = 500;
 
-/** Seals the stored messages under the primary key, one per transaction, since a body can have megabytes. */
+/**
+ * Encrypts the stored inbox messages again under the primary storage key. It uses one transaction per message, because
+ * a body can have megabytes.
+ */
 export async function resealInbox({ database, schema }: QueueSeam, keyring: WebhookKeyring): Promise<void> {
   const table = `${schema}.webhook_inbox`;
   const primary = keyring.primary.id;
@@ -34,7 +37,7 @@ export async function resealInbox({ database, schema }: QueueSeam, keyring: Webh
     const values = [page.at(-1)?.id ?? NIL, primary];
     page = await database.transaction((run) => run<{ id: string }>(pageSql, values));
     for (const { id } of page) {
-      // A message that can't be opened is reported with its key.
+      // A message that can't be decrypted is skipped. `WebhookStorage.reseal` then reports its key as still in use.
       await reseal(id).catch((error: unknown) =>
         error instanceof SealBrokenError ? undefined : Promise.reject(error),
       );

@@ -3,10 +3,12 @@ import { propertyOf } from '../../../queue/src';
 import type { CheckedMessage } from './inbox-message';
 import { matchesKind, mayBeginWith } from './kind-pattern';
 
+/** A successfully parsed message body. The wrapper tells a payload of `undefined` from a failure to parse. */
 export interface Parsed {
   readonly payload: unknown;
 }
 
+/** The `received(…)` selection of a handler that matches an inbox message, and the message's kind. */
 export interface Selected {
   readonly selection: InboxSelection;
   readonly kind: string | undefined;
@@ -15,8 +17,8 @@ export interface Selected {
 }
 
 /**
- * The first of a handler's selections that wants a message. If its kind is in a body that is not JSON, their parsers
- * get to read it.
+ * Returns the first of a handler's selections that matches a message. If the kind is in a body that is not JSON, each
+ * selection's parser is used to read it.
  */
 export function select(
   selections: readonly InboxSelection[],
@@ -25,19 +27,28 @@ export function select(
   const certain = selections.find((each) => [kind, ...kinds].some((one) => selects(each, one)));
   if (certain || !unreadField) return certain && { selection: certain, kind };
   let uncertain: Selected | undefined;
-  for (const selection of selections.filter((each) => kind === undefined || mayBeginWith(each.kind!, kind))) {
+  for (const selection of selections) {
+    const pattern = selection.kind;
+    if (kind !== undefined && pattern !== undefined && !mayBeginWith(pattern, kind)) continue;
     const field = propertyOf(parse(selection, body)?.payload, unreadField);
-    const read = typeof field === 'string' ? [kind ?? [], field].flat().join('.') : undefined;
-    if (read === undefined) uncertain ??= { selection, kind, isUncertain: true };
-    else if (selects(selection, read)) return { selection, kind: read };
+    if (typeof field !== 'string') {
+      uncertain ??= { selection, kind, isUncertain: true };
+      continue;
+    }
+    const fullKind = kind === undefined ? field : `${kind}.${field}`;
+    if (selects(selection, fullKind)) return { selection, kind: fullKind };
   }
   return uncertain;
 }
 
+/** Whether a `received(…)` selection matches a message's kind. A selection without a kind matches every message. */
 export const selects = (selection: InboxSelection, kind: string | undefined): boolean =>
   selection.kind === undefined || matchesKind(selection.kind, kind);
 
-/** The error is dropped, because those of parsers quote the body. */
+/**
+ * Parses a body with a selection's parser, or returns undefined if that throws. The error is dropped, because the
+ * errors of parsers quote the body.
+ */
 export function parse(selection: InboxSelection, body: Buffer): Parsed | undefined {
   try {
     return { payload: selection.parse(body) };

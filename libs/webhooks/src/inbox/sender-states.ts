@@ -4,13 +4,14 @@ import { codeOf, Loop, type OwnDatabase } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
 import type { Noted } from '../receive/sender-log';
 
-/** In ms. However many requests arrive, a process writes once in this time. */
+/** How long results are buffered before they are written. A process writes once in this time, however many arrive. */
 const writeAfter = 2_000;
+/** How long the next write of results is delayed after one has failed. */
 const retryAfter = 30_000;
 
 /**
- * $1 JSON: a list of {@link Noted}, with `age` in ms, so that the times are by the database's clock. Sorted against
- * deadlocks.
+ * Adds buffered results to the counts and streaks in `webhook_senders`. The rows are sorted to avoid deadlocks. $1 a
+ * JSON list of {@link Noted}, each with its `age` in ms, so that the times follow the database's clock
  */
 const writeSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_senders AS s (source, outcome, reason, kind, count, first_at, last_at, streak, streak_since, problem)
@@ -27,12 +28,14 @@ SELECT n.source, n.outcome, n.reason, n.kind, n.count, t.at, t.at, n.count, t.at
                    SELECT FROM ${schema}.webhook_senders a WHERE ${endsStreak} AND a.last_at >= s.streak_since) AS goes_on) run)`;
 
 /**
- * Writes the results of each sender's requests to `webhook_senders`, where all processes can see it. A crash loses the
- * last seconds.
+ * Buffers the results of each sender's requests and writes them to `webhook_senders`, where all processes can see them.
+ * A crash loses the last seconds.
  */
 export class SenderStates {
+  /** The buffered results, merged by reason and sender. */
   private readonly unwritten = new Map<string, Noted>();
   private readonly loop = new Loop(() => this.write());
+  /** Whether the last write failed. Only the first failure in a row is logged. */
   private isFailing = false;
 
   constructor(
@@ -40,6 +43,7 @@ export class SenderStates {
     private readonly database: () => OwnDatabase,
   ) {}
 
+  /** Buffers a result, and schedules a write. */
   add(noted: Noted): void {
     const key = `${noted.reason} ${noted.source}`;
     const other = this.unwritten.get(key);
@@ -48,7 +52,7 @@ export class SenderStates {
     this.loop.wake(this.isFailing ? retryAfter : writeAfter);
   }
 
-  /** Writes the rest, but doesn't hold up a shutdown while PostgreSQL is down. */
+  /** Writes the remaining results at shutdown. It gives up after a timeout, because PostgreSQL may be down. */
   stop(): Promise<void> {
     return withTimeout(
       writeAfter,
@@ -56,6 +60,7 @@ export class SenderStates {
     );
   }
 
+  /** Writes the buffered results to `webhook_senders`, and buffers them again if that fails. */
   private async write(): Promise<void> {
     const all = [...this.unwritten.values()];
     if (all.length === 0) return;

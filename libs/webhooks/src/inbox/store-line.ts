@@ -1,36 +1,44 @@
 import { RequestTimeoutError } from '../../../queue/src';
+import { minuteMs, secondMs, Semaphore } from '../../../utils/src';
 
-/** How long a message may have waited when its turn comes, in ms: while stores succeed, and after one has failed. */
-const [patience, patienceInOutage] = [60_000, 5_000];
+/** The longest that a message may have waited for a connection, while the inbox's writes succeed. */
+const maxWaitMs = minuteMs;
+/** The longest that a message may have waited for a connection, after a write has failed. */
+const maxWaitInOutageMs = 5 * secondMs;
 
 /**
- * The line in front of the inbox's connections. In the pool's own, a burst of large messages would time out although
- * PostgreSQL works, and GitHub doesn't send a message again.
+ * Limits the inbox's concurrent writes to its number of connections. In the pool's queue, a burst of large messages
+ * would time out although PostgreSQL works, and GitHub doesn't send a message again.
  */
 export class StoreLine {
-  private readonly waiting: (() => void)[] = [];
+  private readonly semaphore: Semaphore;
+  /** Whether the last write failed, which suggests that PostgreSQL is down. */
   private isFailing = false;
 
-  constructor(private free: number) {}
+  constructor(maxConcurrentWrites: number) {
+    this.semaphore = new Semaphore(maxConcurrentWrites);
+  }
 
-  /** @throws RequestTimeoutError */
-  async take<T>(work: () => Promise<T>): Promise<T> {
-    const since = performance.now();
-    if (this.free > 0) this.free -= 1;
-    else await new Promise<void>((resolve) => this.waiting.push(resolve));
-    try {
-      const limit = this.isFailing ? patienceInOutage : patience;
-      if (performance.now() - since > limit) throw new RequestTimeoutError(limit);
-      const result = await work().catch((error: unknown) => {
-        this.isFailing = true;
-        throw error;
-      });
-      this.isFailing = false;
-      return result;
-    } finally {
-      const next = this.waiting.shift();
-      if (next) next();
-      else this.free += 1;
-    }
+  /**
+   * Runs a write as soon as a connection is free.
+   *
+   * @throws RequestTimeoutError if the write has waited too long by then
+   */
+  take<T>(write: () => Promise<T>): Promise<T> {
+    const queuedAt = performance.now();
+    return this.semaphore.run(() => {
+      const limitMs = this.isFailing ? maxWaitInOutageMs : maxWaitMs;
+      if (performance.now() - queuedAt > limitMs) throw new RequestTimeoutError(limitMs);
+      return write().then(
+        (result) => {
+          this.isFailing = false;
+          return result;
+        },
+        (error: unknown) => {
+          this.isFailing = true;
+          throw error;
+        },
+      );
+    });
   }
 }

@@ -9,6 +9,7 @@ import {
   type OwnDatabase,
   type QueueSeam,
 } from '../../../queue/src';
+import { dayMs } from '../../../utils/src';
 import { WebhookConfigurationError, WebhookInboxError } from '../errors';
 import type { WebhookReceivers } from '../receive/webhook-receivers';
 import { receiptValues } from '../receive/receipts.sql';
@@ -25,7 +26,11 @@ export interface StoredMessage {
   readonly state: 'stored' | 'duplicate' | 'ignored';
 }
 
-/** @internal */
+/**
+ * The dependencies of `WebhookInbox`.
+ *
+ * @internal
+ */
 export interface InboxParts {
   readonly seam: QueueSeam;
   readonly handlers: DeliveryHandlers;
@@ -35,16 +40,21 @@ export interface InboxParts {
   readonly keyring: WebhookKeyring | undefined;
 }
 
-/** Stripe's events can be sent again by hand for 30 days. In ms. */
-const receiptsKeptFor = 35 * 86_400_000;
-/** Of each statement, in ms. Senders wait 10 to 30 s for an answer. */
+/** How long the inbox keeps a receipt to detect duplicates. Stripe's events can be resent by hand for 30 days. */
+const receiptsKeptFor = 35 * dayMs;
+/** The timeout of each statement that stores a message. Senders wait 10 to 30 s for a response. */
 const timeout = 5_000;
+/** The size of the inbox's connection pool. */
 const connections = 5;
 
 /** Stores messages from other services, encrypted, together with a delivery for each handler that selects them. */
 export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
+  /** The handlers of each sender, cached on first use. */
   private bySender: ReadonlyMap<string, readonly Handler[]> | undefined;
-  /** Its own connections, so that answers don't wait for handlers or requests that hold those of the application. */
+  /**
+   * The inbox's connection pool. It is separate, so that responses don't wait for handlers or requests that hold the
+   * application's connections.
+   */
   private database: OwnDatabase | undefined;
   private readonly line = new StoreLine(connections);
   private readonly states: SenderStates;
@@ -62,7 +72,11 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     });
   }
 
-  /** @throws WebhookConfigurationError */
+  /**
+   * Registers the inbox's senders, clean-up and metric, if this process has a handler for any sender.
+   *
+   * @throws WebhookConfigurationError
+   */
   onModuleInit(): void {
     const { seam, cleaner, metrics, receivers } = this.parts;
     if (this.senders().size === 0) return;
@@ -71,6 +85,7 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     metrics.add(receivers.counts);
   }
 
+  /** Writes the buffered results of senders, and closes the inbox's connections. */
   async onApplicationShutdown(): Promise<void> {
     await this.states.stop();
     await this.database?.onApplicationShutdown();
@@ -78,7 +93,7 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
 
   /**
    * Stores a message in a separate transaction, and resolves after the commit. The options `path` and `from` call it.
-   * In a route or consumer of your own, wait for it before you answer or acknowledge.
+   * In your own route or consumer, await it before you respond or acknowledge.
    *
    * @throws WebhookInboxError, WebhookConfigurationError. Nest answers both with 500, so that the sender tries again
    */
@@ -101,26 +116,31 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     }
   }
 
+  /** Returns the inbox's connection pool, which is opened on first use. */
   private connections(): OwnDatabase {
-    return (this.database ??= this.parts.seam.connect('inbox', connections));
+    this.database ??= this.parts.seam.connect('inbox', connections);
+    return this.database;
   }
 
+  /** Stores the encrypted message, its receipt and its handlers' deliveries in one transaction. */
   private async write(handlers: readonly Handler[], message: CheckedMessage): Promise<StoredMessage['state']> {
-    const { seam, keyring } = this.parts;
+    const { seam } = this.parts;
+    // A sender has handlers only if there is a keyring.
+    const keyring = this.parts.keyring!;
     const { source } = message;
     const id = uuidv7();
     const drafts = draftsFor(handlers, message, id).map((draft) => ({ ...draft, id: uuidv7() }));
-    // Without a receipt, so that the sender can send it again once there is a handler.
+    // No receipt is stored, so that the sender can send the message again once there is a handler.
     if (drafts.length === 0) return 'ignored';
     const work = async (tx: CallerTransaction): Promise<StoredMessage['state']> => {
-      const body = keyring!.sealBytes(inboxPlace(source, id), message.body);
+      const body = keyring.sealBytes(inboxPlace(source, id), message.body);
       const json = message.headers && Buffer.from(JSON.stringify(message.headers));
-      const headers = json ? keyring!.sealBytes(headersPlace(source, id), json) : null;
+      const headers = json ? keyring.sealBytes(headersPlace(source, id), json) : null;
       const ids = drafts.map((draft) => draft.id);
       const receipt = receiptValues(source, message.id, receiptsKeptFor);
-      const rows = await tx.query(this.storeOnce, [tx.token, ...receipt, id, ids, keyring!.primary.id, body, headers]);
+      const rows = await tx.query(this.storeOnce, [tx.token, ...receipt, id, ids, keyring.primary.id, body, headers]);
       if (rows.length === 0) return 'duplicate';
-      // Last, since it locks the ordering keys.
+      // The deliveries come last, because enqueuing them locks their ordering keys.
       await this.parts.handlers.enqueue(tx, drafts);
       return 'stored';
     };
@@ -131,7 +151,10 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     }
   }
 
-  /** A process without the sender's handlers would acknowledge and drop every message. */
+  /**
+   * Returns a sender's handlers. It throws if there are none, because this process would otherwise acknowledge and drop
+   * every message.
+   */
   private handlersOf(source: string): readonly Handler[] {
     const handlers = this.senders().get(source);
     if (handlers) return handlers;
@@ -142,25 +165,28 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
   }
 
   /**
-   * Found on first use, since a consumer may start before this module's hook has run.
+   * Returns the handlers of each sender. They are looked up on first use, because a consumer may start before this
+   * module's hook has run.
    *
-   * @throws WebhookConfigurationError
+   * @throws WebhookConfigurationError for an unknown sender or a missing keyring
    */
   private senders(): ReadonlyMap<string, readonly Handler[]> {
     if (this.bySender) return this.bySender;
     const { handlers, receivers, keyring } = this.parts;
     const found = new Map<string, Handler[]>();
-    for (const [handler, sender] of handlers
-      .all()
-      .flatMap((each) => sendersOf(each).map((name) => [each, name] as const))) {
-      receivers.get(sender, `received("${sender}") on ${handler.place}`);
-      if (!keyring) {
-        throw new WebhookConfigurationError(
-          `WebhooksModule: the messages for ${handler.place} are stored encrypted, and there is no keyring. Set keyring: WebhookKeyring.from(…).`,
-        );
+    for (const handler of handlers.all()) {
+      for (const sender of sendersOf(handler)) {
+        // This throws for an unknown sender.
+        receivers.get(sender, `received("${sender}") on ${handler.place}`);
+        if (!keyring) {
+          throw new WebhookConfigurationError(
+            `WebhooksModule: the messages for ${handler.place} are stored encrypted, and there is no keyring. Set keyring: WebhookKeyring.from(…).`,
+          );
+        }
+        found.set(sender, [...(found.get(sender) ?? []), handler]);
       }
-      found.set(sender, [...(found.get(sender) ?? []), handler]);
     }
-    return (this.bySender = found);
+    this.bySender = found;
+    return found;
   }
 }

@@ -26,10 +26,11 @@ export class NamespaceChannel implements RuntimeHandler {
     private readonly http: OutboundHttp,
   ) {}
 
+  /** Decrypts an event, signs it and posts it to the namespace's destination. */
   async send(delivery: Delivery, attempt: Attempt): Promise<Outcome> {
     const message = this.open(delivery);
     if ('type' in message) return message;
-    // No DNS lookup and no connection.
+    // An offline key causes no DNS lookup and no connection.
     if (this.offline) return skipped('offline');
     const headers = signedHeaders(this.keys, { ...message, id: messageIdOf(delivery.id) }, Date.now());
     const result = await postWebhook(this.http, this.config.destination.url(), headers, message.body, attempt);
@@ -38,19 +39,20 @@ export class NamespaceChannel implements RuntimeHandler {
     return outcome;
   }
 
-  /** The 2xx status of an attempt made by this process; undefined if the receiver did not accept the message. */
+  /** Returns the 2xx status of this process's attempt, or undefined if the receiver did not accept the message. */
   statusOf(delivery: Delivery): number | undefined {
     return this.accepted.get(delivery);
   }
 
+  /** Decrypts a delivery's message, or returns the outcome of the attempt if that fails. */
   private open({ id, payload }: Delivery): Message | Outcome {
     try {
       return openMessage(this.keyring, [this.config.channel, id], payload);
     } catch (error) {
       if (!(error instanceof SealBrokenError)) throw error;
       if (error.reason === 'unknown_key') return retry('storage_key_missing');
-      // The namespace's control record proves the primary key, so this row was changed. An older key may be the wrong
-      // one.
+      // The namespace's control record proves that the primary key is right, so a row under that key was changed. An
+      // older key may be the wrong one, so its rows are retried.
       return Object(payload).key === this.keyring.primary.id ? failed('seal_broken') : retry('seal_broken');
     }
   }

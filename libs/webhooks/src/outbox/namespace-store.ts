@@ -6,14 +6,15 @@ import { WebhookConfigurationError } from '../errors';
 import type { WebhookSigningKey } from '../sign/signing-key';
 import type { WebhookConfig } from './webhook-config';
 
-/** $1 namespace · $2 control record */
+/** Creates a namespace unless it exists. $1 namespace · $2 control record */
 const insertNamespaceSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_namespaces (namespace, control, created_at) VALUES ($1, $2::jsonb, clock_timestamp())
 ON CONFLICT (namespace) DO NOTHING`;
 
 /**
- * Spreads the quota over 32 counters, unless the namespace has them. Counts existing events too: the namespace may be
- * from release 0.1.0, or its control record was deleted by hand. $1 namespace · $2 quota · $3 channel
+ * Spreads the quota over 32 counters, unless the namespace has them. It counts existing events too, because the
+ * namespace may be from release 0.1.0, or its control record may have been deleted by hand. $1 namespace · $2 quota ·
+ * $3 channel
  */
 const insertCountersSql = (schema: string): string => `
 WITH counter AS (
@@ -24,18 +25,18 @@ SELECT $1::text, place, room, greatest(0, least(room, there - (sum(room) OVER (O
   FROM counter CROSS JOIN (SELECT count(*) AS there FROM ${schema}.deliveries d WHERE d.channel = $3) retained
  WHERE room > 0 AND NOT EXISTS (SELECT FROM ${schema}.webhook_places p WHERE p.namespace = $1::text)`;
 
-/** $1 namespace */
+/** Locks and returns a namespace's control record: its fixed settings, encrypted. $1 namespace */
 const lockNamespaceSql = (schema: string): string =>
   `SELECT control FROM ${schema}.webhook_namespaces WHERE namespace = $1 FOR UPDATE`;
 
-/** $1 namespace · $2 control record, sealed under the new primary key */
+/** Replaces a namespace's control record. $1 namespace · $2 control record, sealed under the new primary key */
 const resealSql = (schema: string): string =>
   `UPDATE ${schema}.webhook_namespaces SET control = $2::jsonb WHERE namespace = $1`;
 
 /**
  * Records an event in the caller's transaction, which stays usable in every case. $2 namespace · $3 channel · $4 tag of
  * the event key · $5 tag of the content · $6 delivery id · $7 event id · $8 sealed message · $9 window in ms · $10
- * event and $11 delivery of the handler that calls, or null
+ * event and $11 delivery of the calling handler, or null
  */
 const enqueue = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -52,7 +53,7 @@ const enqueue = (schema: string): GuardedStatement =>
 /** Checks that a delivery belongs to the namespace. $1 id · $2 channel */
 const belongsSql = (schema: string): string => `SELECT FROM ${schema}.deliveries d WHERE d.id = $1 AND d.channel = $2`;
 
-/** Failed events, newest first. $1 channel · $2 limit */
+/** Selects a namespace's failed events, newest first. $1 channel · $2 limit */
 const failedSql = (schema: string): string => `
 SELECT d.id, d.payload, d.attempts, d.last_error, d.settled_at
   FROM ${schema}.deliveries d
@@ -64,8 +65,8 @@ SELECT d.id, d.payload, d.attempts, d.last_error, d.settled_at
 const isPastWindowSql = `SELECT $1::timestamptz <= clock_timestamp() - $2::float8 * interval '1 ms' AS past`;
 
 /**
- * Deletes ended events that were created before a given time, and frees their quota. Skips rows and counters that are
- * locked by other transactions: waiting for one counter would block enqueues on the counters already locked here. $1
+ * Deletes ended events that were created before a given time, and frees their quota. It skips rows and counters that
+ * other transactions have locked, because waiting for one counter would block enqueues on those already locked. $1
  * channel · $2 time · $3 limit · $4 namespace
  */
 const purgeTerminalSql = (schema: string): string => `
@@ -88,6 +89,7 @@ WITH counter AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count FROM deleted`;
 
+/** A failed event of a namespace, as its row in `deliveries`. */
 interface FailedRow {
   readonly id: string;
   readonly payload: unknown;
@@ -105,14 +107,15 @@ interface NewEvent {
   /** HMAC of kind and body. */
   readonly contentTag: string;
   readonly sealed: Sealed;
-  /** In ms. */
+  /** How long after recording the event may be sent, in ms. */
   readonly window: number;
 }
 
 /**
- * - `inserted`
- * - `duplicate`, `conflict`: the event key exists with the same or with other content; `id` is the delivery recorded
- *   under it
+ * The result of the statement that records an event:
+ *
+ * - `inserted`: the event is new
+ * - `duplicate`, `conflict`: the event key exists with the same or with other content, in the delivery `id`
  * - `full`: the quota is used up
  * - `busy`: concurrent transactions held locks for too long
  * - `unknown`: the control record is missing
@@ -121,7 +124,6 @@ type EnqueueAnswer =
   | { readonly outcome: 'inserted' | 'duplicate' | 'conflict'; readonly id: string }
   | { readonly outcome: 'full' | 'busy' | 'unknown' };
 
-/** In ms. */
 const statementTimeout = 10_000;
 
 /** The database access of one namespace. */
@@ -138,7 +140,11 @@ export class NamespaceStore {
     this.enqueueStatement = enqueue(seam.schema);
   }
 
-  /** @throws TransactionRequiredError */
+  /**
+   * Runs `work` in the caller's open transaction.
+   *
+   * @throws TransactionRequiredError
+   */
   joinTransaction<T>(tx: Transaction, work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
     return this.seam.joinTransaction(tx, work);
   }
@@ -179,21 +185,27 @@ export class NamespaceStore {
     return answer!;
   }
 
+  /** Whether a delivery belongs to this namespace. */
   async has(deliveryId: string): Promise<boolean> {
     const found = await this.seam.database.rows(belongsSql(this.schema), [deliveryId, this.channel]);
     return found.length === 1;
   }
 
+  /** Lists the namespace's failed events, newest first. */
   failed(limit: number): Promise<FailedRow[]> {
     const values = [this.channel, limit];
     return this.seam.database.transaction((run) => run<FailedRow>(failedSql(this.schema), values), statementTimeout);
   }
 
-  /** @returns the number of deleted events; undefined when `before` is less than one window ago */
+  /**
+   * Deletes up to `limit` ended events that were created before a given time, and frees their quota.
+   *
+   * @returns the number of deleted events, or undefined if `before` is less than one window ago
+   */
   purgeTerminal(before: Date, limit: number, window: number): Promise<number | undefined> {
     return this.seam.database.transaction(async (run) => {
       const [answer] = await run<{ past: boolean }>(isPastWindowSql, [before, window]);
-      if (!answer!.past) return undefined;
+      if (!answer?.past) return undefined;
       const values = [this.channel, before, limit, this.namespace];
       const [purged] = await run<{ count: number }>(purgeTerminalSql(this.schema), values);
       return purged!.count;
@@ -204,6 +216,7 @@ export class NamespaceStore {
 /** The settings that are fixed when a namespace is created. */
 type Bound = Readonly<Record<string, unknown>>;
 
+/** Returns the settings that a namespace's control record fixes. Their keys are stored, and appear in errors. */
 const boundOf = (config: WebhookConfig, key: WebhookSigningKey): Bound => ({
   destination: config.destination.url(),
   mode: `${config.destination.mode}, ${key.offline ? 'offline' : 'live'}`,
@@ -215,14 +228,18 @@ const boundOf = (config: WebhookConfig, key: WebhookSigningKey): Bound => ({
   'standard keys': config.standardKeys.map((each) => each.fingerprint()).toSorted(),
 });
 
+/** Returns the encryption context (associated data) that binds a control record to its namespace. */
 export const controlPlace = (namespace: string): string[] => ['control', namespace];
 
+/** Creates a namespace's control record by encrypting its fixed settings under the primary storage key. */
 export const sealControl = (keyring: WebhookKeyring, config: WebhookConfig, key: WebhookSigningKey): Sealed =>
   keyring.seal(controlPlace(config.namespace), Buffer.from(JSON.stringify(boundOf(config, key))));
 
 /**
+ * Checks that a namespace is opened with the settings that it was created with.
+ *
  * @param sealed the stored control record
- * @throws WebhookConfigurationError when it can't be opened, or differs from the current settings
+ * @throws WebhookConfigurationError if the record can't be decrypted, or differs from the current settings
  */
 export function requireSame(
   keyring: WebhookKeyring,
@@ -242,6 +259,7 @@ export function requireSame(
   );
 }
 
+/** Decrypts a namespace's control record, or throws `WebhookConfigurationError`. */
 function openControl(keyring: WebhookKeyring, namespace: string, sealed: unknown): Bound {
   try {
     return JSON.parse(keyring.open(controlPlace(namespace), sealed).toString('utf8')) as Bound;

@@ -22,7 +22,7 @@ export class WebhookDestination extends Redacted {
   }
 
   /**
-   * An HTTPS URL that you have approved. Never pass a URL from a request.
+   * Creates a destination from an HTTPS URL that you have approved. Never pass a URL from a request.
    *
    * @throws WebhookConfigurationError for URLs that can be rejected without a DNS lookup
    */
@@ -54,11 +54,12 @@ export class WebhookDestination extends Redacted {
     return new WebhookDestination('loopback-test', url, ca);
   }
 
-  /** Use it only for the request and the sealed control record. */
+  /** Returns the URL, which may contain a secret. Use it only for the request and the sealed control record. */
   url(): string {
     return this.#url;
   }
 
+  /** Returns the PEM certificate that a test destination trusts in addition to the public roots. */
   ca(): string | undefined {
     return this.#ca;
   }
@@ -68,6 +69,7 @@ export class WebhookDestination extends Redacted {
   }
 }
 
+/** Whether the text is an X.509 certificate with a subject. */
 function isCertificate(text: string): boolean {
   try {
     return new X509Certificate(text).subject !== '';
@@ -76,7 +78,7 @@ function isCertificate(text: string): boolean {
   }
 }
 
-/** The number of attempts that fit into a window. */
+/** The maximum number of attempts for an outbox event. The backoff fits all of them into the delivery window. */
 export const attemptsInWindow = 10;
 
 /**
@@ -90,7 +92,7 @@ export const backoffOver = (window: number): { first: number; max: number } => (
 });
 
 const options = {
-  /** Chosen by the application, never by a caller: 1 to 128 of `A-Z a-z 0-9 . _ : -`. */
+  /** A name chosen by the application, never by a caller: 1 to 128 of `A-Z a-z 0-9 . _ : -`. */
   namespace: required<string, string>({ read: checkNamespace }),
   destination: required(
     secretLike<WebhookDestination>(
@@ -103,7 +105,7 @@ const options = {
   quota: required(count(1, 99_999)),
   /** How long after recording an event may be sent: `'1m'` to `'7d'`. Default: `'1d'`. */
   window: byDefault('1d', duration('1m', '7d')),
-  /** Default: `['rullst-v1']`. */
+  /** The signature schemes to send. Default: `['rullst-v1']`. */
   schemes: byDefault(
     ['rullst-v1'],
     like<readonly WebhookScheme[]>(
@@ -127,6 +129,7 @@ const options = {
   ),
 };
 
+/** The settings of a namespace, as passed to `new WebhookConfig(…)`. */
 export interface WebhookConfigOptions extends Given<typeof options> {}
 
 /**
@@ -137,14 +140,15 @@ export interface WebhookConfigOptions extends Given<typeof options> {}
 export class WebhookConfig extends Redacted {
   readonly namespace: string;
   readonly destination: WebhookDestination;
+  /** The maximum number of retained events, including ended ones. */
   readonly quota: number;
-  /** In ms. */
+  /** How long after recording an event may be sent, in ms. */
   readonly window: number;
   readonly schemes: readonly WebhookScheme[];
   readonly standardKeys: readonly StandardSigner[];
   /**
-   * Rejects test destinations and offline signing keys. True when `NODE_ENV` is `production`, or after
-   * {@link requireProduction}.
+   * Whether test destinations and offline signing keys are rejected. It is true when `NODE_ENV` is `production`, or
+   * after {@link requireProduction}.
    */
   readonly production: boolean;
   readonly #options: WebhookConfigOptions;
@@ -168,7 +172,8 @@ export class WebhookConfig extends Redacted {
     this.schemes = schemes;
     this.standardKeys = [...read.standardKeys];
     const subject = `Namespace "${namespace}"`;
-    if (schemes.includes('standard') !== this.standardKeys.length > 0) {
+    const hasStandardKeys = this.standardKeys.length > 0;
+    if (schemes.includes('standard') !== hasStandardKeys) {
       throw new WebhookConfigurationError(
         `${subject}: the scheme standard and standardKeys must be set together. Add the missing one, or leave both out.`,
       );

@@ -40,8 +40,10 @@ export type Dispatched =
   | { readonly type: 'failed'; readonly id: string; readonly code: string };
 
 /**
- * @param status the receiver's 2xx status; undefined if it did not accept the message
- * @throws WebhookAcknowledgementError, WebhookClaimLostError when the outcome could not be stored
+ * Converts the queue's result of a manual send to the result of `dispatchNext`.
+ *
+ * @param status the receiver's 2xx status, or undefined if it did not accept the message
+ * @throws WebhookAcknowledgementError, WebhookClaimLostError if the outcome could not be stored
  */
 function dispatchedOf(
   delivered: DeliveredByHand | undefined,
@@ -147,7 +149,7 @@ interface OutboxParts extends RecordParts {
   readonly onClose: () => void;
 }
 
-/** Maximum number of rows per call. */
+/** The maximum number of events that one call of `failed` lists, or of `purgeTerminal` deletes. */
 const mostRows = 100;
 
 /**
@@ -169,7 +171,7 @@ export class WebhookOutbox extends Redacted {
     return this.#parts.config.namespace;
   }
 
-  /** The signing key is an offline key, so nothing is actually sent. */
+  /** Whether the signing key is an offline key, so that nothing is actually sent. */
   get offline(): boolean {
     return this.#parts.key.offline;
   }
@@ -273,6 +275,7 @@ export class WebhookOutbox extends Redacted {
     return this.namespace;
   }
 
+  /** Runs a queue operation on a message of this namespace, and converts its state error to `WebhookStateError`. */
   async #operate(messageId: string, operation: (deliveryId: string) => Promise<unknown>): Promise<void> {
     const { store } = this.#open();
     const id = deliveryIdOf(messageId);
@@ -285,6 +288,7 @@ export class WebhookOutbox extends Redacted {
     }
   }
 
+  /** Returns the outbox's dependencies, or throws `WebhookClosedError` after {@link close}. */
   #open(): OutboxParts {
     if (this.#closing) throw new WebhookClosedError(this.namespace);
     return this.#parts;
@@ -297,8 +301,10 @@ export class WebhookOutbox extends Redacted {
   }
 }
 
+/** Returns the actor that the audit trail records for a cancel or retry. */
 const actorOf = ({ actor = 'webhooks' }: { actor?: string }): { actor: string } => ({ actor });
 
+/** Returns the number of events to list or purge, or throws `WebhookInputError` if it is out of range. */
 function checkLimit(limit: number): number {
   if (Number.isInteger(limit) && limit >= 1 && limit <= mostRows) return limit;
   throw new WebhookInputError('limit', `a whole number from 1 to ${mostRows}`);

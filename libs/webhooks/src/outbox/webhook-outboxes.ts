@@ -11,9 +11,10 @@ import { NamespaceStore, requireSame, sealControl } from './namespace-store';
 import { WebhookOutbox } from './webhook-outbox';
 import { NamespaceChannel } from './namespace-channel';
 
-/** A value that the class which receives it checks. */
+/** An option rule that accepts any value, because the class that receives the value validates it. */
 const checkedLater = <T>(): Rule<T, T> => ({ read: (value) => value as T });
 
+/** The option rules for an outbox's workers in this process. */
 const workerOptions = {
   /** Number of workers for the namespace in this process. Default: `workers` of the module. 0 to dispatch by hand. */
   workers: checkedLater<number>(),
@@ -24,7 +25,7 @@ const workerOptions = {
 /** Settings of an outbox in this process. They are not part of the namespace. */
 export interface OutboxWorkers extends Given<typeof workerOptions> {}
 
-/** A namespace to open. */
+/** The option rules for one entry of `outboxes`: a namespace to open, its signing key and its workers. */
 export const outboxOptions = {
   config: required(instanceOf(WebhookConfig)),
   signingKey: required(instanceOf(WebhookSigningKey)),
@@ -34,6 +35,7 @@ export const outboxOptions = {
 /** HTTP options that the application may set. The profile is always `strict`. */
 export type WebhookHttpOptions = Omit<OutboundHttpOptions, 'profile' | 'timeout' | 'connectTimeout'>;
 
+/** The option rules for `http`. They only reject unknown names, because `OutboundHttp` validates the values. */
 export const webhookHttpOptions = {
   deny: checkedLater(),
   allow: checkedLater(),
@@ -56,7 +58,7 @@ export class WebhookOutboxes implements OnApplicationShutdown {
     private readonly seam: QueueSeam,
     private readonly operations: DeliveryOperations,
     private readonly obstacles: Obstacles,
-    /** If undefined, each call of {@link open} must pass a keyring. */
+    /** The module's keyring. If it is undefined, each call of {@link open} must pass one. */
     private readonly keyring: WebhookKeyring | undefined,
     private readonly http: WebhookHttpOptions = {},
   ) {}
@@ -115,11 +117,12 @@ export class WebhookOutboxes implements OnApplicationShutdown {
     );
   }
 
-  /** Runs after the hook that stops all workers. */
+  /** Closes all outboxes. Nest calls it after the hook that stops all workers. */
   async onApplicationShutdown(): Promise<void> {
     await Promise.all([...this.byNamespace.values()].map((outbox) => outbox.close()));
   }
 
+  /** Checks or creates the namespace's control record, opens its channel, and builds its outbox. */
   private async openNew(
     config: WebhookConfig,
     key: WebhookSigningKey,
@@ -177,18 +180,24 @@ export class WebhookOutboxes implements OnApplicationShutdown {
     });
   }
 
+  /** Creates the HTTP client for a namespace's destination. */
   private clientFor({ destination, production }: WebhookConfig): OutboundHttp {
     const ca = destination.ca();
     // With `requireProduction`, `production: false` would report contradicting options instead of the test destination.
     const strict = production || this.http.requireProduction === true;
-    const testMode = destination.mode === 'loopback-test' && (ca === undefined ? true : { ca });
+    const loopbackMode = ca === undefined ? true : { ca };
+    const testMode = destination.mode === 'loopback-test' && loopbackMode;
     return new OutboundHttp({ ...this.http, profile: 'strict', production: strict, testMode }, (message) =>
       this.logger.warn(message),
     );
   }
 }
 
-/** @throws WebhookConfigurationError */
+/**
+ * Checks that no signing key is also a storage key, and that production uses no offline key.
+ *
+ * @throws WebhookConfigurationError
+ */
 function requireFitting(config: WebhookConfig, key: WebhookSigningKey, keyring: WebhookKeyring): void {
   const subject = `Namespace "${config.namespace}"`;
   const secrets = [key, ...config.standardKeys];

@@ -5,15 +5,15 @@ import { Refusal } from './refusal';
 
 /** A request that is not verified yet. */
 export interface UnverifiedRequest {
-  /** By lower-case name. Several lines of a header are joined with a comma. */
+  /** The headers by lower-case name. Several lines of a header are joined with a comma. */
   readonly headers: Readonly<Record<string, string | undefined>>;
-  /** Decompressed, if the request has a `Content-Encoding`. */
+  /** The body, decompressed if the request has a `Content-Encoding`. */
   readonly body: Buffer;
 }
 
-/** What the option `verify` gets. */
+/** The request that is passed to the option `verify`, with its method, URL and route parameters. */
 export interface RoutedRequest extends UnverifiedRequest {
-  /** In upper case. */
+  /** The HTTP method, in upper case. */
   readonly method: string;
   /** Path and query as they arrived, with the global prefix, and without scheme and host. */
   readonly url: string;
@@ -21,23 +21,20 @@ export interface RoutedRequest extends UnverifiedRequest {
   readonly params: Readonly<Record<string, string | undefined>>;
 }
 
-/** What a function for a scheme returns for a valid request. */
+/** The result that the option `verify` returns for a valid request. */
 export interface VerifiedRequest {
   /**
-   * The same on every attempt of the sender, 1 to 255 characters. If each tenant has its own secret, include the
+   * An id of 1 to 255 characters that is the same on every attempt. If each tenant has its own secret, include the
    * tenant.
    */
   readonly id: string;
-  /** What handlers select by. Default: the field `type` of a JSON body. */
+  /** The kind by which handlers select the message. Default: the field `type` of a JSON body. */
   readonly kind?: string | undefined;
   /** The signed time, in seconds since 1970. The request is refused unless it is within `tolerance`. */
   readonly signedAt?: number | undefined;
   /** Values that handlers get as `message.headers`, under any names. They are stored encrypted. */
   readonly headers?: Readonly<Record<string, string | undefined>> | undefined;
-  /**
-   * What the module's route answers with its 200, for senders that expect a challenge or XML. `type` is the content
-   * type.
-   */
+  /** The body and content type of the route's 200 response, for senders that expect a challenge or XML. */
   readonly reply?: { readonly type: string; readonly body: string } | undefined;
 }
 
@@ -49,11 +46,14 @@ export type VerifyRequest<Request = UnverifiedRequest> = (
   request: Request,
 ) => VerifiedRequest | false | null | undefined | Promise<VerifiedRequest | false | null | undefined>;
 
-/** Codes of sockets, DNS and `fetch`, and the SQLSTATE classes of a database that is down or overloaded. */
+/** Matches the error codes of sockets, DNS and `fetch`, and the SQLSTATE of a database that is down or overloaded. */
 const outageCodes =
   /^(E(CONN\w+|TIMEDOUT|PIPE|NOTFOUND|AI_AGAIN|HOSTUNREACH|NETUNREACH)|UND_ERR_(\w+_TIMEOUT|SOCKET)|(08|53|57)[0-9P]\d\d)$/;
 
-/** The libraries of most vendors throw for an invalid signature, so other errors count as one. */
+/**
+ * Whether an error from the option `verify` is a temporary outage. Any other error counts as an invalid signature,
+ * because the libraries of most vendors throw for one.
+ */
 function isOutage(error: unknown): boolean {
   if (error instanceof HttpException) return error.getStatus() >= 500;
   const { cause, name } = Object(error) as Partial<Error>;
@@ -61,7 +61,7 @@ function isOutage(error: unknown): boolean {
 }
 
 /**
- * Calls the application's function for a sender.
+ * Verifies a request with the application's function, the sender's option `verify`.
  *
  * @throws Refusal; WebhookConfigurationError if the function returns no id
  */
@@ -85,11 +85,13 @@ export async function verifyCustom(
   );
 }
 
+/** Converts Node's `rawHeaders` to an object with lower-case names. Repeated headers are joined with a comma. */
 export function joinedHeaders(rawHeaders: readonly string[]): Record<string, string> {
   const headers = Object.create(null) as Record<string, string>;
   for (let index = 0; index + 1 < rawHeaders.length; index += 2) {
     const name = rawHeaders[index]!.toLowerCase();
-    headers[name] = name in headers ? `${headers[name]}, ${rawHeaders[index + 1]}` : rawHeaders[index + 1]!;
+    const value = rawHeaders[index + 1]!;
+    headers[name] = name in headers ? `${headers[name]}, ${value}` : value;
   }
   return headers;
 }

@@ -6,33 +6,38 @@ import { replayBody } from './replay-body';
 /** A route whose bodies are read before the application's parsers get them. */
 export interface EarlyRoute {
   readonly source: string;
-  /** In bytes. */
+  /** The maximum size of a body, in bytes. */
   readonly limit: number;
-  /** The module's own route needs only the bytes. A controller may use `@Body()` too. */
+  /** Whether the module serves the route, which then needs only the bytes. A controller may use `@Body()` too. */
   readonly isOwn: boolean;
 }
 
 /**
- * The key of `@RouteConfig`. Nest copies it from a method to the route's handler, and on Fastify to the route's
- * `config`.
+ * The metadata key of `@RouteConfig`. Nest copies its value from a method to the route's handler, and on Fastify to the
+ * route's `config`.
  */
 const configKey = '__fastify_route_config__';
+/** The field of a route's config that marks it as a webhook route. */
 const field = 'nestDeliveriesWebhook';
 
+/** Returns a copy of a route's config that marks it for early body reading. */
 export const withRoute = (config: object | undefined, route: EarlyRoute | undefined): object => ({
   ...config,
   [field]: route,
 });
 
+/** Marks a route's handler, so that its bodies are read before the application's parsers run. */
 export function markRoute(handler: object, route: EarlyRoute | undefined): void {
   const config = Reflect.getMetadata(configKey, handler) as object | undefined;
   Reflect.defineMetadata(configKey, withRoute(config, route), handler);
 }
 
+/** Returns the webhook mark in a route's config, if it has one. */
 export const routeIn = (config: unknown): EarlyRoute | undefined => Object(config)[field] as EarlyRoute | undefined;
+/** Returns the webhook mark on a route's handler, if it has one. */
 export const routeOf = (handler: object): EarlyRoute | undefined => routeIn(Reflect.getMetadata(configKey, handler));
 
-/** The bytes of each request, or why it has none. */
+/** The body of each request that was read before the application's parsers, or the error that prevented it. */
 export const earlyBodies = new WeakMap<IncomingMessage, Buffer | Error>();
 
 /** Reads the body once, and leaves it readable for the application's middleware. */
@@ -41,27 +46,33 @@ export async function readEarly(
   response: ServerResponse,
   { limit }: EarlyRoute,
 ): Promise<Buffer | Error> {
-  if (!earlyBodies.has(request)) {
-    response.once('close', () => request.resume());
-    const found = await findBody(request, limit);
-    earlyBodies.set(request, found instanceof Error ? found : found.bytes);
-    replayBody(request, response, found instanceof Error ? undefined : found.wire);
-  }
-  return earlyBodies.get(request)!;
+  const cached = earlyBodies.get(request);
+  if (cached) return cached;
+  response.once('close', () => request.resume());
+  const found = await findBody(request, limit);
+  const body = found instanceof Error ? found : found.bytes;
+  earlyBodies.set(request, body);
+  replayBody(request, response, found instanceof Error ? undefined : found.wire);
+  return body;
 }
 
+/** Whether the request's content type is `application/json` or ends in `+json`. */
 export const isJsonType = ({ headers }: IncomingMessage): boolean =>
   /^application\/([\w.-]+\+)?json\s*(;|$)/i.test(headers['content-type'] ?? '');
 
-/** Whether JSON may have keys that change prototypes when it is merged into another object. Fastify refuses those. */
+/** Whether a JSON body may cause prototype pollution when it is merged into another object. Fastify refuses those. */
 export const mayPoison = (body: Buffer): boolean => body.includes('"__proto__"') || body.includes('"prototype"');
 
+/** A reviver for `JSON.parse` that drops the keys that can cause prototype pollution. */
 const withoutPoison = (key: string, value: unknown): unknown =>
   key === '__proto__' || (key === 'constructor' && Object.hasOwn(Object(value) as object, 'prototype'))
     ? undefined
     : value;
 
-/** What `@Body()` gets if the application's parser refuses a body: JSON or the fields of a form. Otherwise undefined. */
+/**
+ * Parses a body for `@Body()` when the application's parser can't. It returns JSON or the fields of a form, and
+ * undefined for anything else.
+ */
 export function parsedBody(request: IncomingMessage, body: Buffer): unknown {
   if (/^application\/x-www-form-urlencoded/i.test(request.headers['content-type'] ?? '')) {
     const { __proto__: _, ...fields } = parse(body.toString(), '&', '=', { maxKeys: 0 });

@@ -3,15 +3,19 @@ import { finished } from 'node:stream';
 import { earlyBodies, type EarlyRoute, parsedBody, readEarly, routeOf } from './early-bodies';
 import { Refusal } from './refusal';
 
+/** The `next` callback of an Express middleware. */
 type Next = (error?: unknown) => void;
+/** An Express middleware or route handler. */
 type Handler = (request: ExpressRequest, response: ServerResponse, next: Next) => unknown;
 
 interface ExpressRequest extends IncomingMessage {
+  readonly method: string;
   readonly path: string;
   body?: unknown;
   rawBody?: Buffer;
 }
 
+/** An entry in the stack of Express's router: a middleware or a route. */
 interface Layer {
   readonly name: string;
   handle: Handler;
@@ -19,35 +23,40 @@ interface Layer {
   match(path: string): unknown;
 }
 
+/** The parts of an Express application that early body reading uses. */
 export interface ExpressApp extends Handler {
   readonly router: { readonly stack: Layer[] };
-  /** Express 4, where reading `router` throws. */
+  /** The router of Express 4, where reading `router` throws. */
   readonly _router?: { readonly stack: Layer[] };
   use(middleware: Handler | ((error: unknown, ...rest: Parameters<Handler>) => unknown)): void;
 }
 
-/** The `type` of body-parser's errors that say nothing against a request whose signature is right. */
+/** Matches the `type` of the body-parser errors that must not reject a webhook with a valid signature. */
 const parserRefusals =
   /^(entity\.(too\.large|parse\.failed)|parameters\.too\.many|(charset|encoding)\.unsupported|querystring\.|stream\.not\.readable)/;
 
-/** The functions of body-parser. Nest recognises them by these names too. */
+/** Matches the names of body-parser's middleware functions. Nest recognises them by these names too. */
 const parserNames = /^(json|urlencoded|raw|text)Parser$/;
 
-/** Reads the bodies of marked routes before any other middleware runs. */
+/** Reads the bodies of webhook routes on Express, before any other middleware runs. */
 export class ExpressBodies {
+  /** The router's layers for the routes that are marked as webhook routes. */
   private marked: readonly Layer[] = [];
-  /** Requests that the application's parsers are about to read. */
+  /** The requests whose body was put back into the stream for the application's parsers. */
   private readonly putBack = new WeakSet<IncomingMessage>();
   /** Requests for the module's own routes, which need no parser. */
   private readonly own = new WeakSet<IncomingMessage>();
 
-  /** @param refuse notes the refusal of a controller's request, and returns the error for it */
+  /** @param refuse records the refusal of a controller's request, and returns the error for it */
   constructor(
     private readonly app: ExpressApp,
     private readonly refuse: (source: string, refusal: Refusal) => unknown,
   ) {}
 
-  /** Call it when all routes exist, and before Nest adds its error handler. */
+  /**
+   * Adds the middleware that reads webhook bodies, and wraps the application's parsers. Call it when all routes exist,
+   * and before Nest adds its error handler.
+   */
   install(): void {
     const { stack } = this;
     this.marked = stack.filter((layer) => layer.route && routeOf(handlerOf(layer)));
@@ -61,37 +70,44 @@ export class ExpressBodies {
     }
     this.app.use((request: ExpressRequest, response: ServerResponse, next: Next) => {
       const handler = this.markedHandler(request);
+      const route = handler && routeOf(handler);
+      if (!handler || !route) return next();
       // Express 4 doesn't pass a rejection to its error handlers.
       // oxlint-disable-next-line promise/no-callback-in-promise
-      return handler ? this.read(handler, routeOf(handler)!, request, response, next).catch(next) : next();
+      return this.read(handler, route, request, response, next).catch(next);
     });
-    // In Express 4, a middleware adds the methods of requests and responses.
-    stack.splice(stack.findIndex(({ name }) => name === 'expressInit') + 1, 0, stack.pop()!);
+    // Move the new middleware to the front, but behind `expressInit`, which adds the methods of requests and responses
+    // in Express 4.
+    const front = stack.findIndex(({ name }) => name === 'expressInit') + 1;
+    stack.splice(front, 0, ...stack.splice(-1));
     this.app.use((error: unknown, request: ExpressRequest, response: ServerResponse, next: Next) =>
       this.afterParserError(error, request, response, next),
     );
   }
 
+  /** The middleware and routes of the application's router, in the order in which they run. */
   private get stack(): Layer[] {
     return (this.app['_router'] ?? this.app.router).stack;
   }
 
+  /** Returns the handler of the webhook route that will serve a request, unless its body has already been read. */
   private markedHandler(request: ExpressRequest): Handler | undefined {
     const takes = (layer: Layer): boolean => {
       const { methods } = layer.route ?? {};
       return Boolean(
-        methods && (methods['_all'] || methods[request.method!.toLowerCase()]) && layer.match(request.path),
+        methods && (methods['_all'] || methods[request.method.toLowerCase()]) && layer.match(request.path),
       );
     };
     if (!this.marked.some(takes) || earlyBodies.has(request)) return undefined;
-    const first = this.stack.find(takes)!;
-    return this.marked.includes(first) ? handlerOf(first) : undefined;
+    const first = this.stack.find(takes);
+    return first && this.marked.includes(first) ? handlerOf(first) : undefined;
   }
 
+  /** Reads the body of a webhook request, and then passes the request on or refuses it. */
   private async read(handler: Handler, route: EarlyRoute, ...[request, response, next]: Parameters<Handler>) {
     const isParsedByHost = request.readableEnded && 'body' in request;
     const body = await readEarly(request, response, route);
-    // Skips the parsers, which would wait for the rest of the body.
+    // A refused request skips the parsers, which would wait for the rest of the body.
     if (body instanceof Refusal) {
       return route.isOwn ? handler(request, response, next) : next(this.refuse(route.source, body));
     }
@@ -104,7 +120,10 @@ export class ExpressBodies {
     next();
   }
 
-  /** Starts over without the parsers. Going on from here would skip the middleware behind them, which may check access. */
+  /**
+   * Restarts a webhook request without the parsers after one has refused its body. Continuing from here would skip the
+   * middleware behind them, which may check access.
+   */
   private afterParserError(error: unknown, ...[request, response, next]: Parameters<Handler>): void {
     const type = String(Object(error).type);
     const isOfParser = parserRefusals.test(type) || (type === 'entity.verify.failed' && this.own.has(request));
@@ -114,12 +133,14 @@ export class ExpressBodies {
   }
 }
 
+/** Returns the last handler of an Express route, which is the one that responds. */
 const handlerOf = ({ route }: Layer): Handler => route!.stack.at(-1)!.handle;
 
+/** Sets `request.body` from the bytes that were read early, so that the application's parsers skip the request. */
 function parseInstead(request: ExpressRequest): void {
   request.body = parsedBody(request, earlyBodies.get(request) as Buffer);
   markAsRead(request);
 }
 
-/** For body-parser 1, which fails on a stream that has ended. Version 2 looks at the stream. */
+/** Makes body-parser 1 skip a request, because it fails on a stream that has ended. Version 2 checks the stream. */
 const markAsRead = (request: ExpressRequest): ExpressRequest => Object.assign(request, { _body: true });

@@ -18,9 +18,9 @@ interface FastifyRequest {
   readonly raw: IncomingMessage;
   readonly server: { readonly version?: string };
   readonly routeOptions: { readonly config?: unknown };
-  /** Early versions of Fastify 4 have it only here. */
+  /** The route's config in early versions of Fastify 4, which have it only here. */
   readonly routeConfig?: unknown;
-  /** What the getter `headers` lays over those of `raw`. */
+  /** The headers that Fastify's getter `headers` merges over those of `raw`. */
   additionalHeaders?: object | undefined;
   body?: unknown;
   rawBody?: Buffer;
@@ -30,8 +30,10 @@ interface FastifyReply {
   readonly raw: ServerResponse;
 }
 
+/** An async request hook of Fastify. */
 type Hook = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
 
+/** The options of a Fastify route, which an `onRoute` hook may change. */
 interface RouteOptions {
   readonly handler: object;
   config?: object;
@@ -44,7 +46,7 @@ export interface FastifyApp {
   addHook(name: 'onRoute', hook: (route: RouteOptions) => void): void;
 }
 
-/** With these, Fastify looks for no parser. */
+/** Header overrides that make a request look empty, so that Fastify runs no body parser. */
 const withoutBody = {
   'content-type': undefined,
   'content-encoding': undefined,
@@ -52,12 +54,12 @@ const withoutBody = {
   'content-length': '0',
 };
 
-/** Restores a request that was hidden from the parsers. */
+/** The function that restores the headers and body of each request that was hidden from Fastify's parsers. */
 const restores = new WeakMap<FastifyRequest, () => void>();
 
 /** Reads the bodies of marked routes before Fastify parses them. Call it before the routes are added. */
 export function readFastifyBodies(app: FastifyApp): void {
-  // `addHook` would put it behind the application's middleware, which may consume the stream.
+  // `addHook` would put this hook behind the application's middleware, which may consume the stream.
   internal(app, 'fastify.hooks')?.onRequest?.unshift(readFirst);
   app.addHook('onRoute', (options) => {
     // Early versions of NestJS 10 don't copy the handler's mark to `config`.
@@ -74,6 +76,7 @@ export function readFastifyBodies(app: FastifyApp): void {
   });
 }
 
+/** The first `onRequest` hook of the Fastify application. It reads the body if the route is a webhook route. */
 function readFirst(request: FastifyRequest, reply: FastifyReply, done: (error?: unknown) => void): void {
   const route = routeIn(request.routeOptions.config ?? request.routeConfig);
   if (route) callbackify(readOrEmpty)(request.raw, reply.raw, route, done);
@@ -81,8 +84,8 @@ function readFirst(request: FastifyRequest, reply: FastifyReply, done: (error?: 
 }
 
 /**
- * Hooks get an empty body in place of a refused one. The request must agree with that, or their error would replace the
- * refusal.
+ * Reads a webhook's body. If it is refused, later hooks get an empty one, and the headers are changed to match.
+ * Otherwise an error of those hooks would replace the refusal.
  */
 async function readOrEmpty(request: IncomingMessage, response: ServerResponse, route: EarlyRoute): Promise<void> {
   if (!((await readEarly(request, response, route)) instanceof Refusal)) return;
@@ -93,6 +96,7 @@ async function readOrEmpty(request: IncomingMessage, response: ServerResponse, r
   response.once('finish', () => Reflect.deleteProperty(request, 'readable'));
 }
 
+/** Reads a webhook's body, and hides it from Fastify's parsers unless a controller needs it and they accept it. */
 async function readOrHide(request: FastifyRequest, reply: FastifyReply, route: EarlyRoute): Promise<void> {
   const body = await readEarly(request.raw, reply.raw, route);
   const forController = body instanceof Error || route.isOwn ? undefined : body;
@@ -106,7 +110,7 @@ async function readOrHide(request: FastifyRequest, reply: FastifyReply, route: E
   });
 }
 
-/** Whether the application has a parser that accepts the body. After a refusal, Fastify can't go on with the request. */
+/** Whether the application has a parser that accepts the body. Fastify can't continue a request after a parser fails. */
 function isParsable({ raw, server }: FastifyRequest, body: Buffer): boolean {
   const type = raw.headers['content-type'] ?? '';
   if (body.length === 0 || isCompressed(raw) || !/^[\w.+-]+\/[\w.+-]+\s*(;|$)/.test(type)) return false;
@@ -115,18 +119,19 @@ function isParsable({ raw, server }: FastifyRequest, body: Buffer): boolean {
   return hasParser(server, type) && (!isJsonType(raw) || (isJson(body) && !mayPoison(body)));
 }
 
-/** `hasContentTypeParser` doesn't see parsers that were added with a pattern. */
+/** Whether Fastify has a parser for a content type. `hasContentTypeParser` misses those added with a pattern. */
 function hasParser(server: object, type: string): boolean {
   const parsers = internal(server, 'fastify.contentTypeParser');
   return !parsers?.getParser || parsers.getParser(type) !== undefined;
 }
 
-/** What Fastify keeps under symbols, by their descriptions. */
+/** The private state that Fastify keeps under symbols, by the symbols' descriptions. */
 interface Internals {
   readonly 'fastify.hooks': { readonly onRequest?: unknown[] };
   readonly 'fastify.contentTypeParser': { getParser?(type: string): unknown };
 }
 
+/** Returns private state of a Fastify instance, by the description of its symbol. */
 function internal<Name extends keyof Internals>(server: object, name: Name): Internals[Name] | undefined {
   const key = Object.getOwnPropertySymbols(server).find(({ description }) => description === name);
   return key && (Reflect.get(server, key) as Internals[Name]);

@@ -6,7 +6,10 @@ import { WebhookConfigurationError } from '../errors';
 import { type Body, isCompressed, readBody } from './read-body';
 import { Refusal } from './refusal';
 
-/** Serverless adapters build the request themselves. Some fill only `headers`, and give the length as a number. */
+/**
+ * Returns a request's headers as alternating names and values. Serverless adapters build the request themselves, and
+ * some fill only `headers`, or give the length as a number.
+ */
 export function rawHeadersOf({ rawHeaders, headers }: IncomingMessage): string[] {
   if (rawHeaders?.length > 0) return rawHeaders.map(String);
   return Object.entries(headers).flatMap(([name, value]) =>
@@ -15,11 +18,11 @@ export function rawHeadersOf({ rawHeaders, headers }: IncomingMessage): string[]
 }
 
 /**
- * The body from the stream, or from where the code that has read the stream left it.
+ * Reads a request's body from its stream. If other code has consumed the stream, it looks for a copy of the bytes.
  *
- * @param limit in bytes
- * @param rawBody as Nest's option of that name and some hosts set it
- * @returns an error that says what is left, if the bytes are gone
+ * @param limit the maximum size, in bytes
+ * @param rawBody the copy that Nest's option of that name and some hosts provide
+ * @returns the body, a refusal, or an error that says what is left if the bytes are gone
  */
 export async function findBody(
   request: IncomingMessage,
@@ -40,7 +43,10 @@ export async function findBody(
   );
 }
 
-/** Vercel redirects the listeners of `data` and `end` to a copy in memory, which ends within a turn of the event loop. */
+/**
+ * Returns the body of a consumed request if the host replays it. Vercel redirects the listeners of `data` and `end` to
+ * a copy in memory, which ends within a turn of the event loop.
+ */
 async function offeredAgain(request: IncomingMessage): Promise<Buffer | undefined> {
   if (!request.readableEnded) return undefined;
   const chunks: Buffer[] = [];
@@ -51,7 +57,10 @@ async function offeredAgain(request: IncomingMessage): Promise<Buffer | undefine
   return hasEnded && chunks.length > 0 ? Buffer.concat(chunks) : undefined;
 }
 
-/** Text of another length than announced was changed, and its wrong signature would be blamed on the secret. */
+/**
+ * Returns the bytes of a body that other code has kept as a buffer or as text. It rejects text whose length differs
+ * from `Content-Length`, because that text was changed, and its wrong signature would be blamed on the secret.
+ */
 function bytesIn(kept: unknown, request: IncomingMessage): Buffer | undefined {
   if (ArrayBuffer.isView(kept)) return Buffer.from(kept.buffer, kept.byteOffset, kept.byteLength);
   if (typeof kept !== 'string') return undefined;
@@ -60,6 +69,7 @@ function bytesIn(kept: unknown, request: IncomingMessage): Buffer | undefined {
   return Number(announced ?? bytes.length) === bytes.length ? bytes : undefined;
 }
 
+/** Describes, for an error message, what other code has left of a body that it consumed. */
 function whatIsLeft(request: IncomingMessage, rawBody: unknown): string {
   const where = 'of the host or of an outer application';
   if (typeof rawBody === 'string') {

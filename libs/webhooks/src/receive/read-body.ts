@@ -5,24 +5,29 @@ import { Refusal } from './refusal';
 
 /** The body of a request. */
 export interface Body {
-  /** Decompressed. These are verified and stored. */
+  /** The decompressed bytes, which are verified and stored. */
   readonly bytes: Buffer;
-  /** As it arrived. */
+  /** The bytes as they arrived, possibly compressed. */
   readonly wire: Buffer;
 }
 
+/** A request, or a stream that replays the body of one. */
 type BodyStream = Readable & Pick<IncomingMessage, 'headers' | 'complete'>;
 
+/** The factory of a decompression stream for each `Content-Encoding`. */
 const decoders = new Map<string, (() => Transform) | undefined>([
   ['gzip', zlib.createUnzip],
   ['x-gzip', zlib.createUnzip],
   ['deflate', zlib.createUnzip],
   ['br', zlib.createBrotliDecompress],
-  // Since Node 22.15.
+  // Node has zstd since 22.15.
   ['zstd', (zlib as { createZstdDecompress?: () => Transform }).createZstdDecompress],
 ]);
 
-/** Some senders name a charset here. With an unknown encoding, the bytes stay as they are, and the signature decides. */
+/**
+ * Returns the decompressor's factory for a request's `Content-Encoding`. Some senders name a charset there, so with an
+ * unknown encoding the bytes stay as they are, and the signature decides.
+ */
 const decoderOf = ({ headers }: BodyStream): (() => Transform) | undefined =>
   decoders.get(headers['content-encoding']?.trim().toLowerCase() ?? '');
 
@@ -41,7 +46,8 @@ export function readBody(request: BodyStream, limit: number): Promise<Body | Ref
     const decoder = decoderOf(request)?.();
     // Compression makes random bytes a little longer.
     const wireLimit = decoder ? limit * 1.01 + 1_024 : limit;
-    const [wire, decoded] = [new Chunks(), new Chunks()];
+    const wire = new Chunks();
+    const decoded = new Chunks();
 
     const stopReading = (): unknown => request.off('readable', read).off('end', finish).off('close', cutOff);
     const refuse = (refusal: Refusal): void => {
@@ -59,7 +65,9 @@ export function readBody(request: BodyStream, limit: number): Promise<Body | Ref
       else accept(wire);
     };
     const read = (): void => {
-      for (let next: Buffer | string | null; (next = request.read() as Buffer | string | null);) {
+      for (;;) {
+        const next = request.read() as Buffer | string | null;
+        if (!next) break;
         // The host may have called `setEncoding`.
         const chunk = typeof next === 'string' ? Buffer.from(next, request.readableEncoding!) : next;
         if (wire.add(chunk) > wireLimit) return refuse(Refusal.tooLarge(limit));
@@ -68,7 +76,7 @@ export function readBody(request: BodyStream, limit: number): Promise<Body | Ref
       const isWhole = Number.isNaN(announced) ? request.complete : wire.length >= announced;
       if (!isWhole || wire.length === 0) return;
       finish();
-      // In the same tick as the last read, so that the stream doesn't end.
+      // Put the body back in the same tick as the last read, so that the stream doesn't end.
       request.unshift(wire.joined());
     };
 
@@ -85,18 +93,24 @@ export function readBody(request: BodyStream, limit: number): Promise<Body | Ref
   });
 }
 
+/** Collects the chunks of a body, and counts their bytes. */
 class Chunks {
   length = 0;
   private chunks: Buffer[] = [];
 
-  /** @returns the new length */
+  /** Appends a chunk, and returns the total length in bytes. */
   add(chunk: Buffer): number {
     this.chunks.push(chunk);
-    return (this.length += chunk.length);
+    this.length += chunk.length;
+    return this.length;
   }
 
+  /** Returns all chunks as one buffer, and keeps it, so that a second call copies nothing. */
   joined(): Buffer {
-    if (this.chunks.length !== 1) this.chunks = [Buffer.concat(this.chunks)];
-    return this.chunks[0]!;
+    const [first] = this.chunks;
+    if (first && this.chunks.length === 1) return first;
+    const joined = Buffer.concat(this.chunks);
+    this.chunks = [joined];
+    return joined;
   }
 }

@@ -1,7 +1,7 @@
 import { isOpen } from '../../../queue/src';
 import { equivalentIds } from './vendor-signatures';
 
-/** Expired receipts deleted with each new one. More than one, so that a backlog shrinks. */
+/** How many expired receipts each new receipt deletes. It is more than one, so that a backlog shrinks. */
 const removedAtOnce = 10;
 
 /**
@@ -26,7 +26,11 @@ export const acceptSql = (schema: string): string => `accepted AS (
   DELETE FROM ${schema}.webhook_receipts r USING past WHERE r.source = past.source AND r.message_id = past.message_id
 )`;
 
-/** @param keepFor in ms */
+/**
+ * Returns the parameters $2 to $6 of the statement that adds a receipt for a message.
+ *
+ * @param keepFor how long the receipt is kept, in ms
+ */
 export function receiptValues(source: string, id: string, keepFor: number): (string | null)[] {
   const [from = null, to = null] = equivalentIds(id) ?? [];
   return [source, id, String(keepFor), from, to];

@@ -1,20 +1,27 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
 
+/** A listener for an event of the request's stream. */
 type Listener = (...given: unknown[]) => void;
 
 /**
- * Gives a copy of the body to each reader that comes when the stream has no more. It would otherwise wait for `end`
- * forever. The stream can't serve it if the body was refused, or if the host or another middleware has read it.
+ * Patches a request, so that each reader that starts after its stream is exhausted gets a copy of the body. The reader
+ * would otherwise wait for `end` forever. That happens if the body was refused, or if the host or another middleware
+ * has read it.
  *
  * @param wire undefined for a refused body, whose rest may still be arriving. Readers then get an empty one
  */
 export function replayBody(request: IncomingMessage, response: ServerResponse, wire: Buffer | undefined): void {
-  // After the answer, Node waits for the real end, and would listen again after each replayed one.
-  const isUsedUp = (): boolean =>
-    request.readableEnded || (!response.writableEnded && (!wire || (wire.length > 0 && request.readableLength === 0)));
-  const chunks = (): (Buffer | string)[] =>
-    wire?.length ? [request.readableEncoding ? wire.toString(request.readableEncoding) : wire] : [];
+  // After the response, Node waits for the real end, and would listen again after each replayed one.
+  const isUsedUp = (): boolean => {
+    if (request.readableEnded) return true;
+    if (response.writableEnded) return false;
+    return !wire || (wire.length > 0 && request.readableLength === 0);
+  };
+  const chunks = (): (Buffer | string)[] => {
+    if (!wire?.length) return [];
+    return [request.readableEncoding ? wire.toString(request.readableEncoding) : wire];
+  };
   const real = {
     on: request.on.bind(request),
     pipe: request.pipe.bind(request),

@@ -1,27 +1,31 @@
 import { Logger } from '@nestjs/common';
+import { minuteMs } from '../../../utils/src';
 
+/** The values of the label `outcome` in the inbox's metric. */
 const counted = ['stored', 'duplicate', 'ignored', 'rejected', 'not_stored'] as const;
 type Counted = (typeof counted)[number];
 
+/** How one result of a received message is stored, counted and logged. */
 interface Meaning {
   readonly outcome: 'accepted' | 'refused' | 'ignored';
   /** The label of the metric. */
   readonly counted?: Counted;
-  /** Completes "A message from …" in the log. */
+  /** The text that completes "A message from …" in the log. */
   readonly logged?: string;
 }
 
+/** Describes a result that refuses a message, from its metric label and the cause to log. */
 const refused = (label: Counted, logged: string): Meaning => ({
   outcome: 'refused',
   counted: label,
   logged: `was refused, because ${logged}`,
 });
 
-/** What can become of a request or message. The names are stored in `webhook_senders`. */
+/** The possible results of a received request or message. The names are stored in `webhook_senders`. */
 const reasons = {
   stored: { outcome: 'accepted', counted: 'stored' },
   duplicate: { outcome: 'accepted', counted: 'duplicate' },
-  /** By a controller of a sender that doesn't use the inbox. */
+  /** A controller has verified a request of a sender that doesn't use the inbox. */
   verified: { outcome: 'accepted' },
   unknown_kind: {
     outcome: 'ignored',
@@ -36,40 +40,48 @@ const reasons = {
   timestamp: refused('rejected', "its signed time is outside the tolerance. Check this server's clock"),
   size: refused('rejected', "it exceeds the sender's limit. If it came from the sender, raise limit"),
   unreadable: refused('rejected', 'its body was cut off or could not be decompressed'),
-  /** A message from a broker. Each is logged with its place. */
+  /** A broker's message was dead-lettered. The consumer logs each one, with where it went. */
   set_aside: { outcome: 'refused', counted: 'rejected' },
   invalid: refused('not_stored', 'the inbox can never store it'),
   unavailable: refused('not_stored', 'it could not be verified or stored now'),
-  /** No message: its broker can't be consumed. `Obstacles` logs why. */
+  /** The sender's broker can't be consumed. `Obstacles` logs why. */
   disconnected: { outcome: 'refused' },
-  /** No message: its broker is consumed again. */
+  /** The sender's broker is consumed again. */
   connected: { outcome: 'accepted' },
 } satisfies Record<string, Meaning>;
 
+/** The name of what happened to a received request or message, such as `stored` or `signature`. */
 export type Reason = keyof typeof reasons;
 
-/** The messages of one sender with the same reason, since the last write. */
+/** A count of one sender's messages that had the same result, since the last write to `webhook_senders`. */
 export interface Noted {
   readonly source: string;
   readonly outcome: Meaning['outcome'];
   readonly reason: Reason;
   readonly kind: string | undefined;
-  /** With `disconnected`. */
+  /** Why the broker can't be consumed, if the reason is `disconnected`. */
   readonly problem?: string | undefined;
   readonly count: number;
-  /** Of the last one, by `performance.now()`. */
+  /** The time of the last message, by `performance.now()`. */
   readonly at: number;
 }
 
-/** In ms. Anyone can send invalid requests, so they must not fill the log. */
-const logEvery = 600_000;
+/**
+ * The minimum time between two log lines with the same sender and reason. Anyone can send invalid requests, so they
+ * must not fill the log.
+ */
+const logEvery = 10 * minuteMs;
 
-/** The kind, if it is fit for logs and operators. */
+/** Returns a message's kind if it is safe for logs and operators: 1 to 255 printable ASCII characters. */
 export const shownKind = (kind: string | undefined): string | undefined =>
   /^[\x20-\x7e]{1,255}$/.test(kind ?? '') ? kind : undefined;
 
-/** Counts and logs the results of each sender's requests, in memory. It knows only the senders in the option `receive`. */
+/**
+ * Counts and logs the results of each sender's requests, in memory. It ignores senders that are not in the option
+ * `receive`.
+ */
 export class SenderLog {
+  /** The Prometheus counter of received messages, by sender and outcome. */
   readonly metric = {
     name: 'deliveries_inbox_messages_total',
     help: 'Messages that this process received, by sender and outcome.',
@@ -81,17 +93,23 @@ export class SenderLog {
       ),
   } as const;
 
-  /** Gets each message, to store the state. */
+  /** Called with each result, so that the inbox can write it to `webhook_senders`. */
   onNoted: ((noted: Noted) => void) | undefined;
   private readonly logger = new Logger('Webhooks');
+  /** The number of messages by sender and metric label. */
   private readonly counts: ReadonlyMap<string, Map<Counted, number>>;
+  /** When each pair of reason and sender was last logged, by `performance.now()`. */
   private readonly loggedAt = new Map<string, number>();
 
   constructor(senders: readonly string[]) {
     this.counts = new Map(senders.map((sender) => [sender, new Map(counted.map((label) => [label, 0]))]));
   }
 
-  /** @param details.cause a sentence without secrets or content */
+  /**
+   * Records the result of one message: counts it, passes it to the listener, and logs it at a limited rate.
+   *
+   * @param details.cause a sentence without secrets or content
+   */
   note(
     source: string,
     reason: Reason,
@@ -100,12 +118,15 @@ export class SenderLog {
     const counts = this.counts.get(source);
     if (!counts) return;
     const { outcome, counted: label, logged }: Meaning = reasons[reason];
-    const [kind, at, key] = [shownKind(details.kind), performance.now(), `${reason} ${source}`];
+    const kind = shownKind(details.kind);
+    const at = performance.now();
+    const key = `${reason} ${source}`;
     if (label) counts.set(label, counts.get(label)! + 1);
     this.onNoted?.({ source, outcome, reason, kind, problem: details.problem, count: 1, at });
     if (!logged || at - (this.loggedAt.get(key) ?? -Infinity) < logEvery) return;
     this.loggedAt.set(key, at);
-    const what = kind ? ` of kind ${JSON.stringify(kind)}` : reason === 'unknown_kind' ? ' without a kind' : '';
+    const withoutKind = reason === 'unknown_kind' ? ' without a kind' : '';
+    const what = kind ? ` of kind ${JSON.stringify(kind)}` : withoutKind;
     const line = [`A message${what} from "${source}" ${logged}.`, details.cause, 'This is logged once in 10 minutes.'];
     this.logger[label === 'not_stored' ? 'error' : 'warn'](line.filter(Boolean).join(' '));
   }

@@ -4,7 +4,7 @@ import { hasHeader, singleHeaders } from '../sign/signing-key';
 import { readTimestamp, requireFresh, textField } from '../sign/values';
 import { joinedHeaders } from './custom-scheme';
 
-/** What a scheme says about a verified request. */
+/** The id, kind and time of a verified request from Stripe or GitHub. */
 interface Verified {
   readonly id: string;
   readonly kind: string | undefined;
@@ -13,7 +13,8 @@ interface Verified {
 }
 
 /**
- * Checks every pair, even after a match, so that the timing doesn't reveal which one matched.
+ * Requires one of the hexadecimal signatures to be the HMAC-SHA256 of prefix and body under one of the secrets. It
+ * checks every pair, even after a match, so that the timing doesn't reveal which one matched.
  *
  * @throws WebhookSignatureError
  */
@@ -34,7 +35,8 @@ function requireHmac(
 const digestOf = (body: Uint8Array): string => createHash('sha256').update(body).digest('hex');
 
 /**
- * `Stripe-Signature: t=…,v1=…`, with a `v1` for each active secret. Id and type are in the signed body.
+ * Verifies the header `Stripe-Signature: t=…,v1=…`, which has a `v1` for each active secret. The event's id and type
+ * are in the signed body.
  *
  * @param now in ms since 1970
  * @param tolerance in seconds
@@ -49,8 +51,8 @@ export function verifyStripe(
   const entries = singleHeaders(rawHeaders, ['stripe-signature'])['stripe-signature'].split(',');
   const valuesOf = (prefix: string): string[] =>
     entries.filter((entry) => entry.startsWith(prefix)).map((entry) => entry.slice(prefix.length));
-  const times = valuesOf('t=');
-  const timestamp = times.length === 1 ? readTimestamp(times[0]!) : undefined;
+  const [time, ...otherTimes] = valuesOf('t=');
+  const timestamp = time !== undefined && otherTimes.length === 0 ? readTimestamp(time) : undefined;
   if (timestamp === undefined) throw new WebhookSignatureError();
   requireFresh(timestamp, now, tolerance);
   requireHmac(secrets, valuesOf('v1='), `${timestamp}.`, body);
@@ -59,11 +61,12 @@ export function verifyStripe(
 }
 
 /**
- * GitHub signs only the body, and different events can have the same one. The id is its digest, followed by
- * `X-GitHub-Delivery`.
+ * Verifies GitHub's header `X-Hub-Signature-256`. GitHub signs only the body, and different events can have the same
+ * one, so the message's id is the body's digest followed by `X-GitHub-Delivery`.
  *
  * @param now in ms since 1970
- * @param usesDelivery false leaves the header out, under which a recorded request could be replayed any number of times
+ * @param usesDelivery whether the id includes that header. It is unsigned, so a recorded request could be replayed with
+ *   new values any number of times
  */
 export function verifyGitHub(
   secrets: readonly string[],
@@ -73,7 +76,8 @@ export function verifyGitHub(
   usesDelivery: boolean,
 ): Verified {
   const headers = singleHeaders(rawHeaders, ['x-hub-signature-256', 'x-github-event']);
-  requireHmac(secrets, /^sha256=(.*)$/.exec(headers['x-hub-signature-256'])?.slice(1) ?? [], '', body);
+  const signatures = /^sha256=(.*)$/.exec(headers['x-hub-signature-256'])?.slice(1) ?? [];
+  requireHmac(secrets, signatures, '', body);
   const action = textField(gitHubJson(body))('action');
   const kind = headers['x-github-event'] + (action === undefined ? '' : `.${action}`);
   const delivery = usesDelivery ? (joinedHeaders(rawHeaders)['x-github-delivery'] ?? '') : '';
@@ -91,17 +95,21 @@ export function equivalentIds(id: string): readonly [from: string, to: string] |
   return hasDelivery ? [digest, digest] : [`${digest}:github:`, `${digest}:github;`];
 }
 
-/** With its default content type, GitHub sends the JSON as the field `payload` of a form. */
+/** Returns the JSON of a GitHub body. With its default content type, GitHub sends it as the form field `payload`. */
 export function gitHubJson(body: Uint8Array): Uint8Array {
   const bytes = Buffer.from(body.buffer, body.byteOffset, body.length);
   if (bytes.toString('latin1', 0, 8) !== 'payload=') return body;
   return Buffer.from(new URLSearchParams(bytes.toString()).get('payload')!);
 }
 
-/** Svix sends the headers of Standard Webhooks with its own prefix, unless the sender has paid for the other one. */
-export const withStandardNames = (rawHeaders: readonly string[]): readonly string[] =>
-  hasHeader(rawHeaders, 'webhook-signature') || !hasHeader(rawHeaders, 'svix-signature')
-    ? rawHeaders
-    : rawHeaders.map((text, index) =>
-        index % 2 === 0 ? text.replace(/^webhook-/i, 'other-').replace(/^svix-/i, 'webhook-') : text,
-      );
+/**
+ * Renames `svix-*` headers to those of Standard Webhooks. Svix uses its own prefix, unless the sender has paid for the
+ * standard one.
+ */
+export function withStandardNames(rawHeaders: readonly string[]): readonly string[] {
+  if (hasHeader(rawHeaders, 'webhook-signature') || !hasHeader(rawHeaders, 'svix-signature')) return rawHeaders;
+  return rawHeaders.map((text, index) => {
+    const isName = index % 2 === 0;
+    return isName ? text.replace(/^webhook-/i, 'other-').replace(/^svix-/i, 'webhook-') : text;
+  });
+}

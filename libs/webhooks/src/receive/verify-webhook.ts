@@ -12,6 +12,7 @@ import { WebhookConfigurationError } from '../errors';
 import { type PlatformRequest, WebhookReceivers } from './webhook-receivers';
 import type { ReceivedMessage } from './webhook-verifier';
 
+/** The metadata key under which `@VerifyWebhook` stores the sender's name. */
 const sourceKey = 'nest-deliveries:verify-webhook';
 
 /** Verified messages, by request. */
@@ -28,16 +29,18 @@ export class WebhookGuard implements CanActivate {
     private readonly receivers: WebhookReceivers,
   ) {}
 
+  /** Verifies the request's signature, and keeps its message for `@Received()`. */
   async canActivate(context: ExecutionContext): Promise<boolean> {
     const source = this.reflector.getAllAndOverride<string>(sourceKey, [context.getHandler(), context.getClass()]);
     const request = context.switchToHttp().getRequest<PlatformRequest>();
-    verified.set(request, (await this.receivers.verify(source, request)).message);
+    const { message } = await this.receivers.verify(source, request);
+    verified.set(request, message);
     return true;
   }
 }
 
 /**
- * Verifies the requests of a controller or route of your own. To store them in the inbox, the sender's option `path` is
+ * Verifies the requests of your own controller or route. To store them in the inbox, the sender's option `path` is
  * enough.
  *
  * @param source a name from the module's `receive` option
@@ -69,6 +72,7 @@ export function sourcesByMethod(discovery: DiscoveryService): Map<object, (strin
   return found;
 }
 
+/** Returns the sender that `@VerifyWebhook` names on a controller or method. */
 const sourceOn = (target: object): string | undefined => Reflect.getMetadata(sourceKey, target) as string | undefined;
 
 /** The names passed to `@VerifyWebhook` on all controllers and routes. */

@@ -1,15 +1,19 @@
 import type { Transaction } from 'nest-deliveries';
 import { GuardedStatement, type QueueSeam } from '../../../queue/src';
+import { dayMs, minuteMs } from '../../../utils/src';
 import { WebhookInputError } from '../errors';
 import { acceptSql, receiptValues } from './receipts.sql';
 import type { ReceivedMessage } from './webhook-verifier';
 
-/** One day longer than any sender of this library retries (a week). In ms. */
-const keepFor = 8 * 86_400_000;
-/** Twice the longest tolerance, in ms. Otherwise a message could be forgotten while its signature is still valid. */
-const leastKeep = 2 * 300_000;
+/** How long a receipt is kept by default: one day longer than any sender of this library retries (a week). */
+const keepFor = 8 * dayMs;
+/**
+ * The shortest time to keep a receipt: twice the longest tolerance. Otherwise a message could be forgotten while its
+ * signature is still valid.
+ */
+const leastKeep = 2 * 5 * minuteMs;
 
-/** Remembers handled messages, in the transaction that handles them. */
+/** Detects duplicate messages, by storing a receipt for each one in the transaction that handles it. */
 export class WebhookReceipts {
   private readonly accept: GuardedStatement;
 

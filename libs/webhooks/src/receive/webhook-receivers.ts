@@ -19,20 +19,29 @@ export interface PlatformRequest extends IncomingMessage {
 }
 
 /**
- * In bytes. Larger bodies are verified one per turn of the event loop. Parsing a burst of them at once would keep the
- * process from reading PostgreSQL's answers until their timeouts.
+ * The size above which bodies are verified one per turn of the event loop. Parsing a burst of them at once would keep
+ * the process from reading PostgreSQL's responses until they time out.
  */
 const largeBody = 65_536;
 
 /** The verifiers of an application, by sender name. */
 export class WebhookReceivers {
-  /** @internal */
+  /**
+   * The counts and log lines of each sender's results.
+   *
+   * @internal
+   */
   readonly log: SenderLog;
   /** The inbox's metric. @internal */
   readonly counts: SenderLog['metric'];
-  /** The senders with handlers. Their messages count as accepted only when they are stored. @internal */
+  /**
+   * The senders that have handlers. Their messages count as accepted only when they are stored.
+   *
+   * @internal
+   */
   readonly inInbox = new Set<string>();
   private readonly bySource: ReadonlyMap<string, WebhookVerifier>;
+  /** Resolves in the turn of the event loop that was given to the last large body. */
   private turn: Promise<void> = Promise.resolve();
 
   /** @throws WebhookConfigurationError */
@@ -45,8 +54,10 @@ export class WebhookReceivers {
   }
 
   /**
-   * @param usedBy begins the error's message
-   * @throws WebhookConfigurationError
+   * Returns a sender's verifier.
+   *
+   * @param usedBy the code that names the sender, for the error's message
+   * @throws WebhookConfigurationError for an unknown sender
    */
   get(source: string, usedBy = `@VerifyWebhook("${source}")`): WebhookVerifier {
     const verifier = this.bySource.get(source);
@@ -57,19 +68,31 @@ export class WebhookReceivers {
     );
   }
 
-  /** @internal */
+  /**
+   * Returns the verifiers of all senders.
+   *
+   * @internal
+   */
   all(): WebhookVerifier[] {
     return [...this.bySource.values()];
   }
 
-  /** @throws HttpException, WebhookConfigurationError @internal */
+  /**
+   * Reads and verifies a sender's HTTP request, and records a refusal.
+   *
+   * @throws HttpException, WebhookConfigurationError
+   * @internal
+   */
   async verify(source: string, request: PlatformRequest): Promise<Verification> {
     const verifier = this.get(source);
     const { method, url } = request.raw ?? request;
     const rawHeaders = rawHeadersOf(request.raw ?? request);
     try {
       const body = await bodyOf(request, verifier.limit);
-      if (body.length > largeBody) await (this.turn = this.turn.then(() => setImmediate()));
+      if (body.length > largeBody) {
+        this.turn = this.turn.then(() => setImmediate());
+        await this.turn;
+      }
       const verification = await verifier.verifyAny(rawHeaders, {
         body,
         headers: joinedHeaders(rawHeaders),
@@ -88,14 +111,22 @@ export class WebhookReceivers {
     }
   }
 
-  /** Notes a refusal, and returns its answer. @internal */
+  /**
+   * Counts and logs a refused request, and returns the HTTP error for its sender.
+   *
+   * @internal
+   */
   refuse(source: string, { reason, detail, answer }: Refusal): Error {
     this.log.note(source, reason, { cause: detail });
     return answer;
   }
 }
 
-/** @throws Refusal, WebhookConfigurationError */
+/**
+ * Returns the raw body of a request: the one that was read early, `rawBody`, or the stream's content.
+ *
+ * @throws Refusal, WebhookConfigurationError
+ */
 async function bodyOf(request: PlatformRequest, limit: number): Promise<Buffer> {
   const incoming = request.raw ?? request;
   const early = earlyBodies.get(incoming);

@@ -19,7 +19,10 @@ import { type RoutedRequest, type VerifiedRequest, verifyCustom, type VerifyRequ
 import { Refusal } from './refusal';
 import { verifyGitHub, verifyStripe, withStandardNames } from './vendor-signatures';
 
-/** The type allows `undefined`, so that `process.env.X` compiles. A missing variable stops the start. */
+/**
+ * Returns the option rule for a list of secrets that match a pattern. Its type allows `undefined`, so that
+ * `process.env.X` compiles, but a missing variable fails the startup.
+ */
 const secrets = (pattern: RegExp, rule: string): Rule<readonly (string | undefined)[], readonly string[]> =>
   secretLike<readonly string[]>(
     (given) => Array.isArray(given) && given.every((each) => typeof each === 'string' && pattern.test(each)),
@@ -27,6 +30,7 @@ const secrets = (pattern: RegExp, rule: string): Rule<readonly (string | undefin
     'Check that the environment variable is set, without spaces around its value',
   );
 
+/** The option rules for one sender in the option `receive`. */
 export const verifierOptions = {
   /**
    * Serves a route that verifies and stores the sender's requests, below the global prefix: `'hooks/stripe'`,
@@ -60,13 +64,13 @@ export const verifierOptions = {
   /** Secrets of GitHub webhooks. */
   github: byDefault([], secrets(/^\S(.*\S)?$/, 'must be a list of secrets')),
   /**
-   * `'body'` takes equal bodies from GitHub for duplicates. That stops replays of a recorded request, but drops some
+   * `'body'` treats equal bodies from GitHub as duplicates. That stops replays of a recorded request, but drops some
    * real events.
    */
   githubIds: byDefault('delivery', oneOf('delivery', 'body')),
   /**
-   * For any other scheme: `({ method, url, params, headers, body }) => ({ id, kind })`, which may be async. It returns
-   * nothing for an invalid request.
+   * Verifies any other scheme: `({ method, url, params, headers, body }) => ({ id, kind })`, which may be async. It
+   * returns nothing for an invalid request.
    */
   verify: like<VerifyRequest<RoutedRequest>>(
     (value) => typeof value === 'function',
@@ -82,7 +86,7 @@ export const verifierOptions = {
     'must be rabbitMq({ url, queue }) or jetStream({ url, stream, consumer })',
     'For a consumer of your own, write broker: true',
   ),
-  /** A consumer of your own passes the sender's messages to `store`, so it needs no keys. */
+  /** Your own consumer passes the sender's messages to `store`, so the sender needs no keys. */
   broker: byDefault(false, flag),
   /** Maximum difference between the timestamp and this server's clock, in whole seconds: 1 to 300. Default: 300. */
   tolerance: byDefault(300, count(1, 300)),
@@ -94,6 +98,7 @@ export const verifierOptions = {
   ),
 };
 
+/** The settings of one sender in the option `receive`. */
 export interface WebhookVerifierOptions extends Given<typeof verifierOptions> {}
 
 /** All schemes that can be verified. `custom` is that of the option `verify`. */
@@ -105,46 +110,74 @@ export interface ReceivedMessage<Scheme extends ReceivedScheme = 'rullst-v1' | '
   readonly source: string;
   readonly scheme: Scheme;
   /**
-   * The same on every attempt: use it to detect duplicates. For GitHub, the SHA-256 of the body and
+   * An id that is the same on every attempt, for detecting duplicates. For GitHub, it is the SHA-256 of the body and
    * `X-GitHub-Delivery`.
    */
   readonly id: string;
-  /** Undefined for Standard Webhooks, which has no header for it. */
+  /** The kind of event. Undefined for Standard Webhooks, which has no header for it. */
   readonly kind?: string;
-  /** Seconds since 1970. The time of arrival for schemes that sign none. */
+  /** The signed time in seconds since 1970, or the time of arrival for schemes that sign none. */
   readonly timestamp: number;
   /** The raw bytes that were signed. */
   readonly body: Uint8Array;
-  /** What `verify` passed on. */
+  /** The headers that the option `verify` returned. */
   readonly headers?: VerifiedRequest['headers'];
 }
 
-/** @internal */
+/**
+ * A verified message, with the response that the option `verify` chose for it.
+ *
+ * @internal
+ */
 export interface Verification extends Pick<VerifiedRequest, 'reply'> {
   readonly message: ReceivedMessage;
 }
 
-/** Verifies the signatures of one sender. It is stateless: the same message passes again until its timestamp is too old. */
+/**
+ * Verifies the signatures of one sender. It is stateless, so the same message passes again until its timestamp is too
+ * old.
+ */
 export class WebhookVerifier extends Redacted {
-  /** In seconds. */
+  /** The maximum difference between a request's timestamp and this server's clock, in seconds. */
   readonly tolerance: number;
-  /** In bytes. */
+  /** The maximum size of a body, in bytes. */
   readonly limit: number;
   /** Whether the option `limit` was given. @internal */
   readonly hasLimit: boolean;
-  /** @internal */
+  /**
+   * Consumes the sender's broker, if it has one.
+   *
+   * @internal
+   */
   readonly from: MessageSource | undefined;
-  /** Of the module's route, with a slash at its start only. @internal */
+  /**
+   * The path of the module's route for this sender, with a leading slash and no trailing one.
+   *
+   * @internal
+   */
   readonly path: string | undefined;
-  /** Of the module's route. Twilio and others can be set to use GET or PUT. @internal */
+  /**
+   * The HTTP methods of the module's route. Twilio and others can be set to use GET or PUT.
+   *
+   * @internal
+   */
   readonly methods: readonly ('post' | 'put' | 'get')[];
+  /** The keys of the scheme `rullst-v1`, by id. */
   readonly #rullst: ReadonlyMap<string, WebhookSigningKey>;
-  /** False for a sender whose messages only come from a broker. @internal */
+  /**
+   * Whether requests can be verified. False for a sender whose messages only come from a broker.
+   *
+   * @internal
+   */
   readonly hasKeys: boolean;
   readonly #standard: readonly StandardVerifier[];
+  /** The signing secrets of Stripe. */
   readonly #stripe: readonly string[];
+  /** The secrets of GitHub webhooks. */
   readonly #github: readonly string[];
+  /** Whether the id of a GitHub message includes the header `X-GitHub-Delivery`. */
   readonly #usesDelivery: boolean;
+  /** The application's function from the option `verify`. */
   readonly #custom: VerifyRequest<RoutedRequest> | undefined;
 
   /** @throws WebhookConfigurationError */
@@ -185,7 +218,7 @@ export class WebhookVerifier extends Redacted {
   }
 
   /**
-   * Verifies with the keys, not with the option `verify`.
+   * Verifies a request with the sender's keys, and returns its message. It doesn't call the option `verify`.
    *
    * @param rawHeaders Node's `request.rawHeaders`
    * @param body the raw bytes, at most `limit`
@@ -213,20 +246,17 @@ export class WebhookVerifier extends Redacted {
   }
 
   /**
-   * Like {@link verify}, but a request that no key verifies goes to the option `verify`.
+   * Verifies a request with the sender's keys, and falls back on the option `verify`.
    *
-   * @throws Refusal @internal
+   * @throws Refusal
+   * @internal
    */
   async verifyAny(rawHeaders: readonly string[], request: RoutedRequest): Promise<Verification> {
     try {
       return { message: this.verify(rawHeaders, request.body) };
     } catch (error) {
       if (!(error instanceof WebhookSignatureError)) throw error;
-      if (!this.#custom) {
-        throw Refusal.unauthorized(
-          staleErrors.has(error) ? 'timestamp' : isSigned(rawHeaders) ? 'signature' : 'unsigned',
-        );
-      }
+      if (!this.#custom) throw Refusal.unauthorized(refusalReason(error, rawHeaders));
     }
     const { id, kind, signedAt, headers, reply } = await verifyCustom(this.source, this.#custom, request);
     const now = Math.floor(Date.now() / 1_000);
@@ -236,6 +266,7 @@ export class WebhookVerifier extends Redacted {
     return { message, reply };
   }
 
+  /** Builds the `ReceivedMessage` of a request that a scheme has verified. */
   private message(
     scheme: ReceivedScheme,
     verified: Pick<ReceivedMessage, 'id' | 'kind' | 'timestamp' | 'headers'>,
@@ -249,6 +280,18 @@ export class WebhookVerifier extends Redacted {
   }
 }
 
-/** In any scheme, since a sender whose key was put under the wrong one is no stranger. */
+/**
+ * Whether a request has a signature header of any scheme. It then probably comes from the real sender, whose key may be
+ * configured under the wrong scheme.
+ */
 const isSigned = (rawHeaders: readonly string[]): boolean =>
   rawHeaders.some((name, index) => index % 2 === 0 && /signature|hmac/i.test(name));
+
+/** Tells operators why a request failed verification. Its sender gets the same response in each case. */
+function refusalReason(
+  error: WebhookSignatureError,
+  rawHeaders: readonly string[],
+): 'timestamp' | 'signature' | 'unsigned' {
+  if (staleErrors.has(error)) return 'timestamp';
+  return isSigned(rawHeaders) ? 'signature' : 'unsigned';
+}

@@ -22,11 +22,12 @@ export class WebhookStorageKey extends Redacted {
     this.#bytes = Buffer.from(bytes);
   }
 
+  /** Returns a hexadecimal digest that identifies the key without revealing it. */
   fingerprint(): string {
     return fingerprintOf(this.#bytes);
   }
 
-  /** Use it only for the cipher. */
+  /** Returns the secret bytes of the key. Use them only for the cipher. */
   bytes(): Buffer {
     return this.#bytes;
   }
@@ -36,7 +37,10 @@ export class WebhookStorageKey extends Redacted {
   }
 }
 
-/** A sealed value: AES-256-GCM, with the key id, a random 96-bit nonce, and the ciphertext with its 128-bit tag. */
+/**
+ * A sealed (encrypted) value: AES-256-GCM, with the key id, a random 96-bit nonce, and the ciphertext with its 128-bit
+ * tag.
+ */
 export interface Sealed {
   readonly v: 1;
   readonly key: string;
@@ -59,8 +63,11 @@ export class SealBrokenError extends Error {
 }
 
 const cipher = 'aes-256-gcm';
+/** The length of the authentication tag of AES-GCM. */
 const tagLength = 16;
+const nonceBytes = 12;
 const mostKeys = 8;
+/** The format of a keyring's text, as error messages describe it. */
 const keyringRule = 'id:base64 pairs, the primary key first, each with 32 random bytes: WEBHOOK_KEYS="2026-09:…"';
 
 /**
@@ -115,13 +122,21 @@ export class WebhookKeyring extends Redacted {
     );
   }
 
-  /** @param place context that the value is bound to. It can't be opened with another one */
+  /**
+   * Encrypts a value under the primary key, in a form that can be stored as JSON.
+   *
+   * @param place the encryption context (associated data). The value can't be opened with another one
+   */
   seal(place: readonly string[], plain: Uint8Array): Sealed {
     const { nonce, data } = this.#encrypt(place, plain);
     return { v: 1, key: this.primary.id, nonce: nonce.toString('base64url'), data: data.toString('base64url') };
   }
 
-  /** @throws SealBrokenError */
+  /**
+   * Decrypts a result of {@link seal}, with the same encryption context.
+   *
+   * @throws SealBrokenError
+   */
   open(place: readonly string[], sealed: unknown): Buffer {
     const { v, key, nonce, data } = Object(sealed) as Partial<Record<keyof Sealed, unknown>>;
     const iv = typeof nonce === 'string' ? decodeBase64url(nonce) : undefined;
@@ -131,8 +146,8 @@ export class WebhookKeyring extends Redacted {
   }
 
   /**
-   * Like {@link seal}, but a third smaller: the length and the text of the key's id, the nonce, and the ciphertext with
-   * its tag.
+   * Encrypts a value like {@link seal}, but in a binary form that is a third smaller: the length and the text of the
+   * key's id, the nonce, and the ciphertext with its tag.
    */
   sealBytes(place: readonly string[], plain: Uint8Array): Buffer {
     const { nonce, data } = this.#encrypt(place, plain);
@@ -140,31 +155,40 @@ export class WebhookKeyring extends Redacted {
     return Buffer.concat([Buffer.from([id.length]), Buffer.from(id, 'latin1'), nonce, data]);
   }
 
-  /** @throws SealBrokenError */
+  /**
+   * Decrypts a result of {@link sealBytes}, with the same encryption context.
+   *
+   * @throws SealBrokenError
+   */
   openBytes(place: readonly string[], sealed: Buffer): Buffer {
-    const start = 1 + (sealed[0] ?? 0);
-    const key = sealed.toString('latin1', 1, start);
-    return this.#decrypt(place, key, sealed.subarray(start, start + 12), sealed.subarray(start + 12));
+    const nonceStart = 1 + (sealed[0] ?? 0);
+    const dataStart = nonceStart + nonceBytes;
+    const key = sealed.toString('latin1', 1, nonceStart);
+    return this.#decrypt(place, key, sealed.subarray(nonceStart, dataStart), sealed.subarray(dataStart));
   }
 
   #encrypt(place: readonly string[], plain: Uint8Array): { nonce: Buffer; data: Buffer } {
-    const nonce = randomBytes(12);
+    const nonce = randomBytes(nonceBytes);
     const sealing = createCipheriv(cipher, this.primary.bytes(), nonce, { authTagLength: tagLength });
     sealing.setAAD(placeOf(this.primary.id, place));
     return { nonce, data: Buffer.concat([sealing.update(plain), sealing.final(), sealing.getAuthTag()]) };
   }
 
-  /** @throws SealBrokenError */
+  /**
+   * Decrypts and authenticates a ciphertext with the key that has the given id.
+   *
+   * @throws SealBrokenError
+   */
   #decrypt(place: readonly string[], id: string, nonce: Buffer | undefined, data: Buffer | undefined): Buffer {
     const key = this.#keys.get(id);
     if (!key) throw new SealBrokenError('unknown_key');
-    if (nonce?.length !== 12 || !data || data.length < tagLength) throw new SealBrokenError('not_authentic');
+    if (nonce?.length !== nonceBytes || !data || data.length < tagLength) throw new SealBrokenError('not_authentic');
     try {
       const opening = createDecipheriv(cipher, key.bytes(), nonce, { authTagLength: tagLength });
       opening.setAAD(placeOf(key.id, place));
       opening.setAuthTag(data.subarray(-tagLength));
       const plain = opening.update(data.subarray(0, -tagLength));
-      // Checks the tag. In GCM, it returns no further bytes.
+      // `final` checks the tag. In GCM, it returns no further bytes.
       opening.final();
       return plain;
     } catch {
@@ -182,7 +206,11 @@ export class WebhookKeyring extends Redacted {
     return this.keys().some((key) => key.fingerprint() === fingerprint);
   }
 
-  /** @internal */
+  /**
+   * Returns all storage keys, the primary key first.
+   *
+   * @internal
+   */
   keys(): WebhookStorageKey[] {
     return [...this.#keys.values()];
   }
@@ -192,16 +220,21 @@ export class WebhookKeyring extends Redacted {
   }
 }
 
+/** Encodes a key id and an encryption context as the associated data of AES-GCM. */
 const placeOf = (keyId: string, place: readonly string[]): Buffer =>
   framed('nest-deliveries.webhook.seal.v1', keyId, ...place);
 
-/** The content of a message. Only stored sealed. */
+/** The kind and body of an outbox event, which are only stored encrypted. */
 export interface Message {
   readonly kind: string;
   readonly body: Buffer;
 }
 
-/** @param place identifies the message, down to its delivery. It can't be opened with another place */
+/**
+ * Encrypts the kind and body of an outbox event.
+ *
+ * @param place the encryption context, which identifies the event's delivery. It can't be opened with another one
+ */
 export function sealMessage(
   keyring: WebhookKeyring,
   place: readonly string[],
@@ -212,9 +245,13 @@ export function sealMessage(
   return keyring.seal(['message', ...place], plain);
 }
 
-/** @throws SealBrokenError */
+/**
+ * Decrypts the kind and body of an outbox event.
+ *
+ * @throws SealBrokenError
+ */
 export function openMessage(keyring: WebhookKeyring, place: readonly string[], sealed: unknown): Message {
   const plain = keyring.open(['message', ...place], sealed);
-  const start = 1 + plain[0]!;
+  const start = 1 + plain.readUInt8(0);
   return { kind: plain.toString('latin1', 1, start), body: plain.subarray(start) };
 }

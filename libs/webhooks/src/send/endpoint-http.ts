@@ -5,13 +5,17 @@ import {
   type OutboundHttpOptions,
 } from 'nest-deliveries/outbound-http';
 
-/** Receivers recognize a repeated webhook by its id. The outbox for one receiver uses none of these options. */
+/**
+ * The request options for the endpoints of tenants, which outboxes don't use. A request counts as idempotent, because
+ * receivers recognize a repeated webhook by its id.
+ */
 export const toEndpoints: AttemptOptions = { idempotent: true, cacheDns: true, ignoreDns64: true };
 
-/** The client for tenants' endpoints, where each customer may have their own host. */
+/** Creates the HTTP client for the endpoints of tenants, where each customer may have their own host. */
 export const endpointHttp = (http: OutboundHttpOptions = {}): OutboundHttp =>
   new OutboundHttp({ ...http, keepAlive: forManyHosts(http.keepAlive), profile: 'strict', timeout: '10s' });
 
+/** Fills in keep-alive defaults that suit connections to many different hosts. */
 function forManyHosts(given: KeepAliveOptions = {}): KeepAliveOptions {
   // `OutboundHttp` reports the invalid value.
   if (typeof given !== 'object' || given === null || Array.isArray(given)) return given;

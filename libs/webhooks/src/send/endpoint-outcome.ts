@@ -1,15 +1,17 @@
 import { type Outcome, retry } from 'nest-deliveries';
 import type { OutboundResult } from 'nest-deliveries/outbound-http';
 import { retryAfterMs } from '../../../queue/src';
+import { hourMs } from '../../../utils/src';
 import { webhookOutcome } from './post-webhook';
 
-/** A longer `Retry-After` counts as this, in ms. */
-const longestAsked = 3_600_000;
+/** The longest `Retry-After` of an endpoint that is respected. A longer one is capped to this. */
+const longestAsked = hourMs;
 
 /**
- * Retries everything that a repaired receiver would accept: a broken deployment may answer 401 or 404 for an hour. Only
- * a 410, which disables the endpoint, ends a message. A refused address is retried like an unknown name. Otherwise,
- * tenants could tell which names exist in the internal network.
+ * Maps the result of a request to a tenant's endpoint to an outcome. It retries everything that a repaired receiver
+ * would accept, because a broken deployment may answer 401 or 404 for an hour. The only status that ends a message is
+ * 410, which disables the endpoint. A refused address is retried like an unknown name. Otherwise, tenants could tell
+ * which names exist in the internal network.
  *
  * @param now in ms since 1970, for a `Retry-After` that is a date
  */

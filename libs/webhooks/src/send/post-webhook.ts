@@ -3,7 +3,7 @@ import type { AttemptOptions, OutboundHttp, OutboundResult } from 'nest-deliveri
 import type { SignedHeaders, WebhookSigningKey } from '../sign/signing-key';
 import { signStandard, type StandardSigner } from '../sign/standard';
 
-/** In ms: for DNS, and separately for TCP and TLS. */
+/** The timeout for the DNS lookup, and separately for the TCP and TLS handshakes. */
 const connectTimeout = 3_000;
 
 /**
@@ -39,6 +39,7 @@ export function postWebhook(
 /** The signature schemes. `standard` is the Standard Webhooks specification. */
 export const webhookSchemes = ['rullst-v1', 'standard'] as const;
 
+/** The name of a scheme with which outgoing webhooks are signed. */
 export type WebhookScheme = (typeof webhookSchemes)[number];
 
 /** The keys for one receiver. Each scheme that has keys is used. */
@@ -48,7 +49,7 @@ export interface SigningKeys {
 }
 
 /**
- * The headers of one attempt.
+ * Returns the content type and the signature headers for one attempt.
  *
  * @param now in ms since 1970. Each attempt gets a new timestamp and signature, so that receivers don't reject retries
  *   as too old
@@ -88,6 +89,7 @@ export function webhookOutcome(result: OutboundResult): Outcome {
   }
 }
 
+/** Maps a response's HTTP status and `Retry-After` header to the outcome of the attempt. */
 function ofStatus(status: number, retryAfter: unknown): Outcome {
   if (status >= 200 && status <= 299) return succeeded();
   const again = status === 408 || status === 425 || status === 429 || (status >= 500 && status <= 599);
@@ -96,7 +98,10 @@ function ofStatus(status: number, retryAfter: unknown): Outcome {
   return asked === undefined ? retry(status) : retry(status, { retryAfter: asked });
 }
 
-/** Returns ms. Ignores dates. A value over an hour counts as an hour, so that asking for more never shortens the wait. */
+/**
+ * Converts a `Retry-After` in seconds to ms, and ignores dates. A value over an hour is capped instead of ignored, so
+ * that asking for more never shortens the wait.
+ */
 function askedFor(header: unknown): number | undefined {
   if (typeof header !== 'string' || !/^[0-9]+$/.test(header)) return undefined;
   return Math.min(Number(header), longestAsked) * 1_000;

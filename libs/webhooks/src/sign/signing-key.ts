@@ -18,15 +18,16 @@ import {
  * never give the same bytes.
  */
 export function framed(...fields: readonly (string | Uint8Array)[]): Buffer {
-  const lengths = fields.map((field) => Buffer.byteLength(field));
-  const bytes = Buffer.allocUnsafe(lengths.reduce((sum, length) => sum + 8 + length, 0));
-  let at = 0;
-  for (const [index, field] of fields.entries()) {
-    at = bytes.writeUInt32BE(0, at);
-    at = bytes.writeUInt32BE(lengths[index]!, at);
-    if (typeof field === 'string') bytes.write(field, at, 'utf8');
-    else bytes.set(field, at);
-    at += lengths[index]!;
+  const totalLength = fields.reduce((sum, field) => sum + 8 + Buffer.byteLength(field), 0);
+  const bytes = Buffer.allocUnsafe(totalLength);
+  let offset = 0;
+  for (const field of fields) {
+    const length = Buffer.byteLength(field);
+    offset = bytes.writeUInt32BE(0, offset);
+    offset = bytes.writeUInt32BE(length, offset);
+    if (typeof field === 'string') bytes.write(field, offset, 'utf8');
+    else bytes.set(field, offset);
+    offset += length;
   }
   return bytes;
 }
@@ -53,13 +54,14 @@ export function singleHeaders<Name extends string>(
   return Object.fromEntries(found) as Record<Name, string>;
 }
 
-/** Whether a header is present. */
+/** Whether Node's `rawHeaders` contain a header, given its lower-case name. */
 export const hasHeader = (rawHeaders: readonly string[], name: string): boolean =>
   rawHeaders.some((text, index) => index % 2 === 0 && text.toLowerCase() === name);
 
 /** The headers that carry a signature. */
 export type SignedHeaders = Readonly<Record<string, string>>;
 
+/** The headers of a request that is signed with the scheme `rullst-v1`. */
 const rullstHeaders = [
   'rullst-webhook-id',
   'rullst-webhook-type',
@@ -68,7 +70,7 @@ const rullstHeaders = [
   'rullst-webhook-signature',
 ] as const;
 
-/** The five signature headers of a request, checked for duplicates and format. The signature is not verified yet. */
+/** The five `rullst-v1` headers of a request, checked for duplicates and format. The signature is not verified yet. */
 export class WebhookSignature extends Redacted {
   readonly #tag: Buffer;
 
@@ -85,6 +87,8 @@ export class WebhookSignature extends Redacted {
   }
 
   /**
+   * Parses the signature headers of a request.
+   *
    * @param rawHeaders Node's `request.rawHeaders`: alternating names and values
    * @throws WebhookSignatureError for a missing, malformed or duplicated header
    */
@@ -110,14 +114,19 @@ export class WebhookSignature extends Redacted {
   }
 }
 
+/** Returns the value of a signature header, or throws `WebhookSignatureError` if it doesn't match the pattern. */
 function matching(value: string, pattern: RegExp): string {
   if (pattern.test(value)) return value;
   throw new WebhookSignatureError();
 }
 
+/** The domain separation prefix of the HMAC that signs a message. */
 const signatureDomain = 'rullst.webhook.signature.v1';
+/** The domain separation prefix of the HMAC of an event key. */
 const eventKeyDomain = 'rullst.webhook.event-key.v1';
+/** The domain separation prefix of the HMAC of an event's kind and body. */
 const contentDomain = 'nest-deliveries.webhook.content.v1';
+/** The domain separation prefix of a key's fingerprint. */
 const fingerprintDomain = 'rullst.webhook.configuration.key.v1';
 
 /** The signed parts of a message. */
@@ -140,6 +149,7 @@ export interface SignedMessage {
  */
 export class WebhookSigningKey extends Redacted {
   readonly id: string;
+  /** Whether this is an offline key, whose deliveries succeed without being sent. */
   readonly offline: boolean;
   readonly #bytes: Buffer;
 
@@ -154,7 +164,7 @@ export class WebhookSigningKey extends Redacted {
       ? createHash('sha256').update(framed('nest-deliveries.webhook.offline-key.v1', text)).digest()
       : decodeBase64url(text);
     if (bytes?.length !== 32) {
-      // The scheme's specification forbids to remove them.
+      // The scheme's specification forbids trimming the key, so the error points out stray characters.
       const cause = cleaned(text) === text ? '' : ', but it has quotes, a space or a line break around it';
       throw WebhookInputError.ofApplication(
         'signing key',
@@ -164,6 +174,7 @@ export class WebhookSigningKey extends Redacted {
     this.#bytes = bytes;
   }
 
+  /** Returns the five `rullst-v1` headers that sign a message. */
   sign(message: SignedMessage): SignedHeaders {
     return {
       'Rullst-Webhook-Id': message.id,
@@ -197,12 +208,15 @@ export class WebhookSigningKey extends Redacted {
     return fingerprintOf(this.#bytes);
   }
 
-  /** Stored instead of the event key. */
+  /** Returns the HMAC of an event's idempotency key, which is stored instead of the key. */
   eventKeyTag(namespace: string, eventKey: string): string {
     return this.#hmac(framed(eventKeyDomain, namespace, eventKey)).toString('base64url');
   }
 
-  /** Stored to recognise an event with the same content. A plain digest would allow short bodies to be guessed. */
+  /**
+   * Returns the HMAC of an event's kind and body, which is stored to recognise duplicates. A plain digest would allow
+   * short bodies to be guessed.
+   */
   contentTag(namespace: string, kind: string, body: Uint8Array): string {
     return this.#hmac(framed(contentDomain, namespace, kind, body)).toString('base64url');
   }
@@ -211,6 +225,7 @@ export class WebhookSigningKey extends Redacted {
     return `${this.id}${this.offline ? ', offline' : ''}`;
   }
 
+  /** Computes the 32 bytes of a message's signature. */
   #tag({ id, kind, timestamp, body }: SignedMessage): Buffer {
     return this.#hmac(framed(signatureDomain, this.id, id, kind, String(timestamp), body));
   }
@@ -220,6 +235,6 @@ export class WebhookSigningKey extends Redacted {
   }
 }
 
-/** The fingerprint of the bytes of any key. */
+/** Returns a hexadecimal digest that identifies a signing or storage key without revealing its bytes. */
 export const fingerprintOf = (bytes: Uint8Array): string =>
   createHash('sha256').update(fingerprintDomain).update(bytes).digest('hex');

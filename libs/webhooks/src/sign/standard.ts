@@ -15,13 +15,18 @@ import { fingerprintOf, type SignedHeaders, singleHeaders, WebhookSigningKey } f
 
 // The package `standardwebhooks` can't make or verify the specification's Ed25519 signatures, `v1a`.
 
+/** The headers of a request that is signed under the Standard Webhooks specification. */
 const standardHeaders = ['webhook-id', 'webhook-timestamp', 'webhook-signature'] as const;
 
 /** Maximum number of signatures that a verifier checks. Each costs at least an HMAC, and anyone can send them. */
 const maxEntries = 16;
 
-/** Visible ASCII without a full stop, which separates the id from the timestamp in the signed content. */
+/**
+ * Matches a valid `webhook-id`: visible ASCII without a full stop, which separates the id from the timestamp in the
+ * signed content.
+ */
 const idPattern = /^[\x21-\x2d\x2f-\x7e]{1,255}$/;
+/** The format of a valid id, as error messages describe it. */
 const idRule = '1 to 255 visible characters without a full stop';
 
 /**
@@ -43,7 +48,7 @@ export function signStandard(
   };
 }
 
-/** The headers of a Standard Webhooks request. */
+/** The id and time of a verified Standard Webhooks request. */
 export interface StandardMessage {
   readonly id: string;
   /** Seconds since 1970. */
@@ -83,17 +88,24 @@ export function verifyStandard(
   return { id, timestamp };
 }
 
-/** Of the keys for `v2a`. It is no property, because an application may keep its own `endpointId` on a key. */
+/**
+ * The endpoint id of each key that verifies `v2a` signatures. It isn't a property, because an application may keep its
+ * own `endpointId` on a key.
+ */
 const endpointIds = new WeakMap<StandardVerifier, string>();
 
-/** `StandardVerifier.version` can't name `v2a`, because programs rely on its two values. */
+/**
+ * Returns the signature version that a key verifies. `StandardVerifier.version` can't name `v2a`, because programs rely
+ * on its two values.
+ */
 const versionOf = (key: StandardVerifier): string => (endpointIds.has(key) ? 'v2a' : key.version);
 
+/** The length in bytes of a signature of each known version. */
 const signatureLengths: ReadonlyMap<string, number> = new Map(Object.entries({ v1: 32, v1a: 64, v2a: 64 }));
 
 /**
- * Entries are separated by spaces. Unknown versions are ignored, as the specification requires, and so is `v2a` without
- * a key for it.
+ * Parses the space-separated entries of the header `webhook-signature`. Unknown versions are ignored, as the
+ * specification requires, and so is `v2a` without a key for it.
  */
 function readEntries(header: string, keys: readonly StandardVerifier[]): { version: string; signature: Buffer }[] {
   const entries = header.split(' ').filter((entry) => entry !== '');
@@ -109,12 +121,13 @@ function readEntries(header: string, keys: readonly StandardVerifier[]): { versi
   });
 }
 
+/** Returns the bytes that Standard Webhooks signs: `id.timestamp.body`. */
 const contentOf = (id: string, timestamp: number, body: Uint8Array): Buffer =>
   Buffer.concat([Buffer.from(`${id}.${timestamp}.`, 'utf8'), body]);
 
 /** A key that signs Standard Webhooks messages. */
 export interface StandardSigner {
-  /** An entry of the header `webhook-signature`. */
+  /** Signs the content, and returns an entry for the header `webhook-signature`. */
   sign(content: Uint8Array): string;
   fingerprint(): string;
 }
@@ -126,21 +139,24 @@ export interface StandardVerifier {
   verify(content: Uint8Array, signature: Uint8Array): boolean;
 }
 
+/** Whether a value is a key that signs Standard Webhooks messages. */
 export const isSigner = (key: unknown): key is StandardSigner => {
   const { sign: signs, fingerprint } = Object(key) as Partial<StandardSigner>;
   // Keys of the other scheme have these methods, too.
   return typeof signs === 'function' && typeof fingerprint === 'function' && !(key instanceof WebhookSigningKey);
 };
 
+/** Whether a value is a key that verifies Standard Webhooks messages. */
 export const isVerifier = (key: unknown): key is StandardVerifier =>
   typeof (Object(key) as Partial<StandardVerifier>).verify === 'function' &&
   ['v1', 'v1a'].includes((key as StandardVerifier).version);
 
 /**
- * A symmetric secret (`v1`): `whsec_` and the canonical base64 of 24 to 75 bytes: the specification says 64, Svix
- * allows 75.
+ * A symmetric secret (`v1`): `whsec_` and the canonical base64 of 24 to 75 bytes. The specification allows up to 64
+ * bytes, but Svix allows 75.
  */
 export class StandardSecret extends Redacted implements StandardSigner, StandardVerifier {
+  /** The format of a valid secret, as error messages describe it. */
   static readonly rule = 'whsec_ and the padded base64 of 24 to 75 bytes';
   readonly version = 'v1';
   readonly #bytes: Buffer;
@@ -148,13 +164,14 @@ export class StandardSecret extends Redacted implements StandardSigner, Standard
   /** @throws WebhookInputError for any non-canonical encoding, since libraries decode those differently */
   constructor(text: string) {
     super();
-    if (StandardSecret.lengthOf(text) === undefined) {
+    const bytes = afterPrefix(text, 'whsec_');
+    if (!bytes || StandardSecret.lengthOf(text) === undefined) {
       throw new WebhookInputError('Standard Webhooks secret', StandardSecret.rule);
     }
-    this.#bytes = afterPrefix(text, 'whsec_')!;
+    this.#bytes = bytes;
   }
 
-  /** The number of bytes; undefined for an invalid secret. */
+  /** Returns the number of bytes in a secret, or undefined if the secret is invalid. */
   static lengthOf(text: unknown): number | undefined {
     const length = afterPrefix(text, 'whsec_')?.length ?? 0;
     return length >= 24 && length <= 75 ? length : undefined;
@@ -181,8 +198,9 @@ export class StandardSecret extends Redacted implements StandardSigner, Standard
   }
 }
 
-/** The DER prefixes of PKCS #8 and SPKI before the 32 bytes of an Ed25519 key (RFC 8410). */
+/** The DER prefix of PKCS #8 before the 32 bytes of a private Ed25519 key (RFC 8410). */
 const privateHeader = Buffer.from('302e020100300506032b657004220420', 'hex');
+/** The DER prefix of SPKI before the 32 bytes of a public Ed25519 key (RFC 8410). */
 const publicHeader = Buffer.from('302a300506032b6570032100', 'hex');
 
 /** A private Ed25519 key (`v1a`): `whsk_` and the base64 of its 32-byte seed, or of the seed and the public key. */
@@ -258,6 +276,7 @@ export class StandardPublicKey implements StandardVerifier {
   }
 }
 
+/** Decodes the base64 after a key's prefix, such as `whsec_`. It returns undefined for any other form. */
 function afterPrefix(given: unknown, prefix: string): Buffer | undefined {
   const text = cleaned(given);
   return typeof text === 'string' && text.startsWith(prefix) ? decodeBase64(text.slice(prefix.length)) : undefined;

@@ -3,35 +3,60 @@ import { integerAsText } from '../../../options/src';
 import { checkedForApplication, WebhookClockError, WebhookInputError, WebhookSignatureError } from '../errors';
 
 const namespacePattern = /^[A-Za-z0-9._:-]{1,128}$/;
-/** Kinds of events, such as `invoice.ready`. */
+/** Matches a valid kind of event, such as `invoice.ready`. */
 export const kindPattern = /^[A-Za-z0-9._:-]{1,128}$/;
+/** Matches a valid idempotency key of an event. */
 const eventKeyPattern = /^[A-Za-z0-9._:/-]{1,255}$/;
-/** Key ids, which receivers see. */
+/** Matches a valid id of a signing or storage key. Receivers see the ids of signing keys. */
 export const keyIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
-/** Message ids, as receivers see them. */
+/** Matches a message id as receivers see it. */
 export const messageIdPattern = /^msg_[0-9a-f]{32}$/;
 
-/** @throws WebhookInputError */
+/**
+ * Validates and returns the name of an outbox's namespace.
+ *
+ * @throws WebhookInputError
+ */
 export const checkNamespace = (value: unknown): string =>
   checkedForApplication(() => checked(value, namespacePattern, 'namespace', '1 to 128 of A-Z a-z 0-9 . _ : -'));
 
-/** @throws WebhookInputError */
+/**
+ * Validates and returns the kind of an event.
+ *
+ * @throws WebhookInputError
+ */
 export const checkKind = (value: unknown): string =>
   checked(value, kindPattern, 'event kind', '1 to 128 of A-Z a-z 0-9 . _ : -');
 
-/** @throws WebhookInputError */
+/**
+ * Validates and returns the idempotency key of an event.
+ *
+ * @throws WebhookInputError
+ */
 export const checkEventKey = (value: unknown, subject = 'event key', field?: string): string =>
   checkedForApplication(() => checked(value, eventKeyPattern, subject, '1 to 255 of A-Z a-z 0-9 . _ : / -', field));
 
-/** @throws WebhookInputError */
+/**
+ * Validates and returns the id of a signing or storage key.
+ *
+ * @throws WebhookInputError
+ */
 export const checkKeyId = (value: unknown, subject = 'signing key ID'): string =>
   checkedForApplication(() => checked(value, keyIdPattern, subject, '1 to 64 of A-Z a-z 0-9 . _ -'));
 
-/** @throws WebhookInputError */
+/**
+ * Validates and returns the name by which a caller of `dispatchNext` identifies itself.
+ *
+ * @throws WebhookInputError
+ */
 export const checkWorker = (value: unknown): string =>
   checkedForApplication(() => checked(value, namespacePattern, 'worker', '1 to 128 of A-Z a-z 0-9 . _ : -'));
 
-/** @throws WebhookInputError */
+/**
+ * Validates a tenant id, and returns it as text.
+ *
+ * @throws WebhookInputError
+ */
 export const checkTenant = (value: unknown, subject = 'tenant'): string =>
   checkedForApplication(() =>
     checked(
@@ -64,20 +89,22 @@ export function uuidOf(messageId: string): string {
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-');
 }
 
+/** Returns a text that matches the pattern, or throws a `WebhookInputError` that names the subject and the rule. */
 function checked(value: unknown, pattern: RegExp, subject: string, rule: string, field?: string): string {
   if (typeof value === 'string' && pattern.test(value)) return value;
   throw new WebhookInputError(subject, rule, field);
 }
 
-/**
- * Accepts only canonical base64url. Node's decoder skips unknown characters and ignores leftover bits, so the result is
- * encoded again and compared.
- */
+/** Decodes canonical base64url, and returns undefined for any other text. */
 export const decodeBase64url = (text: string): Buffer | undefined => canonical(text, 'base64url');
 
-/** The alphabet of RFC 4648, section 4, with its padding. */
+/** Decodes canonical padded base64 (RFC 4648, section 4), and returns undefined for any other text. */
 export const decodeBase64 = (text: string): Buffer | undefined => canonical(text, 'base64');
 
+/**
+ * Decodes text only if it is the canonical encoding of its bytes. Node's decoder skips unknown characters and ignores
+ * leftover bits, so the result is encoded again and compared.
+ */
 function canonical(text: string, encoding: 'base64' | 'base64url'): Buffer | undefined {
   const bytes = Buffer.from(text, encoding);
   return bytes.toString(encoding) === text ? bytes : undefined;
@@ -85,7 +112,7 @@ function canonical(text: string, encoding: 'base64' | 'base64url'): Buffer | und
 
 /** The last second of the year 9999, the largest timestamp that the header allows. */
 const lastTimestamp = 253_402_300_799;
-/** The latest valid clock: a delivery window of seven days, the longest, must end before the year 10000. */
+/** The latest valid time, in seconds since 1970. The longest delivery window, seven days, must end before year 10000. */
 const lastClock = lastTimestamp - 7 * 86_400;
 
 /**
@@ -99,13 +126,19 @@ export function readTimestamp(text: string): number | undefined {
   return seconds <= lastTimestamp ? seconds : undefined;
 }
 
-/** @throws WebhookInputError unless it is a whole number of seconds from 1 to 300 */
+/**
+ * Validates and returns the clock skew that is allowed for a signature's timestamp.
+ *
+ * @throws WebhookInputError unless it is a whole number of seconds from 1 to 300
+ */
 export function checkSkew(maxSkew: number): number {
   if (Number.isInteger(maxSkew) && maxSkew >= 1 && maxSkew <= 300) return maxSkew;
   throw WebhookInputError.ofApplication('signature skew', '1 to 300 whole seconds');
 }
 
 /**
+ * Requires a signed timestamp to be within `maxSkew` of the current time.
+ *
  * @param now in ms since 1970; truncated to seconds, like the timestamp
  * @param maxSkew in seconds, inclusive
  * @throws WebhookClockError, WebhookSignatureError
@@ -120,12 +153,12 @@ export function requireFresh(timestamp: number, now: number, maxSkew: number): v
 }
 
 /**
- * The errors that a timestamp caused, for operators. They have no field for it, since applications may send them to the
- * forger.
+ * The signature errors that a timestamp outside the tolerance caused, so that operators can see that reason. The errors
+ * have no field for it, because applications may send them to a forger.
  */
 export const staleErrors = new WeakSet<WebhookSignatureError>();
 
-/** 64 KiB. */
+/** The maximum size in bytes of a body for an outbox or the deprecated API: 64 KiB. */
 export const bodyLimit = 65_536;
 
 // `ignoreBOM` keeps a byte order mark in the text, so that JSON parsing rejects it.
@@ -145,8 +178,10 @@ export function checkBody(bytes: unknown): Buffer {
   );
 }
 
+/** Whether the bytes are one valid JSON text in UTF-8. */
 export const isJson = (bytes: Uint8Array): boolean => jsonIn(bytes) !== undefined;
 
+/** Parses UTF-8 bytes as JSON, or returns undefined if they are invalid. */
 function jsonIn(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(utf8.decode(bytes));
@@ -155,7 +190,10 @@ function jsonIn(bytes: Uint8Array): unknown {
   }
 }
 
-/** Reads fields of a JSON body. Undefined for a field that is not text, and for a body that is not JSON. */
+/**
+ * Parses a JSON body, and returns a function that reads its text fields by name. That function returns undefined for a
+ * field that is not text, and for a body that is not JSON.
+ */
 export function textField(body: Uint8Array): (name: string) => string | undefined {
   const json = Object(jsonIn(body)) as Record<string, unknown>;
   return (name) => (typeof json[name] === 'string' ? json[name] : undefined);

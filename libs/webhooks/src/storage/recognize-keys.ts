@@ -5,16 +5,22 @@ import { WebhookConfigurationError } from '../errors';
 import type { WebhookKeyring, WebhookStorageKey } from '../seal/keyring';
 import { tryKey } from './sealed-samples';
 
-/** Of each statement, in ms. */
+/** The timeout of each statement in the startup check of storage keys. */
 const timeout = 60_000;
 
-/** A row that is added during a restore could collide with one of the dump. $1 table */
+/**
+ * Checks whether this role may read the known storage keys (`reads`) and add new ones (`learns`). None is added during
+ * a restore, because it could collide with a row of the dump. $1 table
+ */
 const rightsSql = (schema: string): string => `
 SELECT has_table_privilege($1::text, 'SELECT') AS reads,
        has_table_privilege($1::text, 'INSERT') AND current_setting('transaction_read_only') = 'off'
          AND NOT ${isBeingRestored(schema, 'webhook_storage_keys')} AS learns`;
 
-/** Of two first starts with different keys, the second sees the key of the first. $1 table */
+/**
+ * Serializes the startup checks of storage keys, so that of two first starts with different keys, the second sees the
+ * key of the first. $1 table
+ */
 const takeTurnSql = `SELECT pg_advisory_xact_lock(hashtextextended('keys in ' || $1, 0))`;
 
 /**
@@ -29,7 +35,7 @@ export function recognizeKeys({ database, schema }: QueueSeam, keyring: WebhookK
   return database.transaction(async (run) => {
     await run(takeTurnSql, [table]);
     const [rights] = await run<{ reads: boolean; learns: boolean }>(rightsSql(schema), [table]);
-    const known = rights!.reads ? await run<{ id: string; digest: string }>(`SELECT id, digest FROM ${table}`) : [];
+    const known = rights?.reads ? await run<{ id: string; digest: string }>(`SELECT id, digest FROM ${table}`) : [];
     for (const key of keyring.keys()) {
       const digests = known.filter(({ id }) => id === key.id).map(({ digest }) => digest);
       if (digests.includes(digestOf(key))) continue;
@@ -38,16 +44,18 @@ export function recognizeKeys({ database, schema }: QueueSeam, keyring: WebhookK
       if (failsSome) new Logger('Webhooks').warn(sharedId(key.id));
       // An older key may have rows that weren't searched, so only the key that encrypts is learned without proof.
       const isProven = opensSome || (isUnused && key === keyring.primary);
-      if (isProven && rights!.learns) {
+      if (isProven && rights?.learns) {
         await run(`INSERT INTO ${table} (id, digest) VALUES ($1, $2) ON CONFLICT DO NOTHING`, [key.id, digestOf(key)]);
       }
     }
   }, timeout);
 }
 
+/** Returns the digest by which `webhook_storage_keys` remembers a key without revealing it. */
 const digestOf = (key: WebhookStorageKey): string =>
   createHmac('sha256', key.bytes()).update('nest-deliveries.webhook.storage-key.v1').digest('hex');
 
+/** Creates the startup error for a storage key that differs from the one that the database knows under its id. */
 const otherKey = (id: string, table: string, hasRows: boolean): WebhookConfigurationError =>
   new WebhookConfigurationError(
     `WebhooksModule: the storage key "${id}" is not the one that this database ${hasRows ? 'has encrypted data with' : 'knows'} ` +
@@ -57,6 +65,7 @@ const otherKey = (id: string, table: string, hasRows: boolean): WebhookConfigura
         : `, or if the lost key has encrypted nothing, run: DELETE FROM ${table} WHERE id = '${id}'`),
   );
 
+/** Returns the warning for a storage key that decrypts only some of the rows under its id. */
 const sharedId = (id: string): string =>
   `The storage key "${id}" decrypts only some of the data under its id: another key was used with the same id, or rows were changed. ` +
   'Messages that it cannot decrypt wait. Give all processes the same keys.';

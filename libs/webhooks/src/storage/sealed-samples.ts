@@ -8,10 +8,10 @@ import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 
 /** How many rows are decrypted from each end of a table. */
 const tried = 20;
-/** How many rows are searched at each end of a large table: no index has the ids of keys. */
+/** How many rows are searched for a key's id at each end of a large table, because no index has the ids of keys. */
 const searched = 2_000;
 
-/** The columns that any of the sources has. */
+/** A sampled row with encrypted data. Each table fills only some of these columns. */
 interface Row {
   readonly id: string;
   readonly tenant: string;
@@ -21,19 +21,25 @@ interface Row {
   readonly sealed: unknown;
 }
 
+/** The sort order that samples the oldest or the newest rows of a table. */
 type End = 'ASC' | 'DESC';
 
-/** A table with encrypted rows. */
+/** How to sample and decrypt the encrypted rows of a table. */
 interface Source {
   readonly tables: readonly string[];
   /** Whether its rows may belong to another keyring than the module's. */
   readonly isShared?: true;
-  /** Rows at one end that were encrypted under an id. Ids of rows begin with the time. $1 id of the key */
+  /** Selects the rows at one end that were encrypted under a key's id. Row ids begin with the time. $1 id of the key */
   sql(schema: string, end: End): string;
-  /** @throws SealBrokenError */
+  /**
+   * Decrypts a sampled row.
+   *
+   * @throws SealBrokenError
+   */
   open(keyring: WebhookKeyring, row: Row): unknown;
 }
 
+/** The tables on whose rows a storage key is tried at startup. */
 const sources: readonly Source[] = [
   {
     tables: ['webhook_endpoints'],
@@ -74,10 +80,11 @@ SELECT * FROM (SELECT id, source, storage_key, body FROM ${schema}.webhook_inbox
   },
 ];
 
-/** What a key made of the rows that were encrypted under its id. */
+/** The result of trying a storage key on the rows that were encrypted under its id. */
 export interface Trial {
+  /** The key decrypted at least one row. */
   opensSome: boolean;
-  /** It failed on a row that only the module's keyring can have encrypted. */
+  /** The key failed on a row that only the module's keyring can have encrypted. */
   failsSome: boolean;
   /** The role may read all tables, and no row was found. */
   isUnused: boolean;
@@ -94,8 +101,11 @@ export async function tryKey(
   for (const source of sources) {
     const names = source.tables.map((table) => `${schema}.${table}`);
     const [rights] = await run<{ may: boolean }>(mayReadSql, [names]);
-    trial.isUnused &&= rights!.may;
-    for (const end of rights!.may ? (['ASC', 'DESC'] as const) : []) {
+    if (!rights?.may) {
+      trial.isUnused = false;
+      continue;
+    }
+    for (const end of ['ASC', 'DESC'] as const) {
       for (const row of await run<Row>(`${source.sql(schema, end)} LIMIT ${tried}`, [id])) {
         trial.isUnused = false;
         if (opens(source, keyring, row)) trial.opensSome = true;
@@ -106,9 +116,10 @@ export async function tryKey(
   return trial;
 }
 
-/** $1 tables */
+/** Checks whether this role may read all of the given tables. $1 tables */
 const mayReadSql = `SELECT bool_and(has_table_privilege(name, 'SELECT')) AS may FROM unnest($1::text[]) name`;
 
+/** Whether the keyring decrypts a sampled row. */
 function opens(source: Source, keyring: WebhookKeyring, row: Row): boolean {
   try {
     source.open(keyring, row);
