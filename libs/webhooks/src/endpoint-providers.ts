@@ -41,7 +41,7 @@ import {
 } from './webhooks.options';
 
 /** Creates the `AttemptDetails`, which decide what is stored about a failed attempt, from the module's options. */
-function detailsOf(options: ResolvedWebhooksOptions, { userAgent }: OutboundHttp): AttemptDetails {
+function createAttemptDetails(options: ResolvedWebhooksOptions, { userAgent }: OutboundHttp): AttemptDetails {
   const rules = { responses: options.endpoints.responses, locations: !reachesInternalHosts(options), userAgent };
   return new AttemptDetails(requireKeyring(options.keyring, 'endpoints'), rules);
 }
@@ -56,7 +56,7 @@ function withExampleBody(entry: CatalogEntry, examples: FormatExamples): Catalog
  * Returns a provider that fails the startup if this process sends webhooks and has no usable undici. A process that
  * only publishes doesn't need undici.
  */
-function undiciCheck(deliveries: string | undefined): Provider {
+function undiciCheckProvider(deliveries: string | undefined): Provider {
   return {
     provide: Symbol('nest-deliveries webhooks: check of undici'),
     inject: [deliveriesToken(QueueSeam, deliveries)],
@@ -77,21 +77,21 @@ function undiciCheck(deliveries: string | undefined): Provider {
  */
 export function endpointProviders(deliveries: string | undefined): Provider[] {
   const channelClass = channelIn(EndpointChannel, deliveries);
-  const ofDeliveries = (each: Type): string => deliveriesToken(each, deliveries);
+  const queueToken = (provider: Type): string => deliveriesToken(provider, deliveries);
   return [
     webhookEndpointsProvider(channelClass, deliveries),
-    undiciCheck(deliveries),
+    undiciCheckProvider(deliveries),
     {
       provide: TenantMessages,
-      inject: [ofDeliveries(QueueSeam), optionsToken],
+      inject: [queueToken(QueueSeam), optionsToken],
       useFactory: (seam: QueueSeam, { keyring, endpoints }: ResolvedWebhooksOptions) =>
         new TenantMessages(seam, requireKeyring(keyring, 'endpoints'), endpoints.messages),
     },
     {
       provide: AttemptLog,
-      inject: [ofDeliveries(QueueSeam), httpToken, optionsToken],
+      inject: [queueToken(QueueSeam), httpToken, optionsToken],
       useFactory: (seam: QueueSeam, http: OutboundHttp, options: ResolvedWebhooksOptions) =>
-        new AttemptLog(seam, detailsOf(options, http)),
+        new AttemptLog(seam, createAttemptDetails(options, http)),
     },
     {
       provide: Formats,
@@ -106,7 +106,7 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
     },
     {
       provide: FilteredBacklog,
-      inject: [ofDeliveries(QueueSeam), tenantDatabaseToken, LaneControl, optionsToken, Formats],
+      inject: [queueToken(QueueSeam), tenantDatabaseToken, LaneControl, optionsToken, Formats],
       useFactory: (
         { schema }: QueueSeam,
         database: QueueSeam['database'],
@@ -118,8 +118,8 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
     {
       provide: channelClass,
       inject: [
-        ofDeliveries(QueueSeam),
-        ofDeliveries(DeliveryRecorder),
+        queueToken(QueueSeam),
+        queueToken(DeliveryRecorder),
         httpToken,
         AttemptLog,
         optionsToken,
@@ -153,34 +153,34 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
     },
     {
       provide: OldMessages,
-      inject: [ofDeliveries(QueueSeam), optionsToken],
+      inject: [queueToken(QueueSeam), optionsToken],
       useFactory: (seam: QueueSeam, { keyring }: ResolvedWebhooksOptions) => new OldMessages(seam, keyring!),
     },
     {
       provide: tenantDatabaseToken,
-      inject: [ofDeliveries(QueueSeam)],
+      inject: [queueToken(QueueSeam)],
       useFactory: (seam: QueueSeam) => seam.connect('webhooks', 2),
     },
     {
       provide: LaneControl,
-      inject: [ofDeliveries(QueueSeam), tenantDatabaseToken, ofDeliveries(WakeUps)],
+      inject: [queueToken(QueueSeam), tenantDatabaseToken, queueToken(WakeUps)],
       useFactory: ({ schema }: QueueSeam, database: QueueSeam['database'], wakeUps: WakeUps) =>
         new LaneControl({ schema, database }, wakeUps),
     },
     {
       provide: PatternExpander,
-      inject: [ofDeliveries(QueueSeam), optionsToken],
+      inject: [queueToken(QueueSeam), optionsToken],
       useFactory: (seam: QueueSeam, { eventTypes = {} }: ResolvedWebhooksOptions) =>
         new PatternExpander(seam, Object.keys(eventTypes)),
     },
     {
       provide: Webhooks,
       inject: [
-        ofDeliveries(QueueSeam),
+        queueToken(QueueSeam),
         tenantDatabaseToken,
-        ofDeliveries(DeliveryRecorder),
-        ofDeliveries(DeliveryOperations),
-        ofDeliveries(DeliveryCleaner),
+        queueToken(DeliveryRecorder),
+        queueToken(DeliveryOperations),
+        queueToken(DeliveryCleaner),
         httpToken,
         optionsToken,
         LaneControl,
@@ -214,7 +214,7 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
         for (const batch of cleanUpOf(seam.schema, endpoints.keep)) cleaner.add(batch);
         const store = new EndpointStore(tables, keyring, lanes);
         const turns = new Turns();
-        const details = detailsOf(options, http);
+        const details = createAttemptDetails(options, http);
         return new Webhooks<Catalog>(tables, {
           store,
           log: new MessageLog(tables, keyring, details),

@@ -44,7 +44,7 @@ export type WebhookInputReason =
   | 'header-reserved';
 
 /** Builds the message of an input error from the name of the invalid value and the rule that it breaks. */
-const inputMessage = (subject: string, rule: string): string =>
+const inputErrorMessage = (subject: string, rule: string): string =>
   `The ${subject} ${rule.startsWith('must ') ? rule : `must be ${rule}`}. Nothing was done; correct it and try again.`;
 
 /**
@@ -70,7 +70,7 @@ export class WebhookInputError extends WebhookError {
     field?: string,
     details: Pick<WebhookInputError, 'reason' | 'header' | 'line'> = {},
   ) {
-    super('WEBHOOK_INPUT', 400, inputMessage(subject, rule), field);
+    super('WEBHOOK_INPUT', 400, inputErrorMessage(subject, rule), field);
     Object.assign(this, details);
   }
 
@@ -164,7 +164,7 @@ class ApplicationInputError extends WebhookFailure {
     readonly rule: string,
     readonly field: string | undefined,
   ) {
-    super(inputMessage(subject, rule));
+    super(inputErrorMessage(subject, rule));
   }
 }
 

@@ -3,9 +3,9 @@ import { type EndpointRow, openContent, sealContent } from './endpoint/endpoint-
 import { WebhookConfigurationError } from './errors';
 import { resealInbox } from './inbox/reseal-inbox';
 import { storageKeySql } from './message/old-messages';
-import { controlPlace } from './outbox/namespace-store';
+import { controlEncryptionContext } from './outbox/namespace-store';
 import { SealBrokenError, type Sealed, type WebhookKeyring } from './seal/keyring';
-import { recognizeKeys } from './storage/recognize-keys';
+import { verifyStorageKeys } from './storage/recognize-keys';
 
 /** Data that still needs a storage key other than the primary one. */
 export interface StorageKeyUse {
@@ -24,28 +24,30 @@ export interface StorageKeyUse {
 }
 
 /** An endpoint or namespace to reseal, with its primary key as `name` and its encrypted column as `seal`. */
-type Row = EndpointRow & { readonly namespace: string; readonly name: string; readonly seal: Sealed };
+type ResealableRow = EndpointRow & { readonly namespace: string; readonly name: string; readonly seal: Sealed };
 
 /**
  * A function that encrypts a row's sealed value again under the primary storage key, and returns it as JSON.
  *
  * @throws SealBrokenError
  */
-type Reseal = (keyring: WebhookKeyring, row: Row) => string;
+type Reseal = (keyring: WebhookKeyring, row: ResealableRow) => string;
 
 const resealEndpoint: Reseal = (keyring, row) => sealContent(keyring, row, openContent(keyring, row));
 
 const resealNamespace: Reseal = (keyring, { namespace, seal }) =>
-  JSON.stringify(keyring.seal(controlPlace(namespace), keyring.open(controlPlace(namespace), seal)));
+  JSON.stringify(
+    keyring.seal(controlEncryptionContext(namespace), keyring.open(controlEncryptionContext(namespace), seal)),
+  );
 
 /** The tables that a key rotation reseals, each with the names of its key column and its encrypted column. */
-const tables = [
+const resealedTables = [
   { table: 'webhook_endpoints', name: 'id', seal: 'sealed', reseal: resealEndpoint },
   { table: 'webhook_namespaces', name: 'namespace', seal: 'control', reseal: resealNamespace },
 ];
 
 /** How many rows are read at a time for resealing. */
-const pageSize = 500;
+const rowsPerPage = 500;
 
 /** Manages the data that is encrypted with storage keys. */
 export class WebhookStorage {
@@ -54,7 +56,7 @@ export class WebhookStorage {
     private readonly keyring: WebhookKeyring | undefined,
     private readonly hasInbox: () => boolean = () => false,
   ) {
-    if (keyring) seam.checkAtStart(() => recognizeKeys(seam, keyring));
+    if (keyring) seam.checkAtStart(() => verifyStorageKeys(seam, keyring));
   }
 
   /**
@@ -71,14 +73,14 @@ export class WebhookStorage {
         'WebhooksModule has no keyring. Set the option keyring, or pass one to reseal().',
       );
     }
-    for (const each of tables) await this.resealTable(keyring, each);
+    for (const table of resealedTables) await this.resealTable(keyring, table);
     const { database, schema } = this.seam;
     const withInbox = this.hasInbox() || (await this.mayReadInbox());
     if (withInbox) await resealInbox(this.seam, keyring);
     return database.transaction((run) => run<StorageKeyUse>(keysInUseSql(schema, withInbox), [keyring.primary.id]));
   }
 
-  /** Whether this role may read the inbox's table. An application that doesn't use the inbox may have no rights on it. */
+  /** Whether this role may read the inbox's table. An application without an inbox may have no rights on it. */
   private async mayReadInbox(): Promise<boolean> {
     const { database, schema } = this.seam;
     const text = "SELECT has_table_privilege($1::text, 'SELECT') AS may";
@@ -89,33 +91,33 @@ export class WebhookStorage {
   /** Encrypts each row of a table that uses an older storage key again under the primary one. */
   private async resealTable(
     keyring: WebhookKeyring,
-    { table, name, seal, reseal }: (typeof tables)[number],
+    { table, name, seal, reseal }: (typeof resealedTables)[number],
   ): Promise<void> {
     const from = `${this.seam.schema}.${table}`;
     const pageSql = `
 SELECT *, ${name}::text AS name, ${seal} AS seal FROM ${from}
- WHERE ${seal}->>'key' <> $1 AND ${name}::text COLLATE "C" > $2 ORDER BY ${name}::text COLLATE "C" LIMIT ${pageSize}`;
+ WHERE ${seal}->>'key' <> $1 AND ${name}::text COLLATE "C" > $2 ORDER BY ${name}::text COLLATE "C" LIMIT ${rowsPerPage}`;
     // Skips a row that was changed concurrently: the change has already sealed it again.
     const resealSql = `UPDATE ${from} SET ${seal} = $3::jsonb WHERE ${name} = $1 AND ${seal} = $2::jsonb`;
-    let page: Row[];
+    let page: ResealableRow[];
     let after = '';
     do {
       const values = [keyring.primary.id, after];
-      page = await this.seam.database.transaction((run) => run<Row>(pageSql, values));
+      page = await this.seam.database.transaction((run) => run<ResealableRow>(pageSql, values));
       for (const row of page) {
         after = row.name;
-        const renewed = unlessSealBroken(() => reseal(keyring, row));
+        const renewed = tryReseal(() => reseal(keyring, row));
         if (!renewed) continue;
         // Each row gets its own transaction, so that sends and calls never wait for a whole page.
         const change = [row.name, JSON.stringify(row.seal), renewed];
         await this.seam.database.transaction((run) => run(resealSql, change), 10_000);
       }
-    } while (page.length === pageSize);
+    } while (page.length === rowsPerPage);
   }
 }
 
 /** Runs `reseal` and returns its result, or undefined if the value can't be decrypted. */
-function unlessSealBroken(reseal: () => string): string | undefined {
+function tryReseal(reseal: () => string): string | undefined {
   try {
     return reseal();
   } catch (error) {

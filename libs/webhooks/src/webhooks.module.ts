@@ -16,7 +16,7 @@ import { DeliveryHandlers } from '../../handlers/src';
 import { LifecycleModule, QueueSeam } from '../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { endpointHttp } from './send/endpoint-http';
-import { apiParts } from './api/api-parts';
+import { tenantApiMetadata } from './api/api-parts';
 import { WebhookEndpoints } from './deprecated/webhook-endpoints';
 import { endpointProviders } from './endpoint-providers';
 import { WebhookConfigurationError } from './errors';
@@ -34,7 +34,7 @@ import { Webhooks } from './webhooks';
 import {
   type EarlyOptions,
   type EndpointOptions,
-  readEarly,
+  readEarlyOptions,
   readLateOptions,
   readOptions,
   type ResolvedWebhooksOptions,
@@ -76,7 +76,10 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
   static forRoot(options: WebhooksOptions = {}): DynamicModule {
     // Without a keyring and messages, `endpoints` only holds settings that nothing uses.
     const hasEndpoints = Boolean(options?.endpoints && options.keyring);
-    return build([], options ?? {}, hasEndpoints, { provide: optionsToken, useFactory: () => readOptions(options) });
+    return buildModule([], options ?? {}, hasEndpoints, {
+      provide: optionsToken,
+      useFactory: () => readOptions(options),
+    });
   }
 
   /**
@@ -85,7 +88,7 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
    * @throws WebhookConfigurationError at startup
    */
   static forRootAsync({ imports, inject, useFactory, ...early }: WebhooksAsyncOptions): DynamicModule {
-    return build(imports, early, Boolean(early.endpoints), {
+    return buildModule(imports, early, Boolean(early.endpoints), {
       provide: optionsToken,
       inject: inject ?? [],
       useFactory: async (...injected: never[]) => readLateOptions(await useFactory(...injected), early),
@@ -139,16 +142,16 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
  *
  * @param hasEndpoints adds the channel for endpoints even without `eventTypes`
  */
-function build(
+function buildModule(
   imports: ModuleMetadata['imports'],
-  given: EarlyOptions,
+  earlyOptions: EarlyOptions,
   hasEndpoints: boolean,
   options: Provider,
 ): DynamicModule {
-  const { deliveries, eventTypes, api } = readEarly(given);
-  const routes = api && apiParts(api);
-  const ofDeliveries = (each: Type): string => deliveriesToken(each, deliveries);
-  const provided = [
+  const { deliveries, eventTypes, api } = readEarlyOptions(earlyOptions);
+  const routes = api && tenantApiMetadata(api);
+  const queueToken = (provider: Type): string => deliveriesToken(provider, deliveries);
+  const exportedProviders = [
     WebhookOutboxes,
     WebhookReceivers,
     WebhookReceipts,
@@ -168,7 +171,7 @@ function build(
       InboxRoutes,
       {
         provide: InboxConsumers,
-        inject: [ofDeliveries(QueueSeam), ofDeliveries(Obstacles), WebhookReceivers, WebhookInbox],
+        inject: [queueToken(QueueSeam), queueToken(Obstacles), WebhookReceivers, WebhookInbox],
         useFactory: (...parts: ConstructorParameters<typeof InboxConsumers>) => new InboxConsumers(...parts),
       },
       {
@@ -183,7 +186,7 @@ function build(
       },
       {
         provide: WebhookOutboxes,
-        inject: [ofDeliveries(QueueSeam), ofDeliveries(DeliveryOperations), ofDeliveries(Obstacles), optionsToken],
+        inject: [queueToken(QueueSeam), queueToken(DeliveryOperations), queueToken(Obstacles), optionsToken],
         useFactory: (
           seam: QueueSeam,
           operations: DeliveryOperations,
@@ -193,14 +196,14 @@ function build(
       },
       {
         provide: WebhookStorage,
-        inject: [ofDeliveries(QueueSeam), ofDeliveries(DeliveryHandlers), optionsToken],
+        inject: [queueToken(QueueSeam), queueToken(DeliveryHandlers), optionsToken],
         useFactory: (seam: QueueSeam, handlers: DeliveryHandlers, { keyring }: ResolvedWebhooksOptions) =>
           new WebhookStorage(seam, keyring, () => handlers.all().some(({ sources }) => sources[0]?.messages)),
       },
       {
         provide: WebhookInbox,
         inject: [
-          ...[QueueSeam, DeliveryHandlers, DeliveryCleaner, DeliveriesMetrics].map(ofDeliveries),
+          ...[QueueSeam, DeliveryHandlers, DeliveryCleaner, DeliveriesMetrics].map(queueToken),
           WebhookReceivers,
           optionsToken,
         ],
@@ -220,12 +223,12 @@ function build(
       },
       {
         provide: WebhookReceipts,
-        inject: [ofDeliveries(QueueSeam)],
+        inject: [queueToken(QueueSeam)],
         useFactory: (seam: QueueSeam) => new WebhookReceipts(seam),
       },
       ...(eventTypes || hasEndpoints ? endpointProviders(deliveries) : []),
       ...(routes?.providers ?? []),
     ],
-    exports: eventTypes || hasEndpoints ? [...provided, Webhooks, WebhookEndpoints] : provided,
+    exports: eventTypes || hasEndpoints ? [...exportedProviders, Webhooks, WebhookEndpoints] : exportedProviders,
   };
 }

@@ -33,15 +33,15 @@ import type { LegacyHeaders } from './endpoint/endpoint-requests';
 export interface OutboxOptions extends Given<typeof outboxOptions> {}
 
 /** Validates the option `outboxes`: a list of namespaces to open. */
-const outboxes: Rule<readonly OutboxOptions[], readonly OutboxOptions[]> = {
+const outboxesRule: Rule<readonly OutboxOptions[], readonly OutboxOptions[]> = {
   read: (value, at) =>
     secretLike<unknown[]>(Array.isArray, 'must be a list', 'Write outboxes: [{ config, signingKey }]')
       .read(value, at)
-      .map((each, index) => at.at(String(index)).read(outboxOptions, each)),
+      .map((outbox, index) => at.at(String(index)).read(outboxOptions, outbox)),
 };
 
 /** Validates the option `receive`: the settings of each sender, by name. */
-const receive: Rule<
+const receiveRule: Rule<
   Readonly<Record<string, WebhookVerifierOptions>>,
   Readonly<Record<string, WebhookVerifierOptions>>
 > = {
@@ -53,7 +53,7 @@ const receive: Rule<
 };
 
 /** The option rules for `endpoints`: the limits and formats of the endpoints of tenants. */
-const endpoints = {
+const endpointOptionRules = {
   /** Maximum number of endpoints per tenant, including disabled ones: 1 to 1,000. Each gets a copy of every message. */
   maxPerTenant: byDefault(20, count(1, 1_000)),
   /** Maximum size of a message's body in bytes, from 1 KiB to 16 MiB. */
@@ -98,10 +98,10 @@ const endpoints = {
 };
 
 /** The option `endpoints`: settings that apply to the endpoints of all tenants. */
-export interface EndpointOptions extends Given<typeof endpoints> {}
+export interface EndpointOptions extends Given<typeof endpointOptionRules> {}
 
 /** The option rules for the catalogue of event types and for the JSON API. */
-const catalog = {
+const catalogOptionRules = {
   /**
    * The events that your customers can subscribe to, declared with `eventType`. Required to use the `Webhooks`
    * provider.
@@ -112,10 +112,13 @@ const catalog = {
 };
 
 /** Options that must be known before a factory runs, since they determine the module's providers. */
-const early: typeof catalog & typeof deliveriesOption = { ...catalog, ...deliveriesOption };
+const earlyOptionRules: typeof catalogOptionRules & typeof deliveriesOption = {
+  ...catalogOptionRules,
+  ...deliveriesOption,
+};
 
 /** The options that `forRootAsync` takes beside its factory, because they determine the module's providers. */
-export interface EarlyOptions extends Given<typeof early> {}
+export interface EarlyOptions extends Given<typeof earlyOptionRules> {}
 
 /** The rules for the options that the factory of `forRootAsync` may return. */
 const lateOptions = {
@@ -125,23 +128,23 @@ const lateOptions = {
    * Settings of your customers' endpoints: `{ maxPerTenant, maxMessageSize, keep, responses, ports, disableAfter,
    * formats, defaultFormat, legacyHeaders }`.
    */
-  endpoints: group(endpoints),
+  endpoints: group(endpointOptionRules),
   /**
    * Outboxes to open at startup, one per receiver: `{ config, signingKey, workers, concurrency }`. `WebhookOutboxes`
    * opens more at runtime.
    */
-  outboxes: byDefault([], outboxes),
+  outboxes: byDefault([], outboxesRule),
   /**
    * The senders of webhooks and messages, by name: `{ path, standard, stripe, github, rullst, verify, from, limit, …
    * }`.
    */
-  receive: byDefault({}, receive),
+  receive: byDefault({}, receiveRule),
   /** Options of `OutboundHttp`, except profile and timeouts. */
   http: nested(webhookHttpOptions) as Rule<WebhookHttpOptions, WebhookHttpOptions>,
 };
 
 /** The rules for all options of `WebhooksModule`. */
-export const webhooksOptions: typeof lateOptions & typeof early = { ...lateOptions, ...early };
+export const webhooksOptions: typeof lateOptions & typeof earlyOptionRules = { ...lateOptions, ...earlyOptionRules };
 
 /** Options of `WebhooksModule.forRoot`. */
 export interface WebhooksOptions extends Given<typeof webhooksOptions> {}
@@ -153,7 +156,7 @@ export interface ResolvedWebhooksOptions extends Resolved<typeof webhooksOptions
 export const webhooksOptionDefaults = defaultsOf(webhooksOptions);
 
 /** Reads options, and throws errors that name `WebhooksModule` and the path of the invalid option. */
-const place = new OptionPath('WebhooksModule', WebhookConfigurationError);
+const optionPath = new OptionPath('WebhooksModule', WebhookConfigurationError);
 
 /**
  * Validates the module's options, and applies their defaults.
@@ -161,14 +164,14 @@ const place = new OptionPath('WebhooksModule', WebhookConfigurationError);
  * @throws WebhookConfigurationError that names the option and the rule, and says what to do
  */
 export function readOptions(given: WebhooksOptions): ResolvedWebhooksOptions {
-  const read = place.read(webhooksOptions, given);
+  const read = optionPath.read(webhooksOptions, given);
   if (read.outboxes.length > 0) requireKeyring(read.keyring, 'outboxes');
   if (read.eventTypes || read.endpoints.messages) requireKeyring(read.keyring, 'messages');
   const { formats = {}, defaultFormat } = read.endpoints;
   if (defaultFormat !== undefined && !Object.hasOwn(formats, defaultFormat)) {
     const names = Object.keys(formats).map((name) => JSON.stringify(name));
     const advice = names.length > 0 ? `Name one of ${names.join(', ')}` : 'Add the format';
-    place.at('endpoints.defaultFormat').refuse(defaultFormat, 'must be one of endpoints.formats', advice);
+    optionPath.at('endpoints.defaultFormat').refuse(defaultFormat, 'must be one of endpoints.formats', advice);
   }
   if (read.endpoints.responses && reachesInternalHosts(read)) {
     throw new WebhookConfigurationError(
@@ -192,12 +195,12 @@ export const reachesInternalHosts = ({ http }: ResolvedWebhooksOptions): boolean
  *
  * @throws WebhookConfigurationError
  */
-export function readEarly({
+export function readEarlyOptions({
   deliveries,
   eventTypes,
   api,
 }: EarlyOptions): Pick<ResolvedWebhooksOptions, keyof EarlyOptions> {
-  const read = place.read(early, { deliveries, eventTypes, api });
+  const read = optionPath.read(earlyOptionRules, { deliveries, eventTypes, api });
   if (!read.api || read.eventTypes) return read;
   throw new WebhookConfigurationError('WebhooksModule: api needs eventTypes. Declare them with eventType(…).');
 }
@@ -211,10 +214,11 @@ export function readLateOptions(
   given: WebhooksOptions,
   beside: EarlyOptions & Pick<WebhooksOptions, 'endpoints'>,
 ): ResolvedWebhooksOptions {
-  place.refuseLate(given, Object.keys(early));
-  if (!beside.eventTypes && !beside.endpoints) place.at('endpoints').refuseLate(given?.endpoints ?? {}, ['messages']);
-  const both = isObject(given?.endpoints) && { endpoints: { ...given.endpoints, ...beside.endpoints } };
-  return readOptions({ ...given, ...beside, ...both });
+  optionPath.refuseLate(given, Object.keys(earlyOptionRules));
+  if (!beside.eventTypes && !beside.endpoints)
+    optionPath.at('endpoints').refuseLate(given?.endpoints ?? {}, ['messages']);
+  const mergedEndpoints = isObject(given?.endpoints) && { endpoints: { ...given.endpoints, ...beside.endpoints } };
+  return readOptions({ ...given, ...beside, ...mergedEndpoints });
 }
 
 /**

@@ -24,7 +24,7 @@ export const tenantApi = {
   ),
   /** Decorators that your guards read, such as `[Roles(Role.Owner)]`. Required if a guard injects `Reflector`. */
   decorators: like<readonly ClassDecorator[]>(
-    (decorators) => Array.isArray(decorators) && decorators.every((each) => typeof each === 'function'),
+    (decorators) => Array.isArray(decorators) && decorators.every((decorator) => typeof decorator === 'function'),
     'must be a list of decorators',
     'Write, for example, decorators: [Roles(Role.Owner)]',
   ),

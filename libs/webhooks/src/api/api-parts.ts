@@ -18,7 +18,7 @@ import { TenantApiController, tenantApiToken } from './tenant-api.controller';
  *
  * @throws WebhookConfigurationError if a guard injects `Reflector` and `decorators` is missing
  */
-export function apiParts(
+export function tenantApiMetadata(
   options: ResolvedTenantApi,
 ): Required<Pick<ModuleMetadata, 'imports' | 'controllers' | 'providers'>> {
   const { guards, decorators, imports = [], path } = options;
@@ -37,7 +37,7 @@ export function apiParts(
     decorate(WebhooksController);
   }
   decorateRoutes(WebhooksController, decorators ?? []);
-  const given: GivenGuards = {
+  const hostGuards: GivenGuards = {
     guards,
     refuse: (advice, cause) => new WebhookConfigurationError(`WebhooksModule: api: ${advice}`, cause),
   };
@@ -46,7 +46,7 @@ export function apiParts(
     controllers: [WebhooksController],
     providers: [
       { provide: tenantApiToken, useValue: options },
-      { provide: hostGuardsToken, useValue: given },
+      { provide: hostGuardsToken, useValue: hostGuards },
     ],
   };
 }

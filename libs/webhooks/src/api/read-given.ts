@@ -6,4 +6,5 @@ import { read } from '../read';
  *
  * @throws WebhookInputError for unknown and malformed fields
  */
-export const readGiven = <const K extends FieldKinds>(given: unknown, kinds: K): Fields<K> => read.fields(given, kinds);
+export const readRequestFields = <const K extends FieldKinds>(input: unknown, kinds: K): Fields<K> =>
+  read.fields(input, kinds);

@@ -35,7 +35,7 @@ import type { TenantWebhooks } from '../tenant/tenant-webhooks';
 import { Webhooks } from '../webhooks';
 import type { ResolvedTenantApi } from './api-options';
 import { csvFile } from './csv-file';
-import { readGiven } from './read-given';
+import { readRequestFields } from './read-given';
 
 /** The injection token of the JSON API's resolved options. */
 export const tenantApiToken = Symbol('nest-deliveries webhooks api');
@@ -72,8 +72,8 @@ export class TenantApiController implements OnModuleInit {
   @Get('endpoints')
   @summary('Lists the endpoints, oldest first')
   async endpoints(@Req() request: unknown, @Query() query: unknown): Promise<WebhookPage<EndpointSummary>> {
-    const { after } = readGiven(query, { after: 'text' });
-    return (await this.own(request)).endpoints(after);
+    const { after } = readRequestFields(query, { after: 'text' });
+    return (await this.tenantWebhooks(request)).endpoints(after);
   }
 
   @Post('endpoints')
@@ -83,14 +83,14 @@ export class TenantApiController implements OnModuleInit {
     @Body() body: unknown,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<CreatedEndpoint> {
-    const given = readGiven(body, { ...settings, id: 'any', secret: 'any', schemes: 'any' });
-    return (await this.own(request)).create({ ...given, idempotencyKey } as never);
+    const fields = readRequestFields(body, { ...endpointSettingFields, id: 'any', secret: 'any', schemes: 'any' });
+    return (await this.tenantWebhooks(request)).create({ ...fields, idempotencyKey } as never);
   }
 
   @Get('endpoints/:endpoint')
   @summary('Shows an endpoint with its condition and its attempts of the last 24 hours')
   async endpoint(@Req() request: unknown, @Param('endpoint') id: string): Promise<EndpointSummary> {
-    return (await this.own(request)).endpoint(id);
+    return (await this.tenantWebhooks(request)).endpoint(id);
   }
 
   @Get('endpoints/:endpoint/statistics')
@@ -100,7 +100,7 @@ export class TenantApiController implements OnModuleInit {
     @Param('endpoint') id: string,
     @Query() query: unknown,
   ): Promise<EndpointStatistics> {
-    return (await this.own(request)).statistics(id, readGiven(query, { period: 'text' }) as never);
+    return (await this.tenantWebhooks(request)).statistics(id, readRequestFields(query, { period: 'text' }) as never);
   }
 
   @Patch('endpoints/:endpoint')
@@ -110,28 +110,28 @@ export class TenantApiController implements OnModuleInit {
     @Param('endpoint') id: string,
     @Body() body: unknown,
   ): Promise<WebhookEndpoint> {
-    return (await this.own(request)).update(id, readGiven(body, settings));
+    return (await this.tenantWebhooks(request)).update(id, readRequestFields(body, endpointSettingFields));
   }
 
   @Delete('endpoints/:endpoint')
   @HttpCode(204)
   @summary('Removes an endpoint. Its waiting messages fail')
   async remove(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
-    await (await this.own(request)).remove(id);
+    await (await this.tenantWebhooks(request)).remove(id);
   }
 
   @Post('endpoints/:endpoint/enable')
   @HttpCode(204)
   @summary('Enables an endpoint')
   async enable(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
-    await (await this.own(request)).enable(id);
+    await (await this.tenantWebhooks(request)).enable(id);
   }
 
   @Post('endpoints/:endpoint/disable')
   @HttpCode(204)
   @summary('Disables an endpoint')
   async disable(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
-    await (await this.own(request)).disable(id);
+    await (await this.tenantWebhooks(request)).disable(id);
   }
 
   @Post('endpoints/:endpoint/rotate-secret')
@@ -143,15 +143,15 @@ export class TenantApiController implements OnModuleInit {
     @Body() body: unknown,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<ShownSecrets> {
-    const options = readGiven(body, { overlap: 'any', replaces: 'text', secret: 'any' });
-    return (await this.own(request)).rotateSecret(id, { ...options, idempotencyKey });
+    const options = readRequestFields(body, { overlap: 'any', replaces: 'text', secret: 'any' });
+    return (await this.tenantWebhooks(request)).rotateSecret(id, { ...options, idempotencyKey });
   }
 
   @Post('endpoints/:endpoint/revoke-old-secrets')
   @HttpCode(204)
   @summary('Ends the overlap of rotations now: only the current secret signs')
   async revokeOldSecrets(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
-    await (await this.own(request)).revokeOldSecrets(id);
+    await (await this.tenantWebhooks(request)).revokeOldSecrets(id);
   }
 
   @Post('endpoints/:endpoint/test')
@@ -163,7 +163,9 @@ export class TenantApiController implements OnModuleInit {
     @Body() body: unknown,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<{ readonly messageId: string }> {
-    return (await this.own(request)).sendTest(id, readGiven(body, { type: 'text' }).type, { idempotencyKey });
+    return (await this.tenantWebhooks(request)).sendTest(id, readRequestFields(body, { type: 'text' }).type, {
+      idempotencyKey,
+    });
   }
 
   @Get('endpoints/:endpoint/attempts')
@@ -173,7 +175,10 @@ export class TenantApiController implements OnModuleInit {
     @Param('endpoint') id: string,
     @Query() query: unknown,
   ): Promise<WebhookPage<EndpointAttempt>> {
-    return (await this.own(request)).attempts(id, readGiven(query, { failed: 'flag', before: 'text' }));
+    return (await this.tenantWebhooks(request)).attempts(
+      id,
+      readRequestFields(query, { failed: 'flag', before: 'text' }),
+    );
   }
 
   @Post('endpoints/:endpoint/recovery')
@@ -185,8 +190,8 @@ export class TenantApiController implements OnModuleInit {
     @Body() body: unknown,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<Recovery> {
-    const options = readGiven(body, { from: 'time', until: 'time', spreadOver: 'duration' });
-    return (await this.own(request)).recover(id, { ...options, idempotencyKey });
+    const options = readRequestFields(body, { from: 'time', until: 'time', spreadOver: 'duration' });
+    return (await this.tenantWebhooks(request)).recover(id, { ...options, idempotencyKey });
   }
 
   @Get('endpoints/:endpoint/recovery')
@@ -195,7 +200,7 @@ export class TenantApiController implements OnModuleInit {
     @Req() request: unknown,
     @Param('endpoint') id: string,
   ): Promise<{ readonly recovery: Recovery | null }> {
-    return { recovery: (await (await this.own(request)).recovery(id)) ?? null };
+    return { recovery: (await (await this.tenantWebhooks(request)).recovery(id)) ?? null };
   }
 
   @Post('endpoints/:endpoint/failed/count')
@@ -206,7 +211,10 @@ export class TenantApiController implements OnModuleInit {
     @Param('endpoint') id: string,
     @Body() body: unknown,
   ): Promise<FailedCount> {
-    return (await this.own(request)).countFailed(id, readGiven(body, { from: 'time', until: 'time' }));
+    return (await this.tenantWebhooks(request)).countFailed(
+      id,
+      readRequestFields(body, { from: 'time', until: 'time' }),
+    );
   }
 
   @Post('endpoints/:endpoint/failed/resend')
@@ -217,8 +225,8 @@ export class TenantApiController implements OnModuleInit {
     @Param('endpoint') id: string,
     @Body() body: unknown,
   ): Promise<{ readonly count: number }> {
-    const options = readGiven(body, { from: 'time', until: 'time', asOf: 'time', spreadOver: 'any' });
-    return (await this.own(request)).resendFailed(id, options as never);
+    const options = readRequestFields(body, { from: 'time', until: 'time', asOf: 'time', spreadOver: 'any' });
+    return (await this.tenantWebhooks(request)).resendFailed(id, options as never);
   }
 
   @Get('endpoints/:endpoint/failed/resend')
@@ -227,19 +235,23 @@ export class TenantApiController implements OnModuleInit {
     @Req() request: unknown,
     @Param('endpoint') id: string,
   ): Promise<{ readonly progress: ResendProgress | null }> {
-    return { progress: (await (await this.own(request)).resendProgress(id)) ?? null };
+    return { progress: (await (await this.tenantWebhooks(request)).resendProgress(id)) ?? null };
   }
 
   @Get('messages')
   @summary('Lists messages, newest first')
   async messages(@Req() request: unknown, @Query() query: unknown): Promise<WebhookPage<MessageSummary>> {
-    return (await this.own(request)).messages(readGiven(query, { ...filters, before: 'text' }) as never);
+    return (await this.tenantWebhooks(request)).messages(
+      readRequestFields(query, { ...messageFilterFields, before: 'text' }) as never,
+    );
   }
 
   @Get('messages.csv')
   @summary('Exports all messages that match the same filters as CSV')
   async exportMessages(@Req() request: unknown, @Query() query: unknown): Promise<StreamableFile> {
-    return csvFile(await (await this.own(request)).exportMessages(readGiven(query, filters) as never));
+    return csvFile(
+      await (await this.tenantWebhooks(request)).exportMessages(readRequestFields(query, messageFilterFields) as never),
+    );
   }
 
   @Get('messages/:message')
@@ -250,8 +262,8 @@ export class TenantApiController implements OnModuleInit {
     @Query() query: unknown,
   ): Promise<MessageDetail> {
     // This route ignores unknown query parameters, for backward compatibility.
-    const { endpoint } = readGiven({ endpoint: Object(query).endpoint }, { endpoint: 'text' });
-    return (await this.own(request)).message(id, { endpoint });
+    const { endpoint } = readRequestFields({ endpoint: Object(query).endpoint }, { endpoint: 'text' });
+    return (await this.tenantWebhooks(request)).message(id, { endpoint });
   }
 
   @Post('messages/:message/endpoints/:endpoint/resend')
@@ -263,7 +275,7 @@ export class TenantApiController implements OnModuleInit {
     @Param('endpoint') endpoint: string,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<void> {
-    await (await this.own(request)).resend(message, endpoint, { idempotencyKey });
+    await (await this.tenantWebhooks(request)).resend(message, endpoint, { idempotencyKey });
   }
 
   @Post('messages/:message/endpoints/:endpoint/skip')
@@ -274,7 +286,7 @@ export class TenantApiController implements OnModuleInit {
     @Param('message') message: string,
     @Param('endpoint') endpoint: string,
   ): Promise<void> {
-    await (await this.own(request)).skip(message, endpoint);
+    await (await this.tenantWebhooks(request)).skip(message, endpoint);
   }
 
   /**
@@ -282,7 +294,7 @@ export class TenantApiController implements OnModuleInit {
    *
    * @throws ForbiddenException if the user has no tenant
    */
-  private async own(request: unknown): Promise<TenantWebhooks> {
+  private async tenantWebhooks(request: unknown): Promise<TenantWebhooks> {
     const tenant = await this.options.tenantOf(request);
     if (tenant) return this.webhooks.of(tenant, { limited: true });
     const message = 'This user has no webhooks.';
@@ -291,7 +303,7 @@ export class TenantApiController implements OnModuleInit {
 }
 
 /** The query parameters that filter the message list and its CSV export, with their types. */
-const filters = {
+const messageFilterFields = {
   search: 'text',
   endpoint: 'text',
   type: 'text',
@@ -302,7 +314,7 @@ const filters = {
 } as const;
 
 /** The body fields that create or update an endpoint. `TenantWebhooks` validates their values. */
-const settings = {
+const endpointSettingFields = {
   url: 'any',
   eventTypes: 'any',
   description: 'any',

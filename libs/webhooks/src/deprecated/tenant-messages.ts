@@ -34,7 +34,7 @@ export type MessagesOf = (
 ) => readonly TenantMessage[] | Promise<readonly TenantMessage[]>;
 
 /** A delivery's payload that embeds its message, because creating a draft must not write to the database. */
-interface CarriedMessage {
+interface EmbeddedMessage {
   readonly message: string;
   readonly type: string;
   /** The body in base64, encrypted as in `webhook_messages`. */
@@ -43,10 +43,10 @@ interface CarriedMessage {
 }
 
 /** A delivery of the deprecated API that is not recorded yet: one message for one endpoint. */
-export type EndpointDraft = DeliveryDraft<CarriedMessage, { readonly tenant: string; readonly endpointId: string }>;
+export type EndpointDraft = DeliveryDraft<EmbeddedMessage, { readonly tenant: string; readonly endpointId: string }>;
 
 /** Selects the ids of a tenant's endpoints that subscribe to any of `entries`. Both arguments are SQL placeholders. */
-const subscribedSql = (schema: string, tenant: string, entries: string): string => `
+const subscribedEndpointsSql = (schema: string, tenant: string, entries: string): string => `
 SELECT e.id::text AS id FROM ${schema}.webhook_endpoints e
  WHERE e.tenant = ${tenant}::text AND e.event_types && ${entries}::text::text[]
  ORDER BY e.id`;
@@ -55,7 +55,7 @@ SELECT e.id::text AS id FROM ${schema}.webhook_endpoints e
  * Copies the message that is embedded in a delivery to `webhook_messages`. The lock waits for a concurrent purge, which
  * would not see the new row. Nothing is copied for a forgotten tenant, which has no endpoints. $1 delivery id
  */
-const storeSql = (schema: string): string => `
+const storeEmbeddedMessageSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_messages (tenant, id, type, deliveries, body)
 SELECT d.tenant, d.id, d.payload->>'type', ARRAY[d.id], decode(d.payload->>'sealedBody', 'base64')
   FROM ${schema}.deliveries d
@@ -64,7 +64,7 @@ SELECT d.tenant, d.id, d.payload->>'type', ARRAY[d.id], decode(d.payload->>'seal
 ON CONFLICT DO NOTHING`;
 
 /** A delivery that the purge of a recipient has found. */
-interface Purged {
+interface PurgedDelivery {
   readonly tenant: string;
   readonly message: string | null;
   readonly ordered: boolean;
@@ -76,7 +76,7 @@ interface Purged {
  * delivery has another kind of ordering key (`ordered`), nothing is deleted. $2 channel · $3 tenant or null · $4
  * endpoint or null
  */
-const purgeDeliveries = (schema: string): GuardedStatement =>
+const purgeDeliveriesStatement = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `found AS MATERIALIZED (
   SELECT d.id, coalesce(NOT (${inSubjectKeys('d', 'd.lane')}), false) AS ordered, d.tenant, d.payload->>'message' AS message
@@ -96,7 +96,7 @@ const purgeDeliveries = (schema: string): GuardedStatement =>
  * Deletes the attempts of a tenant or an endpoint, and the messages that were sent to no other endpoint. $2 tenant · $3
  * endpoint or null · $4 messages of the deliveries that were just deleted
  */
-const purgeMessages = (schema: string): GuardedStatement =>
+const purgeMessagesStatement = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `own AS MATERIALIZED (
   SELECT e.id FROM ${schema}.webhook_endpoints e WHERE e.tenant = $2::text
@@ -116,7 +116,7 @@ const purgeMessages = (schema: string): GuardedStatement =>
   );
 
 /** Selects the tenant that owns an endpoint. $2 endpoint */
-const owner = (schema: string): GuardedStatement =>
+const endpointOwnerStatement = (schema: string): GuardedStatement =>
   new GuardedStatement(`owner AS (SELECT e.tenant FROM ${schema}.webhook_endpoints e WHERE e.id = $2::text::uuid)`, {
     rows: `SELECT tenant FROM owner WHERE ${isOpen()}`,
   });
@@ -126,15 +126,15 @@ const owner = (schema: string): GuardedStatement =>
  * recipient `{ tenant, endpointId }`.
  */
 export class TenantMessages {
-  private readonly subscribed: GuardedStatement;
+  private readonly subscribedEndpoints: GuardedStatement;
 
   constructor(
     private readonly seam: QueueSeam,
     private readonly keyring: WebhookKeyring,
     private readonly messagesOf: MessagesOf | undefined,
   ) {
-    const subscribed = `subscribed AS (${subscribedSql(seam.schema, '$2', '$3')})`;
-    this.subscribed = new GuardedStatement(subscribed, {
+    const subscribed = `subscribed AS (${subscribedEndpointsSql(seam.schema, '$2', '$3')})`;
+    this.subscribedEndpoints = new GuardedStatement(subscribed, {
       rows: `SELECT id FROM subscribed WHERE ${isOpen()} ORDER BY id`,
     });
   }
@@ -155,23 +155,25 @@ export class TenantMessages {
 
   /** Creates a draft for each endpoint that subscribes to the message, reading in the caller's transaction. */
   draftsIn(joined: CallerTransaction, message: TenantMessage): Promise<EndpointDraft[]> {
-    return this.fanOut(message, (values) => joined.query(this.subscribed, [joined.token, ...values]));
+    return this.fanOut(message, (values) => joined.query(this.subscribedEndpoints, [joined.token, ...values]));
   }
 
   /** Creates a draft for each endpoint that subscribes to the message. It needs no transaction. */
   drafts(manager: Pick<EntityManager, 'query'>, message: TenantMessage): Promise<EndpointDraft[]> {
-    return this.fanOut(message, (values) => manager.query(subscribedSql(this.seam.schema, '$1', '$2'), values));
+    return this.fanOut(message, (values) =>
+      manager.query(subscribedEndpointsSql(this.seam.schema, '$1', '$2'), values),
+    );
   }
 
   /** Validates a message, and creates a draft for each endpoint that the given query finds for its tenant and kind. */
   private async fanOut(
     { tenant, kind, body }: TenantMessage,
-    subscribed: (values: string[]) => Promise<{ id: string }[]>,
+    findEndpoints: (values: string[]) => Promise<{ id: string }[]>,
   ): Promise<EndpointDraft[]> {
     checkedForApplication(() => checkKind(kind));
     const bytes = checkBody(body);
     const quotedEntries = entriesFor(kind).map((entry) => `"${entry}"`);
-    const endpoints = await subscribed([tenant, `{${quotedEntries.join()}}`]);
+    const endpoints = await findEndpoints([tenant, `{${quotedEntries.join()}}`]);
     return endpoints.map(({ id }) => this.draft({ id, tenant }, kind, bytes));
   }
 
@@ -191,7 +193,7 @@ export class TenantMessages {
 
   /** Copies the message of a {@link draft} to the message log, from where it is sent like any other. */
   async store(id: string): Promise<void> {
-    await this.seam.database.transaction((run) => run(storeSql(this.seam.schema), [id]), 5_000);
+    await this.seam.database.transaction((run) => run(storeEmbeddedMessageSql(this.seam.schema), [id]), 5_000);
   }
 
   /**
@@ -201,20 +203,26 @@ export class TenantMessages {
    */
   async purge(joined: CallerTransaction, channel: string, recipient: unknown): Promise<number> {
     const { tenant, endpointId, ...others } = Object(recipient) as Record<string, unknown>;
-    const given = [tenant, endpointId].filter((each) => each !== undefined);
-    const isKnown = given.length > 0 && given.every((each) => typeof each === 'string');
-    if (!isKnown || Object.keys(others).length > 0) return 0;
+    const identifiers = [tenant, endpointId].filter((identifier) => identifier !== undefined);
+    const isValidRecipient =
+      identifiers.length > 0 && identifiers.every((identifier) => typeof identifier === 'string');
+    if (!isValidRecipient || Object.keys(others).length > 0) return 0;
     const { schema } = this.seam;
     const { token } = joined;
     const values = [token, channel, tenant ?? null, endpointId ?? null];
-    const erased = await joined.query<Purged>(purgeDeliveries(schema), values);
+    const erased = await joined.query<PurgedDelivery>(purgeDeliveriesStatement(schema), values);
     if (erased.some(({ ordered }) => ordered)) return 0;
     const [endpoint] = validate(endpointId)
-      ? await joined.query<{ tenant: string }>(owner(schema), [token, endpointId])
+      ? await joined.query<{ tenant: string }>(endpointOwnerStatement(schema), [token, endpointId])
       : [];
     const messages = endpointId === undefined ? [] : erased.map(({ message }) => message).filter(validate);
     const purgedTenant = tenant ?? endpoint?.tenant ?? erased[0]?.tenant ?? null;
-    await joined.query(purgeMessages(schema), [token, purgedTenant, endpointId ?? null, `{${messages.join()}}`]);
+    await joined.query(purgeMessagesStatement(schema), [
+      token,
+      purgedTenant,
+      endpointId ?? null,
+      `{${messages.join()}}`,
+    ]);
     return erased.length;
   }
 }

@@ -69,7 +69,7 @@ export interface FailedRange {
 /** @deprecated Use the options of `Webhooks.of(tenant).resendFailed`. */
 export type CountedRetryOptions = BulkRetryOptions & Pick<BulkCount, 'asOf'>;
 
-const pageSize = 100;
+const endpointsPerPage = 100;
 
 /**
  * Manages the endpoints of tenants, without a catalogue and without limits on their number or their ports.
@@ -98,13 +98,13 @@ export class WebhookEndpoints {
     kinds,
     schemes = ['standard'],
   }: EndpointRegistration): Promise<{ endpoint: RegisteredEndpoint; secrets: ShownSecrets }> {
-    const { endpoint, secrets } = await this.of(tenant, checkKinds(kinds)).create({
+    const { endpoint, secrets } = await this.tenantWebhooks(tenant, checkKinds(kinds)).create({
       url,
       eventTypes: kinds,
       schemes,
       format: null,
     });
-    return { endpoint: endpointOf(await this.rowOf(tenant, endpoint.id)), secrets };
+    return { endpoint: toRegisteredEndpoint(await this.requireEndpoint(tenant, endpoint.id)), secrets };
   }
 
   /**
@@ -115,7 +115,7 @@ export class WebhookEndpoints {
   async list(tenant: string, after: string = NIL): Promise<RegisteredEndpoint[]> {
     checkTenant(tenant);
     if (!validate(after)) throw new WebhookNotFoundError('such endpoint');
-    return (await this.parts.store.list(tenant, after, pageSize)).map(({ row }) => endpointOf(row));
+    return (await this.parts.store.list(tenant, after, endpointsPerPage)).map(({ row }) => toRegisteredEndpoint(row));
   }
 
   /**
@@ -124,8 +124,8 @@ export class WebhookEndpoints {
    * @throws WebhookNotFoundError
    */
   async get(tenant: string, id: string): Promise<RegisteredEndpoint & { readonly url: string }> {
-    const row = await this.rowOf(tenant, id);
-    return { ...endpointOf(row), url: openContent(this.keyring, row).url };
+    const row = await this.requireEndpoint(tenant, id);
+    return { ...toRegisteredEndpoint(row), url: openContent(this.keyring, row).url };
   }
 
   /**
@@ -135,7 +135,10 @@ export class WebhookEndpoints {
    */
   async update(tenant: string, id: string, changes: { url?: string; kinds?: readonly string[] }): Promise<void> {
     const { url, kinds } = changes;
-    await this.of(tenant, kinds === undefined ? [] : checkKinds(kinds)).update(id, { url, eventTypes: kinds });
+    await this.tenantWebhooks(tenant, kinds === undefined ? [] : checkKinds(kinds)).update(id, {
+      url,
+      eventTypes: kinds,
+    });
   }
 
   /**
@@ -145,7 +148,7 @@ export class WebhookEndpoints {
    * @throws WebhookNotFoundError, WebhookInputError, WebhookStateError
    */
   async rotateSecret(tenant: string, id: string, { overlap = dayMs } = {}): Promise<ShownSecrets> {
-    return this.of(tenant).rotateSecret(id, { overlap });
+    return this.tenantWebhooks(tenant).rotateSecret(id, { overlap });
   }
 
   /**
@@ -154,7 +157,7 @@ export class WebhookEndpoints {
    * @throws WebhookNotFoundError
    */
   async disable(tenant: string, id: string): Promise<void> {
-    await this.of(tenant).disable(id);
+    await this.tenantWebhooks(tenant).disable(id);
   }
 
   /**
@@ -163,7 +166,7 @@ export class WebhookEndpoints {
    * @throws WebhookNotFoundError
    */
   async enable(tenant: string, id: string): Promise<void> {
-    await this.of(tenant).enable(id);
+    await this.tenantWebhooks(tenant).enable(id);
   }
 
   /**
@@ -172,7 +175,7 @@ export class WebhookEndpoints {
    * @throws WebhookNotFoundError
    */
   async remove(tenant: string, id: string): Promise<void> {
-    await this.of(tenant).remove(id);
+    await this.tenantWebhooks(tenant).remove(id);
   }
 
   /**
@@ -197,7 +200,7 @@ export class WebhookEndpoints {
    */
   async sendTest(tenant: string, id: string, body: Uint8Array = Buffer.from('{"test":true}')): Promise<string> {
     const bytes = checkBody(body);
-    const draft = this.messages.draft(await this.enabledRowOf(tenant, id), testKind, bytes);
+    const draft = this.messages.draft(await this.requireEnabledEndpoint(tenant, id), testKind, bytes);
     const test = { ...draft, payload: { ...draft.payload, test: true as const } };
     await this.recorder.transaction((tx) => this.recorder.enqueue(tx, this.channelClass, test));
     const messageId = messageIdOf(draft.id!);
@@ -211,8 +214,10 @@ export class WebhookEndpoints {
    * @throws WebhookNotFoundError, WebhookInputError
    */
   async countFailed(tenant: string, id: string, range: FailedRange = {}): Promise<BulkCount> {
-    const row = await this.rowOf(tenant, id);
-    return asInput(() => this.parts.failed.operations.countMatching('retry', conditionsOf(row, range)));
+    const row = await this.requireEndpoint(tenant, id);
+    return withInputErrors(() =>
+      this.parts.failed.operations.countMatching('retry', failedDeliveryConditions(row, range)),
+    );
   }
 
   /**
@@ -222,11 +227,13 @@ export class WebhookEndpoints {
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint
    */
   async retryFailed(tenant: string, id: string, range: FailedRange, options: CountedRetryOptions): Promise<BulkReport> {
-    const row = await this.enabledRowOf(tenant, id);
+    const row = await this.requireEnabledEndpoint(tenant, id);
     if (!(options.asOf instanceof Date) || Number.isNaN(options.asOf.getTime())) {
       throw new WebhookInputError('asOf', 'that of countFailed: count first, and show how many it would be', 'asOf');
     }
-    return asInput(() => this.parts.failed.operations.retryMatching(conditionsOf(row, range), options));
+    return withInputErrors(() =>
+      this.parts.failed.operations.retryMatching(failedDeliveryConditions(row, range), options),
+    );
   }
 
   /**
@@ -234,19 +241,19 @@ export class WebhookEndpoints {
    *
    * @param kinds the event types to accept, instead of those of the catalogue
    */
-  private of(tenant: string, kinds: readonly string[] = []): TenantWebhooks {
+  private tenantWebhooks(tenant: string, kinds: readonly string[] = []): TenantWebhooks {
     const rules = { ...this.parts.rules, ports: undefined, eventTypes: new Set(kinds) };
     return new TenantWebhooks({ ...this.parts, rules, maxPerTenant: Infinity }, checkTenant(tenant), false);
   }
 
   /** Reads an endpoint's row, or throws `WebhookNotFoundError`. */
-  private async rowOf(tenant: string, id: string): Promise<EndpointRow> {
+  private async requireEndpoint(tenant: string, id: string): Promise<EndpointRow> {
     return (await this.parts.store.require(checkTenant(tenant), id)).row;
   }
 
   /** Reads an endpoint's row, and throws `WebhookStateError` if the endpoint is disabled. */
-  private async enabledRowOf(tenant: string, id: string): Promise<EndpointRow> {
-    const row = await this.rowOf(tenant, id);
+  private async requireEnabledEndpoint(tenant: string, id: string): Promise<EndpointRow> {
+    const row = await this.requireEndpoint(tenant, id);
     if (row.status === 'disabled') throw new WebhookStateError(`Endpoint ${id} is disabled. Enable it first.`);
     return row;
   }
@@ -278,7 +285,7 @@ export const webhookEndpointsProvider = (
   ) => new WebhookEndpoints(parts, messages, seam, recorder, channelClass, keyring),
 });
 
-const endpointOf = (row: EndpointRow): RegisteredEndpoint => ({
+const toRegisteredEndpoint = (row: EndpointRow): RegisteredEndpoint => ({
   id: row.id,
   tenant: row.tenant,
   kinds: row.event_types,
@@ -300,7 +307,7 @@ function checkKinds(kinds: readonly string[]): readonly string[] {
 }
 
 /** Returns the conditions that select an endpoint's failed deliveries in a time range. */
-const conditionsOf = ({ id, tenant }: EndpointName, { from, until }: FailedRange): DeliveryConditions => ({
+const failedDeliveryConditions = ({ id, tenant }: EndpointName, { from, until }: FailedRange): DeliveryConditions => ({
   channel: endpointChannel,
   lane: id,
   ...{ [ofTenant]: tenant },
@@ -310,18 +317,18 @@ const conditionsOf = ({ id, tenant }: EndpointName, { from, until }: FailedRange
 });
 
 /** The field of `FailedRange` behind each condition of the queue, so that errors name what the caller passed. */
-const rangeNames: Readonly<Record<string, string>> = { createdAfter: 'from', createdBefore: 'until' };
+const rangeFieldNames: Readonly<Record<string, string>> = { createdAfter: 'from', createdBefore: 'until' };
 
 /**
  * Runs a bulk operation of the queue, and converts its validation error.
  *
  * @throws WebhookInputError for an invalid range or option
  */
-async function asInput<T>(work: () => Promise<T>): Promise<T> {
+async function withInputErrors<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
     if (!(error instanceof InvalidRequestError)) throw error;
-    throw new WebhookInputError(rangeNames[error.path] ?? error.path, error.rule.replace(/^must be /, ''));
+    throw new WebhookInputError(rangeFieldNames[error.path] ?? error.path, error.rule.replace(/^must be /, ''));
   }
 }

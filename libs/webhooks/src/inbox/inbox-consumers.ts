@@ -20,9 +20,9 @@ import type { WebhookInbox } from './webhook-inbox';
  * The minimum delay before a consumer retries connecting or storing. Jitter of up to 100% is added, because all
  * replicas lose their broker at the same time.
  */
-const retryAfter = 500;
+const retryDelayMs = 500;
 /** How long a shutdown waits for the message that is being stored. The broker redelivers an unacknowledged message. */
-const stopPatience = 5_000;
+const shutdownTimeoutMs = 5_000;
 
 /** Consumes the brokers of the senders that have the option `from`, and stores their messages in the inbox. */
 export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
@@ -59,7 +59,7 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
   /** Stops the consumers. Nest calls it before the hook that closes the inbox's connections. */
   async onModuleDestroy(): Promise<void> {
     this.stopping.abort();
-    await withTimeout(stopPatience, Promise.all(this.loops.map((loop) => loop.stop())));
+    await withTimeout(shutdownTimeoutMs, Promise.all(this.loops.map((loop) => loop.stop())));
   }
 
   /**
@@ -68,34 +68,35 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
    */
   private async keepConsuming(sender: WebhookVerifier, consume: MessageSource): Promise<void> {
     const { signal } = this.stopping;
-    let lastNews: string | undefined;
+    let lastNotice: string | undefined;
     const sink: MessageSink = {
       signal,
-      connected: (news) => {
-        this.report(sender.source, undefined);
-        if (news !== undefined && news !== lastNews) this.logger.log(news);
-        lastNews = news;
+      connected: (notice) => {
+        this.reportProblem(sender.source, undefined);
+        if (notice !== undefined && notice !== lastNotice) this.logger.log(notice);
+        lastNotice = notice;
       },
-      take: (...given) => this.take(sender, ...given),
+      take: (...args) => this.storeOrSetAside(sender, ...args),
     };
     while (!signal.aborted) {
       const problem = await consume(sink);
-      if (problem && !signal.aborted) this.report(sender.source, problem);
-      await pause(signal).catch(() => undefined);
+      if (problem && !signal.aborted) this.reportProblem(sender.source, problem);
+      await waitBeforeRetry(signal).catch(() => undefined);
     }
   }
 
   /** Reports a problem with a sender's broker to operators, or clears the last report if `problem` is undefined. */
-  private report(source: string, problem: SourceProblem | undefined): void {
+  private reportProblem(source: string, problem: SourceProblem | undefined): void {
     const key = `inbox:${source}`;
     if (!problem) {
-      if (this.obstacles.current.some((each) => each.key === key)) this.receivers.log.note(source, 'connected');
+      if (this.obstacles.current.some((obstacle) => obstacle.key === key))
+        this.receivers.log.record(source, 'connected');
       return this.obstacles.clear(key);
     }
-    const sentence = `Messages from "${source}" are not received: ${problem.state}.`;
-    this.receivers.log.note(source, 'disconnected', { problem: sentence });
+    const description = `Messages from "${source}" are not received: ${problem.state}.`;
+    this.receivers.log.record(source, 'disconnected', { problem: description });
     this.obstacles.report(key, {
-      problem: sentence,
+      problem: description,
       action: problem.action,
       solved: `Messages from "${source}" are received again.`,
       // The messages wait in the broker, so taking this process out of service would not help.
@@ -108,24 +109,26 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
    * the two succeeds, because returning the message to the broker would use up its delivery limit, and could change the
    * order.
    */
-  private async take(
+  private async storeOrSetAside(
     { source, limit }: WebhookVerifier,
-    ...[message, setAside, lost]: Parameters<MessageSink['take']>
+    ...[message, setAside, connectionLost]: Parameters<MessageSink['take']>
   ): Promise<void> {
     const refusal =
       message.body.length > limit
         ? `it has ${message.body.length} bytes, and the limit is ${limit}`
-        : await this.store(source, message, lost);
+        : await this.storeWithRetries(source, message, connectionLost);
     if (refusal === undefined) return;
-    let place = await setAside();
-    while (typeof place !== 'string') {
-      this.report(source, place);
-      await pause(lost);
-      place = await setAside();
+    let destination = await setAside();
+    while (typeof destination !== 'string') {
+      this.reportProblem(source, destination);
+      await waitBeforeRetry(connectionLost);
+      destination = await setAside();
     }
-    this.report(source, undefined);
-    this.receivers.log.note(source, 'set_aside', { kind: message.kind });
-    this.logger.error(`A message from "${source}" can't be stored, because ${refusal}. It was set aside ${place}.`);
+    this.reportProblem(source, undefined);
+    this.receivers.log.record(source, 'set_aside', { kind: message.kind });
+    this.logger.error(
+      `A message from "${source}" can't be stored, because ${refusal}. It was set aside ${destination}.`,
+    );
   }
 
   /**
@@ -133,7 +136,11 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
    *
    * @returns why the message can never be stored, or undefined once it is stored
    */
-  private async store(source: string, message: SourcedMessage, lost: AbortSignal): Promise<string | undefined> {
+  private async storeWithRetries(
+    source: string,
+    message: SourcedMessage,
+    connectionLost: AbortSignal,
+  ): Promise<string | undefined> {
     const id = /^[^\0]{1,255}$/.test(message.id) ? message.id : createHash('sha256').update(message.id).digest('hex');
     for (;;) {
       try {
@@ -143,11 +150,12 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
       } catch (error) {
         // The inbox has already logged the error.
         if (error instanceof WebhookInboxError && !error.isTemporary) return 'it is invalid';
-        await pause(lost);
+        await waitBeforeRetry(connectionLost);
       }
     }
   }
 }
 
 /** Waits for the retry delay plus jitter. It rejects when `signal` aborts. */
-const pause = (signal: AbortSignal): Promise<void> => sleep(retryAfter * (1 + Math.random()), undefined, { signal });
+const waitBeforeRetry = (signal: AbortSignal): Promise<void> =>
+  sleep(retryDelayMs * (1 + Math.random()), undefined, { signal });

@@ -8,11 +8,11 @@ import {
   type Placement,
 } from '../../../handlers/src';
 import type { QueueSeam } from '../../../queue/src';
-import { shownKind } from '../receive/sender-log';
+import { displayableKind } from '../receive/sender-log';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import type { CheckedMessage } from './inbox-message';
-import { bodySql, headersPlace, inboxPlace, type SealedRow } from './inbox.sql';
-import { parse, type Parsed, select, type Selected, selects } from './select-message';
+import { bodySql, headersEncryptionContext, bodyEncryptionContext, type SealedRow } from './inbox.sql';
+import { tryParseBody, type ParsedBody, findSelection, type SelectionMatch, selectsKind } from './select-message';
 
 /** A source of a handler that selects inbox messages: one `received(…)`. */
 type InboxSource = Handler['sources'][number] & { readonly messages: InboxSelection };
@@ -21,7 +21,7 @@ type InboxSource = Handler['sources'][number] & { readonly messages: InboxSelect
  * The payload of a handler's delivery, which points to a stored message. Operators can see it, so it has nothing of the
  * body except id and kind.
  */
-interface Reference {
+interface InboxReference {
   /** The id of the row in `webhook_inbox`. */
   readonly stored: string;
   /** The id that the sender gave the message. */
@@ -34,7 +34,7 @@ interface Reference {
   readonly isUnkeyed?: true;
   /** The body field from which the kind could not be read. Each attempt tries to read it again. */
   readonly unreadField?: CheckedMessage['unreadField'];
-  /** The kind in the matching `received(…)`. It is set if the message's kind is unsafe to show, and so is not stored. */
+  /** The kind in the matching `received(…)`. It is set if the message's kind is unsafe to show. */
   readonly selectedBy?: string | undefined;
 }
 
@@ -43,20 +43,24 @@ interface Reference {
  *
  * @param stored the id of the message's row in `webhook_inbox`
  */
-export function draftsFor(handlers: readonly Handler[], message: CheckedMessage, stored: string): DeliveryDraft[] {
+export function createHandlerDrafts(
+  handlers: readonly Handler[],
+  message: CheckedMessage,
+  stored: string,
+): DeliveryDraft[] {
   const { id, unreadField } = message;
   return handlers.flatMap((handler) => {
     const sources = handler.sources.filter(
       (source): source is InboxSource => source.messages?.sender === message.source,
     );
-    const selected = select(
+    const selected = findSelection(
       sources.map(({ messages }) => messages),
       message,
     );
     if (!selected) return [];
     const source = sources.find(({ messages }) => messages === selected.selection)!;
-    const kind = shownKind(selected.kind);
-    const reference: Reference = {
+    const kind = displayableKind(selected.kind);
+    const reference: InboxReference = {
       stored,
       id,
       kind,
@@ -65,11 +69,11 @@ export function draftsFor(handlers: readonly Handler[], message: CheckedMessage,
     // This delivery gets no ordering key, because a message that may be for another handler must not block this one.
     if (selected.isUncertain) return [handlerDraft(handler, source, { ...reference, unreadField }, {})];
     // The message is stored even if a handler's function can't read it. Its delivery then fails, visibly to operators.
-    const { error, ...placement } = placementOf(handler, () => parse(source.messages, message.body));
+    const { error, ...placement } = computePlacement(handler, () => tryParseBody(source.messages, message.body));
     // A handler that orders or delays its deliveries ignores the broker's key, which a scheduled delivery would block.
     const hasOwnOrder = handler.orderingKey ?? handler.latestOnly ?? handler.notBefore ?? handler.delay;
     const key = hasOwnOrder ? placement.key : message.orderingKey;
-    const payload: Reference = error ? { ...reference, isUnkeyed: true } : reference;
+    const payload: InboxReference = error ? { ...reference, isUnkeyed: true } : reference;
     return [handlerDraft(handler, source, payload, { ...placement, key })];
   });
 }
@@ -78,15 +82,15 @@ export function draftsFor(handlers: readonly Handler[], message: CheckedMessage,
  * Calls the handler's functions for the ordering key, tenant, priority and time of a delivery. `error` names the first
  * function that throws or returns an invalid value.
  */
-function placementOf(
+function computePlacement(
   handler: Handler,
-  parsed: () => Parsed | undefined,
+  parseBody: () => ParsedBody | undefined,
 ): Placement & { readonly error: string | undefined } {
   let error: string | undefined;
-  let once: Parsed | undefined;
+  let cachedBody: ParsedBody | undefined;
   // This throws for a body that can't be parsed, which counts as an error of the function that needs the payload.
-  const payload = (): unknown => (once ??= parsed())!.payload;
-  const ask = <T>(kind: string, read: (handler: Handler, payload: () => unknown) => T): T | undefined => {
+  const payload = (): unknown => (cachedBody ??= parseBody())!.payload;
+  const tryRead = <T>(kind: string, read: (handler: Handler, payload: () => unknown) => T): T | undefined => {
     try {
       return read(handler, payload);
     } catch {
@@ -94,28 +98,28 @@ function placementOf(
       return undefined;
     }
   };
-  const key = ask('invalid_latest_only', askFor.latestOnly) ?? ask('invalid_ordering_key', askFor.orderingKey);
+  const key = tryRead('invalid_latest_only', askFor.latestOnly) ?? tryRead('invalid_ordering_key', askFor.orderingKey);
   return {
     key,
-    tenant: ask('invalid_tenant', askFor.tenant),
-    priority: ask('invalid_priority', askFor.priority),
-    notBefore: ask('invalid_not_before', askFor.notBefore),
+    tenant: tryRead('invalid_tenant', askFor.tenant),
+    priority: tryRead('invalid_priority', askFor.priority),
+    notBefore: tryRead('invalid_not_before', askFor.notBefore),
     error,
   };
 }
 
 /** Finds the selection of a handler that applies to a stored message, when its delivery is attempted. */
-function selectAgain(
+function selectStoredMessage(
   selections: readonly InboxSelection[],
-  { kind, unreadField, selectedBy }: Reference,
+  { kind, unreadField, selectedBy }: InboxReference,
   body: Buffer,
-): Selected | undefined {
-  if (unreadField) return select(selections, { kind, kinds: [], unreadField, body });
-  const named = selectedBy === undefined ? undefined : selections.find((each) => each.kind === selectedBy);
-  const matching = (one: string | undefined): InboxSelection | undefined =>
-    selections.find((each) => selects(each, one));
+): SelectionMatch | undefined {
+  if (unreadField) return findSelection(selections, { kind, kinds: [], unreadField, body });
+  const named = selectedBy === undefined ? undefined : selections.find((candidate) => candidate.kind === selectedBy);
+  const findByKind = (candidateKind: string | undefined): InboxSelection | undefined =>
+    selections.find((candidate) => selectsKind(candidate, candidateKind));
   // A GitHub kind also matches without its action. No kind matches if the handler has changed since it was stored.
-  const selection = named ?? matching(kind) ?? matching(kind?.split('.')[0]) ?? selections[0]!;
+  const selection = named ?? findByKind(kind) ?? findByKind(kind?.split('.')[0]) ?? selections[0]!;
   return { selection, kind };
 }
 
@@ -123,29 +127,30 @@ function selectAgain(
  * Loads, decrypts and parses the message of a handler's delivery. If the handler can't run, it returns the outcome of
  * the attempt instead.
  */
-export async function openStored(
+export async function openInboxMessage(
   seam: QueueSeam,
   keyring: WebhookKeyring,
   delivery: Delivery,
   selections: readonly InboxSelection[],
   handler: Handler,
 ): Promise<OpenedMessage | Outcome> {
-  const { stored, id, isUnkeyed } = delivery.payload as Reference;
+  const { stored, id, isUnkeyed } = delivery.payload as InboxReference;
   const [row] = await seam.queryForSend<SealedRow>('webhooks_inbox_message', bodySql(seam.schema), [stored]);
   if (!row) return failed('message_missing');
   try {
-    const open = (place: typeof inboxPlace, sealed: string): Buffer =>
-      keyring.openBytes(place(selections[0]!.sender, stored), Buffer.from(sealed, 'base64'));
-    const body = open(inboxPlace, row.body);
-    const selected = selectAgain(selections, delivery.payload as Reference, body);
+    const open = (encryptionContext: typeof bodyEncryptionContext, sealed: string): Buffer =>
+      keyring.openBytes(encryptionContext(selections[0]!.sender, stored), Buffer.from(sealed, 'base64'));
+    const body = open(bodyEncryptionContext, row.body);
+    const selected = selectStoredMessage(selections, delivery.payload as InboxReference, body);
     if (!selected) return skipped('other_kind');
-    const parsed = !selected.isUncertain && parse(selected.selection, body);
+    const parsed = !selected.isUncertain && tryParseBody(selected.selection, body);
     if (!parsed) return failed('invalid_body');
     // The functions are called again, so that a retry succeeds once the faulty one is corrected.
-    const invalid = isUnkeyed && placementOf(handler, () => parsed).error;
+    const invalid = isUnkeyed && computePlacement(handler, () => parsed).error;
     if (invalid) return failed(invalid);
-    const headers = row.headers && (JSON.parse(open(headersPlace, row.headers).toString()) as Record<string, string>);
-    return { ...parsed, message: { id, kind: shownKind(selected.kind), ...(headers && { headers }) } };
+    const headers =
+      row.headers && (JSON.parse(open(headersEncryptionContext, row.headers).toString()) as Record<string, string>);
+    return { ...parsed, message: { id, kind: displayableKind(selected.kind), ...(headers && { headers }) } };
   } catch (error) {
     if (!(error instanceof SealBrokenError)) throw error;
     // The right storage key may be restored, or another process may have it.
@@ -154,15 +159,15 @@ export async function openStored(
 }
 
 /** Returns the body of a handler's delivery for operators, or null if it was cleaned up or can't be decrypted. */
-export async function storedBody(
+export async function readInboxBody(
   seam: QueueSeam,
   keyring: WebhookKeyring,
   { payload }: Delivery,
 ): Promise<Buffer | null> {
-  const { stored } = payload as Reference;
+  const { stored } = payload as InboxReference;
   const [row] = await seam.database.rows<SealedRow>(bodySql(seam.schema), [stored]);
   try {
-    return row ? keyring.openBytes(inboxPlace(row.source, stored), Buffer.from(row.body, 'base64')) : null;
+    return row ? keyring.openBytes(bodyEncryptionContext(row.source, stored), Buffer.from(row.body, 'base64')) : null;
   } catch (error) {
     if (error instanceof SealBrokenError) return null;
     throw error;

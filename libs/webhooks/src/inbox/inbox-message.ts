@@ -2,7 +2,7 @@ import { isObject } from '../../../options/src';
 import { storableText } from '../../../queue/src';
 import { WebhookInboxError } from '../errors';
 import { gitHubJson } from '../receive/vendor-signatures';
-import { isJson, textField } from '../sign/values';
+import { isJson, jsonTextFields } from '../sign/values';
 
 /** What the inbox stores: a verified webhook (`ReceivedMessage`), or a message from a broker. */
 export interface InboxMessage {
@@ -52,7 +52,7 @@ export function checkMessage(message: InboxMessage, limit: number): CheckedMessa
   }
   const isGitHub = scheme === 'github';
   const body = Buffer.from(isGitHub ? gitHubJson(message.body) : message.body);
-  const kind = message.kind ?? textField(body)('type');
+  const kind = message.kind ?? jsonTextFields(body)('type');
   const kinds = selectableKinds(kind, isGitHub);
   const missingField = missingKindField(kind, isGitHub);
   const unreadField = missingField && body.length > 0 && !isJson(body) ? missingField : undefined;
@@ -75,8 +75,8 @@ function missingKindField(kind: string | undefined, isGitHub: boolean): CheckedM
  * Converts a message's headers to text. It drops values that aren't primitive, because applications pass on objects
  * that happen to have a field `headers`.
  */
-function textHeaders(given: unknown): Record<string, string> | undefined {
-  const entries = Object.entries(isObject(given) ? given : {}).flatMap(([name, value]): [string, string][] =>
+function textHeaders(headers: unknown): Record<string, string> | undefined {
+  const entries = Object.entries(isObject(headers) ? headers : {}).flatMap(([name, value]): [string, string][] =>
     ['string', 'number', 'boolean', 'bigint'].includes(typeof value) ? [[name, String(value)]] : [],
   );
   return entries.length > 0 ? Object.fromEntries(entries) : undefined;

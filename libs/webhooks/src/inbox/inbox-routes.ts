@@ -47,8 +47,8 @@ export class InboxRoutes {
     if (adapter.getType() === 'fastify') readFastifyBodies(adapter.getInstance());
     requireDistinctPaths(senders);
     // Express takes the first route that matches, so `hooks/stripe` must come before `hooks/:tenant`.
-    for (const sender of senders.toSorted((a, b) => (patternOf(a) < patternOf(b) ? -1 : 1))) {
-      this.serve(adapter, sender);
+    for (const sender of senders.toSorted((a, b) => (normalizedPath(a) < normalizedPath(b) ? -1 : 1))) {
+      this.addRoute(adapter, sender);
     }
   }
 
@@ -88,9 +88,9 @@ export class InboxRoutes {
     return hasAny;
   }
 
-  private serve(adapter: AbstractHttpAdapter, { source, limit, path, methods }: RoutedSender): void {
+  private addRoute(adapter: AbstractHttpAdapter, { source, limit, path, methods }: RoutedSender): void {
     const handler = async (request: PlatformRequest, response: unknown): Promise<unknown> => {
-      const { status, type, body } = await this.answer(source, request);
+      const { status, type, body } = await this.handleRequest(source, request);
       adapter.setHeader(response, 'Content-Type', type);
       adapter.setHeader(response, 'X-Content-Type-Options', 'nosniff');
       return adapter.reply(response, body, status);
@@ -105,7 +105,7 @@ export class InboxRoutes {
    * Verifies and stores a request, and returns the response for its sender. It never rejects, and `SenderLog` has
    * already recorded the cause of a failure.
    */
-  private async answer(
+  private async handleRequest(
     source: string,
     request: PlatformRequest,
   ): Promise<{ status: number; type: string; body: string }> {
@@ -129,18 +129,18 @@ export class InboxRoutes {
  * Normalizes a sender's path, so that paths that match the same requests are equal. A parameter sorts after any plain
  * segment.
  */
-const patternOf = ({ path }: RoutedSender): string => path.toLowerCase().replaceAll(/:\w+/g, '\x7f');
+const normalizedPath = ({ path }: RoutedSender): string => path.toLowerCase().replaceAll(/:\w+/g, '\x7f');
 
 /** Throws `WebhookConfigurationError` if the paths of two senders match the same requests. */
 function requireDistinctPaths(senders: readonly RoutedSender[]): void {
   const byPattern = new Map<string, RoutedSender>();
   for (const sender of senders) {
-    const first = byPattern.get(patternOf(sender));
+    const first = byPattern.get(normalizedPath(sender));
     if (first) {
       throw new WebhookConfigurationError(
         `WebhooksModule: the senders "${first.source}" and "${sender.source}" have the same path. Give each its own.`,
       );
     }
-    byPattern.set(patternOf(sender), sender);
+    byPattern.set(normalizedPath(sender), sender);
   }
 }

@@ -1,20 +1,20 @@
 import { type CleanUpBatch, GuardedStatement } from '../../../queue/src';
-import { acceptSql } from '../receive/receipts.sql';
+import { insertReceiptSql } from '../receive/receipts.sql';
 
 /** Returns the encryption context (associated data) that binds a stored body to its sender and its row. */
-export const inboxPlace = (source: string, id: string): string[] => ['inbox', source, id];
+export const bodyEncryptionContext = (source: string, id: string): string[] => ['inbox', source, id];
 /** Returns the encryption context (associated data) that binds stored headers to their sender and their row. */
-export const headersPlace = (source: string, id: string): string[] => ['inbox headers', source, id];
+export const headersEncryptionContext = (source: string, id: string): string[] => ['inbox headers', source, id];
 
 /**
  * Stores a message with its receipt. Returns no row for a duplicate.
  *
- * $2 to $6 as for {@link acceptSql} · $7 id · $8 ids of its deliveries · $9 id of the storage key · $10 sealed body ·
- * $11 sealed headers, or null
+ * $2 to $6 as for {@link insertReceiptSql} · $7 id · $8 ids of its deliveries · $9 id of the storage key · $10 sealed
+ * body · $11 sealed headers, or null
  */
-export const storeOnce = (schema: string): GuardedStatement =>
+export const storeMessageStatement = (schema: string): GuardedStatement =>
   new GuardedStatement(
-    `${acceptSql(schema)}, stored AS (
+    `${insertReceiptSql(schema)}, stored AS (
   INSERT INTO ${schema}.webhook_inbox (id, source, deliveries, storage_key, body, headers) SELECT $7, $2, $8, $9, $10, $11 FROM accepted
 )`,
     { rows: 'SELECT message_id FROM accepted' },
@@ -32,17 +32,17 @@ export const bodySql = (schema: string): string =>
   `SELECT source, encode(body, 'base64') AS body, encode(headers, 'base64') AS headers FROM ${schema}.webhook_inbox WHERE id = $1`;
 
 /** The maximum number of rows that one clean-up statement examines. */
-const batchSize = 1_000;
+const cleanUpBatchSize = 1_000;
 
 /**
  * Deletes inbox messages whose deliveries have all succeeded or were deleted, because no handler can run for them
  * again. The others are checked again after a quarter of their age, so that a large backlog isn't read in every pass.
  */
-const messagesSql = (schema: string): string => `
+const cleanUpMessagesSql = (schema: string): string => `
 WITH due AS MATERIALIZED (
   SELECT m.ctid, (SELECT d.id FROM ${schema}.deliveries d WHERE d.id = ANY (m.deliveries) AND d.status || '' <> 'succeeded' LIMIT 1) AS open
     FROM ${schema}.webhook_inbox m
-   WHERE m.look_at <= now() ORDER BY m.look_at LIMIT ${batchSize} FOR UPDATE OF m SKIP LOCKED
+   WHERE m.look_at <= now() ORDER BY m.look_at LIMIT ${cleanUpBatchSize} FOR UPDATE OF m SKIP LOCKED
 ), deleted AS (
   DELETE FROM ${schema}.webhook_inbox m WHERE m.ctid = ANY (ARRAY (SELECT ctid FROM due WHERE open IS NULL))
 ), kept AS (
@@ -52,10 +52,10 @@ WITH due AS MATERIALIZED (
 SELECT count(*)::integer AS count FROM due`;
 
 /** Deletes a batch of expired receipts. New receipts also delete expired ones, but a sender may stop sending. */
-const receiptsSql = (schema: string): string => `
+const cleanUpReceiptsSql = (schema: string): string => `
 WITH due AS MATERIALIZED (
   SELECT r.ctid FROM ${schema}.webhook_receipts r
-   WHERE r.forget_at < now() ORDER BY r.forget_at LIMIT ${batchSize} FOR UPDATE SKIP LOCKED
+   WHERE r.forget_at < now() ORDER BY r.forget_at LIMIT ${cleanUpBatchSize} FOR UPDATE SKIP LOCKED
 ), deleted AS (
   DELETE FROM ${schema}.webhook_receipts r WHERE r.ctid = ANY (ARRAY (SELECT ctid FROM due))
 )
@@ -63,8 +63,8 @@ SELECT count(*)::integer AS count FROM due`;
 
 /** Returns the clean-up steps for inbox messages and receipts. Each resolves to whether more rows may be due. */
 export const inboxCleanUp = (schema: string): CleanUpBatch[] =>
-  [messagesSql(schema), receiptsSql(schema)].map((text) => async (run) => {
+  [cleanUpMessagesSql(schema), cleanUpReceiptsSql(schema)].map((sql) => async (run) => {
     await run('SET LOCAL enable_seqscan = off; SET LOCAL jit = off');
-    const [batch] = await run<{ count: number }>(text);
-    return batch?.count === batchSize;
+    const [batch] = await run<{ count: number }>(sql);
+    return batch?.count === cleanUpBatchSize;
   });

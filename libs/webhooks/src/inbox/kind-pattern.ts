@@ -9,7 +9,7 @@ export function matchesKind(pattern: string, kind: string | undefined): boolean 
   // `matched[n]` says whether the pattern so far matches the first n words. A regular expression could backtrack for
   // minutes on a long kind from a sender.
   let matched = [true, ...words.map(() => false)];
-  for (const part of partsOf(pattern)) {
+  for (const part of splitPattern(pattern)) {
     const first = matched.indexOf(true);
     if (first < 0) return false;
     matched = matched.map((_, n, before) => {
@@ -22,9 +22,9 @@ export function matchesKind(pattern: string, kind: string | undefined): boolean 
 
 /** Whether the pattern can match a kind that begins with this word. */
 export function mayBeginWith(pattern: string, word: string): boolean {
-  const [firstPart] = partsOf(pattern);
+  const [firstPart] = splitPattern(pattern);
   return firstPart === word || firstPart === '*' || firstPart === '#';
 }
 
 /** Splits a kind pattern at its dots, after rewriting a last `>` to the equivalent `*.#`. */
-const partsOf = (pattern: string): string[] => pattern.replace(/(?<=^|\.)>$/, '*.#').split('.');
+const splitPattern = (pattern: string): string[] => pattern.replace(/(?<=^|\.)>$/, '*.#').split('.');

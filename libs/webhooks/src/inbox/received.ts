@@ -13,7 +13,9 @@ export interface ReceivedOptions<Payload> {
 }
 
 const isFunction = (value: unknown): boolean => typeof value === 'function';
-const options = { parse: like<InboxSelection['parse']>(isFunction, 'must be a function', 'Leave it out for JSON') };
+const receivedOptionRules = {
+  parse: like<InboxSelection['parse']>(isFunction, 'must be a function', 'Leave it out for JSON'),
+};
 const parseJson = (body: Buffer): unknown => JSON.parse(new TextDecoder().decode(body));
 
 /**
@@ -30,15 +32,19 @@ export function received<Payload = unknown>(
   kind?: string,
   given: ReceivedOptions<Payload> = {},
 ): Handled<Payload> {
-  const place = new OptionPath('received(…)', WebhookConfigurationError);
+  const optionPath = new OptionPath('received(…)', WebhookConfigurationError);
   const example = "Write, for example, received('stripe', 'invoice.paid')";
-  if (typeof source !== 'string') place.at('source').refuse(source, 'must be the name of a sender', example);
+  if (typeof source !== 'string') optionPath.at('source').refuse(source, 'must be the name of a sender', example);
   if (kind !== undefined && (typeof kind !== 'string' || kind === '')) {
-    place.at('kind').refuse(kind, 'must be one kind of message, or left out for all', example);
+    optionPath.at('kind').refuse(kind, 'must be one kind of message, or left out for all', example);
   }
   if (/[^.]\*$/.test(kind ?? '')) {
-    place.at('kind').refuse(kind, 'must have * as a whole word between dots', "Write, for example, 'invoice.*'");
+    optionPath.at('kind').refuse(kind, 'must have * as a whole word between dots', "Write, for example, 'invoice.*'");
   }
-  const selection: InboxSelection = { sender: source, kind, parse: place.read(options, given).parse ?? parseJson };
+  const selection: InboxSelection = {
+    sender: source,
+    kind,
+    parse: optionPath.read(receivedOptionRules, given).parse ?? parseJson,
+  };
   return selection as Handled<Payload>;
 }

@@ -1,9 +1,9 @@
 import { NIL } from 'uuid';
 import type { QueueSeam } from '../../../queue/src';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
-import { bodySql, headersPlace, inboxPlace, type SealedRow } from './inbox.sql';
+import { bodySql, headersEncryptionContext, bodyEncryptionContext, type SealedRow } from './inbox.sql';
 
-const pageSize = 500;
+const messagesPerPage = 500;
 
 /**
  * Encrypts the stored inbox messages again under the primary storage key. It uses one transaction per message, because
@@ -16,15 +16,15 @@ export async function resealInbox({ database, schema }: QueueSeam, keyring: Webh
   // key's id.
   const pageSql = `SELECT id FROM ${table}
  WHERE id > $1 AND (storage_key <> $2 OR encode(substring(headers FROM 2 FOR get_byte(headers, 0)), 'escape') <> $2)
- ORDER BY id LIMIT ${pageSize}`;
-  const resealed = (place: string[], sealed: string): Buffer =>
-    keyring.sealBytes(place, keyring.openBytes(place, Buffer.from(sealed, 'base64')));
+ ORDER BY id LIMIT ${messagesPerPage}`;
+  const resealBytes = (context: string[], sealed: string): Buffer =>
+    keyring.sealBytes(context, keyring.openBytes(context, Buffer.from(sealed, 'base64')));
   const reseal = (id: string): Promise<void> =>
     database.transaction(async (run) => {
       const [row] = await run<SealedRow>(`${bodySql(schema)} FOR UPDATE`, [id]);
       if (!row) return;
-      const body = resealed(inboxPlace(row.source, id), row.body);
-      const headers = row.headers && resealed(headersPlace(row.source, id), row.headers);
+      const body = resealBytes(bodyEncryptionContext(row.source, id), row.body);
+      const headers = row.headers && resealBytes(headersEncryptionContext(row.source, id), row.headers);
       await run(`UPDATE ${table} SET storage_key = $2, body = $3, headers = $4 WHERE id = $1`, [
         id,
         primary,
@@ -42,5 +42,5 @@ export async function resealInbox({ database, schema }: QueueSeam, keyring: Webh
         error instanceof SealBrokenError ? undefined : Promise.reject(error),
       );
     }
-  } while (page.length === pageSize);
+  } while (page.length === messagesPerPage);
 }

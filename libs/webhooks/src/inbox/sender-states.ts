@@ -2,18 +2,18 @@ import { Logger } from '@nestjs/common';
 import { endsStreak, longestGap } from '../../../monitoring/src';
 import { codeOf, Loop, type OwnDatabase } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
-import type { Noted } from '../receive/sender-log';
+import type { SenderResult } from '../receive/sender-log';
 
 /** How long results are buffered before they are written. A process writes once in this time, however many arrive. */
-const writeAfter = 2_000;
+const writeDelayMs = 2_000;
 /** How long the next write of results is delayed after one has failed. */
-const retryAfter = 30_000;
+const retryDelayMs = 30_000;
 
 /**
  * Adds buffered results to the counts and streaks in `webhook_senders`. The rows are sorted to avoid deadlocks. $1 a
- * JSON list of {@link Noted}, each with its `age` in ms, so that the times follow the database's clock
+ * JSON list of {@link SenderResult}, each with its `age` in ms, so that the times follow the database's clock
  */
-const writeSql = (schema: string): string => `
+const upsertSenderStatesSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_senders AS s (source, outcome, reason, kind, count, first_at, last_at, streak, streak_since, problem)
 SELECT n.source, n.outcome, n.reason, n.kind, n.count, t.at, t.at, n.count, t.at, n.problem
   FROM json_to_recordset($1::json) AS n (source text, outcome text, reason text, kind text, count bigint, age float8, problem text),
@@ -33,7 +33,7 @@ SELECT n.source, n.outcome, n.reason, n.kind, n.count, t.at, t.at, n.count, t.at
  */
 export class SenderStates {
   /** The buffered results, merged by reason and sender. */
-  private readonly unwritten = new Map<string, Noted>();
+  private readonly unwritten = new Map<string, SenderResult>();
   private readonly loop = new Loop(() => this.write());
   /** Whether the last write failed. Only the first failure in a row is logged. */
   private isFailing = false;
@@ -44,30 +44,31 @@ export class SenderStates {
   ) {}
 
   /** Buffers a result, and schedules a write. */
-  add(noted: Noted): void {
-    const key = `${noted.reason} ${noted.source}`;
-    const other = this.unwritten.get(key);
-    const newest = other && other.at > noted.at ? other : noted;
-    this.unwritten.set(key, { ...newest, count: noted.count + (other?.count ?? 0) });
-    this.loop.wake(this.isFailing ? retryAfter : writeAfter);
+  add(result: SenderResult): void {
+    const key = `${result.reason} ${result.source}`;
+    const buffered = this.unwritten.get(key);
+    const newest = buffered && buffered.at > result.at ? buffered : result;
+    this.unwritten.set(key, { ...newest, count: result.count + (buffered?.count ?? 0) });
+    this.loop.wake(this.isFailing ? retryDelayMs : writeDelayMs);
   }
 
   /** Writes the remaining results at shutdown. It gives up after a timeout, because PostgreSQL may be down. */
   stop(): Promise<void> {
     return withTimeout(
-      writeAfter,
+      writeDelayMs,
       this.loop.stop().then(() => this.loop.runOnce()),
     );
   }
 
   /** Writes the buffered results to `webhook_senders`, and buffers them again if that fails. */
   private async write(): Promise<void> {
-    const all = [...this.unwritten.values()];
-    if (all.length === 0) return;
+    const results = [...this.unwritten.values()];
+    if (results.length === 0) return;
     this.unwritten.clear();
-    const aged = (): string => JSON.stringify(all.map((noted) => ({ ...noted, age: performance.now() - noted.at })));
+    const toJsonWithAges = (): string =>
+      JSON.stringify(results.map((result) => ({ ...result, age: performance.now() - result.at })));
     try {
-      await this.database().transaction((run) => run(writeSql(this.schema), [aged()]), 5_000);
+      await this.database().transaction((run) => run(upsertSenderStatesSql(this.schema), [toJsonWithAges()]), 5_000);
       this.isFailing = false;
     } catch (error) {
       if (!this.isFailing) {
@@ -75,7 +76,7 @@ export class SenderStates {
         new Logger('Webhooks').warn(`The table webhook_senders could not be written (${codeOf(error)}). ${advice}.`);
       }
       this.isFailing = true;
-      for (const noted of all) this.add(noted);
+      for (const result of results) this.add(result);
     }
   }
 }

@@ -10,7 +10,7 @@ const maxWaitInOutageMs = 5 * secondMs;
  * Limits the inbox's concurrent writes to its number of connections. In the pool's queue, a burst of large messages
  * would time out although PostgreSQL works, and GitHub doesn't send a message again.
  */
-export class StoreLine {
+export class InboxWriteLimiter {
   private readonly semaphore: Semaphore;
   /** Whether the last write failed, which suggests that PostgreSQL is down. */
   private isFailing = false;
@@ -24,7 +24,7 @@ export class StoreLine {
    *
    * @throws RequestTimeoutError if the write has waited too long by then
    */
-  take<T>(write: () => Promise<T>): Promise<T> {
+  run<T>(write: () => Promise<T>): Promise<T> {
     const queuedAt = performance.now();
     return this.semaphore.run(() => {
       const limitMs = this.isFailing ? maxWaitInOutageMs : maxWaitMs;

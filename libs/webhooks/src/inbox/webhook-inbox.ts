@@ -14,11 +14,11 @@ import { WebhookConfigurationError, WebhookInboxError } from '../errors';
 import type { WebhookReceivers } from '../receive/webhook-receivers';
 import { receiptValues } from '../receive/receipts.sql';
 import type { WebhookKeyring } from '../seal/keyring';
-import { draftsFor, openStored, storedBody } from './inbox-handlers';
+import { createHandlerDrafts, openInboxMessage, readInboxBody } from './inbox-handlers';
 import { type CheckedMessage, checkMessage, type InboxMessage } from './inbox-message';
-import { headersPlace, inboxCleanUp, inboxPlace, storeOnce } from './inbox.sql';
+import { headersEncryptionContext, inboxCleanUp, bodyEncryptionContext, storeMessageStatement } from './inbox.sql';
 import { SenderStates } from './sender-states';
-import { StoreLine } from './store-line';
+import { InboxWriteLimiter } from './store-line';
 
 /** The result of {@link WebhookInbox.store}. */
 export interface StoredMessage {
@@ -41,34 +41,34 @@ export interface InboxParts {
 }
 
 /** How long the inbox keeps a receipt to detect duplicates. Stripe's events can be resent by hand for 30 days. */
-const receiptsKeptFor = 35 * dayMs;
+const receiptRetentionMs = 35 * dayMs;
 /** The timeout of each statement that stores a message. Senders wait 10 to 30 s for a response. */
-const timeout = 5_000;
+const statementTimeoutMs = 5_000;
 /** The size of the inbox's connection pool. */
-const connections = 5;
+const poolSize = 5;
 
 /** Stores messages from other services, encrypted, together with a delivery for each handler that selects them. */
 export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
   /** The handlers of each sender, cached on first use. */
-  private bySender: ReadonlyMap<string, readonly Handler[]> | undefined;
+  private cachedHandlers: ReadonlyMap<string, readonly Handler[]> | undefined;
   /**
    * The inbox's connection pool. It is separate, so that responses don't wait for handlers or requests that hold the
    * application's connections.
    */
   private database: OwnDatabase | undefined;
-  private readonly line = new StoreLine(connections);
-  private readonly states: SenderStates;
-  private readonly storeOnce: GuardedStatement;
+  private readonly writeLimiter = new InboxWriteLimiter(poolSize);
+  private readonly senderStates: SenderStates;
+  private readonly storeStatement: GuardedStatement;
 
   /** @internal */
   constructor(private readonly parts: InboxParts) {
     const { seam, handlers, keyring, receivers } = parts;
-    this.storeOnce = storeOnce(seam.schema);
-    this.states = new SenderStates(seam.schema, () => this.connections());
-    receivers.log.onNoted = (noted) => this.states.add(noted);
+    this.storeStatement = storeMessageStatement(seam.schema);
+    this.senderStates = new SenderStates(seam.schema, () => this.pool());
+    receivers.log.onResult = (result) => this.senderStates.add(result);
     handlers.readMessagesWith({
-      open: (...given) => openStored(seam, keyring!, ...given),
-      bodyOf: (delivery) => storedBody(seam, keyring!, delivery),
+      open: (...args) => openInboxMessage(seam, keyring!, ...args),
+      bodyOf: (delivery) => readInboxBody(seam, keyring!, delivery),
     });
   }
 
@@ -79,15 +79,15 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
    */
   onModuleInit(): void {
     const { seam, cleaner, metrics, receivers } = this.parts;
-    if (this.senders().size === 0) return;
-    for (const sender of this.senders().keys()) receivers.inInbox.add(sender);
+    if (this.handlersBySender().size === 0) return;
+    for (const sender of this.handlersBySender().keys()) receivers.inInbox.add(sender);
     for (const batch of inboxCleanUp(seam.schema)) cleaner.add(batch);
     metrics.add(receivers.counts);
   }
 
   /** Writes the buffered results of senders, and closes the inbox's connections. */
   async onApplicationShutdown(): Promise<void> {
-    await this.states.stop();
+    await this.senderStates.stop();
     await this.database?.onApplicationShutdown();
   }
 
@@ -102,23 +102,23 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     const { receivers } = this.parts;
     const { log } = receivers;
     try {
-      const handlers = this.handlersOf(source);
+      const handlers = this.requireHandlers(source);
       const { hasLimit, limit } = receivers.get(source);
       const checked = checkMessage(message, hasLimit ? limit : Infinity);
       const state = await this.write(handlers, checked);
-      log.note(source, state === 'ignored' ? 'unknown_kind' : state, { kind: checked.kind });
+      log.record(source, state === 'ignored' ? 'unknown_kind' : state, { kind: checked.kind });
       return { state };
     } catch (error) {
-      const isOurs = error instanceof WebhookInboxError || error instanceof WebhookConfigurationError;
+      const hasSafeMessage = error instanceof WebhookInboxError || error instanceof WebhookConfigurationError;
       const isInvalid = error instanceof WebhookInboxError && !error.isTemporary;
-      log.note(source, isInvalid ? 'invalid' : 'unavailable', { cause: isOurs ? error.message : undefined });
+      log.record(source, isInvalid ? 'invalid' : 'unavailable', { cause: hasSafeMessage ? error.message : undefined });
       throw error;
     }
   }
 
   /** Returns the inbox's connection pool, which is opened on first use. */
-  private connections(): OwnDatabase {
-    this.database ??= this.parts.seam.connect('inbox', connections);
+  private pool(): OwnDatabase {
+    this.database ??= this.parts.seam.connect('inbox', poolSize);
     return this.database;
   }
 
@@ -129,23 +129,31 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     const keyring = this.parts.keyring!;
     const { source } = message;
     const id = uuidv7();
-    const drafts = draftsFor(handlers, message, id).map((draft) => ({ ...draft, id: uuidv7() }));
+    const drafts = createHandlerDrafts(handlers, message, id).map((draft) => ({ ...draft, id: uuidv7() }));
     // No receipt is stored, so that the sender can send the message again once there is a handler.
     if (drafts.length === 0) return 'ignored';
     const work = async (tx: CallerTransaction): Promise<StoredMessage['state']> => {
-      const body = keyring.sealBytes(inboxPlace(source, id), message.body);
+      const body = keyring.sealBytes(bodyEncryptionContext(source, id), message.body);
       const json = message.headers && Buffer.from(JSON.stringify(message.headers));
-      const headers = json ? keyring.sealBytes(headersPlace(source, id), json) : null;
+      const headers = json ? keyring.sealBytes(headersEncryptionContext(source, id), json) : null;
       const ids = drafts.map((draft) => draft.id);
-      const receipt = receiptValues(source, message.id, receiptsKeptFor);
-      const rows = await tx.query(this.storeOnce, [tx.token, ...receipt, id, ids, keyring.primary.id, body, headers]);
+      const receipt = receiptValues(source, message.id, receiptRetentionMs);
+      const rows = await tx.query(this.storeStatement, [
+        tx.token,
+        ...receipt,
+        id,
+        ids,
+        keyring.primary.id,
+        body,
+        headers,
+      ]);
       if (rows.length === 0) return 'duplicate';
       // The deliveries come last, because enqueuing them locks their ordering keys.
       await this.parts.handlers.enqueue(tx, drafts);
       return 'stored';
     };
     try {
-      return await this.line.take(() => seam.ownTransaction(this.connections(), work, timeout));
+      return await this.writeLimiter.run(() => seam.ownTransaction(this.pool(), work, statementTimeoutMs));
     } catch (cause) {
       throw new WebhookInboxError(source, `PostgreSQL did not confirm it (${codeOf(cause)})`, true, { cause });
     }
@@ -155,8 +163,8 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
    * Returns a sender's handlers. It throws if there are none, because this process would otherwise acknowledge and drop
    * every message.
    */
-  private handlersOf(source: string): readonly Handler[] {
-    const handlers = this.senders().get(source);
+  private requireHandlers(source: string): readonly Handler[] {
+    const handlers = this.handlersBySender().get(source);
     if (handlers) return handlers;
     throw new WebhookConfigurationError(
       `The inbox can't store a message from ${JSON.stringify(source)}, because this process has no handler for that sender. Add a ` +
@@ -170,8 +178,8 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
    *
    * @throws WebhookConfigurationError for an unknown sender or a missing keyring
    */
-  private senders(): ReadonlyMap<string, readonly Handler[]> {
-    if (this.bySender) return this.bySender;
+  private handlersBySender(): ReadonlyMap<string, readonly Handler[]> {
+    if (this.cachedHandlers) return this.cachedHandlers;
     const { handlers, receivers, keyring } = this.parts;
     const found = new Map<string, Handler[]>();
     for (const handler of handlers.all()) {
@@ -186,7 +194,7 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
         found.set(sender, [...(found.get(sender) ?? []), handler]);
       }
     }
-    this.bySender = found;
+    this.cachedHandlers = found;
     return found;
   }
 }

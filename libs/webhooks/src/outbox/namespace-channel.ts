@@ -16,7 +16,7 @@ import { WebhookConfig } from './webhook-config';
 /** Sends the events of one namespace to its destination. */
 export class NamespaceChannel implements RuntimeHandler {
   /** Response statuses of accepted messages, for callers that later learn that the outcome could not be stored. */
-  private readonly accepted = new WeakMap<Delivery, number>();
+  private readonly acceptedStatuses = new WeakMap<Delivery, number>();
 
   constructor(
     private readonly config: WebhookConfig,
@@ -28,24 +28,24 @@ export class NamespaceChannel implements RuntimeHandler {
 
   /** Decrypts an event, signs it and posts it to the namespace's destination. */
   async send(delivery: Delivery, attempt: Attempt): Promise<Outcome> {
-    const message = this.open(delivery);
+    const message = this.decryptMessage(delivery);
     if ('type' in message) return message;
     // An offline key causes no DNS lookup and no connection.
     if (this.offline) return skipped('offline');
     const headers = signedHeaders(this.keys, { ...message, id: messageIdOf(delivery.id) }, Date.now());
     const result = await postWebhook(this.http, this.config.destination.url(), headers, message.body, attempt);
     const outcome = webhookOutcome(result);
-    if (result.type === 'responded' && outcome.type === 'succeeded') this.accepted.set(delivery, result.status);
+    if (result.type === 'responded' && outcome.type === 'succeeded') this.acceptedStatuses.set(delivery, result.status);
     return outcome;
   }
 
   /** Returns the 2xx status of this process's attempt, or undefined if the receiver did not accept the message. */
-  statusOf(delivery: Delivery): number | undefined {
-    return this.accepted.get(delivery);
+  acceptedStatus(delivery: Delivery): number | undefined {
+    return this.acceptedStatuses.get(delivery);
   }
 
   /** Decrypts a delivery's message, or returns the outcome of the attempt if that fails. */
-  private open({ id, payload }: Delivery): Message | Outcome {
+  private decryptMessage({ id, payload }: Delivery): Message | Outcome {
     try {
       return openMessage(this.keyring, [this.config.channel, id], payload);
     } catch (error) {

@@ -30,7 +30,7 @@ const lockNamespaceSql = (schema: string): string =>
   `SELECT control FROM ${schema}.webhook_namespaces WHERE namespace = $1 FOR UPDATE`;
 
 /** Replaces a namespace's control record. $1 namespace · $2 control record, sealed under the new primary key */
-const resealSql = (schema: string): string =>
+const resealControlSql = (schema: string): string =>
   `UPDATE ${schema}.webhook_namespaces SET control = $2::jsonb WHERE namespace = $1`;
 
 /**
@@ -38,7 +38,7 @@ const resealSql = (schema: string): string =>
  * the event key · $5 tag of the content · $6 delivery id · $7 event id · $8 sealed message · $9 window in ms · $10
  * event and $11 delivery of the calling handler, or null
  */
-const enqueue = (schema: string): GuardedStatement =>
+const enqueueEventStatement = (schema: string): GuardedStatement =>
   new GuardedStatement(
     `enqueued AS (
   SELECT message_id AS id,
@@ -51,10 +51,11 @@ const enqueue = (schema: string): GuardedStatement =>
   );
 
 /** Checks that a delivery belongs to the namespace. $1 id · $2 channel */
-const belongsSql = (schema: string): string => `SELECT FROM ${schema}.deliveries d WHERE d.id = $1 AND d.channel = $2`;
+const belongsToNamespaceSql = (schema: string): string =>
+  `SELECT FROM ${schema}.deliveries d WHERE d.id = $1 AND d.channel = $2`;
 
 /** Selects a namespace's failed events, newest first. $1 channel · $2 limit */
-const failedSql = (schema: string): string => `
+const failedEventsSql = (schema: string): string => `
 SELECT d.id, d.payload, d.attempts, d.last_error, d.settled_at
   FROM ${schema}.deliveries d
  WHERE d.channel = $1 AND d.status = 'failed'
@@ -90,7 +91,7 @@ WITH counter AS MATERIALIZED (
 SELECT count(*)::integer AS count FROM deleted`;
 
 /** A failed event of a namespace, as its row in `deliveries`. */
-interface FailedRow {
+interface FailedEventRow {
   readonly id: string;
   readonly payload: unknown;
   readonly attempts: number;
@@ -120,11 +121,11 @@ interface NewEvent {
  * - `busy`: concurrent transactions held locks for too long
  * - `unknown`: the control record is missing
  */
-type EnqueueAnswer =
+type EnqueueResult =
   | { readonly outcome: 'inserted' | 'duplicate' | 'conflict'; readonly id: string }
   | { readonly outcome: 'full' | 'busy' | 'unknown' };
 
-const statementTimeout = 10_000;
+const statementTimeoutMs = 10_000;
 
 /** The database access of one namespace. */
 export class NamespaceStore {
@@ -137,7 +138,7 @@ export class NamespaceStore {
     readonly channel: string,
   ) {
     this.schema = seam.schema;
-    this.enqueueStatement = enqueue(seam.schema);
+    this.enqueueStatement = enqueueEventStatement(seam.schema);
   }
 
   /**
@@ -152,24 +153,24 @@ export class NamespaceStore {
   /**
    * Locks the control record, and creates it if it is missing.
    *
-   * @param first the control record to create
+   * @param initialControl the control record to create
    * @param quota maximum number of retained events
    * @param check throws if the existing record doesn't match; may return a replacement
    */
-  open(first: Sealed, quota: number, check: (control: Sealed) => Sealed | undefined): Promise<void> {
+  open(initialControl: Sealed, quota: number, check: (control: Sealed) => Sealed | undefined): Promise<void> {
     return this.seam.database.transaction(async (run) => {
-      await run(insertNamespaceSql(this.schema), [this.namespace, JSON.stringify(first)]);
+      await run(insertNamespaceSql(this.schema), [this.namespace, JSON.stringify(initialControl)]);
       const [row] = await run<{ control: Sealed }>(lockNamespaceSql(this.schema), [this.namespace]);
-      const next = check(row!.control);
+      const resealedControl = check(row!.control);
       await run(insertCountersSql(this.schema), [this.namespace, quota, this.channel]);
-      if (next) await run(resealSql(this.schema), [this.namespace, JSON.stringify(next)]);
-    }, statementTimeout);
+      if (resealedControl) await run(resealControlSql(this.schema), [this.namespace, JSON.stringify(resealedControl)]);
+    }, statementTimeoutMs);
   }
 
   /** Records an event in the caller's transaction, which stays usable in every case. */
-  async enqueue(tx: CallerTransaction, { id, keyTag, contentTag, sealed, window }: NewEvent): Promise<EnqueueAnswer> {
+  async enqueue(tx: CallerTransaction, { id, keyTag, contentTag, sealed, window }: NewEvent): Promise<EnqueueResult> {
     const cause = currentCause();
-    const [answer] = await tx.query<EnqueueAnswer>(this.enqueueStatement, [
+    const [answer] = await tx.query<EnqueueResult>(this.enqueueStatement, [
       tx.token,
       this.namespace,
       this.channel,
@@ -187,14 +188,17 @@ export class NamespaceStore {
 
   /** Whether a delivery belongs to this namespace. */
   async has(deliveryId: string): Promise<boolean> {
-    const found = await this.seam.database.rows(belongsSql(this.schema), [deliveryId, this.channel]);
+    const found = await this.seam.database.rows(belongsToNamespaceSql(this.schema), [deliveryId, this.channel]);
     return found.length === 1;
   }
 
   /** Lists the namespace's failed events, newest first. */
-  failed(limit: number): Promise<FailedRow[]> {
+  failed(limit: number): Promise<FailedEventRow[]> {
     const values = [this.channel, limit];
-    return this.seam.database.transaction((run) => run<FailedRow>(failedSql(this.schema), values), statementTimeout);
+    return this.seam.database.transaction(
+      (run) => run<FailedEventRow>(failedEventsSql(this.schema), values),
+      statementTimeoutMs,
+    );
   }
 
   /**
@@ -209,15 +213,15 @@ export class NamespaceStore {
       const values = [this.channel, before, limit, this.namespace];
       const [purged] = await run<{ count: number }>(purgeTerminalSql(this.schema), values);
       return purged!.count;
-    }, statementTimeout);
+    }, statementTimeoutMs);
   }
 }
 
 /** The settings that are fixed when a namespace is created. */
-type Bound = Readonly<Record<string, unknown>>;
+type FixedSettings = Readonly<Record<string, unknown>>;
 
 /** Returns the settings that a namespace's control record fixes. Their keys are stored, and appear in errors. */
-const boundOf = (config: WebhookConfig, key: WebhookSigningKey): Bound => ({
+const fixedSettings = (config: WebhookConfig, key: WebhookSigningKey): FixedSettings => ({
   destination: config.destination.url(),
   mode: `${config.destination.mode}, ${key.offline ? 'offline' : 'live'}`,
   'signing key ID': key.id,
@@ -225,15 +229,15 @@ const boundOf = (config: WebhookConfig, key: WebhookSigningKey): Bound => ({
   quota: config.quota,
   window: config.window,
   schemes: config.schemes.toSorted(),
-  'standard keys': config.standardKeys.map((each) => each.fingerprint()).toSorted(),
+  'standard keys': config.standardKeys.map((standardKey) => standardKey.fingerprint()).toSorted(),
 });
 
 /** Returns the encryption context (associated data) that binds a control record to its namespace. */
-export const controlPlace = (namespace: string): string[] => ['control', namespace];
+export const controlEncryptionContext = (namespace: string): string[] => ['control', namespace];
 
 /** Creates a namespace's control record by encrypting its fixed settings under the primary storage key. */
 export const sealControl = (keyring: WebhookKeyring, config: WebhookConfig, key: WebhookSigningKey): Sealed =>
-  keyring.seal(controlPlace(config.namespace), Buffer.from(JSON.stringify(boundOf(config, key))));
+  keyring.seal(controlEncryptionContext(config.namespace), Buffer.from(JSON.stringify(fixedSettings(config, key))));
 
 /**
  * Checks that a namespace is opened with the settings that it was created with.
@@ -241,16 +245,16 @@ export const sealControl = (keyring: WebhookKeyring, config: WebhookConfig, key:
  * @param sealed the stored control record
  * @throws WebhookConfigurationError if the record can't be decrypted, or differs from the current settings
  */
-export function requireSame(
+export function requireSameSettings(
   keyring: WebhookKeyring,
   config: WebhookConfig,
   key: WebhookSigningKey,
   sealed: unknown,
 ): void {
-  const then = openControl(keyring, config.namespace, sealed);
-  const now = boundOf(config, key);
-  const changed = Object.keys({ ...now, ...then }).filter(
-    (name) => JSON.stringify(now[name]) !== JSON.stringify(then[name]),
+  const storedSettings = openControl(keyring, config.namespace, sealed);
+  const currentSettings = fixedSettings(config, key);
+  const changed = Object.keys({ ...currentSettings, ...storedSettings }).filter(
+    (name) => JSON.stringify(currentSettings[name]) !== JSON.stringify(storedSettings[name]),
   );
   if (changed.length === 0) return;
   throw new WebhookConfigurationError(
@@ -260,9 +264,9 @@ export function requireSame(
 }
 
 /** Decrypts a namespace's control record, or throws `WebhookConfigurationError`. */
-function openControl(keyring: WebhookKeyring, namespace: string, sealed: unknown): Bound {
+function openControl(keyring: WebhookKeyring, namespace: string, sealed: unknown): FixedSettings {
   try {
-    return JSON.parse(keyring.open(controlPlace(namespace), sealed).toString('utf8')) as Bound;
+    return JSON.parse(keyring.open(controlEncryptionContext(namespace), sealed).toString('utf8')) as FixedSettings;
   } catch (error) {
     if (!(error instanceof SealBrokenError)) throw error;
     throw new WebhookConfigurationError(

@@ -86,12 +86,12 @@ export const attemptsInWindow = 10;
  * 511 times the first bound, and half of that on average. With a first bound of 1/512 of the window, ten attempts
  * always fit, and are spread over half of the window on average.
  */
-export const backoffOver = (window: number): { first: number; max: number } => ({
+export const backoffForWindow = (window: number): { first: number; max: number } => ({
   first: window / 2 ** (attemptsInWindow - 1),
   max: window / 2,
 });
 
-const options = {
+const configOptionRules = {
   /** A name chosen by the application, never by a caller: 1 to 128 of `A-Z a-z 0-9 . _ : -`. */
   namespace: required<string, string>({ read: checkNamespace }),
   destination: required(
@@ -112,7 +112,7 @@ const options = {
       (given) =>
         Array.isArray(given) &&
         given.length > 0 &&
-        given.every((each) => webhookSchemes.includes(each)) &&
+        given.every((scheme) => webhookSchemes.includes(scheme)) &&
         new Set(given).size === given.length,
       `must be a list of ${webhookSchemes.join(' and ')}, each once`,
       'Write one of them, or both',
@@ -130,7 +130,7 @@ const options = {
 };
 
 /** The settings of a namespace, as passed to `new WebhookConfig(…)`. */
-export interface WebhookConfigOptions extends Given<typeof options> {}
+export interface WebhookConfigOptions extends Given<typeof configOptionRules> {}
 
 /**
  * The settings of a namespace. They are fixed, together with the signing key, when the namespace is first opened.
@@ -163,7 +163,7 @@ export class WebhookConfig extends Redacted {
   ) {
     super();
     this.#options = given;
-    const read = new OptionPath('WebhookConfig', WebhookConfigurationError).read(options, given);
+    const read = new OptionPath('WebhookConfig', WebhookConfigurationError).read(configOptionRules, given);
     const { namespace, destination, schemes } = read;
     this.namespace = namespace;
     this.destination = destination;

@@ -45,7 +45,7 @@ export type Dispatched =
  * @param status the receiver's 2xx status, or undefined if it did not accept the message
  * @throws WebhookAcknowledgementError, WebhookClaimLostError if the outcome could not be stored
  */
-function dispatchedOf(
+function toDispatched(
   delivered: DeliveredByHand | undefined,
   offline: boolean,
   status: number | undefined,
@@ -87,7 +87,7 @@ interface RecordParts {
 }
 
 /** An event as passed by the caller, unchecked. */
-interface GivenEvent {
+interface UncheckedEvent {
   readonly key: string;
   readonly kind: string;
   readonly bytes: Uint8Array;
@@ -98,7 +98,7 @@ interface GivenEvent {
  *
  * @throws the errors of `WebhookOutbox.enqueue`. The transaction stays usable
  */
-async function recordEvent(parts: RecordParts, tx: CallerTransaction, event: GivenEvent): Promise<Enqueued> {
+async function recordEvent(parts: RecordParts, tx: CallerTransaction, event: UncheckedEvent): Promise<Enqueued> {
   const { config, key, keyring, channel, store } = parts;
   const { namespace, quota, window } = config;
   const { kind } = event;
@@ -150,7 +150,7 @@ interface OutboxParts extends RecordParts {
 }
 
 /** The maximum number of events that one call of `failed` lists, or of `purgeTerminal` deletes. */
-const mostRows = 100;
+const maxEventsPerCall = 100;
 
 /**
  * The outbox of one namespace. Events for one receiver are recorded in the caller's transaction, stored encrypted, and
@@ -190,7 +190,7 @@ export class WebhookOutbox extends Redacted {
    */
   enqueue(tx: Transaction, eventKey: string, kind: string, bytes: Uint8Array): Promise<Enqueued> {
     return this.#parts.store.joinTransaction(tx, async (joined) =>
-      recordEvent(this.#open(), joined, { key: eventKey, kind, bytes }),
+      recordEvent(this.#requireOpen(), joined, { key: eventKey, kind, bytes }),
     );
   }
 
@@ -203,10 +203,10 @@ export class WebhookOutbox extends Redacted {
    *   error when claiming fails
    */
   async dispatchNext(worker: string): Promise<Dispatched> {
-    const { channel, handler } = this.#open();
+    const { channel, handler } = this.#requireOpen();
     checkWorker(worker);
     const delivered = await channel.sendNext();
-    return dispatchedOf(delivered, this.offline, delivered && handler.statusOf(delivered.delivery));
+    return toDispatched(delivered, this.offline, delivered && handler.acceptedStatus(delivered.delivery));
   }
 
   /**
@@ -217,7 +217,7 @@ export class WebhookOutbox extends Redacted {
    * @throws WebhookNotFoundError, WebhookStateError, WebhookInputError, WebhookClosedError
    */
   async cancel(messageId: string, options: { actor?: string } = {}): Promise<void> {
-    await this.#operate(messageId, (id) => this.#parts.operations.cancel(id, actorOf(options)));
+    await this.#operate(messageId, (id) => this.#parts.operations.cancel(id, auditActor(options)));
   }
 
   /**
@@ -228,7 +228,7 @@ export class WebhookOutbox extends Redacted {
    * @throws WebhookNotFoundError, WebhookStateError, WebhookInputError, WebhookClosedError
    */
   async retryFailed(messageId: string, options: { actor?: string } = {}): Promise<void> {
-    await this.#operate(messageId, (id) => this.#parts.operations.retry(id, actorOf(options)));
+    await this.#operate(messageId, (id) => this.#parts.operations.retry(id, auditActor(options)));
   }
 
   /**
@@ -237,8 +237,8 @@ export class WebhookOutbox extends Redacted {
    * @param limit 1 to 100
    * @throws WebhookInputError, WebhookClosedError
    */
-  async failed(limit = mostRows): Promise<FailedEvent[]> {
-    const { store, keyring, config } = this.#open();
+  async failed(limit = maxEventsPerCall): Promise<FailedEvent[]> {
+    const { store, keyring, config } = this.#requireOpen();
     const found = await store.failed(checkLimit(limit));
     return found.map(({ id, payload, attempts, last_error: code, settled_at: failedAt }) => {
       const { kind } = openMessage(keyring, [config.channel, id], payload);
@@ -254,8 +254,8 @@ export class WebhookOutbox extends Redacted {
    * @returns the number of deleted events
    * @throws WebhookInputError, WebhookClosedError
    */
-  async purgeTerminal(createdBefore: Date, limit = mostRows): Promise<number> {
-    const { store, config } = this.#open();
+  async purgeTerminal(createdBefore: Date, limit = maxEventsPerCall): Promise<number> {
+    const { store, config } = this.#requireOpen();
     checkLimit(limit);
     if (!(createdBefore instanceof Date) || Number.isNaN(createdBefore.getTime())) {
       throw WebhookInputError.ofApplication('cutoff', 'a valid Date');
@@ -277,7 +277,7 @@ export class WebhookOutbox extends Redacted {
 
   /** Runs a queue operation on a message of this namespace, and converts its state error to `WebhookStateError`. */
   async #operate(messageId: string, operation: (deliveryId: string) => Promise<unknown>): Promise<void> {
-    const { store } = this.#open();
+    const { store } = this.#requireOpen();
     const id = deliveryIdOf(messageId);
     if (!(await store.has(id))) throw new WebhookNotFoundError(`message ${messageId} in namespace "${this.namespace}"`);
     try {
@@ -289,7 +289,7 @@ export class WebhookOutbox extends Redacted {
   }
 
   /** Returns the outbox's dependencies, or throws `WebhookClosedError` after {@link close}. */
-  #open(): OutboxParts {
+  #requireOpen(): OutboxParts {
     if (this.#closing) throw new WebhookClosedError(this.namespace);
     return this.#parts;
   }
@@ -302,10 +302,10 @@ export class WebhookOutbox extends Redacted {
 }
 
 /** Returns the actor that the audit trail records for a cancel or retry. */
-const actorOf = ({ actor = 'webhooks' }: { actor?: string }): { actor: string } => ({ actor });
+const auditActor = ({ actor = 'webhooks' }: { actor?: string }): { actor: string } => ({ actor });
 
 /** Returns the number of events to list or purge, or throws `WebhookInputError` if it is out of range. */
 function checkLimit(limit: number): number {
-  if (Number.isInteger(limit) && limit >= 1 && limit <= mostRows) return limit;
-  throw new WebhookInputError('limit', `a whole number from 1 to ${mostRows}`);
+  if (Number.isInteger(limit) && limit >= 1 && limit <= maxEventsPerCall) return limit;
+  throw new WebhookInputError('limit', `a whole number from 1 to ${maxEventsPerCall}`);
 }

@@ -3,11 +3,11 @@ import type { QueueSeam } from '../../../queue/src';
 import { OutboundHttp, type OutboundHttpOptions } from 'nest-deliveries/outbound-http';
 import { Logger, type OnApplicationShutdown } from '@nestjs/common';
 import { type WebhookKeyring } from '../seal/keyring';
-import { attemptsInWindow, backoffOver, WebhookConfig } from './webhook-config';
+import { attemptsInWindow, backoffForWindow, WebhookConfig } from './webhook-config';
 import { WebhookConfigurationError } from '../errors';
 import { type Given, instanceOf, OptionPath, required, type Rule } from '../../../options/src';
 import { WebhookSigningKey } from '../sign/signing-key';
-import { NamespaceStore, requireSame, sealControl } from './namespace-store';
+import { NamespaceStore, requireSameSettings, sealControl } from './namespace-store';
 import { WebhookOutbox } from './webhook-outbox';
 import { NamespaceChannel } from './namespace-channel';
 
@@ -52,7 +52,7 @@ export class WebhookOutboxes implements OnApplicationShutdown {
   private readonly logger = new Logger('Webhooks');
   private readonly byNamespace = new Map<string, WebhookOutbox>();
   /** Namespaces that are open or being opened. */
-  private readonly taken = new Set<string>();
+  private readonly reservedNamespaces = new Set<string>();
 
   constructor(
     private readonly seam: QueueSeam,
@@ -82,24 +82,24 @@ export class WebhookOutboxes implements OnApplicationShutdown {
         `Namespace "${namespace}": events are stored encrypted, which needs a keyring. Set the option keyring of WebhooksModule.`,
       );
     }
-    requireFitting(config, key, keyring);
+    requireCompatibleKeys(config, key, keyring);
     if (config.isProductionRequired && (this.http.allow?.length ?? 0) > 0) {
       throw new WebhookConfigurationError(
         `Namespace "${namespace}": requireProduction() forbids internal addresses, and the module allows some. Remove http.allow, or do not call requireProduction().`,
       );
     }
-    if (this.taken.has(namespace)) {
+    if (this.reservedNamespaces.has(namespace)) {
       throw new WebhookConfigurationError(
         `Namespace "${namespace}" is already open in this process. Use get("${namespace}"), or close it first.`,
       );
     }
-    this.taken.add(namespace);
+    this.reservedNamespaces.add(namespace);
     try {
       const outbox = await this.openNew(config, key, keyring, workers);
       this.byNamespace.set(namespace, outbox);
       return outbox;
     } catch (error) {
-      this.taken.delete(namespace);
+      this.reservedNamespaces.delete(namespace);
       throw error;
     }
   }
@@ -132,10 +132,10 @@ export class WebhookOutboxes implements OnApplicationShutdown {
     const { namespace, channel: name, window } = config;
     const store = new NamespaceStore(this.seam, namespace, name);
     await store.open(sealControl(keyring, config, key), config.quota, (control) => {
-      requireSame(keyring, config, key, control);
+      requireSameSettings(keyring, config, key, control);
       return keyring.isCurrent(control) ? undefined : sealControl(keyring, config, key);
     });
-    const http = this.clientFor(config);
+    const http = this.createHttpClient(config);
     const keys = { rullst: config.schemes.includes('rullst-v1') ? key : undefined, standard: config.standardKeys };
     const handler = new NamespaceChannel(config, keyring, keys, key.offline, http);
     const channel = this.seam.open(
@@ -145,7 +145,7 @@ export class WebhookOutboxes implements OnApplicationShutdown {
         sendTimeout: '10s',
         lease: '30s',
         maxAttempts: attemptsInWindow,
-        retry: backoffOver(window),
+        retry: backoffForWindow(window),
         retention: 'manual',
         revivesCancelled: false,
         lane: { share: 1 },
@@ -165,7 +165,7 @@ export class WebhookOutboxes implements OnApplicationShutdown {
     const onClose = (): void => {
       this.obstacles.clear(obstacle);
       this.byNamespace.delete(namespace);
-      void channel.close().finally(() => this.taken.delete(namespace));
+      void channel.close().finally(() => this.reservedNamespaces.delete(namespace));
     };
     return new WebhookOutbox({
       config,
@@ -181,7 +181,7 @@ export class WebhookOutboxes implements OnApplicationShutdown {
   }
 
   /** Creates the HTTP client for a namespace's destination. */
-  private clientFor({ destination, production }: WebhookConfig): OutboundHttp {
+  private createHttpClient({ destination, production }: WebhookConfig): OutboundHttp {
     const ca = destination.ca();
     // With `requireProduction`, `production: false` would report contradicting options instead of the test destination.
     const strict = production || this.http.requireProduction === true;
@@ -198,7 +198,7 @@ export class WebhookOutboxes implements OnApplicationShutdown {
  *
  * @throws WebhookConfigurationError
  */
-function requireFitting(config: WebhookConfig, key: WebhookSigningKey, keyring: WebhookKeyring): void {
+function requireCompatibleKeys(config: WebhookConfig, key: WebhookSigningKey, keyring: WebhookKeyring): void {
   const subject = `Namespace "${config.namespace}"`;
   const secrets = [key, ...config.standardKeys];
   if (secrets.some((secret) => keyring.holds(secret.fingerprint()))) {

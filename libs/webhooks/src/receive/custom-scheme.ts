@@ -47,7 +47,7 @@ export type VerifyRequest<Request = UnverifiedRequest> = (
 ) => VerifiedRequest | false | null | undefined | Promise<VerifiedRequest | false | null | undefined>;
 
 /** Matches the error codes of sockets, DNS and `fetch`, and the SQLSTATE of a database that is down or overloaded. */
-const outageCodes =
+const outageCodePattern =
   /^(E(CONN\w+|TIMEDOUT|PIPE|NOTFOUND|AI_AGAIN|HOSTUNREACH|NETUNREACH)|UND_ERR_(\w+_TIMEOUT|SOCKET)|(08|53|57)[0-9P]\d\d)$/;
 
 /**
@@ -57,7 +57,7 @@ const outageCodes =
 function isOutage(error: unknown): boolean {
   if (error instanceof HttpException) return error.getStatus() >= 500;
   const { cause, name } = Object(error) as Partial<Error>;
-  return name === 'TimeoutError' || [error, cause].some((each) => outageCodes.test(codeOf(each)));
+  return name === 'TimeoutError' || [error, cause].some((candidate) => outageCodePattern.test(codeOf(candidate)));
 }
 
 /**

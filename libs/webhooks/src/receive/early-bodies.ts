@@ -16,32 +16,34 @@ export interface EarlyRoute {
  * The metadata key of `@RouteConfig`. Nest copies its value from a method to the route's handler, and on Fastify to the
  * route's `config`.
  */
-const configKey = '__fastify_route_config__';
+const routeConfigKey = '__fastify_route_config__';
 /** The field of a route's config that marks it as a webhook route. */
-const field = 'nestDeliveriesWebhook';
+const routeMarkField = 'nestDeliveriesWebhook';
 
 /** Returns a copy of a route's config that marks it for early body reading. */
-export const withRoute = (config: object | undefined, route: EarlyRoute | undefined): object => ({
+export const withRouteMark = (config: object | undefined, route: EarlyRoute | undefined): object => ({
   ...config,
-  [field]: route,
+  [routeMarkField]: route,
 });
 
 /** Marks a route's handler, so that its bodies are read before the application's parsers run. */
 export function markRoute(handler: object, route: EarlyRoute | undefined): void {
-  const config = Reflect.getMetadata(configKey, handler) as object | undefined;
-  Reflect.defineMetadata(configKey, withRoute(config, route), handler);
+  const config = Reflect.getMetadata(routeConfigKey, handler) as object | undefined;
+  Reflect.defineMetadata(routeConfigKey, withRouteMark(config, route), handler);
 }
 
 /** Returns the webhook mark in a route's config, if it has one. */
-export const routeIn = (config: unknown): EarlyRoute | undefined => Object(config)[field] as EarlyRoute | undefined;
+export const routeMarkFromConfig = (config: unknown): EarlyRoute | undefined =>
+  Object(config)[routeMarkField] as EarlyRoute | undefined;
 /** Returns the webhook mark on a route's handler, if it has one. */
-export const routeOf = (handler: object): EarlyRoute | undefined => routeIn(Reflect.getMetadata(configKey, handler));
+export const routeMarkFromHandler = (handler: object): EarlyRoute | undefined =>
+  routeMarkFromConfig(Reflect.getMetadata(routeConfigKey, handler));
 
 /** The body of each request that was read before the application's parsers, or the error that prevented it. */
 export const earlyBodies = new WeakMap<IncomingMessage, Buffer | Error>();
 
 /** Reads the body once, and leaves it readable for the application's middleware. */
-export async function readEarly(
+export async function readBodyEarly(
   request: IncomingMessage,
   response: ServerResponse,
   { limit }: EarlyRoute,
@@ -61,10 +63,11 @@ export const isJsonType = ({ headers }: IncomingMessage): boolean =>
   /^application\/([\w.-]+\+)?json\s*(;|$)/i.test(headers['content-type'] ?? '');
 
 /** Whether a JSON body may cause prototype pollution when it is merged into another object. Fastify refuses those. */
-export const mayPoison = (body: Buffer): boolean => body.includes('"__proto__"') || body.includes('"prototype"');
+export const mayPollutePrototype = (body: Buffer): boolean =>
+  body.includes('"__proto__"') || body.includes('"prototype"');
 
 /** A reviver for `JSON.parse` that drops the keys that can cause prototype pollution. */
-const withoutPoison = (key: string, value: unknown): unknown =>
+const dropPrototypeKeys = (key: string, value: unknown): unknown =>
   key === '__proto__' || (key === 'constructor' && Object.hasOwn(Object(value) as object, 'prototype'))
     ? undefined
     : value;
@@ -73,14 +76,14 @@ const withoutPoison = (key: string, value: unknown): unknown =>
  * Parses a body for `@Body()` when the application's parser can't. It returns JSON or the fields of a form, and
  * undefined for anything else.
  */
-export function parsedBody(request: IncomingMessage, body: Buffer): unknown {
+export function parseBodyFallback(request: IncomingMessage, body: Buffer): unknown {
   if (/^application\/x-www-form-urlencoded/i.test(request.headers['content-type'] ?? '')) {
     const { __proto__: _, ...fields } = parse(body.toString(), '&', '=', { maxKeys: 0 });
     return fields;
   }
   if (!isJsonType(request)) return undefined;
   try {
-    return JSON.parse(body.toString() || '{}', mayPoison(body) ? withoutPoison : undefined);
+    return JSON.parse(body.toString() || '{}', mayPollutePrototype(body) ? dropPrototypeKeys : undefined);
   } catch {
     return undefined;
   }

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
-import { earlyBodies, type EarlyRoute, parsedBody, readEarly, routeOf } from './early-bodies';
+import { earlyBodies, type EarlyRoute, parseBodyFallback, readBodyEarly, routeMarkFromHandler } from './early-bodies';
 import { Refusal } from './refusal';
 
 /** The `next` callback of an Express middleware. */
@@ -32,20 +32,20 @@ export interface ExpressApp extends Handler {
 }
 
 /** Matches the `type` of the body-parser errors that must not reject a webhook with a valid signature. */
-const parserRefusals =
+const tolerableParserErrors =
   /^(entity\.(too\.large|parse\.failed)|parameters\.too\.many|(charset|encoding)\.unsupported|querystring\.|stream\.not\.readable)/;
 
 /** Matches the names of body-parser's middleware functions. Nest recognises them by these names too. */
-const parserNames = /^(json|urlencoded|raw|text)Parser$/;
+const parserNamePattern = /^(json|urlencoded|raw|text)Parser$/;
 
 /** Reads the bodies of webhook routes on Express, before any other middleware runs. */
 export class ExpressBodies {
   /** The router's layers for the routes that are marked as webhook routes. */
-  private marked: readonly Layer[] = [];
+  private webhookLayers: readonly Layer[] = [];
   /** The requests whose body was put back into the stream for the application's parsers. */
-  private readonly putBack = new WeakSet<IncomingMessage>();
+  private readonly awaitingParsers = new WeakSet<IncomingMessage>();
   /** Requests for the module's own routes, which need no parser. */
-  private readonly own = new WeakSet<IncomingMessage>();
+  private readonly moduleRouteRequests = new WeakSet<IncomingMessage>();
 
   /** @param refuse records the refusal of a controller's request, and returns the error for it */
   constructor(
@@ -59,18 +59,18 @@ export class ExpressBodies {
    */
   install(): void {
     const { stack } = this;
-    this.marked = stack.filter((layer) => layer.route && routeOf(handlerOf(layer)));
-    for (const layer of stack.filter(({ name }) => parserNames.test(name))) {
+    this.webhookLayers = stack.filter((layer) => layer.route && routeMarkFromHandler(lastRouteHandler(layer)));
+    for (const layer of stack.filter(({ name }) => parserNamePattern.test(name))) {
       layer.handle = new Proxy(layer.handle, {
         apply: (parse, _, [request, response, next]: Parameters<Handler>) => {
           if (request.readableEnded && earlyBodies.has(request)) markAsRead(request);
-          return this.own.has(request) ? next() : parse(request, response, next);
+          return this.moduleRouteRequests.has(request) ? next() : parse(request, response, next);
         },
       });
     }
     this.app.use((request: ExpressRequest, response: ServerResponse, next: Next) => {
-      const handler = this.markedHandler(request);
-      const route = handler && routeOf(handler);
+      const handler = this.findWebhookHandler(request);
+      const route = handler && routeMarkFromHandler(handler);
       if (!handler || !route) return next();
       // Express 4 doesn't pass a rejection to its error handlers.
       // oxlint-disable-next-line promise/no-callback-in-promise
@@ -91,22 +91,22 @@ export class ExpressBodies {
   }
 
   /** Returns the handler of the webhook route that will serve a request, unless its body has already been read. */
-  private markedHandler(request: ExpressRequest): Handler | undefined {
-    const takes = (layer: Layer): boolean => {
+  private findWebhookHandler(request: ExpressRequest): Handler | undefined {
+    const matchesRequest = (layer: Layer): boolean => {
       const { methods } = layer.route ?? {};
       return Boolean(
         methods && (methods['_all'] || methods[request.method.toLowerCase()]) && layer.match(request.path),
       );
     };
-    if (!this.marked.some(takes) || earlyBodies.has(request)) return undefined;
-    const first = this.stack.find(takes);
-    return first && this.marked.includes(first) ? handlerOf(first) : undefined;
+    if (!this.webhookLayers.some(matchesRequest) || earlyBodies.has(request)) return undefined;
+    const first = this.stack.find(matchesRequest);
+    return first && this.webhookLayers.includes(first) ? lastRouteHandler(first) : undefined;
   }
 
   /** Reads the body of a webhook request, and then passes the request on or refuses it. */
   private async read(handler: Handler, route: EarlyRoute, ...[request, response, next]: Parameters<Handler>) {
     const isParsedByHost = request.readableEnded && 'body' in request;
-    const body = await readEarly(request, response, route);
+    const body = await readBodyEarly(request, response, route);
     // A refused request skips the parsers, which would wait for the rest of the body.
     if (body instanceof Refusal) {
       return route.isOwn ? handler(request, response, next) : next(this.refuse(route.source, body));
@@ -114,9 +114,9 @@ export class ExpressBodies {
     // The route reports that the bytes are gone.
     if (body instanceof Error) return next();
     request.rawBody = body;
-    if (route.isOwn) this.own.add(markAsRead(request));
-    if (!request.readableEnded) this.putBack.add(request);
-    else if (!route.isOwn && !isParsedByHost) parseInstead(request);
+    if (route.isOwn) this.moduleRouteRequests.add(markAsRead(request));
+    if (!request.readableEnded) this.awaitingParsers.add(request);
+    else if (!route.isOwn && !isParsedByHost) parseWithoutMiddleware(request);
     next();
   }
 
@@ -126,19 +126,20 @@ export class ExpressBodies {
    */
   private afterParserError(error: unknown, ...[request, response, next]: Parameters<Handler>): void {
     const type = String(Object(error).type);
-    const isOfParser = parserRefusals.test(type) || (type === 'entity.verify.failed' && this.own.has(request));
-    if (!isOfParser || !this.putBack.delete(request)) return next(error);
-    parseInstead(request);
+    const isParserError =
+      tolerableParserErrors.test(type) || (type === 'entity.verify.failed' && this.moduleRouteRequests.has(request));
+    if (!isParserError || !this.awaitingParsers.delete(request)) return next(error);
+    parseWithoutMiddleware(request);
     finished(request.resume(), () => this.app(request, response, next));
   }
 }
 
 /** Returns the last handler of an Express route, which is the one that responds. */
-const handlerOf = ({ route }: Layer): Handler => route!.stack.at(-1)!.handle;
+const lastRouteHandler = ({ route }: Layer): Handler => route!.stack.at(-1)!.handle;
 
 /** Sets `request.body` from the bytes that were read early, so that the application's parsers skip the request. */
-function parseInstead(request: ExpressRequest): void {
-  request.body = parsedBody(request, earlyBodies.get(request) as Buffer);
+function parseWithoutMiddleware(request: ExpressRequest): void {
+  request.body = parseBodyFallback(request, earlyBodies.get(request) as Buffer);
   markAsRead(request);
 }
 

@@ -4,12 +4,12 @@ import { isJson } from '../sign/values';
 import {
   type EarlyRoute,
   isJsonType,
-  mayPoison,
-  parsedBody,
-  readEarly,
-  routeIn,
-  routeOf,
-  withRoute,
+  mayPollutePrototype,
+  parseBodyFallback,
+  readBodyEarly,
+  routeMarkFromConfig,
+  routeMarkFromHandler,
+  withRouteMark,
 } from './early-bodies';
 import { isCompressed } from './read-body';
 import { Refusal } from './refusal';
@@ -47,7 +47,7 @@ export interface FastifyApp {
 }
 
 /** Header overrides that make a request look empty, so that Fastify runs no body parser. */
-const withoutBody = {
+const emptyBodyHeaders = {
   'content-type': undefined,
   'content-encoding': undefined,
   'transfer-encoding': undefined,
@@ -55,31 +55,31 @@ const withoutBody = {
 };
 
 /** The function that restores the headers and body of each request that was hidden from Fastify's parsers. */
-const restores = new WeakMap<FastifyRequest, () => void>();
+const restoreCallbacks = new WeakMap<FastifyRequest, () => void>();
 
 /** Reads the bodies of marked routes before Fastify parses them. Call it before the routes are added. */
 export function readFastifyBodies(app: FastifyApp): void {
   // `addHook` would put this hook behind the application's middleware, which may consume the stream.
-  internal(app, 'fastify.hooks')?.onRequest?.unshift(readFirst);
+  getFastifyInternal(app, 'fastify.hooks')?.onRequest?.unshift(readBodyFirstHook);
   app.addHook('onRoute', (options) => {
     // Early versions of NestJS 10 don't copy the handler's mark to `config`.
-    const route = routeIn(options.config) ?? routeOf(options.handler);
+    const route = routeMarkFromConfig(options.config) ?? routeMarkFromHandler(options.handler);
     if (!route) return;
-    options.config = withRoute(options.config, route);
+    options.config = withRouteMark(options.config, route);
     options.bodyLimit = route.limit;
-    const read: Hook = (request, reply) => readOrHide(request, reply, route);
+    const read: Hook = (request, reply) => readBodyOrHideFromParsers(request, reply, route);
     options.onRequest = [options.onRequest ?? [], read].flat();
     options.preValidation = [
-      async (request: FastifyRequest) => restores.get(request)?.(),
+      async (request: FastifyRequest) => restoreCallbacks.get(request)?.(),
       options.preValidation ?? [],
     ].flat();
   });
 }
 
 /** The first `onRequest` hook of the Fastify application. It reads the body if the route is a webhook route. */
-function readFirst(request: FastifyRequest, reply: FastifyReply, done: (error?: unknown) => void): void {
-  const route = routeIn(request.routeOptions.config ?? request.routeConfig);
-  if (route) callbackify(readOrEmpty)(request.raw, reply.raw, route, done);
+function readBodyFirstHook(request: FastifyRequest, reply: FastifyReply, done: (error?: unknown) => void): void {
+  const route = routeMarkFromConfig(request.routeOptions.config ?? request.routeConfig);
+  if (route) callbackify(readBodyOrSimulateEmpty)(request.raw, reply.raw, route, done);
   else done();
 }
 
@@ -87,8 +87,12 @@ function readFirst(request: FastifyRequest, reply: FastifyReply, done: (error?: 
  * Reads a webhook's body. If it is refused, later hooks get an empty one, and the headers are changed to match.
  * Otherwise an error of those hooks would replace the refusal.
  */
-async function readOrEmpty(request: IncomingMessage, response: ServerResponse, route: EarlyRoute): Promise<void> {
-  if (!((await readEarly(request, response, route)) instanceof Refusal)) return;
+async function readBodyOrSimulateEmpty(
+  request: IncomingMessage,
+  response: ServerResponse,
+  route: EarlyRoute,
+): Promise<void> {
+  if (!((await readBodyEarly(request, response, route)) instanceof Refusal)) return;
   request.headers['content-length'] = '0';
   delete request.headers['content-encoding'];
   delete request.headers['transfer-encoding'];
@@ -97,42 +101,49 @@ async function readOrEmpty(request: IncomingMessage, response: ServerResponse, r
 }
 
 /** Reads a webhook's body, and hides it from Fastify's parsers unless a controller needs it and they accept it. */
-async function readOrHide(request: FastifyRequest, reply: FastifyReply, route: EarlyRoute): Promise<void> {
-  const body = await readEarly(request.raw, reply.raw, route);
-  const forController = body instanceof Error || route.isOwn ? undefined : body;
-  if (forController) request.rawBody = forController;
-  if (forController && isParsable(request, forController)) return;
+async function readBodyOrHideFromParsers(
+  request: FastifyRequest,
+  reply: FastifyReply,
+  route: EarlyRoute,
+): Promise<void> {
+  const body = await readBodyEarly(request.raw, reply.raw, route);
+  const controllerBody = body instanceof Error || route.isOwn ? undefined : body;
+  if (controllerBody) request.rawBody = controllerBody;
+  if (controllerBody && isParsable(request, controllerBody)) return;
   const { additionalHeaders } = request;
-  request.additionalHeaders = { ...additionalHeaders, ...withoutBody };
-  restores.set(request, () => {
+  request.additionalHeaders = { ...additionalHeaders, ...emptyBodyHeaders };
+  restoreCallbacks.set(request, () => {
     request.additionalHeaders = additionalHeaders;
-    request.body = forController && parsedBody(request.raw, forController);
+    request.body = controllerBody && parseBodyFallback(request.raw, controllerBody);
   });
 }
 
-/** Whether the application has a parser that accepts the body. Fastify can't continue a request after a parser fails. */
+/** Whether the application has a parser that accepts the body. Fastify can't continue after a parser fails. */
 function isParsable({ raw, server }: FastifyRequest, body: Buffer): boolean {
   const type = raw.headers['content-type'] ?? '';
   if (body.length === 0 || isCompressed(raw) || !/^[\w.+-]+\/[\w.+-]+\s*(;|$)/.test(type)) return false;
   // Fastify 4 counts characters instead of bytes after a middleware has called `setEncoding`.
   if (raw.readableEncoding && server.version?.startsWith('4.')) return false;
-  return hasParser(server, type) && (!isJsonType(raw) || (isJson(body) && !mayPoison(body)));
+  return hasParser(server, type) && (!isJsonType(raw) || (isJson(body) && !mayPollutePrototype(body)));
 }
 
 /** Whether Fastify has a parser for a content type. `hasContentTypeParser` misses those added with a pattern. */
 function hasParser(server: object, type: string): boolean {
-  const parsers = internal(server, 'fastify.contentTypeParser');
+  const parsers = getFastifyInternal(server, 'fastify.contentTypeParser');
   return !parsers?.getParser || parsers.getParser(type) !== undefined;
 }
 
 /** The private state that Fastify keeps under symbols, by the symbols' descriptions. */
-interface Internals {
+interface FastifyInternals {
   readonly 'fastify.hooks': { readonly onRequest?: unknown[] };
   readonly 'fastify.contentTypeParser': { getParser?(type: string): unknown };
 }
 
 /** Returns private state of a Fastify instance, by the description of its symbol. */
-function internal<Name extends keyof Internals>(server: object, name: Name): Internals[Name] | undefined {
+function getFastifyInternal<Name extends keyof FastifyInternals>(
+  server: object,
+  name: Name,
+): FastifyInternals[Name] | undefined {
   const key = Object.getOwnPropertySymbols(server).find(({ description }) => description === name);
-  return key && (Reflect.get(server, key) as Internals[Name]);
+  return key && (Reflect.get(server, key) as FastifyInternals[Name]);
 }

@@ -10,7 +10,7 @@ import { Refusal } from './refusal';
  * Returns a request's headers as alternating names and values. Serverless adapters build the request themselves, and
  * some fill only `headers`, or give the length as a number.
  */
-export function rawHeadersOf({ rawHeaders, headers }: IncomingMessage): string[] {
+export function getRawHeaders({ rawHeaders, headers }: IncomingMessage): string[] {
   if (rawHeaders?.length > 0) return rawHeaders.map(String);
   return Object.entries(headers).flatMap(([name, value]) =>
     [value ?? []].flat().flatMap((line: string | number) => [name, String(line)]),
@@ -30,15 +30,15 @@ export async function findBody(
   rawBody = propertyOf(request, 'rawBody'),
 ): Promise<Body | Refusal | WebhookConfigurationError> {
   if (!request.readableDidRead) return readBody(request, limit);
-  const wire = await offeredAgain(request);
+  const wire = await readReplayedBody(request);
   if (wire) {
     const stream = Readable.from([wire], { objectMode: false });
     return readBody(Object.assign(stream, { headers: request.headers, complete: true }), limit);
   }
-  const bytes = bytesIn(rawBody, request) ?? bytesIn(propertyOf(request, 'body'), request);
+  const bytes = toOriginalBytes(rawBody, request) ?? toOriginalBytes(propertyOf(request, 'body'), request);
   if (bytes) return bytes.length > limit ? Refusal.tooLarge(limit) : { bytes, wire: bytes };
   return new WebhookConfigurationError(
-    `The body of the request was read before the module could get it, so it cannot be verified: ${whatIsLeft(request, rawBody)}. ` +
+    `The body of the request was read before the module could get it, so it cannot be verified: ${describeConsumedBody(request, rawBody)}. ` +
       'Turn that off for this path, or make it keep the bytes as a Buffer in request.rawBody, as the parsers of Nest do with rawBody: true.',
   );
 }
@@ -47,7 +47,7 @@ export async function findBody(
  * Returns the body of a consumed request if the host replays it. Vercel redirects the listeners of `data` and `end` to
  * a copy in memory, which ends within a turn of the event loop.
  */
-async function offeredAgain(request: IncomingMessage): Promise<Buffer | undefined> {
+async function readReplayedBody(request: IncomingMessage): Promise<Buffer | undefined> {
   if (!request.readableEnded) return undefined;
   const chunks: Buffer[] = [];
   let hasEnded = false;
@@ -61,20 +61,20 @@ async function offeredAgain(request: IncomingMessage): Promise<Buffer | undefine
  * Returns the bytes of a body that other code has kept as a buffer or as text. It rejects text whose length differs
  * from `Content-Length`, because that text was changed, and its wrong signature would be blamed on the secret.
  */
-function bytesIn(kept: unknown, request: IncomingMessage): Buffer | undefined {
+function toOriginalBytes(kept: unknown, request: IncomingMessage): Buffer | undefined {
   if (ArrayBuffer.isView(kept)) return Buffer.from(kept.buffer, kept.byteOffset, kept.byteLength);
   if (typeof kept !== 'string') return undefined;
   const bytes = Buffer.from(kept);
-  const announced = isCompressed(request) ? undefined : request.headers['content-length'];
-  return Number(announced ?? bytes.length) === bytes.length ? bytes : undefined;
+  const contentLength = isCompressed(request) ? undefined : request.headers['content-length'];
+  return Number(contentLength ?? bytes.length) === bytes.length ? bytes : undefined;
 }
 
 /** Describes, for an error message, what other code has left of a body that it consumed. */
-function whatIsLeft(request: IncomingMessage, rawBody: unknown): string {
+function describeConsumedBody(request: IncomingMessage, rawBody: unknown): string {
   const where = 'of the host or of an outer application';
   if (typeof rawBody === 'string') {
-    const announced = Number(request.headers['content-length']);
-    return `code ${where} left text in request.rawBody with ${Buffer.byteLength(rawBody)} bytes instead of ${announced}`;
+    const contentLength = Number(request.headers['content-length']);
+    return `code ${where} left text in request.rawBody with ${Buffer.byteLength(rawBody)} bytes instead of ${contentLength}`;
   }
   return propertyOf(request, 'body') === undefined
     ? `code ${where} read the stream and kept nothing`

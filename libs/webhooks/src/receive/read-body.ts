@@ -15,7 +15,7 @@ export interface Body {
 type BodyStream = Readable & Pick<IncomingMessage, 'headers' | 'complete'>;
 
 /** The factory of a decompression stream for each `Content-Encoding`. */
-const decoders = new Map<string, (() => Transform) | undefined>([
+const decompressors = new Map<string, (() => Transform) | undefined>([
   ['gzip', zlib.createUnzip],
   ['x-gzip', zlib.createUnzip],
   ['deflate', zlib.createUnzip],
@@ -28,10 +28,10 @@ const decoders = new Map<string, (() => Transform) | undefined>([
  * Returns the decompressor's factory for a request's `Content-Encoding`. Some senders name a charset there, so with an
  * unknown encoding the bytes stay as they are, and the signature decides.
  */
-const decoderOf = ({ headers }: BodyStream): (() => Transform) | undefined =>
-  decoders.get(headers['content-encoding']?.trim().toLowerCase() ?? '');
+const findDecompressor = ({ headers }: BodyStream): (() => Transform) | undefined =>
+  decompressors.get(headers['content-encoding']?.trim().toLowerCase() ?? '');
 
-export const isCompressed = (request: IncomingMessage): boolean => decoderOf(request) !== undefined;
+export const isCompressed = (request: IncomingMessage): boolean => findDecompressor(request) !== undefined;
 
 /**
  * Reads and decompresses a body. Gives up as soon as it exceeds the limit, and discards the rest, so that the answer
@@ -42,12 +42,12 @@ export const isCompressed = (request: IncomingMessage): boolean => decoderOf(req
  */
 export function readBody(request: BodyStream, limit: number): Promise<Body | Refusal> {
   return new Promise((resolve) => {
-    const announced = Number(request.headers['content-length']);
-    const decoder = decoderOf(request)?.();
+    const contentLength = Number(request.headers['content-length']);
+    const decoder = findDecompressor(request)?.();
     // Compression makes random bytes a little longer.
     const wireLimit = decoder ? limit * 1.01 + 1_024 : limit;
-    const wire = new Chunks();
-    const decoded = new Chunks();
+    const wire = new ChunkBuffer();
+    const decoded = new ChunkBuffer();
 
     const stopReading = (): unknown => request.off('readable', read).off('end', finish).off('close', cutOff);
     const refuse = (refusal: Refusal): void => {
@@ -57,7 +57,7 @@ export function readBody(request: BodyStream, limit: number): Promise<Body | Ref
       process.nextTick(() => request.resume());
       resolve(refusal);
     };
-    const accept = (bytes: Chunks): void => resolve({ bytes: bytes.joined(), wire: wire.joined() });
+    const accept = (bytes: ChunkBuffer): void => resolve({ bytes: bytes.joined(), wire: wire.joined() });
     const cutOff = (): void => refuse(Refusal.unreadable());
     const finish = (): void => {
       stopReading();
@@ -73,16 +73,16 @@ export function readBody(request: BodyStream, limit: number): Promise<Body | Ref
         if (wire.add(chunk) > wireLimit) return refuse(Refusal.tooLarge(limit));
         decoder?.write(chunk);
       }
-      const isWhole = Number.isNaN(announced) ? request.complete : wire.length >= announced;
+      const isWhole = Number.isNaN(contentLength) ? request.complete : wire.length >= contentLength;
       if (!isWhole || wire.length === 0) return;
       finish();
       // Put the body back in the same tick as the last read, so that the stream doesn't end.
       request.unshift(wire.joined());
     };
 
-    if (announced > wireLimit) return refuse(Refusal.tooLarge(limit));
+    if (contentLength > wireLimit) return refuse(Refusal.tooLarge(limit));
     // Reading an empty stream would end it, and `raw-body` refuses one that has ended.
-    if (request.readableEnded || announced === 0) return finish();
+    if (request.readableEnded || contentLength === 0) return finish();
     if (request.destroyed) return cutOff();
     decoder
       ?.on('data', (chunk: Buffer) => decoded.add(chunk) > limit && refuse(Refusal.tooLarge(limit)))
@@ -94,7 +94,7 @@ export function readBody(request: BodyStream, limit: number): Promise<Body | Ref
 }
 
 /** Collects the chunks of a body, and counts their bytes. */
-class Chunks {
+class ChunkBuffer {
   length = 0;
   private chunks: Buffer[] = [];
 

@@ -2,14 +2,14 @@ import { isOpen } from '../../../queue/src';
 import { equivalentIds } from './vendor-signatures';
 
 /** How many expired receipts each new receipt deletes. It is more than one, so that a backlog shrinks. */
-const removedAtOnce = 10;
+const expiredReceiptsPerInsert = 10;
 
 /**
  * Common table expressions that add a receipt: `accepted` has a row if the message is new. Only then do they lock and
  * delete expired receipts, so they hold none while they wait for another request with the same message. $2 to $6
  * {@link receiptValues}
  */
-export const acceptSql = (schema: string): string => `accepted AS (
+export const insertReceiptSql = (schema: string): string => `accepted AS (
   INSERT INTO ${schema}.webhook_receipts (source, message_id, forget_at)
   SELECT $2::text, $3::text, clock_timestamp() + $4::text::float8 * interval '1 ms' WHERE ${isOpen()}
      AND NOT EXISTS (SELECT FROM ${schema}.webhook_receipts r WHERE r.source = $2 AND r.message_id BETWEEN $5::text AND $6::text)
@@ -20,7 +20,7 @@ export const acceptSql = (schema: string): string => `accepted AS (
     FROM ${schema}.webhook_receipts r
    WHERE r.forget_at < now() AND EXISTS (SELECT FROM accepted)
    ORDER BY r.forget_at
-   LIMIT ${removedAtOnce}
+   LIMIT ${expiredReceiptsPerInsert}
      FOR UPDATE SKIP LOCKED
 ), forgotten AS (
   DELETE FROM ${schema}.webhook_receipts r USING past WHERE r.source = past.source AND r.message_id = past.message_id
@@ -29,9 +29,9 @@ export const acceptSql = (schema: string): string => `accepted AS (
 /**
  * Returns the parameters $2 to $6 of the statement that adds a receipt for a message.
  *
- * @param keepFor how long the receipt is kept, in ms
+ * @param retentionMs how long the receipt is kept, in ms
  */
-export function receiptValues(source: string, id: string, keepFor: number): (string | null)[] {
+export function receiptValues(source: string, id: string, retentionMs: number): (string | null)[] {
   const [from = null, to = null] = equivalentIds(id) ?? [];
-  return [source, id, String(keepFor), from, to];
+  return [source, id, String(retentionMs), from, to];
 }

@@ -2,61 +2,64 @@ import { Logger } from '@nestjs/common';
 import { minuteMs } from '../../../utils/src';
 
 /** The values of the label `outcome` in the inbox's metric. */
-const counted = ['stored', 'duplicate', 'ignored', 'rejected', 'not_stored'] as const;
-type Counted = (typeof counted)[number];
+const metricOutcomes = ['stored', 'duplicate', 'ignored', 'rejected', 'not_stored'] as const;
+type MetricOutcome = (typeof metricOutcomes)[number];
 
 /** How one result of a received message is stored, counted and logged. */
-interface Meaning {
+interface ReasonDetails {
   readonly outcome: 'accepted' | 'refused' | 'ignored';
   /** The label of the metric. */
-  readonly counted?: Counted;
+  readonly metricOutcome?: MetricOutcome;
   /** The text that completes "A message from …" in the log. */
-  readonly logged?: string;
+  readonly logText?: string;
 }
 
 /** Describes a result that refuses a message, from its metric label and the cause to log. */
-const refused = (label: Counted, logged: string): Meaning => ({
+const refusalDetails = (label: MetricOutcome, cause: string): ReasonDetails => ({
   outcome: 'refused',
-  counted: label,
-  logged: `was refused, because ${logged}`,
+  metricOutcome: label,
+  logText: `was refused, because ${cause}`,
 });
 
 /** The possible results of a received request or message. The names are stored in `webhook_senders`. */
-const reasons = {
-  stored: { outcome: 'accepted', counted: 'stored' },
-  duplicate: { outcome: 'accepted', counted: 'duplicate' },
+const reasonDetails = {
+  stored: { outcome: 'accepted', metricOutcome: 'stored' },
+  duplicate: { outcome: 'accepted', metricOutcome: 'duplicate' },
   /** A controller has verified a request of a sender that doesn't use the inbox. */
   verified: { outcome: 'accepted' },
   unknown_kind: {
     outcome: 'ignored',
-    counted: 'ignored',
-    logged: 'was ignored, because no handler selects its kind. Add a handler, or stop subscribing to the kind',
+    metricOutcome: 'ignored',
+    logText: 'was ignored, because no handler selects its kind. Add a handler, or stop subscribing to the kind',
   },
-  unsigned: refused(
+  unsigned: refusalDetails(
     'rejected',
     'its signature is missing. If it came from the sender, check that it signs its requests',
   ),
-  signature: refused('rejected', 'its signature is missing or wrong. If it came from the sender, check the secret'),
-  timestamp: refused('rejected', "its signed time is outside the tolerance. Check this server's clock"),
-  size: refused('rejected', "it exceeds the sender's limit. If it came from the sender, raise limit"),
-  unreadable: refused('rejected', 'its body was cut off or could not be decompressed'),
+  signature: refusalDetails(
+    'rejected',
+    'its signature is missing or wrong. If it came from the sender, check the secret',
+  ),
+  timestamp: refusalDetails('rejected', "its signed time is outside the tolerance. Check this server's clock"),
+  size: refusalDetails('rejected', "it exceeds the sender's limit. If it came from the sender, raise limit"),
+  unreadable: refusalDetails('rejected', 'its body was cut off or could not be decompressed'),
   /** A broker's message was dead-lettered. The consumer logs each one, with where it went. */
-  set_aside: { outcome: 'refused', counted: 'rejected' },
-  invalid: refused('not_stored', 'the inbox can never store it'),
-  unavailable: refused('not_stored', 'it could not be verified or stored now'),
+  set_aside: { outcome: 'refused', metricOutcome: 'rejected' },
+  invalid: refusalDetails('not_stored', 'the inbox can never store it'),
+  unavailable: refusalDetails('not_stored', 'it could not be verified or stored now'),
   /** The sender's broker can't be consumed. `Obstacles` logs why. */
   disconnected: { outcome: 'refused' },
   /** The sender's broker is consumed again. */
   connected: { outcome: 'accepted' },
-} satisfies Record<string, Meaning>;
+} satisfies Record<string, ReasonDetails>;
 
 /** The name of what happened to a received request or message, such as `stored` or `signature`. */
-export type Reason = keyof typeof reasons;
+export type Reason = keyof typeof reasonDetails;
 
 /** A count of one sender's messages that had the same result, since the last write to `webhook_senders`. */
-export interface Noted {
+export interface SenderResult {
   readonly source: string;
-  readonly outcome: Meaning['outcome'];
+  readonly outcome: ReasonDetails['outcome'];
   readonly reason: Reason;
   readonly kind: string | undefined;
   /** Why the broker can't be consumed, if the reason is `disconnected`. */
@@ -70,10 +73,10 @@ export interface Noted {
  * The minimum time between two log lines with the same sender and reason. Anyone can send invalid requests, so they
  * must not fill the log.
  */
-const logEvery = 10 * minuteMs;
+const logIntervalMs = 10 * minuteMs;
 
 /** Returns a message's kind if it is safe for logs and operators: 1 to 255 printable ASCII characters. */
-export const shownKind = (kind: string | undefined): string | undefined =>
+export const displayableKind = (kind: string | undefined): string | undefined =>
   /^[\x20-\x7e]{1,255}$/.test(kind ?? '') ? kind : undefined;
 
 /**
@@ -94,15 +97,15 @@ export class SenderLog {
   } as const;
 
   /** Called with each result, so that the inbox can write it to `webhook_senders`. */
-  onNoted: ((noted: Noted) => void) | undefined;
+  onResult: ((noted: SenderResult) => void) | undefined;
   private readonly logger = new Logger('Webhooks');
   /** The number of messages by sender and metric label. */
-  private readonly counts: ReadonlyMap<string, Map<Counted, number>>;
+  private readonly counts: ReadonlyMap<string, Map<MetricOutcome, number>>;
   /** When each pair of reason and sender was last logged, by `performance.now()`. */
   private readonly loggedAt = new Map<string, number>();
 
   constructor(senders: readonly string[]) {
-    this.counts = new Map(senders.map((sender) => [sender, new Map(counted.map((label) => [label, 0]))]));
+    this.counts = new Map(senders.map((sender) => [sender, new Map(metricOutcomes.map((label) => [label, 0]))]));
   }
 
   /**
@@ -110,24 +113,28 @@ export class SenderLog {
    *
    * @param details.cause a sentence without secrets or content
    */
-  note(
+  record(
     source: string,
     reason: Reason,
     details: Partial<Record<'kind' | 'cause' | 'problem', string | undefined>> = {},
   ): void {
     const counts = this.counts.get(source);
     if (!counts) return;
-    const { outcome, counted: label, logged }: Meaning = reasons[reason];
-    const kind = shownKind(details.kind);
+    const { outcome, metricOutcome: label, logText }: ReasonDetails = reasonDetails[reason];
+    const kind = displayableKind(details.kind);
     const at = performance.now();
     const key = `${reason} ${source}`;
     if (label) counts.set(label, counts.get(label)! + 1);
-    this.onNoted?.({ source, outcome, reason, kind, problem: details.problem, count: 1, at });
-    if (!logged || at - (this.loggedAt.get(key) ?? -Infinity) < logEvery) return;
+    this.onResult?.({ source, outcome, reason, kind, problem: details.problem, count: 1, at });
+    if (!logText || at - (this.loggedAt.get(key) ?? -Infinity) < logIntervalMs) return;
     this.loggedAt.set(key, at);
     const withoutKind = reason === 'unknown_kind' ? ' without a kind' : '';
-    const what = kind ? ` of kind ${JSON.stringify(kind)}` : withoutKind;
-    const line = [`A message${what} from "${source}" ${logged}.`, details.cause, 'This is logged once in 10 minutes.'];
+    const kindText = kind ? ` of kind ${JSON.stringify(kind)}` : withoutKind;
+    const line = [
+      `A message${kindText} from "${source}" ${logText}.`,
+      details.cause,
+      'This is logged once in 10 minutes.',
+    ];
     this.logger[label === 'not_stored' ? 'error' : 'warn'](line.filter(Boolean).join(' '));
   }
 }

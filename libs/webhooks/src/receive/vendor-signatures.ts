@@ -1,11 +1,11 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { WebhookSignatureError } from '../errors';
 import { hasHeader, singleHeaders } from '../sign/signing-key';
-import { readTimestamp, requireFresh, textField } from '../sign/values';
+import { readTimestamp, requireFresh, jsonTextFields } from '../sign/values';
 import { joinedHeaders } from './custom-scheme';
 
 /** The id, kind and time of a verified request from Stripe or GitHub. */
-interface Verified {
+interface VerifiedVendorEvent {
   readonly id: string;
   readonly kind: string | undefined;
   /** Seconds since 1970. */
@@ -24,15 +24,15 @@ function requireHmac(
   prefix: string,
   body: Uint8Array,
 ): void {
-  const given = signatures.filter((each) => /^[0-9a-f]{64}$/.test(each)).map((each) => Buffer.from(each, 'hex'));
+  const candidates = signatures.filter((hex) => /^[0-9a-f]{64}$/.test(hex)).map((hex) => Buffer.from(hex, 'hex'));
   const matches = secrets.flatMap((secret) => {
     const expected = createHmac('sha256', secret).update(prefix).update(body).digest();
-    return given.map((signature) => timingSafeEqual(expected, signature));
+    return candidates.map((signature) => timingSafeEqual(expected, signature));
   });
   if (!matches.includes(true)) throw new WebhookSignatureError();
 }
 
-const digestOf = (body: Uint8Array): string => createHash('sha256').update(body).digest('hex');
+const sha256Hex = (body: Uint8Array): string => createHash('sha256').update(body).digest('hex');
 
 /**
  * Verifies the header `Stripe-Signature: t=…,v1=…`, which has a `v1` for each active secret. The event's id and type
@@ -47,17 +47,17 @@ export function verifyStripe(
   body: Uint8Array,
   now: number,
   tolerance: number,
-): Verified {
+): VerifiedVendorEvent {
   const entries = singleHeaders(rawHeaders, ['stripe-signature'])['stripe-signature'].split(',');
-  const valuesOf = (prefix: string): string[] =>
+  const valuesWithPrefix = (prefix: string): string[] =>
     entries.filter((entry) => entry.startsWith(prefix)).map((entry) => entry.slice(prefix.length));
-  const [time, ...otherTimes] = valuesOf('t=');
+  const [time, ...otherTimes] = valuesWithPrefix('t=');
   const timestamp = time !== undefined && otherTimes.length === 0 ? readTimestamp(time) : undefined;
   if (timestamp === undefined) throw new WebhookSignatureError();
   requireFresh(timestamp, now, tolerance);
-  requireHmac(secrets, valuesOf('v1='), `${timestamp}.`, body);
-  const field = textField(body);
-  return { id: field('id') ?? digestOf(body), kind: field('type'), timestamp };
+  requireHmac(secrets, valuesWithPrefix('v1='), `${timestamp}.`, body);
+  const field = jsonTextFields(body);
+  return { id: field('id') ?? sha256Hex(body), kind: field('type'), timestamp };
 }
 
 /**
@@ -74,14 +74,14 @@ export function verifyGitHub(
   body: Uint8Array,
   now: number,
   usesDelivery: boolean,
-): Verified {
+): VerifiedVendorEvent {
   const headers = singleHeaders(rawHeaders, ['x-hub-signature-256', 'x-github-event']);
   const signatures = /^sha256=(.*)$/.exec(headers['x-hub-signature-256'])?.slice(1) ?? [];
   requireHmac(secrets, signatures, '', body);
-  const action = textField(gitHubJson(body))('action');
+  const action = jsonTextFields(gitHubJson(body))('action');
   const kind = headers['x-github-event'] + (action === undefined ? '' : `.${action}`);
   const delivery = usesDelivery ? (joinedHeaders(rawHeaders)['x-github-delivery'] ?? '') : '';
-  const id = digestOf(body) + (/^[\x21-\x7e]{1,128}$/.test(delivery) ? `:github:${delivery}` : '');
+  const id = sha256Hex(body) + (/^[\x21-\x7e]{1,128}$/.test(delivery) ? `:github:${delivery}` : '');
   return { id, kind, timestamp: Math.floor(now / 1_000) };
 }
 

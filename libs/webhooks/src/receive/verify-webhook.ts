@@ -16,7 +16,7 @@ import type { ReceivedMessage } from './webhook-verifier';
 const sourceKey = 'nest-deliveries:verify-webhook';
 
 /** Verified messages, by request. */
-const verified = new WeakMap<object, ReceivedMessage>();
+const verifiedMessages = new WeakMap<object, ReceivedMessage>();
 
 /**
  * Accepts requests that are signed by a known sender. Responds with 413 to a body over the limit, and with the same 401
@@ -34,7 +34,7 @@ export class WebhookGuard implements CanActivate {
     const source = this.reflector.getAllAndOverride<string>(sourceKey, [context.getHandler(), context.getClass()]);
     const request = context.switchToHttp().getRequest<PlatformRequest>();
     const { message } = await this.receivers.verify(source, request);
-    verified.set(request, message);
+    verifiedMessages.set(request, message);
     return true;
   }
 }
@@ -50,7 +50,7 @@ export const VerifyWebhook = (source: string): ClassDecorator & MethodDecorator 
 
 /** Injects the verified message into a handler behind {@link VerifyWebhook}. */
 export const Received = createParamDecorator((_: unknown, context: ExecutionContext): ReceivedMessage => {
-  const message = verified.get(context.switchToHttp().getRequest<object>());
+  const message = verifiedMessages.get(context.switchToHttp().getRequest<object>());
   if (message) return message;
   throw new WebhookConfigurationError('@Received() needs @VerifyWebhook(…) on the same route. Add it.');
 });
@@ -66,17 +66,20 @@ export function sourcesByMethod(discovery: DiscoveryService): Map<object, (strin
     const prototype = metatype?.prototype as Record<string, object> | undefined;
     if (!metatype || !prototype) continue;
     for (const method of scanner.getAllMethodNames(prototype).map((name) => prototype[name]!)) {
-      found.set(method, [...(found.get(method) ?? []), sourceOn(method) ?? sourceOn(metatype)]);
+      found.set(method, [...(found.get(method) ?? []), declaredSource(method) ?? declaredSource(metatype)]);
     }
   }
   return found;
 }
 
 /** Returns the sender that `@VerifyWebhook` names on a controller or method. */
-const sourceOn = (target: object): string | undefined => Reflect.getMetadata(sourceKey, target) as string | undefined;
+const declaredSource = (target: object): string | undefined =>
+  Reflect.getMetadata(sourceKey, target) as string | undefined;
 
 /** The names passed to `@VerifyWebhook` on all controllers and routes. */
 export function routeSources(discovery: DiscoveryService): string[] {
-  const ofControllers = discovery.getControllers().map(({ metatype }) => (metatype ? sourceOn(metatype) : undefined));
-  return [ofControllers, ...sourcesByMethod(discovery).values()].flat().filter((name) => name !== undefined);
+  const controllerSources = discovery
+    .getControllers()
+    .map(({ metatype }) => (metatype ? declaredSource(metatype) : undefined));
+  return [controllerSources, ...sourcesByMethod(discovery).values()].flat().filter((name) => name !== undefined);
 }

@@ -2,23 +2,25 @@ import type { Transaction } from 'nest-deliveries';
 import { GuardedStatement, type QueueSeam } from '../../../queue/src';
 import { dayMs, minuteMs } from '../../../utils/src';
 import { WebhookInputError } from '../errors';
-import { acceptSql, receiptValues } from './receipts.sql';
+import { insertReceiptSql, receiptValues } from './receipts.sql';
 import type { ReceivedMessage } from './webhook-verifier';
 
 /** How long a receipt is kept by default: one day longer than any sender of this library retries (a week). */
-const keepFor = 8 * dayMs;
+const defaultRetentionMs = 8 * dayMs;
 /**
  * The shortest time to keep a receipt: twice the longest tolerance. Otherwise a message could be forgotten while its
  * signature is still valid.
  */
-const leastKeep = 2 * 5 * minuteMs;
+const minRetentionMs = 2 * 5 * minuteMs;
 
 /** Detects duplicate messages, by storing a receipt for each one in the transaction that handles it. */
 export class WebhookReceipts {
-  private readonly accept: GuardedStatement;
+  private readonly insertReceipt: GuardedStatement;
 
   constructor(private readonly seam: QueueSeam) {
-    this.accept = new GuardedStatement(acceptSql(seam.schema), { rows: 'SELECT message_id FROM accepted' });
+    this.insertReceipt = new GuardedStatement(insertReceiptSql(seam.schema), {
+      rows: 'SELECT message_id FROM accepted',
+    });
   }
 
   /**
@@ -36,9 +38,10 @@ export class WebhookReceipts {
     options: { keepFor?: number } = {},
   ): Promise<boolean> {
     return this.seam.joinTransaction(tx, async (joined) => {
-      const keep = options.keepFor ?? keepFor;
-      if (!(keep >= leastKeep)) throw WebhookInputError.ofApplication('keepFor', `at least ${leastKeep} ms`);
-      const rows = await joined.query(this.accept, [joined.token, ...receiptValues(source, id, keep)]);
+      const retentionMs = options.keepFor ?? defaultRetentionMs;
+      if (!(retentionMs >= minRetentionMs))
+        throw WebhookInputError.ofApplication('keepFor', `at least ${minRetentionMs} ms`);
+      const rows = await joined.query(this.insertReceipt, [joined.token, ...receiptValues(source, id, retentionMs)]);
       return rows.length > 0;
     });
   }

@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { WebhookConfigurationError } from '../errors';
 import { joinedHeaders } from './custom-scheme';
 import { earlyBodies } from './early-bodies';
-import { findBody, rawHeadersOf } from './host-request';
+import { findBody, getRawHeaders } from './host-request';
 import { Refusal } from './refusal';
 import { SenderLog } from './sender-log';
 import { type Verification, WebhookVerifier, type WebhookVerifierOptions } from './webhook-verifier';
@@ -22,7 +22,7 @@ export interface PlatformRequest extends IncomingMessage {
  * The size above which bodies are verified one per turn of the event loop. Parsing a burst of them at once would keep
  * the process from reading PostgreSQL's responses until they time out.
  */
-const largeBody = 65_536;
+const largeBodyBytes = 65_536;
 
 /** The verifiers of an application, by sender name. */
 export class WebhookReceivers {
@@ -42,7 +42,7 @@ export class WebhookReceivers {
   readonly inInbox = new Set<string>();
   private readonly bySource: ReadonlyMap<string, WebhookVerifier>;
   /** Resolves in the turn of the event loop that was given to the last large body. */
-  private turn: Promise<void> = Promise.resolve();
+  private lastLargeBodyTurn: Promise<void> = Promise.resolve();
 
   /** @throws WebhookConfigurationError */
   constructor(options: Readonly<Record<string, WebhookVerifierOptions>> = {}) {
@@ -86,12 +86,12 @@ export class WebhookReceivers {
   async verify(source: string, request: PlatformRequest): Promise<Verification> {
     const verifier = this.get(source);
     const { method, url } = request.raw ?? request;
-    const rawHeaders = rawHeadersOf(request.raw ?? request);
+    const rawHeaders = getRawHeaders(request.raw ?? request);
     try {
-      const body = await bodyOf(request, verifier.limit);
-      if (body.length > largeBody) {
-        this.turn = this.turn.then(() => setImmediate());
-        await this.turn;
+      const body = await readRawBody(request, verifier.limit);
+      if (body.length > largeBodyBytes) {
+        this.lastLargeBodyTurn = this.lastLargeBodyTurn.then(() => setImmediate());
+        await this.lastLargeBodyTurn;
       }
       const verification = await verifier.verifyAny(rawHeaders, {
         body,
@@ -100,11 +100,11 @@ export class WebhookReceivers {
         url: request.originalUrl ?? url!,
         params: { ...request.params },
       });
-      if (!this.inInbox.has(source)) this.log.note(source, 'verified', { kind: verification.message.kind });
+      if (!this.inInbox.has(source)) this.log.record(source, 'verified', { kind: verification.message.kind });
       return verification;
     } catch (error) {
       if (error instanceof Refusal) throw this.refuse(source, error);
-      this.log.note(source, 'invalid', {
+      this.log.record(source, 'invalid', {
         cause: error instanceof WebhookConfigurationError ? error.message : undefined,
       });
       throw error;
@@ -117,7 +117,7 @@ export class WebhookReceivers {
    * @internal
    */
   refuse(source: string, { reason, detail, answer }: Refusal): Error {
-    this.log.note(source, reason, { cause: detail });
+    this.log.record(source, reason, { cause: detail });
     return answer;
   }
 }
@@ -127,12 +127,13 @@ export class WebhookReceivers {
  *
  * @throws Refusal, WebhookConfigurationError
  */
-async function bodyOf(request: PlatformRequest, limit: number): Promise<Buffer> {
+async function readRawBody(request: PlatformRequest, limit: number): Promise<Buffer> {
   const incoming = request.raw ?? request;
-  const early = earlyBodies.get(incoming);
+  const earlyBody = earlyBodies.get(incoming);
   // If the bytes were gone, a middleware may have fetched them from a place that only the application knows.
   const hasRawBody = Buffer.isBuffer(request.rawBody) && request.rawBody.length > 0;
-  const known = hasRawBody && (!early || early instanceof WebhookConfigurationError) ? request.rawBody : early;
+  const known =
+    hasRawBody && (!earlyBody || earlyBody instanceof WebhookConfigurationError) ? request.rawBody : earlyBody;
   const found = known ?? (await findBody(incoming, limit, request.rawBody).finally(() => incoming.resume()));
   if (found instanceof Error) throw found;
   const body = 'bytes' in found ? found.bytes : found;

@@ -12,7 +12,7 @@ import {
   text,
 } from '../../../options/src';
 import { type MessageSource, messageSourceOf } from '../../../queue/src';
-import { Redacted, staleErrors } from '../sign/values';
+import { Redacted, staleTimestampErrors } from '../sign/values';
 import { hasHeader, WebhookSignature, WebhookSigningKey } from '../sign/signing-key';
 import { isVerifier, type StandardVerifier, verifyStandard } from '../sign/standard';
 import { type RoutedRequest, type VerifiedRequest, verifyCustom, type VerifyRequest } from './custom-scheme';
@@ -23,9 +23,9 @@ import { verifyGitHub, verifyStripe, withStandardNames } from './vendor-signatur
  * Returns the option rule for a list of secrets that match a pattern. Its type allows `undefined`, so that
  * `process.env.X` compiles, but a missing variable fails the startup.
  */
-const secrets = (pattern: RegExp, rule: string): Rule<readonly (string | undefined)[], readonly string[]> =>
+const secretListRule = (pattern: RegExp, rule: string): Rule<readonly (string | undefined)[], readonly string[]> =>
   secretLike<readonly string[]>(
-    (given) => Array.isArray(given) && given.every((each) => typeof each === 'string' && pattern.test(each)),
+    (values) => Array.isArray(values) && values.every((secret) => typeof secret === 'string' && pattern.test(secret)),
     rule,
     'Check that the environment variable is set, without spaces around its value',
   );
@@ -60,9 +60,9 @@ export const verifierOptions = {
     ),
   ),
   /** Signing secrets of Stripe endpoints: `whsec_…`. */
-  stripe: byDefault([], secrets(/^whsec_\S+$/, 'must be a list of signing secrets that begin with whsec_')),
+  stripe: byDefault([], secretListRule(/^whsec_\S+$/, 'must be a list of signing secrets that begin with whsec_')),
   /** Secrets of GitHub webhooks. */
-  github: byDefault([], secrets(/^\S(.*\S)?$/, 'must be a list of secrets')),
+  github: byDefault([], secretListRule(/^\S(.*\S)?$/, 'must be a list of secrets')),
   /**
    * `'body'` treats equal bodies from GitHub as duplicates. That stops replays of a recorded request, but drops some
    * real events.
@@ -186,8 +186,8 @@ export class WebhookVerifier extends Redacted {
     options: WebhookVerifierOptions,
   ) {
     super();
-    const place = new OptionPath(`Receiver "${source}"`, WebhookConfigurationError);
-    const read = place.read(verifierOptions, options);
+    const optionPath = new OptionPath(`Receiver "${source}"`, WebhookConfigurationError);
+    const read = optionPath.read(verifierOptions, options);
     const { path, rullst, standard, stripe, github, verify, broker, tolerance, limit } = read;
     this.tolerance = tolerance;
     this.limit = limit ?? 1_048_576;
@@ -292,6 +292,6 @@ function refusalReason(
   error: WebhookSignatureError,
   rawHeaders: readonly string[],
 ): 'timestamp' | 'signature' | 'unsigned' {
-  if (staleErrors.has(error)) return 'timestamp';
+  if (staleTimestampErrors.has(error)) return 'timestamp';
   return isSigned(rawHeaders) ? 'signature' : 'unsigned';
 }

@@ -1,7 +1,7 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { cleaned } from '../../../options/src';
 import { WebhookInputError } from '../errors';
-import { fingerprintOf, framed } from '../sign/signing-key';
+import { keyFingerprint, concatLengthPrefixed } from '../sign/signing-key';
 import { checkKeyId, decodeBase64url, Redacted } from '../sign/values';
 
 /** A key that encrypts stored webhooks: 32 random bytes that are not used for anything else. */
@@ -24,7 +24,7 @@ export class WebhookStorageKey extends Redacted {
 
   /** Returns a hexadecimal digest that identifies the key without revealing it. */
   fingerprint(): string {
-    return fingerprintOf(this.#bytes);
+    return keyFingerprint(this.#bytes);
   }
 
   /** Returns the secret bytes of the key. Use them only for the cipher. */
@@ -62,11 +62,11 @@ export class SealBrokenError extends Error {
   }
 }
 
-const cipher = 'aes-256-gcm';
+const cipherAlgorithm = 'aes-256-gcm';
 /** The length of the authentication tag of AES-GCM. */
-const tagLength = 16;
+const authTagBytes = 16;
 const nonceBytes = 12;
-const mostKeys = 8;
+const maxKeys = 8;
 /** The format of a keyring's text, as error messages describe it. */
 const keyringRule = 'id:base64 pairs, the primary key first, each with 32 random bytes: WEBHOOK_KEYS="2026-09:…"';
 
@@ -93,7 +93,7 @@ export class WebhookKeyring extends Redacted {
       throw WebhookInputError.ofApplication('keyring', 'made of storage keys: new WebhookStorageKey(id, bytes)');
     }
     this.#keys = new Map(keys.map((key) => [key.id, key]));
-    if (keys.length > mostKeys) throw WebhookInputError.ofApplication('keyring', `${mostKeys} keys at most`);
+    if (keys.length > maxKeys) throw WebhookInputError.ofApplication('keyring', `${maxKeys} keys at most`);
     if (this.#keys.size !== keys.length) throw WebhookInputError.ofApplication('keyring', 'keys of different ids');
   }
 
@@ -169,9 +169,9 @@ export class WebhookKeyring extends Redacted {
 
   #encrypt(place: readonly string[], plain: Uint8Array): { nonce: Buffer; data: Buffer } {
     const nonce = randomBytes(nonceBytes);
-    const sealing = createCipheriv(cipher, this.primary.bytes(), nonce, { authTagLength: tagLength });
-    sealing.setAAD(placeOf(this.primary.id, place));
-    return { nonce, data: Buffer.concat([sealing.update(plain), sealing.final(), sealing.getAuthTag()]) };
+    const cipher = createCipheriv(cipherAlgorithm, this.primary.bytes(), nonce, { authTagLength: authTagBytes });
+    cipher.setAAD(associatedData(this.primary.id, place));
+    return { nonce, data: Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()]) };
   }
 
   /**
@@ -182,14 +182,14 @@ export class WebhookKeyring extends Redacted {
   #decrypt(place: readonly string[], id: string, nonce: Buffer | undefined, data: Buffer | undefined): Buffer {
     const key = this.#keys.get(id);
     if (!key) throw new SealBrokenError('unknown_key');
-    if (nonce?.length !== nonceBytes || !data || data.length < tagLength) throw new SealBrokenError('not_authentic');
+    if (nonce?.length !== nonceBytes || !data || data.length < authTagBytes) throw new SealBrokenError('not_authentic');
     try {
-      const opening = createDecipheriv(cipher, key.bytes(), nonce, { authTagLength: tagLength });
-      opening.setAAD(placeOf(key.id, place));
-      opening.setAuthTag(data.subarray(-tagLength));
-      const plain = opening.update(data.subarray(0, -tagLength));
+      const decipher = createDecipheriv(cipherAlgorithm, key.bytes(), nonce, { authTagLength: authTagBytes });
+      decipher.setAAD(associatedData(key.id, place));
+      decipher.setAuthTag(data.subarray(-authTagBytes));
+      const plain = decipher.update(data.subarray(0, -authTagBytes));
       // `final` checks the tag. In GCM, it returns no further bytes.
-      opening.final();
+      decipher.final();
       return plain;
     } catch {
       throw new SealBrokenError('not_authentic');
@@ -221,8 +221,8 @@ export class WebhookKeyring extends Redacted {
 }
 
 /** Encodes a key id and an encryption context as the associated data of AES-GCM. */
-const placeOf = (keyId: string, place: readonly string[]): Buffer =>
-  framed('nest-deliveries.webhook.seal.v1', keyId, ...place);
+const associatedData = (keyId: string, context: readonly string[]): Buffer =>
+  concatLengthPrefixed('nest-deliveries.webhook.seal.v1', keyId, ...context);
 
 /** The kind and body of an outbox event, which are only stored encrypted. */
 export interface Message {
@@ -233,16 +233,16 @@ export interface Message {
 /**
  * Encrypts the kind and body of an outbox event.
  *
- * @param place the encryption context, which identifies the event's delivery. It can't be opened with another one
+ * @param context the encryption context, which identifies the event's delivery. It can't be opened with another one
  */
 export function sealMessage(
   keyring: WebhookKeyring,
-  place: readonly string[],
+  context: readonly string[],
   { kind, body }: { readonly kind: string; readonly body: Uint8Array },
 ): Sealed {
   // A kind has at most 128 ASCII characters, so its length fits into one byte.
   const plain = Buffer.concat([Buffer.from([kind.length]), Buffer.from(kind, 'latin1'), body]);
-  return keyring.seal(['message', ...place], plain);
+  return keyring.seal(['message', ...context], plain);
 }
 
 /**
@@ -250,8 +250,8 @@ export function sealMessage(
  *
  * @throws SealBrokenError
  */
-export function openMessage(keyring: WebhookKeyring, place: readonly string[], sealed: unknown): Message {
-  const plain = keyring.open(['message', ...place], sealed);
+export function openMessage(keyring: WebhookKeyring, context: readonly string[], sealed: unknown): Message {
+  const plain = keyring.open(['message', ...context], sealed);
   const start = 1 + plain.readUInt8(0);
   return { kind: plain.toString('latin1', 1, start), body: plain.subarray(start) };
 }

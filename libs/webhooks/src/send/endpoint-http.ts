@@ -13,13 +13,13 @@ export const toEndpoints: AttemptOptions = { idempotent: true, cacheDns: true, i
 
 /** Creates the HTTP client for the endpoints of tenants, where each customer may have their own host. */
 export const endpointHttp = (http: OutboundHttpOptions = {}): OutboundHttp =>
-  new OutboundHttp({ ...http, keepAlive: forManyHosts(http.keepAlive), profile: 'strict', timeout: '10s' });
+  new OutboundHttp({ ...http, keepAlive: withKeepAliveDefaults(http.keepAlive), profile: 'strict', timeout: '10s' });
 
 /** Fills in keep-alive defaults that suit connections to many different hosts. */
-function forManyHosts(given: KeepAliveOptions = {}): KeepAliveOptions {
+function withKeepAliveDefaults(keepAlive: KeepAliveOptions = {}): KeepAliveOptions {
   // `OutboundHttp` reports the invalid value.
-  if (typeof given !== 'object' || given === null || Array.isArray(given)) return given;
+  if (typeof keepAlive !== 'object' || keepAlive === null || Array.isArray(keepAlive)) return keepAlive;
   // Many load balancers close idle connections after 60 seconds.
-  const { maxIdle = 2_000, idleTimeout = '55s', maxAge = '5m' } = given;
-  return { ...given, maxIdle, idleTimeout, maxAge };
+  const { maxIdle = 2_000, idleTimeout = '55s', maxAge = '5m' } = keepAlive;
+  return { ...keepAlive, maxIdle, idleTimeout, maxAge };
 }

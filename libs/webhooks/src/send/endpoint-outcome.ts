@@ -5,7 +5,7 @@ import { hourMs } from '../../../utils/src';
 import { webhookOutcome } from './post-webhook';
 
 /** The longest `Retry-After` of an endpoint that is respected. A longer one is capped to this. */
-const longestAsked = hourMs;
+const maxRetryAfterMs = hourMs;
 
 /**
  * Maps the result of a request to a tenant's endpoint to an outcome. It retries everything that a repaired receiver
@@ -20,6 +20,9 @@ export function endpointOutcome(result: OutboundResult, now: number): Outcome {
   const isFinal = result.type === 'invalid' || (result.type === 'responded' && result.status === 410);
   if (outcome.type === 'failed') return isFinal ? outcome : retry(outcome.kind);
   if (outcome.type !== 'retry' || result.type !== 'responded') return outcome;
-  const asked = retryAfterMs(result.headers['retry-after'], now);
-  return retry(outcome.kind, asked === undefined ? {} : { retryAfter: Math.min(asked, longestAsked) });
+  const requestedDelayMs = retryAfterMs(result.headers['retry-after'], now);
+  return retry(
+    outcome.kind,
+    requestedDelayMs === undefined ? {} : { retryAfter: Math.min(requestedDelayMs, maxRetryAfterMs) },
+  );
 }

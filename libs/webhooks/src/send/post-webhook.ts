@@ -4,7 +4,7 @@ import type { SignedHeaders, WebhookSigningKey } from '../sign/signing-key';
 import { signStandard, type StandardSigner } from '../sign/standard';
 
 /** The timeout for the DNS lookup, and separately for the TCP and TLS handshakes. */
-const connectTimeout = 3_000;
+const connectTimeoutMs = 3_000;
 
 /**
  * Makes one attempt: resolves the host, checks every address against the strict profile, checks in the database that
@@ -27,8 +27,8 @@ export function postWebhook(
     profile: 'strict',
     // Time out before the attempt's signal aborts: an abort does not tell in which phase the request was.
     timeout: Math.max(1, attempt.remaining() - 100),
-    resolveTimeout: connectTimeout,
-    connectTimeout,
+    resolveTimeout: connectTimeoutMs,
+    connectTimeout: connectTimeoutMs,
     signal: attempt.signal,
     ignoreBody: true,
     // Without a confirmed claim, another worker may be sending the delivery.
@@ -68,7 +68,7 @@ export function signedHeaders(
 }
 
 /** The longest Retry-After that is respected, in seconds. */
-const longestAsked = 3_600;
+const maxRetryAfterSeconds = 3_600;
 
 /**
  * Maps a result to an outcome. A 2xx succeeds. 408, 425, 429, 5xx and missing responses are retried. Redirects, all
@@ -77,7 +77,7 @@ const longestAsked = 3_600;
 export function webhookOutcome(result: OutboundResult): Outcome {
   switch (result.type) {
     case 'responded':
-      return ofStatus(result.status, result.headers['retry-after']);
+      return statusOutcome(result.status, result.headers['retry-after']);
     case 'refused':
       return failed(`refused:${result.reason}`);
     case 'invalid':
@@ -90,19 +90,19 @@ export function webhookOutcome(result: OutboundResult): Outcome {
 }
 
 /** Maps a response's HTTP status and `Retry-After` header to the outcome of the attempt. */
-function ofStatus(status: number, retryAfter: unknown): Outcome {
+function statusOutcome(status: number, retryAfter: unknown): Outcome {
   if (status >= 200 && status <= 299) return succeeded();
-  const again = status === 408 || status === 425 || status === 429 || (status >= 500 && status <= 599);
-  if (!again) return failed(status);
-  const asked = askedFor(retryAfter);
-  return asked === undefined ? retry(status) : retry(status, { retryAfter: asked });
+  const isRetryable = status === 408 || status === 425 || status === 429 || (status >= 500 && status <= 599);
+  if (!isRetryable) return failed(status);
+  const requestedDelayMs = parseRetryAfterMs(retryAfter);
+  return requestedDelayMs === undefined ? retry(status) : retry(status, { retryAfter: requestedDelayMs });
 }
 
 /**
  * Converts a `Retry-After` in seconds to ms, and ignores dates. A value over an hour is capped instead of ignored, so
  * that asking for more never shortens the wait.
  */
-function askedFor(header: unknown): number | undefined {
+function parseRetryAfterMs(header: unknown): number | undefined {
   if (typeof header !== 'string' || !/^[0-9]+$/.test(header)) return undefined;
-  return Math.min(Number(header), longestAsked) * 1_000;
+  return Math.min(Number(header), maxRetryAfterSeconds) * 1_000;
 }

@@ -17,7 +17,7 @@ import {
  * Concatenates fields, each preceded by its length as eight bytes, big-endian. Different lists of fields therefore
  * never give the same bytes.
  */
-export function framed(...fields: readonly (string | Uint8Array)[]): Buffer {
+export function concatLengthPrefixed(...fields: readonly (string | Uint8Array)[]): Buffer {
   const totalLength = fields.reduce((sum, field) => sum + 8 + Buffer.byteLength(field), 0);
   const bytes = Buffer.allocUnsafe(totalLength);
   let offset = 0;
@@ -94,9 +94,9 @@ export class WebhookSignature extends Redacted {
    */
   static fromRawHeaders(rawHeaders: readonly string[]): WebhookSignature {
     const headers = singleHeaders(rawHeaders, rullstHeaders);
-    const id = matching(headers['rullst-webhook-id'], messageIdPattern);
-    const kind = matching(headers['rullst-webhook-type'], kindPattern);
-    const keyId = matching(headers['rullst-webhook-key-id'], keyIdPattern);
+    const id = requireHeaderFormat(headers['rullst-webhook-id'], messageIdPattern);
+    const kind = requireHeaderFormat(headers['rullst-webhook-type'], kindPattern);
+    const keyId = requireHeaderFormat(headers['rullst-webhook-key-id'], keyIdPattern);
     const timestamp = readTimestamp(headers['rullst-webhook-timestamp']);
     const [, encoded] = /^v1=([A-Za-z0-9_-]{43})$/.exec(headers['rullst-webhook-signature']) ?? [];
     const tag = encoded === undefined ? undefined : decodeBase64url(encoded);
@@ -115,7 +115,7 @@ export class WebhookSignature extends Redacted {
 }
 
 /** Returns the value of a signature header, or throws `WebhookSignatureError` if it doesn't match the pattern. */
-function matching(value: string, pattern: RegExp): string {
+function requireHeaderFormat(value: string, pattern: RegExp): string {
   if (pattern.test(value)) return value;
   throw new WebhookSignatureError();
 }
@@ -161,7 +161,7 @@ export class WebhookSigningKey extends Redacted {
     const text = typeof encoded === 'string' ? encoded : 'not given';
     this.offline = text === '' || /^mock_[\x20-\x7e]{0,123}$/.test(text);
     const bytes = this.offline
-      ? createHash('sha256').update(framed('nest-deliveries.webhook.offline-key.v1', text)).digest()
+      ? createHash('sha256').update(concatLengthPrefixed('nest-deliveries.webhook.offline-key.v1', text)).digest()
       : decodeBase64url(text);
     if (bytes?.length !== 32) {
       // The scheme's specification forbids trimming the key, so the error points out stray characters.
@@ -199,18 +199,18 @@ export class WebhookSigningKey extends Redacted {
     checkSkew(maxSkew);
     requireFresh(signature.timestamp, now, maxSkew);
     const { id, kind, timestamp } = signature;
-    const same = timingSafeEqual(this.#tag({ id, kind, timestamp, body }), signature.tag());
-    if (!same || this.offline || signature.keyId !== this.id) throw new WebhookSignatureError();
+    const isMatch = timingSafeEqual(this.#tag({ id, kind, timestamp, body }), signature.tag());
+    if (!isMatch || this.offline || signature.keyId !== this.id) throw new WebhookSignatureError();
   }
 
   /** Identifies the key without revealing it, in hexadecimal. */
   fingerprint(): string {
-    return fingerprintOf(this.#bytes);
+    return keyFingerprint(this.#bytes);
   }
 
   /** Returns the HMAC of an event's idempotency key, which is stored instead of the key. */
   eventKeyTag(namespace: string, eventKey: string): string {
-    return this.#hmac(framed(eventKeyDomain, namespace, eventKey)).toString('base64url');
+    return this.#hmac(concatLengthPrefixed(eventKeyDomain, namespace, eventKey)).toString('base64url');
   }
 
   /**
@@ -218,7 +218,7 @@ export class WebhookSigningKey extends Redacted {
    * short bodies to be guessed.
    */
   contentTag(namespace: string, kind: string, body: Uint8Array): string {
-    return this.#hmac(framed(contentDomain, namespace, kind, body)).toString('base64url');
+    return this.#hmac(concatLengthPrefixed(contentDomain, namespace, kind, body)).toString('base64url');
   }
 
   protected describe(): string {
@@ -227,7 +227,7 @@ export class WebhookSigningKey extends Redacted {
 
   /** Computes the 32 bytes of a message's signature. */
   #tag({ id, kind, timestamp, body }: SignedMessage): Buffer {
-    return this.#hmac(framed(signatureDomain, this.id, id, kind, String(timestamp), body));
+    return this.#hmac(concatLengthPrefixed(signatureDomain, this.id, id, kind, String(timestamp), body));
   }
 
   #hmac(input: Buffer): Buffer {
@@ -236,5 +236,5 @@ export class WebhookSigningKey extends Redacted {
 }
 
 /** Returns a hexadecimal digest that identifies a signing or storage key without revealing its bytes. */
-export const fingerprintOf = (bytes: Uint8Array): string =>
+export const keyFingerprint = (bytes: Uint8Array): string =>
   createHash('sha256').update(fingerprintDomain).update(bytes).digest('hex');

@@ -11,7 +11,7 @@ import {
 import { cleaned } from '../../../options/src';
 import { WebhookInputError, WebhookSignatureError } from '../errors';
 import { checkSkew, decodeBase64, readTimestamp, Redacted, requireFresh } from './values';
-import { fingerprintOf, type SignedHeaders, singleHeaders, WebhookSigningKey } from './signing-key';
+import { keyFingerprint, type SignedHeaders, singleHeaders, WebhookSigningKey } from './signing-key';
 
 // The package `standardwebhooks` can't make or verify the specification's Ed25519 signatures, `v1a`.
 
@@ -19,7 +19,7 @@ import { fingerprintOf, type SignedHeaders, singleHeaders, WebhookSigningKey } f
 const standardHeaders = ['webhook-id', 'webhook-timestamp', 'webhook-signature'] as const;
 
 /** Maximum number of signatures that a verifier checks. Each costs at least an HMAC, and anyone can send them. */
-const maxEntries = 16;
+const maxSignatures = 16;
 
 /**
  * Matches a valid `webhook-id`: visible ASCII without a full stop, which separates the id from the timestamp in the
@@ -40,7 +40,7 @@ export function signStandard(
   { id, timestamp, body }: { id: string; timestamp: number; body: Uint8Array },
 ): SignedHeaders {
   if (!idPattern.test(id)) throw new WebhookInputError('webhook-id', idRule);
-  const content = contentOf(id, timestamp, body);
+  const content = signedContent(id, timestamp, body);
   return {
     'webhook-id': id,
     'webhook-timestamp': String(timestamp),
@@ -76,13 +76,13 @@ export function verifyStandard(
   const id = headers['webhook-id'];
   const timestamp = readTimestamp(headers['webhook-timestamp']);
   if (!idPattern.test(id) || timestamp === undefined) throw new WebhookSignatureError();
-  const entries = readEntries(headers['webhook-signature'], keys);
+  const entries = parseSignatureHeader(headers['webhook-signature'], keys);
   requireFresh(timestamp, now, maxSkew);
-  const content = contentOf(id, timestamp, body);
+  const content = signedContent(id, timestamp, body);
   let valid = false;
   // Check every pair, even after a match, so that the timing doesn't reveal which one matched.
   for (const { version, signature } of entries) {
-    for (const key of keys) if (versionOf(key) === version && key.verify(content, signature)) valid = true;
+    for (const key of keys) if (signatureVersion(key) === version && key.verify(content, signature)) valid = true;
   }
   if (!valid) throw new WebhookSignatureError();
   return { id, timestamp };
@@ -98,7 +98,7 @@ const endpointIds = new WeakMap<StandardVerifier, string>();
  * Returns the signature version that a key verifies. `StandardVerifier.version` can't name `v2a`, because programs rely
  * on its two values.
  */
-const versionOf = (key: StandardVerifier): string => (endpointIds.has(key) ? 'v2a' : key.version);
+const signatureVersion = (key: StandardVerifier): string => (endpointIds.has(key) ? 'v2a' : key.version);
 
 /** The length in bytes of a signature of each known version. */
 const signatureLengths: ReadonlyMap<string, number> = new Map(Object.entries({ v1: 32, v1a: 64, v2a: 64 }));
@@ -107,14 +107,18 @@ const signatureLengths: ReadonlyMap<string, number> = new Map(Object.entries({ v
  * Parses the space-separated entries of the header `webhook-signature`. Unknown versions are ignored, as the
  * specification requires, and so is `v2a` without a key for it.
  */
-function readEntries(header: string, keys: readonly StandardVerifier[]): { version: string; signature: Buffer }[] {
+function parseSignatureHeader(
+  header: string,
+  keys: readonly StandardVerifier[],
+): { version: string; signature: Buffer }[] {
   const entries = header.split(' ').filter((entry) => entry !== '');
-  if (entries.length === 0 || entries.length > maxEntries) throw new WebhookSignatureError();
+  if (entries.length === 0 || entries.length > maxSignatures) throw new WebhookSignatureError();
   return entries.flatMap((entry) => {
     const [, version, encoded] = /^([A-Za-z0-9]{1,16}),([\x21-\x7e]+)$/.exec(entry) ?? [];
     if (version === undefined || encoded === undefined) throw new WebhookSignatureError();
     const length = signatureLengths.get(version);
-    if (length === undefined || (version === 'v2a' && !keys.some((key) => versionOf(key) === version))) return [];
+    if (length === undefined || (version === 'v2a' && !keys.some((key) => signatureVersion(key) === version)))
+      return [];
     const signature = decodeBase64(encoded);
     if (signature?.length !== length) throw new WebhookSignatureError();
     return [{ version, signature }];
@@ -122,7 +126,7 @@ function readEntries(header: string, keys: readonly StandardVerifier[]): { versi
 }
 
 /** Returns the bytes that Standard Webhooks signs: `id.timestamp.body`. */
-const contentOf = (id: string, timestamp: number, body: Uint8Array): Buffer =>
+const signedContent = (id: string, timestamp: number, body: Uint8Array): Buffer =>
   Buffer.concat([Buffer.from(`${id}.${timestamp}.`, 'utf8'), body]);
 
 /** A key that signs Standard Webhooks messages. */
@@ -164,7 +168,7 @@ export class StandardSecret extends Redacted implements StandardSigner, Standard
   /** @throws WebhookInputError for any non-canonical encoding, since libraries decode those differently */
   constructor(text: string) {
     super();
-    const bytes = afterPrefix(text, 'whsec_');
+    const bytes = decodePrefixedKey(text, 'whsec_');
     if (!bytes || StandardSecret.lengthOf(text) === undefined) {
       throw new WebhookInputError('Standard Webhooks secret', StandardSecret.rule);
     }
@@ -173,7 +177,7 @@ export class StandardSecret extends Redacted implements StandardSigner, Standard
 
   /** Returns the number of bytes in a secret, or undefined if the secret is invalid. */
   static lengthOf(text: unknown): number | undefined {
-    const length = afterPrefix(text, 'whsec_')?.length ?? 0;
+    const length = decodePrefixedKey(text, 'whsec_')?.length ?? 0;
     return length >= 24 && length <= 75 ? length : undefined;
   }
 
@@ -186,7 +190,7 @@ export class StandardSecret extends Redacted implements StandardSigner, Standard
   }
 
   fingerprint(): string {
-    return fingerprintOf(this.#bytes);
+    return keyFingerprint(this.#bytes);
   }
 
   protected describe(): string {
@@ -199,9 +203,9 @@ export class StandardSecret extends Redacted implements StandardSigner, Standard
 }
 
 /** The DER prefix of PKCS #8 before the 32 bytes of a private Ed25519 key (RFC 8410). */
-const privateHeader = Buffer.from('302e020100300506032b657004220420', 'hex');
+const privateKeyDerPrefix = Buffer.from('302e020100300506032b657004220420', 'hex');
 /** The DER prefix of SPKI before the 32 bytes of a public Ed25519 key (RFC 8410). */
-const publicHeader = Buffer.from('302a300506032b6570032100', 'hex');
+const publicKeyDerPrefix = Buffer.from('302a300506032b6570032100', 'hex');
 
 /** A private Ed25519 key (`v1a`): `whsk_` and the base64 of its 32-byte seed, or of the seed and the public key. */
 export class StandardPrivateKey extends Redacted implements StandardSigner {
@@ -213,18 +217,22 @@ export class StandardPrivateKey extends Redacted implements StandardSigner {
   /** @throws WebhookInputError */
   constructor(text: string) {
     super();
-    const bytes = afterPrefix(text, 'whsk_');
-    const refused = new WebhookInputError(
+    const bytes = decodePrefixedKey(text, 'whsk_');
+    const invalidKeyError = new WebhookInputError(
       'Standard Webhooks private key',
       'whsk_ and the padded base64 of a 32-byte Ed25519 seed, or of the seed and its public key',
     );
-    if (bytes?.length !== 32 && bytes?.length !== 64) throw refused;
+    if (bytes?.length !== 32 && bytes?.length !== 64) throw invalidKeyError;
     this.#seed = bytes.subarray(0, 32);
-    this.#key = createPrivateKey({ key: Buffer.concat([privateHeader, this.#seed]), format: 'der', type: 'pkcs8' });
+    this.#key = createPrivateKey({
+      key: Buffer.concat([privateKeyDerPrefix, this.#seed]),
+      format: 'der',
+      type: 'pkcs8',
+    });
     const publicBytes = createPublicKey(this.#key)
       .export({ format: 'der', type: 'spki' })
-      .subarray(publicHeader.length);
-    if (bytes.length === 64 && !bytes.subarray(32).equals(publicBytes)) throw refused;
+      .subarray(publicKeyDerPrefix.length);
+    if (bytes.length === 64 && !bytes.subarray(32).equals(publicBytes)) throw invalidKeyError;
     this.publicKey = `whpk_${publicBytes.toString('base64')}`;
   }
 
@@ -233,7 +241,7 @@ export class StandardPrivateKey extends Redacted implements StandardSigner {
   }
 
   fingerprint(): string {
-    return fingerprintOf(this.#seed);
+    return keyFingerprint(this.#seed);
   }
 
   protected describe(): string {
@@ -255,7 +263,7 @@ export class StandardPublicKey implements StandardVerifier {
     readonly text: string,
     options: { readonly endpointId?: string | undefined } = {},
   ) {
-    const bytes = afterPrefix(text, 'whpk_');
+    const bytes = decodePrefixedKey(text, 'whpk_');
     if (bytes?.length !== 32) {
       throw new WebhookInputError('Standard Webhooks public key', 'whpk_ and the padded base64 of 32 bytes');
     }
@@ -265,7 +273,7 @@ export class StandardPublicKey implements StandardVerifier {
       if (typeof id !== 'string' || !idPattern.test(id)) throw new WebhookInputError('endpointId', idRule);
       endpointIds.set(this, id);
     }
-    this.#key = createPublicKey({ key: Buffer.concat([publicHeader, bytes]), format: 'der', type: 'spki' });
+    this.#key = createPublicKey({ key: Buffer.concat([publicKeyDerPrefix, bytes]), format: 'der', type: 'spki' });
   }
 
   verify(content: Uint8Array, signature: Uint8Array): boolean {
@@ -277,7 +285,7 @@ export class StandardPublicKey implements StandardVerifier {
 }
 
 /** Decodes the base64 after a key's prefix, such as `whsec_`. It returns undefined for any other form. */
-function afterPrefix(given: unknown, prefix: string): Buffer | undefined {
-  const text = cleaned(given);
+function decodePrefixedKey(encoded: unknown, prefix: string): Buffer | undefined {
+  const text = cleaned(encoded);
   return typeof text === 'string' && text.startsWith(prefix) ? decodeBase64(text.slice(prefix.length)) : undefined;
 }

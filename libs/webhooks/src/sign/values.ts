@@ -18,7 +18,7 @@ export const messageIdPattern = /^msg_[0-9a-f]{32}$/;
  * @throws WebhookInputError
  */
 export const checkNamespace = (value: unknown): string =>
-  checkedForApplication(() => checked(value, namespacePattern, 'namespace', '1 to 128 of A-Z a-z 0-9 . _ : -'));
+  checkedForApplication(() => requirePattern(value, namespacePattern, 'namespace', '1 to 128 of A-Z a-z 0-9 . _ : -'));
 
 /**
  * Validates and returns the kind of an event.
@@ -26,7 +26,7 @@ export const checkNamespace = (value: unknown): string =>
  * @throws WebhookInputError
  */
 export const checkKind = (value: unknown): string =>
-  checked(value, kindPattern, 'event kind', '1 to 128 of A-Z a-z 0-9 . _ : -');
+  requirePattern(value, kindPattern, 'event kind', '1 to 128 of A-Z a-z 0-9 . _ : -');
 
 /**
  * Validates and returns the idempotency key of an event.
@@ -34,7 +34,9 @@ export const checkKind = (value: unknown): string =>
  * @throws WebhookInputError
  */
 export const checkEventKey = (value: unknown, subject = 'event key', field?: string): string =>
-  checkedForApplication(() => checked(value, eventKeyPattern, subject, '1 to 255 of A-Z a-z 0-9 . _ : / -', field));
+  checkedForApplication(() =>
+    requirePattern(value, eventKeyPattern, subject, '1 to 255 of A-Z a-z 0-9 . _ : / -', field),
+  );
 
 /**
  * Validates and returns the id of a signing or storage key.
@@ -42,7 +44,7 @@ export const checkEventKey = (value: unknown, subject = 'event key', field?: str
  * @throws WebhookInputError
  */
 export const checkKeyId = (value: unknown, subject = 'signing key ID'): string =>
-  checkedForApplication(() => checked(value, keyIdPattern, subject, '1 to 64 of A-Z a-z 0-9 . _ -'));
+  checkedForApplication(() => requirePattern(value, keyIdPattern, subject, '1 to 64 of A-Z a-z 0-9 . _ -'));
 
 /**
  * Validates and returns the name by which a caller of `dispatchNext` identifies itself.
@@ -50,7 +52,7 @@ export const checkKeyId = (value: unknown, subject = 'signing key ID'): string =
  * @throws WebhookInputError
  */
 export const checkWorker = (value: unknown): string =>
-  checkedForApplication(() => checked(value, namespacePattern, 'worker', '1 to 128 of A-Z a-z 0-9 . _ : -'));
+  checkedForApplication(() => requirePattern(value, namespacePattern, 'worker', '1 to 128 of A-Z a-z 0-9 . _ : -'));
 
 /**
  * Validates a tenant id, and returns it as text.
@@ -59,7 +61,7 @@ export const checkWorker = (value: unknown): string =>
  */
 export const checkTenant = (value: unknown, subject = 'tenant'): string =>
   checkedForApplication(() =>
-    checked(
+    requirePattern(
       integerAsText(value),
       /^[\x21-\x7e]{1,128}$/,
       subject,
@@ -77,7 +79,7 @@ export const messageIdOf = (deliveryId: string): string => `msg_${deliveryId.rep
  * @throws WebhookInputError
  */
 export function deliveryIdOf(messageId: unknown): string {
-  return uuidOf(checked(messageId, messageIdPattern, 'message id', 'msg_ and 32 hexadecimal digits'));
+  return uuidOf(requirePattern(messageId, messageIdPattern, 'message id', 'msg_ and 32 hexadecimal digits'));
 }
 
 /** The time in a UUID of version 7: its first 48 bits, in ms since 1970. */
@@ -90,30 +92,30 @@ export function uuidOf(messageId: string): string {
 }
 
 /** Returns a text that matches the pattern, or throws a `WebhookInputError` that names the subject and the rule. */
-function checked(value: unknown, pattern: RegExp, subject: string, rule: string, field?: string): string {
+function requirePattern(value: unknown, pattern: RegExp, subject: string, rule: string, field?: string): string {
   if (typeof value === 'string' && pattern.test(value)) return value;
   throw new WebhookInputError(subject, rule, field);
 }
 
 /** Decodes canonical base64url, and returns undefined for any other text. */
-export const decodeBase64url = (text: string): Buffer | undefined => canonical(text, 'base64url');
+export const decodeBase64url = (text: string): Buffer | undefined => decodeCanonical(text, 'base64url');
 
 /** Decodes canonical padded base64 (RFC 4648, section 4), and returns undefined for any other text. */
-export const decodeBase64 = (text: string): Buffer | undefined => canonical(text, 'base64');
+export const decodeBase64 = (text: string): Buffer | undefined => decodeCanonical(text, 'base64');
 
 /**
  * Decodes text only if it is the canonical encoding of its bytes. Node's decoder skips unknown characters and ignores
  * leftover bits, so the result is encoded again and compared.
  */
-function canonical(text: string, encoding: 'base64' | 'base64url'): Buffer | undefined {
+function decodeCanonical(text: string, encoding: 'base64' | 'base64url'): Buffer | undefined {
   const bytes = Buffer.from(text, encoding);
   return bytes.toString(encoding) === text ? bytes : undefined;
 }
 
 /** The last second of the year 9999, the largest timestamp that the header allows. */
-const lastTimestamp = 253_402_300_799;
-/** The latest valid time, in seconds since 1970. The longest delivery window, seven days, must end before year 10000. */
-const lastClock = lastTimestamp - 7 * 86_400;
+const maxTimestampSeconds = 253_402_300_799;
+/** The latest valid time. The longest delivery window, seven days, must end before the year 10000. */
+const maxClockSeconds = maxTimestampSeconds - 7 * 86_400;
 
 /**
  * Parses seconds since 1970 from a header, in canonical form only.
@@ -123,7 +125,7 @@ const lastClock = lastTimestamp - 7 * 86_400;
 export function readTimestamp(text: string): number | undefined {
   if (!/^(0|[1-9][0-9]{0,11})$/.test(text)) return undefined;
   const seconds = Number(text);
-  return seconds <= lastTimestamp ? seconds : undefined;
+  return seconds <= maxTimestampSeconds ? seconds : undefined;
 }
 
 /**
@@ -145,10 +147,10 @@ export function checkSkew(maxSkew: number): number {
  */
 export function requireFresh(timestamp: number, now: number, maxSkew: number): void {
   const seconds = Math.floor(now / 1_000);
-  if (!(now >= 0 && seconds <= lastClock)) throw new WebhookClockError();
+  if (!(now >= 0 && seconds <= maxClockSeconds)) throw new WebhookClockError();
   if (Math.abs(seconds - timestamp) <= maxSkew) return;
   const error = new WebhookSignatureError();
-  staleErrors.add(error);
+  staleTimestampErrors.add(error);
   throw error;
 }
 
@@ -156,10 +158,10 @@ export function requireFresh(timestamp: number, now: number, maxSkew: number): v
  * The signature errors that a timestamp outside the tolerance caused, so that operators can see that reason. The errors
  * have no field for it, because applications may send them to a forger.
  */
-export const staleErrors = new WeakSet<WebhookSignatureError>();
+export const staleTimestampErrors = new WeakSet<WebhookSignatureError>();
 
 /** The maximum size in bytes of a body for an outbox or the deprecated API: 64 KiB. */
-export const bodyLimit = 65_536;
+export const maxBodyBytes = 65_536;
 
 // `ignoreBOM` keeps a byte order mark in the text, so that JSON parsing rejects it.
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -170,19 +172,19 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
  * @throws WebhookInputError
  */
 export function checkBody(bytes: unknown): Buffer {
-  if (bytes instanceof Uint8Array && bytes.length <= bodyLimit && isJson(bytes)) return Buffer.from(bytes);
+  if (bytes instanceof Uint8Array && bytes.length <= maxBodyBytes && isJson(bytes)) return Buffer.from(bytes);
   throw WebhookInputError.ofApplication(
     'body',
-    `the bytes of one valid JSON text in UTF-8, ${bodyLimit} at most`,
+    `the bytes of one valid JSON text in UTF-8, ${maxBodyBytes} at most`,
     'body',
   );
 }
 
 /** Whether the bytes are one valid JSON text in UTF-8. */
-export const isJson = (bytes: Uint8Array): boolean => jsonIn(bytes) !== undefined;
+export const isJson = (bytes: Uint8Array): boolean => tryParseJson(bytes) !== undefined;
 
 /** Parses UTF-8 bytes as JSON, or returns undefined if they are invalid. */
-function jsonIn(bytes: Uint8Array): unknown {
+function tryParseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(utf8.decode(bytes));
   } catch {
@@ -194,8 +196,8 @@ function jsonIn(bytes: Uint8Array): unknown {
  * Parses a JSON body, and returns a function that reads its text fields by name. That function returns undefined for a
  * field that is not text, and for a body that is not JSON.
  */
-export function textField(body: Uint8Array): (name: string) => string | undefined {
-  const json = Object(jsonIn(body)) as Record<string, unknown>;
+export function jsonTextFields(body: Uint8Array): (name: string) => string | undefined {
+  const json = Object(tryParseJson(body)) as Record<string, unknown>;
   return (name) => (typeof json[name] === 'string' ? json[name] : undefined);
 }
 

@@ -1,18 +1,18 @@
 import type { WorkerStatement } from '../../../queue/src';
 import { openContent } from '../endpoint/endpoint-store';
-import { inboxPlace } from '../inbox/inbox.sql';
+import { bodyEncryptionContext } from '../inbox/inbox.sql';
 import { bytesOf } from '../message/body';
 import { openStoredMessage, storageKeySql } from '../message/old-messages';
-import { controlPlace } from '../outbox/namespace-store';
+import { controlEncryptionContext } from '../outbox/namespace-store';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 
 /** How many rows are decrypted from each end of a table. */
-const tried = 20;
+const maxRowsToDecrypt = 20;
 /** How many rows are searched for a key's id at each end of a large table, because no index has the ids of keys. */
-const searched = 2_000;
+const maxRowsToSearch = 2_000;
 
 /** A sampled row with encrypted data. Each table fills only some of these columns. */
-interface Row {
+interface SampledRow {
   readonly id: string;
   readonly tenant: string;
   readonly source: string;
@@ -22,66 +22,66 @@ interface Row {
 }
 
 /** The sort order that samples the oldest or the newest rows of a table. */
-type End = 'ASC' | 'DESC';
+type SortDirection = 'ASC' | 'DESC';
 
 /** How to sample and decrypt the encrypted rows of a table. */
-interface Source {
+interface SampledTable {
   readonly tables: readonly string[];
   /** Whether its rows may belong to another keyring than the module's. */
   readonly isShared?: true;
   /** Selects the rows at one end that were encrypted under a key's id. Row ids begin with the time. $1 id of the key */
-  sql(schema: string, end: End): string;
+  sql(schema: string, direction: SortDirection): string;
   /**
    * Decrypts a sampled row.
    *
    * @throws SealBrokenError
    */
-  open(keyring: WebhookKeyring, row: Row): unknown;
+  open(keyring: WebhookKeyring, row: SampledRow): unknown;
 }
 
 /** The tables on whose rows a storage key is tried at startup. */
-const sources: readonly Source[] = [
+const sampledTables: readonly SampledTable[] = [
   {
     tables: ['webhook_endpoints'],
-    sql: (schema, end) =>
-      `SELECT id, tenant, sealed FROM ${schema}.webhook_endpoints WHERE sealed->>'key' = $1 ORDER BY id ${end}`,
+    sql: (schema, direction) =>
+      `SELECT id, tenant, sealed FROM ${schema}.webhook_endpoints WHERE sealed->>'key' = $1 ORDER BY id ${direction}`,
     open: openContent,
   },
   {
     tables: ['webhook_messages'],
-    sql: (schema, end) => `
-SELECT * FROM (SELECT tenant, id, type, body FROM ${schema}.webhook_messages ORDER BY tenant ${end}, id ${end} LIMIT ${searched}) m
+    sql: (schema, direction) => `
+SELECT * FROM (SELECT tenant, id, type, body FROM ${schema}.webhook_messages ORDER BY tenant ${direction}, id ${direction} LIMIT ${maxRowsToSearch}) m
  WHERE ${storageKeySql} = $1`,
     open: openStoredMessage,
   },
   {
     // The oldest and newest messages of all tenants: the first delivery of a message has its id.
     tables: ['webhook_messages', 'deliveries'],
-    sql: (schema, end) => `
-SELECT m.* FROM (SELECT tenant, id FROM ${schema}.deliveries ORDER BY id ${end} LIMIT ${searched}) d
+    sql: (schema, direction) => `
+SELECT m.* FROM (SELECT tenant, id FROM ${schema}.deliveries ORDER BY id ${direction} LIMIT ${maxRowsToSearch}) d
  CROSS JOIN LATERAL (SELECT tenant, id, type, body FROM ${schema}.webhook_messages WHERE tenant = d.tenant AND id = d.id LIMIT 1) m
  WHERE ${storageKeySql} = $1`,
     open: openStoredMessage,
   },
   {
     tables: ['webhook_inbox'],
-    sql: (schema, end) => `
-SELECT * FROM (SELECT id, source, storage_key, body FROM ${schema}.webhook_inbox ORDER BY id ${end} LIMIT ${searched}) m
+    sql: (schema, direction) => `
+SELECT * FROM (SELECT id, source, storage_key, body FROM ${schema}.webhook_inbox ORDER BY id ${direction} LIMIT ${maxRowsToSearch}) m
  WHERE storage_key = $1`,
-    open: (keyring, { source, id, body }) => keyring.openBytes(inboxPlace(source, id), bytesOf(body)),
+    open: (keyring, { source, id, body }) => keyring.openBytes(bodyEncryptionContext(source, id), bytesOf(body)),
   },
   {
     tables: ['webhook_namespaces'],
     // An outbox can be opened with its own keyring, which `WebhookOutboxes.open` checks.
     isShared: true,
-    sql: (schema, end) =>
-      `SELECT namespace AS id, control AS sealed FROM ${schema}.webhook_namespaces WHERE control->>'key' = $1 ORDER BY namespace ${end}`,
-    open: (keyring, { id, sealed }) => keyring.open(controlPlace(id), sealed),
+    sql: (schema, direction) =>
+      `SELECT namespace AS id, control AS sealed FROM ${schema}.webhook_namespaces WHERE control->>'key' = $1 ORDER BY namespace ${direction}`,
+    open: (keyring, { id, sealed }) => keyring.open(controlEncryptionContext(id), sealed),
   },
 ];
 
 /** The result of trying a storage key on the rows that were encrypted under its id. */
-export interface Trial {
+export interface KeyTrial {
   /** The key decrypted at least one row. */
   opensSome: boolean;
   /** The key failed on a row that only the module's keyring can have encrypted. */
@@ -96,19 +96,19 @@ export async function tryKey(
   schema: string,
   keyring: WebhookKeyring,
   id: string,
-): Promise<Trial> {
-  const trial: Trial = { opensSome: false, failsSome: false, isUnused: true };
-  for (const source of sources) {
+): Promise<KeyTrial> {
+  const trial: KeyTrial = { opensSome: false, failsSome: false, isUnused: true };
+  for (const source of sampledTables) {
     const names = source.tables.map((table) => `${schema}.${table}`);
     const [rights] = await run<{ may: boolean }>(mayReadSql, [names]);
     if (!rights?.may) {
       trial.isUnused = false;
       continue;
     }
-    for (const end of ['ASC', 'DESC'] as const) {
-      for (const row of await run<Row>(`${source.sql(schema, end)} LIMIT ${tried}`, [id])) {
+    for (const direction of ['ASC', 'DESC'] as const) {
+      for (const row of await run<SampledRow>(`${source.sql(schema, direction)} LIMIT ${maxRowsToDecrypt}`, [id])) {
         trial.isUnused = false;
-        if (opens(source, keyring, row)) trial.opensSome = true;
+        if (canDecrypt(source, keyring, row)) trial.opensSome = true;
         else trial.failsSome ||= !source.isShared;
       }
     }
@@ -120,7 +120,7 @@ export async function tryKey(
 const mayReadSql = `SELECT bool_and(has_table_privilege(name, 'SELECT')) AS may FROM unnest($1::text[]) name`;
 
 /** Whether the keyring decrypts a sampled row. */
-function opens(source: Source, keyring: WebhookKeyring, row: Row): boolean {
+function canDecrypt(source: SampledTable, keyring: WebhookKeyring, row: SampledRow): boolean {
   try {
     source.open(keyring, row);
     return true;
