@@ -57,15 +57,16 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
    */
   private database: OwnDatabase | undefined;
   private readonly writeLimiter = new InboxWriteLimiter(poolSize);
-  private readonly senderStates: SenderStates;
+  /** Writes the results of each sender to `webhook_senders`. */
+  private readonly states: SenderStates;
   private readonly storeStatement: GuardedStatement;
 
   /** @internal */
   constructor(private readonly parts: InboxParts) {
     const { seam, handlers, keyring, receivers } = parts;
     this.storeStatement = storeMessageStatement(seam.schema);
-    this.senderStates = new SenderStates(seam.schema, () => this.pool());
-    receivers.log.onResult = (result) => this.senderStates.add(result);
+    this.states = new SenderStates(seam.schema, () => this.pool());
+    receivers.log.onResult = (result) => this.states.add(result);
     handlers.readMessagesWith({
       open: (...args) => openInboxMessage(seam, keyring!, ...args),
       bodyOf: (delivery) => readInboxBody(seam, keyring!, delivery),
@@ -87,7 +88,7 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
 
   /** Writes the buffered results of senders, and closes the inbox's connections. */
   async onApplicationShutdown(): Promise<void> {
-    await this.senderStates.stop();
+    await this.states.stop();
     await this.database?.onApplicationShutdown();
   }
 
