@@ -215,8 +215,9 @@ export function readLateOptions(
   beside: EarlyOptions & Pick<WebhooksOptions, 'endpoints'>,
 ): ResolvedWebhooksOptions {
   optionPath.refuseLate(given, Object.keys(earlyOptionRules));
-  if (!beside.eventTypes && !beside.endpoints)
+  if (!beside.eventTypes && !beside.endpoints) {
     optionPath.at('endpoints').refuseLate(given?.endpoints ?? {}, ['messages']);
+  }
   const mergedEndpoints = isObject(given?.endpoints) && { endpoints: { ...given.endpoints, ...beside.endpoints } };
   return readOptions({ ...given, ...beside, ...mergedEndpoints });
 }

@@ -89,8 +89,9 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
   private reportProblem(source: string, problem: SourceProblem | undefined): void {
     const key = `inbox:${source}`;
     if (!problem) {
-      if (this.obstacles.current.some((obstacle) => obstacle.key === key))
+      if (this.obstacles.current.some((obstacle) => obstacle.key === key)) {
         this.receivers.log.record(source, 'connected');
+      }
       return this.obstacles.clear(key);
     }
     const description = `Messages from "${source}" are not received: ${problem.state}.`;

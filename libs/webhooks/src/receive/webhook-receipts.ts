@@ -39,8 +39,9 @@ export class WebhookReceipts {
   ): Promise<boolean> {
     return this.seam.joinTransaction(tx, async (joined) => {
       const retentionMs = options.keepFor ?? defaultRetentionMs;
-      if (!(retentionMs >= minRetentionMs))
+      if (!(retentionMs >= minRetentionMs)) {
         throw WebhookInputError.ofApplication('keepFor', `at least ${minRetentionMs} ms`);
+      }
       const rows = await joined.query(this.insertReceipt, [joined.token, ...receiptValues(source, id, retentionMs)]);
       return rows.length > 0;
     });

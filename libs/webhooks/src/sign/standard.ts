@@ -117,8 +117,9 @@ function parseSignatureHeader(
     const [, version, encoded] = /^([A-Za-z0-9]{1,16}),([\x21-\x7e]+)$/.exec(entry) ?? [];
     if (version === undefined || encoded === undefined) throw new WebhookSignatureError();
     const length = signatureLengths.get(version);
-    if (length === undefined || (version === 'v2a' && !keys.some((key) => signatureVersion(key) === version)))
+    if (length === undefined || (version === 'v2a' && !keys.some((key) => signatureVersion(key) === version))) {
       return [];
+    }
     const signature = decodeBase64(encoded);
     if (signature?.length !== length) throw new WebhookSignatureError();
     return [{ version, signature }];
